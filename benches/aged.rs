@@ -19,11 +19,11 @@ use anyhow::{Context as _, ensure};
 use raftsman::machine::limits::Limits;
 use raftsman::wire::pb;
 use raftsman::wire::pb::monitor_service_client::MonitorServiceClient;
-use stage::Stage;
+use stage::BenchCluster;
 use stage::clock::monotonic_ns;
 use stage::figures::Times;
 use stage::load::{CALLERS, Load, Submitted};
-use stage::probe::{Pauses, Probe};
+use stage::probe::{DiskProbe, DiskStalls};
 use stage::usage::{cpu_us, disk_bytes, machine_stolen_us};
 
 const GROUP: &str = "aged";
@@ -42,8 +42,8 @@ async fn bench() -> anyhow::Result<()> {
     let percents = stage::option("--percent", "100,50,70".to_owned())?;
     let percents: Vec<u32> =
         percents.split(',').map(str::parse).collect::<Result<_, _>>().context("--percent")?;
-    let mut stage = Stage::set().await?;
-    let term = |stage: &Stage| stage.client.view().leader.map_or(0, |leader| leader.term);
+    let mut stage = BenchCluster::set().await?;
+    let term = |stage: &BenchCluster| stage.client.view().leader.map_or(0, |leader| leader.term);
     let (load, first_term) = (Load::on(&stage.client, GROUP), term(&stage));
     // So that connections, sessions and allocators are warm.
     Round::of(&mut stage, &load, None, PEAK / 3).await?;
@@ -80,7 +80,7 @@ struct Round {
     written_a_job: f64,
     disk_mib: u64,
     kept: u64,
-    pauses: Pauses,
+    pauses: DiskStalls,
     /// Of one processor, which the host gave to others.
     stolen_percent: f64,
     slowest: Option<pb::SlowEntry>,
@@ -88,14 +88,20 @@ struct Round {
 
 impl Round {
     /// Without a rate it is as much as the cluster takes.
-    async fn of(stage: &mut Stage, load: &Load, rate: Option<f64>, time: Duration) -> anyhow::Result<Round> {
+    async fn of(
+        stage: &mut BenchCluster,
+        load: &Load,
+        rate: Option<f64>,
+        time: Duration,
+    ) -> anyhow::Result<Round> {
         let mut tracker = stage.tasktracker(GROUP)?;
         // Its session is not what is measured.
         stage::pause(300).await;
-        let cpu = |stage: &Stage| stage.jobtrackers.iter().map(|node| cpu_us(node.process.pid())).sum();
+        let cpu =
+            |stage: &BenchCluster| stage.jobtrackers.iter().map(|node| cpu_us(node.process.pid())).sum();
         let cpu_before: anyhow::Result<u64> = cpu(stage);
         let stolen_before = machine_stolen_us()?;
-        let (written, probe, began) = (stage.writes().await?, Probe::start()?, monotonic_ns());
+        let (written, probe, began) = (stage.writes().await?, DiskProbe::start()?, monotonic_ns());
         let submitted = match rate {
             Some(rate) => load.flow(rate, tokio::time::sleep(time)).await,
             None => load.saturate(CALLERS, time).await,
@@ -144,7 +150,7 @@ fn until_started(submitted: &[Submitted], starts: &[stage::starts::Start]) -> an
 }
 
 /// What `raftsman monitor slow` shows first; a build that does not know the call has none.
-async fn slowest(stage: &Stage, last: Duration) -> anyhow::Result<Option<pb::SlowEntry>> {
+async fn slowest(stage: &BenchCluster, last: Duration) -> anyhow::Result<Option<pb::SlowEntry>> {
     let mut monitor =
         MonitorServiceClient::connect(format!("http://{}", stage.jobtrackers[0].place.client)).await?;
     let slow = monitor.list_slow_entries(pb::ListSlowEntriesRequest { last: Some(last.try_into()?) }).await;

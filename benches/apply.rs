@@ -12,17 +12,17 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use raftsman::domain::{Clock as _, SystemClock, Timestamp};
-use raftsman::machine::{Base, BaseError, Command, LogEntry, Machine, RawRow, Reply, codec};
+use raftsman::machine::{BaseError, BaseStore, Command, LogEntry, RawRow, Reply, StateMachine, codec};
 
-use flow::Flow;
+use flow::JobStream;
 
 const SEAL_BYTES: usize = 16 << 20;
 
 /// An in-memory base store. The time to write to it is not measured.
 #[derive(Debug, Default)]
-struct Memory(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
+struct MemoryStore(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
-impl Base for Memory {
+impl BaseStore for MemoryStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         Ok(self.0.lock().get(key).cloned())
     }
@@ -39,16 +39,16 @@ impl Base for Memory {
         Ok(range.take(limit).map(|(key, row)| (key.clone(), row.clone())).collect())
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         Arc::new(self)
     }
 }
 
 /// The duration of each phase in each round.
 #[derive(Default)]
-struct Taken(BTreeMap<&'static str, Vec<Duration>>);
+struct PhaseTimings(BTreeMap<&'static str, Vec<Duration>>);
 
-impl Taken {
+impl PhaseTimings {
     fn time<T>(&mut self, part: &'static str, work: impl FnOnce() -> T) -> T {
         let began = SystemClock.monotonic();
         let done = work();
@@ -76,25 +76,25 @@ fn main() {
     };
     let (batch, executing) = (option("--batch", 500), option("--executing", 2_000));
     let rounds = option("--jobs", 200_000) / batch;
-    let base = Arc::new(Memory::default());
+    let base = Arc::new(MemoryStore::default());
     let mut bench = Bench {
-        machine: Machine::open(Arc::clone(&base) as Arc<dyn Base>).expect("memory does not fail"),
+        machine: StateMachine::open(Arc::clone(&base) as Arc<dyn BaseStore>).expect("memory does not fail"),
         base,
-        taken: Taken::default(),
+        taken: PhaseTimings::default(),
     };
     bench.run(batch, executing, rounds, option("--groups", 0));
     bench.taken.print(batch);
 }
 
 struct Bench {
-    machine: Machine,
-    base: Arc<Memory>,
-    taken: Taken,
+    machine: StateMachine,
+    base: Arc<MemoryStore>,
+    taken: PhaseTimings,
 }
 
 impl Bench {
     fn run(&mut self, batch: usize, executing: usize, rounds: usize, groups: usize) {
-        let mut flow = Flow::open(batch, executing, |command| self.now(command));
+        let mut flow = JobStream::open(batch, executing, |command| self.now(command));
         (0..groups).for_each(|other| drop(self.now(flow.elsewhere(other))));
         for _ in 0..rounds {
             let batch = flow.start();
@@ -132,7 +132,7 @@ impl Bench {
         }
         let Some(layer) = self.machine.seal() else { return };
         let mut rows = self.base.0.lock();
-        for (from, to) in layer.cleared() {
+        for (from, to) in layer.deleted_ranges() {
             let mut rest = rows.split_off(&from);
             rows.append(&mut rest.split_off(&to));
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use raftsman::JobClient;
 use stage::load::payload;
 use stage::usage::{cpu_us, machine_busy_us};
-use stage::{Stage, client_addresses};
+use stage::{BenchCluster, client_addresses};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -30,7 +30,7 @@ fn main() -> anyhow::Result<()> {
 async fn bench() -> anyhow::Result<()> {
     let callers = stage::option("--callers", CALLERS)?;
     let seconds = stage::option("--seconds", SECONDS)?;
-    let stage = Stage::set().await?;
+    let stage = BenchCluster::set().await?;
     let mut clients = Vec::new();
     for _ in 0..CONNECTIONS {
         let addresses = client_addresses(&stage.jobtrackers);

@@ -26,8 +26,8 @@ use stage::ledger::{Verdict, verify};
 use stage::load::{CALLERS, Load, PAYLOAD_BYTES, Submitted};
 use stage::starts::Start;
 use stage::usage::{cpu_us, machine_busy_us};
-use stage::writes::Writes;
-use stage::{Stage, TaskTracker, pause};
+use stage::writes::WriteStats;
+use stage::{BenchCluster, TaskTracker, pause};
 use tokio::time::MissedTickBehavior;
 
 const SECONDS: u64 = 6;
@@ -61,7 +61,7 @@ async fn bench() -> anyhow::Result<()> {
     );
     let wanted = |phase: &str| only.is_empty() || only == phase;
     let after = stage::option("--after", 0)?;
-    let mut stage = Stage::set().await?;
+    let mut stage = BenchCluster::set().await?;
     let mut right = true;
     let passed = Load::on(&stage.client, "passed");
     stage.pass(&passed, "passed", after).await?;
@@ -107,7 +107,7 @@ async fn bench() -> anyhow::Result<()> {
 }
 
 /// The results for one group of jobs.
-struct Run {
+struct RunResult {
     submitted: Vec<Submitted>,
     starts: Vec<Start>,
     verdict: Verdict,
@@ -115,14 +115,14 @@ struct Run {
 
 /// Waits for the rest, then checks.
 async fn finish(
-    stage: &Stage,
+    stage: &BenchCluster,
     group: &str,
     tracker: TaskTracker,
     submitted: Vec<Submitted>,
-) -> anyhow::Result<Run> {
+) -> anyhow::Result<RunResult> {
     let starts = tracker.end()?;
     let verdict = verify(&stage.client, group, &submitted, &starts).await?;
-    Ok(Run { submitted, starts, verdict })
+    Ok(RunResult { submitted, starts, verdict })
 }
 
 /// One job at a time, one every `every`.
@@ -144,7 +144,7 @@ struct Latency {
 }
 
 impl Latency {
-    fn of(run: Run) -> Latency {
+    fn of(run: RunResult) -> Latency {
         let acked = run.submitted.iter().filter_map(|one| Some(one.acked.as_ref().ok()? - one.at_ns));
         let ack = Times::of_ns(acked);
         let mut at = vec![0; run.submitted.iter().map(|one| one.job + 1).max().unwrap_or(0) as usize];
@@ -169,7 +169,7 @@ impl Latency {
     }
 }
 
-async fn unloaded(stage: &mut Stage) -> anyhow::Result<Latency> {
+async fn unloaded(stage: &mut BenchCluster) -> anyhow::Result<Latency> {
     let group = "unloaded";
     let mut tracker = stage.tasktracker(group)?;
     let load = Load::on(&stage.client, group);
@@ -184,24 +184,28 @@ async fn unloaded(stage: &mut Stage) -> anyhow::Result<Latency> {
 }
 
 /// The latency at one constant job rate.
-struct Point {
+struct SweepPoint {
     jobs_per_s: f64,
     latency: Latency,
 }
 
-async fn sweep(stage: &mut Stage, peak: f64, time: Duration) -> anyhow::Result<Vec<Point>> {
+async fn sweep(stage: &mut BenchCluster, peak: f64, time: Duration) -> anyhow::Result<Vec<SweepPoint>> {
     let mut curve = Vec::new();
     for percent in SWEEP_PERCENT {
         let jobs_per_s = peak * f64::from(percent) / 100.0;
         let latency = at_rate(stage, &format!("at{percent}"), jobs_per_s, time).await?;
         latency.print(&format!("at {percent} % of the peak, {jobs_per_s:.0} jobs/s"));
-        curve.push(Point { jobs_per_s, latency });
+        curve.push(SweepPoint { jobs_per_s, latency });
     }
     Ok(curve)
 }
 
 /// The peak far from what is usual: its curve over the size of payloads, and over the number of other node groups.
-async fn worst(stage: &mut Stage, callers: usize, time: Duration) -> anyhow::Result<(Vec<String>, bool)> {
+async fn worst(
+    stage: &mut BenchCluster,
+    callers: usize,
+    time: Duration,
+) -> anyhow::Result<(Vec<String>, bool)> {
     let (mut of_payloads, mut of_groups, mut right) = (Vec::new(), Vec::new(), true);
     for bytes in PAYLOADS {
         let (group, callers) = (format!("payloads{bytes}"), callers.min(UNDER_WAY_BYTES / bytes));
@@ -235,8 +239,8 @@ async fn worst(stage: &mut Stage, callers: usize, time: Duration) -> anyhow::Res
 }
 
 /// As a chart that Markdown viewers draw.
-fn draw(curve: &[Point]) {
-    let list = |value: &dyn Fn(&Point) -> f64| {
+fn draw(curve: &[SweepPoint]) {
+    let list = |value: &dyn Fn(&SweepPoint) -> f64| {
         curve.iter().map(|point| format!("{:.1}", value(point))).collect::<Vec<_>>().join(", ")
     };
     let most = curve.iter().map(|point| point.latency.start.percentile(99.0)).fold(1.0, f64::max);
@@ -250,7 +254,12 @@ fn draw(curve: &[Point]) {
     println!("```");
 }
 
-async fn at_rate(stage: &mut Stage, group: &str, jobs_per_s: f64, time: Duration) -> anyhow::Result<Latency> {
+async fn at_rate(
+    stage: &mut BenchCluster,
+    group: &str,
+    jobs_per_s: f64,
+    time: Duration,
+) -> anyhow::Result<Latency> {
     let mut tracker = stage.tasktracker(group)?;
     let load = Load::on(&stage.client, group);
     let warm_up = load.flow(jobs_per_s, tokio::time::sleep(WARM_UP)).await;
@@ -271,7 +280,7 @@ struct Peak {
     whole: Duration,
     cpu_us: Vec<(String, u64)>,
     others_cores: f64,
-    writes: Writes,
+    writes: WriteStats,
     verdict: Verdict,
 }
 
@@ -296,7 +305,7 @@ impl Peak {
         let sum: u64 = self.cpu_us.iter().map(|(_, us)| us).sum();
         println!("  {:<12} {:6.1} us", "all", sum as f64 / self.jobs as f64);
         println!("  others on this machine used {:.2} cores meanwhile", self.others_cores);
-        let Writes { syncs, log_bytes, rows, disk_bytes, entries } = self.writes;
+        let WriteStats { syncs, log_bytes, rows, disk_bytes, entries } = self.writes;
         let [log, rows, disk] = [log_bytes, rows, disk_bytes].map(|all| self.a_job_and_replica(all));
         println!(
             "  a job and JobTracker: {rows:.2} rows to the database, {log:.0} bytes of log, {disk:.0} to disk"
@@ -315,7 +324,7 @@ impl Peak {
     }
 
     fn json(&self) -> Vec<String> {
-        let Writes { syncs, log_bytes, rows, disk_bytes, entries } = self.writes;
+        let WriteStats { syncs, log_bytes, rows, disk_bytes, entries } = self.writes;
         let each = |all| self.a_job_and_replica(all);
         let us = |(name, us): &(String, u64)| format!("\"{name}\":{:.1}", *us as f64 / self.jobs as f64);
         let cpu: Vec<String> = self.cpu_us.iter().map(us).collect();
@@ -333,7 +342,7 @@ impl Peak {
 }
 
 async fn peak(
-    stage: &mut Stage,
+    stage: &mut BenchCluster,
     load: Load,
     group: &str,
     callers: usize,

@@ -26,7 +26,7 @@ use stage::figures::Times;
 use stage::ledger::verify;
 use stage::load::{Load, Submitted};
 use stage::starts::Start;
-use stage::{Stage, pause};
+use stage::{BenchCluster, pause};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -50,7 +50,7 @@ async fn bench() -> anyhow::Result<()> {
     let stops = stage::option("--stops", STOPS)?;
     let graceful = stage::option("--graceful", GRACEFUL)?;
     let rate = stage::option("--rate", JOBS_PER_S)?;
-    let mut stage = Stage::set().await?;
+    let mut stage = BenchCluster::set().await?;
     let group = "failover";
     let mut tracker = stage.tasktracker(group)?;
     let (enough, over) = oneshot::channel::<()>();
@@ -77,7 +77,7 @@ async fn bench() -> anyhow::Result<()> {
     println!("{} jobs at {rate} jobs/s", submitted.len());
     verdict.report();
     let blows: Vec<u64> = [&killed[..], &frozen, &stopped].concat();
-    let silences = |some: &[u64]| Silences::of(some, &blows, &submitted, &starts);
+    let silences = |some: &[u64]| FailoverGaps::of(some, &blows, &submitted, &starts);
     let (killed, frozen, stopped) = (silences(&killed), silences(&frozen), silences(&stopped));
     killed.print("SIGKILL of the leader");
     frozen.print("SIGSTOP of the leader");
@@ -104,7 +104,7 @@ async fn bench() -> anyhow::Result<()> {
 }
 
 /// Freezes the leader until another one leads; returns when.
-async fn freeze(stage: &mut Stage) -> anyhow::Result<u64> {
+async fn freeze(stage: &mut BenchCluster) -> anyhow::Result<u64> {
     let leader = leader(stage).await?;
     let frozen = &stage.jobtrackers[leader];
     signal(frozen, Signal::STOP)?;
@@ -126,7 +126,7 @@ async fn another_leads(client: &JobClient, than: &str) {
 }
 
 /// The gaps in job processing that one kind of disruption caused.
-struct Silences {
+struct FailoverGaps {
     /// The longest time without an acknowledged submit around each.
     acks: Times,
     /// The same without a start.
@@ -137,9 +137,9 @@ struct Silences {
     each: Vec<f64>,
 }
 
-impl Silences {
+impl FailoverGaps {
     /// The effects of `some` of all `blows`, which are in order.
-    fn of(some: &[u64], blows: &[u64], submitted: &[Submitted], starts: &[Start]) -> Silences {
+    fn of(some: &[u64], blows: &[u64], submitted: &[Submitted], starts: &[Start]) -> FailoverGaps {
         let started: Vec<u64> = starts.iter().map(|start| start.at_ns).collect();
         let acked = submitted.iter().filter_map(|one| one.acked.as_ref().ok().copied()).collect();
         let mut submitted_at =
@@ -160,7 +160,7 @@ impl Silences {
         let started = longest(started);
         let each = started.iter().map(|ns| *ns as f64 / 1e6).collect();
         let (acks, starts) = (Times::of_ns(longest(acked)), Times::of_ns(started));
-        Silences { acks, starts, next: Times::of_ns(next), each }
+        FailoverGaps { acks, starts, next: Times::of_ns(next), each }
     }
 
     fn worst(&self) -> f64 {

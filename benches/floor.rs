@@ -207,7 +207,7 @@ fn gather(
 
 /// The jobs that the worker has started and finished.
 #[derive(Default)]
-struct Seen {
+struct WorkerProgress {
     done: u64,
     /// The first ones: number and time.
     starts: Vec<(u64, u64)>,
@@ -217,7 +217,7 @@ struct Seen {
 fn work(leader: &str) -> anyhow::Result<()> {
     let mut to = connect(leader)?;
     let mut from = BufReader::with_capacity(1 << 20, to.try_clone()?);
-    let shared = Arc::new((Mutex::new(Seen::default()), Condvar::new()));
+    let shared = Arc::new((Mutex::new(WorkerProgress::default()), Condvar::new()));
     let seen = Arc::clone(&shared);
     std::thread::spawn(move || -> anyhow::Result<()> {
         let (mut head, mut pushes, mut dones) = ([0; 16], Vec::new(), Vec::new());

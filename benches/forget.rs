@@ -3,8 +3,8 @@
 //!
 //! Three replicas first finish as many runs as are retained (`--kept N`), and then apply the same jobs in
 //! `--rounds N` interleaved rounds. One replica purges nothing and serves as the baseline. The other two
-//! purge one run for each that finishes, one with `Expire` and one with `Forget`. Only the leader searches
-//! for the runs of a `Forget`, so that search is counted separately. `--random-ids` uses task ids in random
+//! purge one run for each that finishes, one with `Expire` and one with `Purge`. Only the leader searches
+//! for the runs of a `Purge`, so that search is counted separately. `--random-ids` uses task ids in random
 //! order.
 //!
 //! With `--hours N`, the benchmark instead reports one replica's disk usage for each hour at 1,000 jobs per
@@ -26,17 +26,17 @@ use futures_util::stream;
 use openraft::storage::RaftStateMachine as _;
 use parking_lot::Mutex;
 use raftsman::domain::{Clock as _, Millis, SystemClock, Timestamp};
-use raftsman::machine::command::{Forget, RaiseLevel, SetLimits};
+use raftsman::machine::command::{Purge, RaiseLevel, SetLimits};
 use raftsman::machine::level;
 use raftsman::machine::limits::Limits;
-use raftsman::machine::{Command, LogEntry, Reply, search};
+use raftsman::machine::{Command, LogEntry, Reply, find_purge};
 use raftsman::store::types::{Entry, Payload, log_id};
 use raftsman::store::{
-    Applied, DurableIndex, FlushPolicy, FlushedIndex, Proposal, RocksEngines, State, StateMachine,
-    StateOptions,
+    Applied, DurableIndex, FlushPolicy, FlushedIndex, Proposal, RocksEngines, StateMachineAdapter,
+    StateOptions, StateStore,
 };
 
-use flow::Flow;
+use flow::JobStream;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -73,7 +73,8 @@ fn by_turns(kept: u64, has_random_ids: bool, rounds: u64) -> anyhow::Result<()> 
     // Whose turn it is not must seal no layer for its age.
     let flush = FlushPolicy { seal_age: Duration::from_secs(3_600), ..FlushPolicy::default() };
     let open = |forgets| Replica::open((forgets, kept), (BATCH, has_random_ids), flush);
-    let mut replicas = [open(Forgets::Nothing)?, open(Forgets::ByExpire)?, open(Forgets::AsFound)?];
+    let mut replicas =
+        [open(PurgeMethod::Nothing)?, open(PurgeMethod::ByExpire)?, open(PurgeMethod::AsFound)?];
     for replica in &mut replicas {
         // The first ones that are forgotten lie in files that no later ones resemble.
         replica.pass(kept + 2 * TURN_JOBS);
@@ -102,7 +103,7 @@ fn by_turns(kept: u64, has_random_ids: bool, rounds: u64) -> anyhow::Result<()> 
 
 fn for_hours(kept: u64, has_random_ids: bool, hours: u64) -> anyhow::Result<()> {
     let flush = FlushPolicy::default();
-    let mut replica = Replica::open((Forgets::AsFound, kept), (SMALL_BATCH, has_random_ids), flush)?;
+    let mut replica = Replica::open((PurgeMethod::AsFound, kept), (SMALL_BATCH, has_random_ids), flush)?;
     let layer_jobs = u64::try_from(flush.seal_age.as_millis())?;
     for hour in 1..=hours {
         let mut look = || {
@@ -136,7 +137,7 @@ fn rest() -> anyhow::Result<()> {
 
 /// How a replica purges finished runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Forgets {
+enum PurgeMethod {
     Nothing,
     ByExpire,
     AsFound,
@@ -144,16 +145,16 @@ enum Forgets {
 
 /// One state as a JobTracker has it, without a log before it, and its jobs.
 struct Replica {
-    raft: StateMachine,
-    state: State,
+    raft: StateMachineAdapter,
+    state: StateStore,
     /// None while its sessions are opened.
-    flow: Option<Flow>,
+    flow: Option<JobStream>,
     batch: usize,
     /// What the last entry was answered.
     answered: Arc<Mutex<Vec<Reply>>>,
     index: u64,
     now: Timestamp,
-    forgets: Forgets,
+    forgets: PurgeMethod,
     /// Runs that ended since old ones were forgotten last.
     unforgotten: usize,
     runtime: tokio::runtime::Runtime,
@@ -162,7 +163,7 @@ struct Replica {
 
 impl Replica {
     fn open(
-        (forgets, finished_runs_max): (Forgets, u64),
+        (forgets, finished_runs_max): (PurgeMethod, u64),
         (batch, has_random_ids): (usize, bool),
         flush: FlushPolicy,
     ) -> anyhow::Result<Replica> {
@@ -172,7 +173,7 @@ impl Replica {
         let on_applied = Arc::new(move |applied: &Applied| *answers.lock() = applied.replies.clone());
         let options = StateOptions { on_applied, flush, ..StateOptions::production() };
         let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::new(DurableIndex::default()));
-        let state = State::open(dir.path(), Arc::new(RocksEngines), log, durable, options)?;
+        let state = StateStore::open(dir.path(), Arc::new(RocksEngines), log, durable, options)?;
         let mut replica = Replica {
             raft: state.state_machine(),
             state,
@@ -191,8 +192,8 @@ impl Replica {
         };
         replica.apply(vec![Command::RaiseLevel(RaiseLevel { to: level::NEWEST })]);
         let limits = Limits { finished_runs_max, ..Limits::default() };
-        replica.apply(vec![Command::SetLimits(SetLimits { limits, instead_of: None })]);
-        let flow = Flow::open(batch, 10 * batch, |command| replica.apply(vec![command]).remove(0));
+        replica.apply(vec![Command::SetLimits(SetLimits { limits, expected: None })]);
+        let flow = JobStream::open(batch, 10 * batch, |command| replica.apply(vec![command]).remove(0));
         replica.flow = Some(flow.with_random_ids(has_random_ids));
         Ok(replica)
     }
@@ -216,19 +217,19 @@ impl Replica {
             let Some(results) = flow.end() else { continue };
             self.apply(results);
             self.unforgotten += self.batch;
-            if self.unforgotten >= FORGOTTEN_TOGETHER && self.forgets != Forgets::Nothing {
+            if self.unforgotten >= FORGOTTEN_TOGETHER && self.forgets != PurgeMethod::Nothing {
                 self.unforgotten = 0;
-                let found = (self.forgets == Forgets::AsFound).then(|| self.search()).flatten();
-                self.apply(vec![found.map_or(Command::Expire, Command::Forget)]);
+                let found = (self.forgets == PurgeMethod::AsFound).then(|| self.search()).flatten();
+                self.apply(vec![found.map_or(Command::Expire, Command::Purge)]);
             }
         }
         self.flow = Some(flow);
     }
 
     /// On a thread of its own, as a leader does.
-    fn search(&self) -> Option<Forget> {
+    fn search(&self) -> Option<Purge> {
         let machine = Arc::clone(self.state.machine());
-        let found = self.runtime.block_on(self.runtime.spawn_blocking(move || search(&machine)));
+        let found = self.runtime.block_on(self.runtime.spawn_blocking(move || find_purge(&machine)));
         found.expect("it does not panic").expect("the disk does not fail")
     }
 

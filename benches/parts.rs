@@ -14,7 +14,7 @@ use openraft::type_config::TypeConfigExt as _;
 use raftsman::calendar::PreparedCron;
 use raftsman::domain::{CronSchedule, DstRule, JobSpec, Kind, NodeGroup, RequestId, TaskId, Timestamp};
 use raftsman::machine::command::{Fingerprint, RequestKey, Submit};
-use raftsman::machine::{Command, Layer, LogEntry, Machine, NoBase, codec};
+use raftsman::machine::{Command, EmptyBaseStore, LogEntry, StateMachine, WriteBuffer, codec};
 use raftsman::store::engine::StateEngine as _;
 use raftsman::store::types::{Entry, Payload, Types, log_id};
 use raftsman::store::{DurableIndex, LogStore, OnFatal, Proposal, RocksBase};
@@ -32,9 +32,9 @@ fn main() {
 
 fn entry(jobs: usize) -> LogEntry {
     let id = RequestId::new("r").expect("a name");
-    let request = RequestKey::Id { id, asks: Fingerprint::default() };
+    let request = RequestKey::Id { id, fingerprint: Fingerprint::default() };
     let jobs = (0..jobs).map(job).collect();
-    let submit = Command::Submit(Submit { request, jobs, refused: Vec::new() });
+    let submit = Command::Submit(Submit { request, jobs, rejected: Vec::new() });
     LogEntry { at: Timestamp::from_millis(1_000_000), commands: vec![submit] }
 }
 
@@ -109,8 +109,8 @@ fn log_appends_and_syncs(bencher: Bencher<'_, '_>, jobs: usize) {
 }
 
 /// What submits of so many jobs leave behind.
-fn layer(jobs: usize) -> Arc<Layer> {
-    let mut machine = Machine::open(Arc::new(NoBase)).expect("nothing is read");
+fn layer(jobs: usize) -> Arc<WriteBuffer> {
+    let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).expect("nothing is read");
     machine.apply(1, &entry(jobs)).expect("nothing is read");
     machine.seal().expect("something has changed")
 }

@@ -22,7 +22,7 @@ use raftsman::JobClient;
 use raftsman::domain::{Clock as _, Millis, SystemClock};
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::wire::{pb, timestamp};
-use stage::Stage;
+use stage::BenchCluster;
 use stage::clock::monotonic_ns;
 use stage::figures::Times;
 use stage::load::payload;
@@ -53,10 +53,10 @@ async fn bench() -> anyhow::Result<()> {
     let readers = stage::option("--readers", READERS)?;
     let browsers = stage::option("--browsers", 0)?;
     let rounds = stage::option("--rounds", ROUNDS)?;
-    let mut stage = Stage::set().await?;
+    let mut stage = BenchCluster::set().await?;
     finish(&mut stage, finished).await?;
     let before = term(&stage).await?;
-    let (mut ratios, mut pages, opened) = (Vec::new(), 0, Opened::default());
+    let (mut ratios, mut pages, opened) = (Vec::new(), 0, PageLoadTimes::default());
     for round in 1..=rounds {
         let calm = submits(&stage.client).await?;
         let read = Arc::new(AtomicU64::new(0));
@@ -90,7 +90,7 @@ async fn bench() -> anyhow::Result<()> {
 }
 
 /// Makes jobs that have ended, and waits until all have.
-async fn finish(stage: &mut Stage, jobs: u64) -> anyhow::Result<()> {
+async fn finish(stage: &mut BenchCluster, jobs: u64) -> anyhow::Result<()> {
     let mut tracker = stage.tasktracker("ran")?;
     let mut calls = JoinSet::new();
     for lane in 0..CALLS {
@@ -140,7 +140,11 @@ async fn submits(client: &JobClient) -> anyhow::Result<Times> {
 }
 
 /// Each reads its lists until the returned set is dropped.
-async fn start_readers(stage: &Stage, readers: usize, pages: &Arc<AtomicU64>) -> anyhow::Result<JoinSet<()>> {
+async fn start_readers(
+    stage: &BenchCluster,
+    readers: usize,
+    pages: &Arc<AtomicU64>,
+) -> anyhow::Result<JoinSet<()>> {
     let mut reading = JoinSet::new();
     for reader in 0..readers {
         let addresses = stage::client_addresses(&stage.jobtrackers);
@@ -164,13 +168,13 @@ async fn start_readers(stage: &Stage, readers: usize, pages: &Arc<AtomicU64>) ->
 }
 
 /// The load times of the console's pages, by page name.
-type Opened = Arc<Mutex<BTreeMap<&'static str, Vec<u64>>>>;
+type PageLoadTimes = Arc<Mutex<BTreeMap<&'static str, Vec<u64>>>>;
 
 /// Each is at another JobTracker, and begins with another page.
 async fn start_browsers(
-    stage: &Stage,
+    stage: &BenchCluster,
     browsers: usize,
-    opened: &Opened,
+    opened: &PageLoadTimes,
     read: &Arc<AtomicU64>,
 ) -> anyhow::Result<JoinSet<()>> {
     let ran = pb::ListJobsRequest { node_group: "ran".into(), page_size: 1, ..Default::default() };
@@ -193,7 +197,7 @@ async fn start_browsers(
 }
 
 /// Says how long each page took; the greatest median of them, in milliseconds.
-fn told(opened: &Opened) -> f64 {
+fn told(opened: &PageLoadTimes) -> f64 {
     let opened = opened.lock().expect("nobody panicked");
     let times = opened.iter().map(|(name, took)| (name, Times::of_ns(took.iter().copied())));
     times.fold(0.0, |slowest, (name, times)| {
@@ -225,7 +229,7 @@ fn lists() -> Vec<pb::ListJobsRequest> {
     ]
 }
 
-async fn term(stage: &Stage) -> anyhow::Result<u64> {
+async fn term(stage: &BenchCluster) -> anyhow::Result<u64> {
     let address = format!("http://{}", stage.jobtrackers[0].place.client);
     let status = ClusterServiceClient::connect(address).await?.status(pb::StatusRequest {}).await?;
     Ok(status.into_inner().term)

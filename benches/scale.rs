@@ -22,7 +22,7 @@ use raftsman::machine::limits::Limits;
 use raftsman::wire::pb;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use rustix::process::Signal;
-use stage::Stage;
+use stage::BenchCluster;
 use stage::blow::{caught_up, leader, signal};
 use stage::clock::monotonic_ns;
 use stage::figures::Times;
@@ -62,9 +62,9 @@ async fn bench() -> anyhow::Result<()> {
     let (needed, free) =
         ((waiting + crons + due + backlog) * DISK_A_JOB * 3, disk_free_bytes(&std::env::temp_dir())?);
     anyhow::ensure!(needed < free, "this needs {} GB of free disk, there are {}", needed >> 30, free >> 30);
-    let mut stage = Stage::set().await?;
+    let mut stage = BenchCluster::set().await?;
     let mut json = vec![stage::title("scale")];
-    let empty = Idle::look(&stage).await?;
+    let empty = IdleCpu::look(&stage).await?;
     empty.print("an empty cluster");
     json.push(format!("\"idle_empty_cores\":{:.4}", empty.cores));
     if waiting > 0 {
@@ -85,17 +85,22 @@ async fn bench() -> anyhow::Result<()> {
 }
 
 /// Inserts, and tells what holding it costs.
-async fn hold(stage: &mut Stage, jobs: u64, what: &'static str, empty: &Idle) -> anyhow::Result<Vec<String>> {
-    let before = Size::of(stage)?;
+async fn hold(
+    stage: &mut BenchCluster,
+    jobs: u64,
+    what: &'static str,
+    empty: &IdleCpu,
+) -> anyhow::Result<Vec<String>> {
+    let before = NodeFootprint::of(stage)?;
     let rate = insert(&stage.client, jobs, what, move |submit, _| match what {
         "crons" => submit.cron("0 0 1 1 *", "UTC"),
         _ => submit.run_in(IN_A_MONTH),
     })
     .await?;
     println!("{jobs} {what}: {rate:.0} jobs/s inserted");
-    let idle = Idle::look(stage).await?;
+    let idle = IdleCpu::look(stage).await?;
     idle.print("  nothing is due");
-    let after = Size::of(stage)?;
+    let after = NodeFootprint::of(stage)?;
     let each = |after: u64, before: u64| after.saturating_sub(before) as f64 / jobs as f64;
     let (memory, disk) = (each(after.memory, before.memory), each(after.disk, before.disk));
     println!(
@@ -148,41 +153,41 @@ async fn insert(
 }
 
 /// The memory and disk usage of the node that uses the most.
-struct Size {
+struct NodeFootprint {
     memory: u64,
     disk: u64,
 }
 
-impl Size {
-    fn of(stage: &Stage) -> anyhow::Result<Size> {
+impl NodeFootprint {
+    fn of(stage: &BenchCluster) -> anyhow::Result<NodeFootprint> {
         let nodes = &stage.jobtrackers;
         let memory =
             nodes.iter().map(|node| memory_bytes(node.process.pid())).collect::<Result<Vec<_>, _>>()?;
         let disk = nodes.iter().map(|node| disk_bytes(&node.place.dir)).max().unwrap_or(0);
-        Ok(Size { memory: memory.into_iter().max().unwrap_or(0), disk })
+        Ok(NodeFootprint { memory: memory.into_iter().max().unwrap_or(0), disk })
     }
 }
 
 /// The CPU usage of all JobTrackers without any requests, in cores.
-struct Idle {
+struct IdleCpu {
     cores: f64,
     others: f64,
 }
 
-impl Idle {
-    async fn look(stage: &Stage) -> anyhow::Result<Idle> {
+impl IdleCpu {
+    async fn look(stage: &BenchCluster) -> anyhow::Result<IdleCpu> {
         quiet(stage).await?;
-        Idle::during(stage, LOOK_FOR).await
+        IdleCpu::during(stage, LOOK_FOR).await
     }
 
-    async fn during(stage: &Stage, time: Duration) -> anyhow::Result<Idle> {
+    async fn during(stage: &BenchCluster, time: Duration) -> anyhow::Result<IdleCpu> {
         let used =
             || stage.jobtrackers.iter().map(|node| cpu_us(node.process.pid())).sum::<anyhow::Result<u64>>();
         let (before, busy_before, began) = (used()?, machine_busy_us()?, Instant::now());
         tokio::time::sleep(time).await;
         let (own, busy) = (used()? - before, machine_busy_us()? - busy_before);
         let us = began.elapsed().as_secs_f64() * 1e6;
-        Ok(Idle { cores: own as f64 / us, others: busy.saturating_sub(own) as f64 / us })
+        Ok(IdleCpu { cores: own as f64 / us, others: busy.saturating_sub(own) as f64 / us })
     }
 
     fn print(&self, what: &str) {
@@ -195,15 +200,15 @@ impl Idle {
 }
 
 /// Waits until what was inserted last is written behind, and a cron job's first instants are planned.
-async fn quiet(stage: &Stage) -> anyhow::Result<()> {
+async fn quiet(stage: &BenchCluster) -> anyhow::Result<()> {
     let began = Instant::now();
-    while Idle::during(stage, Duration::from_secs(5)).await?.cores > QUIET_CORES {}
+    while IdleCpu::during(stage, Duration::from_secs(5)).await?.cores > QUIET_CORES {}
     println!("  quiet after {:.0} s", began.elapsed().as_secs_f64());
     Ok(())
 }
 
 /// Kills the leader and starts it again; the times until the cluster and until the node itself serve, in ms.
-async fn restart_of_the_leader(stage: &mut Stage) -> anyhow::Result<(f64, f64)> {
+async fn restart_of_the_leader(stage: &mut BenchCluster) -> anyhow::Result<(f64, f64)> {
     let at = leader(stage).await?;
     signal(&stage.jobtrackers[at], Signal::KILL)?;
     let killed = monotonic_ns();
@@ -222,7 +227,7 @@ async fn restart_of_the_leader(stage: &mut Stage) -> anyhow::Result<(f64, f64)> 
     Ok((successor, serves))
 }
 
-async fn fall_due(stage: &mut Stage, jobs: u64) -> anyhow::Result<Vec<String>> {
+async fn fall_due(stage: &mut BenchCluster, jobs: u64) -> anyhow::Result<Vec<String>> {
     let group = "due";
     let mut tracker = stage.tasktracker(group)?;
     // One clock for all: wall time is monotonic time plus this.
@@ -262,7 +267,7 @@ async fn keep_finished(client: &JobClient, runs: u64) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn drain(stage: &mut Stage, jobs: u64) -> anyhow::Result<Vec<String>> {
+async fn drain(stage: &mut BenchCluster, jobs: u64) -> anyhow::Result<Vec<String>> {
     let group = "backlog";
     let rate = insert(&stage.client, jobs, group, |submit, _| submit).await?;
     println!("a backlog of {jobs} ({rate:.0} jobs/s inserted)");

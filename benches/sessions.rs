@@ -21,7 +21,7 @@ use stage::figures::Times;
 use stage::ledger::verify;
 use stage::load::Load;
 use stage::usage::{cpu_us, machine_busy_us, memory_bytes};
-use stage::{Stage, TaskTracker, pause};
+use stage::{BenchCluster, TaskTracker, pause};
 use tokio::time::Instant;
 
 const TRACKERS: u32 = 10_000;
@@ -53,7 +53,7 @@ async fn bench() -> anyhow::Result<()> {
     let processes = stage::option("--processes", PROCESSES)?;
     let time = Duration::from_secs(stage::option("--seconds", SECONDS)?);
     let rate = stage::option("--rate", JOBS_PER_S)?;
-    let mut stage = Stage::set().await?;
+    let mut stage = BenchCluster::set().await?;
     let began = Instant::now();
     let share = trackers.div_ceil(processes);
     let shares = (0..processes).map(|number| (number * share, share.min(trackers - number * share)));
@@ -66,13 +66,13 @@ async fn bench() -> anyhow::Result<()> {
     let ramp = began.elapsed();
     println!("{trackers} TaskTrackers are online after {:.1} s", ramp.as_secs_f64());
     pause(5_000).await;
-    let idle = Use::during(&stage, &crowds, tokio::time::sleep(time)).await?;
+    let idle = ProcessUsage::during(&stage, &crowds, tokio::time::sleep(time)).await?;
     idle.print("nothing runs");
     let groups = (0..GROUPS).map(|number| format!("g{number}")).collect();
     let load = Load::over(&stage.client, groups);
     let mut submitted = Vec::new();
     let flow = async { submitted = load.flow(rate, tokio::time::sleep(time)).await };
-    let busy = Use::during(&stage, &crowds, flow).await?;
+    let busy = ProcessUsage::during(&stage, &crowds, flow).await?;
     busy.print(&format!("{rate} jobs/s"));
     let acked = submitted.iter().filter_map(|one| Some(one.acked.as_ref().ok()? - one.at_ns));
     let acked = Times::of_ns(acked);
@@ -148,17 +148,17 @@ async fn sessions(client: &JobClient) -> anyhow::Result<BTreeMap<String, String>
 }
 
 /// The average CPU usage of each process in cores, and its final memory usage.
-struct Use {
+struct ProcessUsage {
     of: Vec<(String, f64, u64)>,
     others_cores: f64,
 }
 
-impl Use {
+impl ProcessUsage {
     async fn during(
-        stage: &Stage,
+        stage: &BenchCluster,
         crowds: &[TaskTracker],
         work: impl Future<Output = ()>,
-    ) -> anyhow::Result<Use> {
+    ) -> anyhow::Result<ProcessUsage> {
         let jobtrackers = stage.jobtrackers.iter().map(|node| &node.process);
         let processes: Vec<(String, u32)> = jobtrackers
             .chain(crowds.iter().map(|crowd| &crowd.process))
@@ -178,7 +178,7 @@ impl Use {
             let shown = if name == leader { format!("{name} (leads)") } else { name };
             Ok((shown, cores, memory_bytes(pid)?))
         });
-        Ok(Use { of: of.collect::<anyhow::Result<_>>()?, others_cores })
+        Ok(ProcessUsage { of: of.collect::<anyhow::Result<_>>()?, others_cores })
     }
 
     fn print(&self, when: &str) {

@@ -27,7 +27,7 @@ use raftsman::{JobClient, JobHandle};
 use stage::blow::kill;
 use stage::starts::Start;
 use stage::usage::{disk_bytes, memory_bytes};
-use stage::{Stage, TaskTracker};
+use stage::{BenchCluster, TaskTracker};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -62,14 +62,14 @@ fn main() -> anyhow::Result<()> {
 async fn bench() -> anyhow::Result<()> {
     let minutes = stage::option("--minutes", MINUTES)?;
     let rate = stage::option("--rate", JOBS_PER_S)?;
-    let mut stage = Stage::set().await?;
+    let mut stage = BenchCluster::set().await?;
     keep_shortly(&stage.client).await?;
     let trackers = [stage.tasktracker(GROUP)?, stage.tasktracker(GROUP)?];
     let (stop, stopped) = watch::channel(false);
-    let rhythms = Rhythms::submit(&stage.client).await?;
+    let rhythms = RecurringJobs::submit(&stage.client).await?;
     let reading = tokio::spawn(rhythms.read_on(stage.client.clone(), stopped.clone()));
     let one_shots = tokio::spawn(one_shots(stage.client.clone(), rate, stopped));
-    let mut series = Series::default();
+    let mut series = UsageSeries::default();
     for minute in 1..=minutes {
         series.begin_minute();
         for _ in 0..LOOKS_A_MINUTE {
@@ -135,7 +135,7 @@ async fn keep_shortly(client: &JobClient) -> anyhow::Result<()> {
 
 /// The outcomes of the one-shot jobs, according to the run history.
 #[derive(Debug, Default)]
-struct Judged {
+struct OneShotCounts {
     submitted: u64,
     acknowledged: u64,
     lost: Vec<String>,
@@ -144,7 +144,7 @@ struct Judged {
     executions: BTreeMap<u64, Vec<u64>>,
 }
 
-impl Judged {
+impl OneShotCounts {
     /// How many executions began that the ledger does not know, or are several that ended with a result.
     fn unexplained(&self, starts: &[Start]) -> usize {
         let known = |start: &&Start| match self.executions.get(&start.job) {
@@ -157,8 +157,12 @@ impl Judged {
 }
 
 /// Submits at a rate and waits for each job's fate.
-async fn one_shots(client: JobClient, rate: f64, stopped: watch::Receiver<bool>) -> anyhow::Result<Judged> {
-    let judged = Arc::new(Mutex::new(Judged::default()));
+async fn one_shots(
+    client: JobClient,
+    rate: f64,
+    stopped: watch::Receiver<bool>,
+) -> anyhow::Result<OneShotCounts> {
+    let judged = Arc::new(Mutex::new(OneShotCounts::default()));
     let mut beat = interval(Duration::from_secs_f64(1.0 / rate));
     beat.set_missed_tick_behavior(MissedTickBehavior::Burst);
     let mut tasks = JoinSet::new();
@@ -174,7 +178,7 @@ async fn one_shots(client: JobClient, rate: f64, stopped: watch::Receiver<bool>)
     Ok(std::mem::take(&mut judged.lock()))
 }
 
-async fn one_shot(client: JobClient, number: u64, judged: &Mutex<Judged>) {
+async fn one_shot(client: JobClient, number: u64, judged: &Mutex<OneShotCounts>) {
     judged.lock().submitted += 1;
     let submit = client.submit_raw("noop", number.to_le_bytes().to_vec());
     let Ok(job) = submit.node_group(GROUP).task_id(format!("job-{number}")).await else { return };
@@ -202,19 +206,19 @@ async fn fate(job: &JobHandle) -> anyhow::Result<pb::Run> {
 }
 
 /// The jobs that fire every second.
-struct Rhythms(Vec<JobHandle>);
+struct RecurringJobs(Vec<JobHandle>);
 
 /// The outcomes of the occurrences of the recurring jobs.
 #[derive(Debug, Default)]
-struct Instants {
+struct OccurrenceCounts {
     ran: u64,
     missed: u64,
     doubled: u64,
     skipped: u64,
 }
 
-impl Rhythms {
-    async fn submit(client: &JobClient) -> anyhow::Result<Rhythms> {
+impl RecurringJobs {
+    async fn submit(client: &JobClient) -> anyhow::Result<RecurringJobs> {
         let mut jobs = Vec::new();
         for number in 0..RHYTHMS {
             let cron = client.submit_raw("noop", Bytes::new());
@@ -225,7 +229,7 @@ impl Rhythms {
             let repeat = repeat.repeat(Duration::from_secs(1), None);
             jobs.push(repeat.rely_on_previous_cycle(false).await?);
         }
-        Ok(Rhythms(jobs))
+        Ok(RecurringJobs(jobs))
     }
 
     /// Reads the ledgers until it is stopped, then once more.
@@ -233,8 +237,8 @@ impl Rhythms {
         self,
         client: JobClient,
         mut stopped: watch::Receiver<bool>,
-    ) -> anyhow::Result<Instants> {
-        let mut ledgers: Vec<Ledger> = self.0.iter().map(|job| Ledger::of(job.id())).collect();
+    ) -> anyhow::Result<OccurrenceCounts> {
+        let mut ledgers: Vec<RunHistory> = self.0.iter().map(|job| RunHistory::of(job.id())).collect();
         loop {
             let ended = tokio::time::timeout(READ_EVERY, stopped.wait_for(|stopped| *stopped)).await.is_ok();
             for ledger in &mut ledgers {
@@ -244,22 +248,22 @@ impl Rhythms {
                 break;
             }
         }
-        let mut instants = Instants::default();
+        let mut instants = OccurrenceCounts::default();
         ledgers.iter().for_each(|ledger| ledger.count(&mut instants));
         Ok(instants)
     }
 }
 
 /// The final states of one job's occurrences that have been read so far.
-struct Ledger {
+struct RunHistory {
     job_id: String,
     /// Second, state and count, by run.
     fates: BTreeMap<String, (i64, pb::RunState, u64)>,
 }
 
-impl Ledger {
-    fn of(job_id: &str) -> Ledger {
-        Ledger { job_id: job_id.into(), fates: BTreeMap::new() }
+impl RunHistory {
+    fn of(job_id: &str) -> RunHistory {
+        RunHistory { job_id: job_id.into(), fates: BTreeMap::new() }
     }
 
     /// Reads every kept run; one that was read before has the same fate still.
@@ -287,7 +291,7 @@ impl Ledger {
         }
     }
 
-    fn count(&self, into: &mut Instants) {
+    fn count(&self, into: &mut OccurrenceCounts) {
         let mut by_second: BTreeMap<i64, u64> = BTreeMap::new();
         for (second, state, count) in self.fates.values() {
             *by_second.entry(*second).or_default() += 1;
@@ -307,14 +311,14 @@ impl Ledger {
 
 /// The peak usage in bytes during each minute, by the name of the resource.
 #[derive(Debug, Default)]
-struct Series(BTreeMap<String, Vec<f64>>);
+struct UsageSeries(BTreeMap<String, Vec<f64>>);
 
-impl Series {
+impl UsageSeries {
     fn begin_minute(&mut self) {
         self.0.values_mut().for_each(|series| series.push(0.0));
     }
 
-    fn note(&mut self, stage: &Stage, trackers: &[TaskTracker]) -> anyhow::Result<()> {
+    fn note(&mut self, stage: &BenchCluster, trackers: &[TaskTracker]) -> anyhow::Result<()> {
         let mut note = |what: String, bytes: u64| {
             let series = self.0.entry(what).or_insert_with(|| vec![0.0]);
             let most = series.last_mut().expect("a minute has begun");

@@ -19,7 +19,7 @@ pub(crate) use failpoint;
 
 /// The name of every failpoint, with a description of the state at that point.
 #[cfg(any(test, feature = "failpoints"))]
-pub const PLACES: &[(&str, &str)] = &[
+pub const FAILPOINTS: &[(&str, &str)] = &[
     (
         "hand_over::before_take_over",
         "a follower detected that the leader's process ended and has not started an election",
@@ -76,11 +76,11 @@ mod tests {
 
     use super::*;
 
-    fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
+    fn collect_sources(folder: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(folder).expect("src/ can be read") {
             let path = entry.expect("src/ can be read").path();
             if path.is_dir() {
-                sources(&path, found);
+                collect_sources(&path, found);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
                 found.push(path);
             }
@@ -90,7 +90,7 @@ mod tests {
     /// Returns the sorted names of the failpoints in the source files.
     fn names() -> Vec<String> {
         let mut found = Vec::new();
-        sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
+        collect_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
         let texts = found.iter().map(|path| fs::read_to_string(path).expect("a source is UTF-8"));
         let mut names: Vec<String> = texts
             .flat_map(|text| {
@@ -104,8 +104,8 @@ mod tests {
     }
 
     #[test]
-    fn every_failpoint_is_at_one_place_and_described() {
-        let described: Vec<&str> = PLACES.iter().map(|(name, _)| *name).collect();
+    fn every_failpoint_is_unique_and_described() {
+        let described: Vec<&str> = FAILPOINTS.iter().map(|(name, _)| *name).collect();
         assert_eq!(names(), described, "FAILPOINTS must list exactly the failpoints in the source files");
         assert_eq!(described.iter().collect::<BTreeSet<_>>().len(), described.len());
         assert!(described.len() >= 30, "only {} failpoints", described.len());

@@ -21,7 +21,7 @@ pub const VARIABLE: &str = "RAFTSMAN_PLANTED_BUG";
 /// The test suite that must detect a bug.
 #[cfg(any(test, feature = "planted-bugs"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Lane {
+pub enum Suite {
     /// The seeded simulation of the state machine, dispatcher and planner (`src/sim`).
     World,
     /// Real processes (`jst run`), for bugs in the SDK, the disk or the quorum, which the `World` suite does
@@ -34,13 +34,13 @@ pub enum Lane {
 }
 
 #[cfg(any(test, feature = "planted-bugs"))]
-impl Lane {
+impl Suite {
     pub const fn as_str(self) -> &'static str {
         match self {
-            Lane::World => "world",
-            Lane::Process => "process",
-            Lane::Simulation => "simulation",
-            Lane::Sdk => "sdk",
+            Suite::World => "world",
+            Suite::Process => "process",
+            Suite::Simulation => "simulation",
+            Suite::Sdk => "sdk",
         }
     }
 }
@@ -48,21 +48,21 @@ impl Lane {
 /// The description of a planted bug.
 #[cfg(any(test, feature = "planted-bugs"))]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Planting {
+pub struct BugInfo {
     pub bug: Bug,
     pub name: &'static str,
     /// The number of the violated guarantee in docs/reference/guarantees.md.
-    pub promise: u8,
+    pub guarantee: u8,
     /// The LTS defects that the bug reproduces, as numbered in docs/internals/lts-parity.md, or empty.
     pub lts: &'static str,
-    pub lane: Lane,
+    pub suite: Suite,
     /// The checker that must detect the bug.
     pub checker: &'static str,
-    pub breaks: &'static str,
+    pub description: &'static str,
 }
 
 macro_rules! bugs {
-    ($($bug:ident $name:literal promise $promise:literal lts $lts:literal $lane:ident $checker:literal: $breaks:literal;)*) => {
+    ($($bug:ident $name:literal guarantee $promise:literal lts $lts:literal $lane:ident $checker:literal: $breaks:literal;)*) => {
         /// A bug that may be planted.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Bug {
@@ -71,136 +71,136 @@ macro_rules! bugs {
 
         /// All planted bugs, ordered by guarantee.
         #[cfg(any(test, feature = "planted-bugs"))]
-        pub const ALL: &[Planting] = &[$(Planting {
+        pub const ALL: &[BugInfo] = &[$(BugInfo {
             bug: Bug::$bug,
             name: $name,
-            promise: $promise,
+            guarantee: $promise,
             lts: $lts,
-            lane: Lane::$lane,
+            suite: Suite::$lane,
             checker: $checker,
-            breaks: $breaks,
+            description: $breaks,
         }),*];
     };
 }
 
 bugs! {
-    LogNotSynced "log_not_synced" promise 1 lts "" Process "B1":
+    LogNotSynced "log_not_synced" guarantee 1 lts "" Process "B1":
         "The Raft log acknowledges entries before it syncs them.";
-    VoteNotSynced "vote_not_synced" promise 1 lts "" Simulation "M1":
+    VoteNotSynced "vote_not_synced" guarantee 1 lts "" Simulation "M1":
         "A vote is granted before it is on disk, so a power failure can erase it.";
-    HalfABatch "half_a_batch" promise 1 lts "W9" World "B1":
+    HalfABatch "half_a_batch" guarantee 1 lts "W9" World "B1":
         "The last job of a batch is accepted but not stored.";
-    FlushOmitsExecuting "flush_omits_executing" promise 1 lts "" World "B1":
+    FlushOmitsExecuting "flush_omits_executing" guarantee 1 lts "" World "B1":
         "Write buffers are flushed without the executing runs.";
-    ReplaceStartsNothing "replace_starts_nothing" promise 1 lts "W13" World "B1":
+    ReplaceStartsNothing "replace_starts_nothing" guarantee 1 lts "W13" World "B1":
         "Replacing a job removes its old runs and creates no new ones.";
-    ApplySeesLocalState "apply_sees_local_state" promise 1 lts "" World "A1":
+    ApplySeesLocalState "apply_sees_local_state" guarantee 1 lts "" World "A1":
         "The rows that apply writes depend on how much this node has flushed to its own disk.";
-    RipensEarly "ripens_early" promise 2 lts "" World "K2":
+    RipensEarly "ripens_early" guarantee 2 lts "" World "K2":
         "A run becomes ready one second before it is due.";
-    MisfiresAllRun "misfires_all_run" promise 2 lts "" World "K4":
+    MisfiresAllRun "misfires_all_run" guarantee 2 lts "" World "K4":
         "After an outage, every missed occurrence runs regardless of the misfire policy.";
-    PlanFromTheClock "plan_from_the_clock" promise 2 lts "W11" World "K1":
+    PlanFromTheClock "plan_from_the_clock" guarantee 2 lts "W11" World "K1":
         "Planning continues from the leader's current time instead of the last planned occurrence.";
-    NewCronNotPlanned "new_cron_not_planned" promise 2 lts "W12" World "K1":
+    NewCronNotPlanned "new_cron_not_planned" guarantee 2 lts "W12" World "K1":
         "A new cron job is stored, but the planner is not notified.";
-    PlanOfAnOldRevision "plan_of_an_old_revision" promise 2 lts "W14" World "K1":
+    PlanOfAnOldRevision "plan_of_an_old_revision" guarantee 2 lts "W14" World "K1":
         "A plan is accepted although the job has changed since the plan was computed.";
-    HopelessCronAccepted "hopeless_cron_accepted" promise 2 lts "W19" Process "K1":
+    HopelessCronAccepted "hopeless_cron_accepted" guarantee 2 lts "W19" Process "K1":
         "A cron expression with no future occurrence is accepted.";
-    EndlessRepeatEnds "endless_repeat_ends" promise 2 lts "W23" World "K5":
+    EndlessRepeatEnds "endless_repeat_ends" guarantee 2 lts "W23" World "K5":
         "An unlimited repeat job ends after its first run.";
-    CompletionWithoutNextCycle "completion_without_next_cycle" promise 2 lts "W10" World "K1":
+    CompletionWithoutNextCycle "completion_without_next_cycle" guarantee 2 lts "W10" World "K1":
         "A run of a periodic job ends, but the job's recurrence is not updated.";
-    RunsNamedByTheSecond "runs_named_by_the_second" promise 2 lts "W24" World "K1":
+    RunsNamedByTheSecond "runs_named_by_the_second" guarantee 2 lts "W24" World "K1":
         "Two occurrences within one second get the same run id.";
-    CompleteByRun "complete_by_run" promise 3 lts "W1" World "B3":
+    CompleteByRun "complete_by_run" guarantee 3 lts "W1" World "B3":
         "The result of an earlier execution completes the run's current execution.";
-    StaleExecutionIndex "stale_execution_index" promise 3 lts "W2" World "L1":
+    StaleExecutionIndex "stale_execution_index" guarantee 3 lts "W2" World "L1":
         "A finished execution stays in the execution index, so reclaiming it affects the run's \
          next execution.";
-    BrokenStreamIsDeath "broken_stream_is_death" promise 3 lts "W4" World "L5":
+    BrokenStreamIsDeath "broken_stream_is_death" guarantee 3 lts "W4" World "L5":
         "A TaskTracker is declared offline as soon as its connection breaks.";
-    NewLeaderGivesNoGrace "new_leader_gives_no_grace" promise 3 lts "W5" World "L5":
+    NewLeaderGivesNoGrace "new_leader_gives_no_grace" guarantee 3 lts "W5" World "L5":
         "A new leader declares TaskTrackers offline without giving them time to reconnect.";
-    OldPushesAreUndone "old_pushes_are_undone" promise 3 lts "W6" World "L1":
+    OldPushesAreUndone "old_pushes_are_undone" guarantee 3 lts "W6" World "L1":
         "A timer makes runs ready again while a TaskTracker is still executing them.";
-    ReadyEntryStays "ready_entry_stays" promise 3 lts "W9" World "L1":
+    ReadyEntryStays "ready_entry_stays" guarantee 3 lts "W9" World "L1":
         "A dispatched run also stays in the ready queue.";
-    IdsRestart "ids_restart" promise 3 lts "" World "L1":
+    IdsRestart "ids_restart" guarantee 3 lts "" World "L1":
         "Ids, and therefore fencing tokens, periodically restart from a lower value.";
-    PreviousCycleIgnored "previous_cycle_ignored" promise 3 lts "" World "L1":
+    PreviousCycleIgnored "previous_cycle_ignored" guarantee 3 lts "" World "L1":
         "An occurrence starts while the job's previous run is still executing.";
-    HeartbeatWithoutQuorum "heartbeat_without_quorum" promise 3 lts "" Process "L4":
+    HeartbeatWithoutQuorum "heartbeat_without_quorum" guarantee 3 lts "" Process "L4":
         "A leader acknowledges heartbeats without confirming that it is still the leader.";
-    StopWorkingNever "stop_working_never" promise 3 lts "" Process "L4":
+    StopWorkingNever "stop_working_never" guarantee 3 lts "" Process "L4":
         "A partitioned TaskTracker keeps running its jobs (LTS's StopWorkingMonitor had an \
          inverted condition).";
-    OwedResultsReclaimed "owed_results_reclaimed" promise 4 lts "W3" World "B3":
+    OwedResultsReclaimed "owed_results_reclaimed" guarantee 4 lts "W3" World "B3":
         "The unacknowledged results that a restarted TaskTracker lists in its hello are ignored.";
-    FirstResultForAll "first_result_for_all" promise 4 lts "" World "B3":
+    FirstResultForAll "first_result_for_all" guarantee 4 lts "" World "B3":
         "The first result in a message is applied to all executions in that message.";
-    ReclaimsNotCounted "reclaims_not_counted" promise 4 lts "" World "B4":
+    ReclaimsNotCounted "reclaims_not_counted" guarantee 4 lts "" World "B4":
         "Reclaims are not counted, so a job that crashes its TaskTrackers is dispatched \
          indefinitely.";
-    TimeoutFromCreation "timeout_from_creation" promise 4 lts "W22" World "L5":
+    TimeoutFromCreation "timeout_from_creation" guarantee 4 lts "W22" World "L5":
         "The run timeout expires as soon as the execution starts, as if it were measured from \
          the job's creation.";
-    LostPushStaysLost "lost_push_stays_lost" promise 4 lts "W7 W8" Process "B4":
+    LostPushStaysLost "lost_push_stays_lost" guarantee 4 lts "W7 W8" Process "B4":
         "A lost push is neither resent nor detected.";
-    OwedNotReadAtStart "owed_not_read_at_start" promise 4 lts "W17" Process "F1":
+    OwedNotReadAtStart "owed_not_read_at_start" guarantee 4 lts "W17" Process "F1":
         "A restarted TaskTracker does not read its FailStore.";
-    LaterTermsKeepNoTime "later_terms_keep_no_time" promise 4 lts "W20" Process "L5":
+    LaterTermsKeepNoTime "later_terms_keep_no_time" guarantee 4 lts "W20" Process "L5":
         "Only the first leader checks for silent TaskTrackers; later leaders never do.";
-    RetryAfterCancel "retry_after_cancel" promise 5 lts "" World "C1":
+    RetryAfterCancel "retry_after_cancel" guarantee 5 lts "" World "C1":
         "A cancelled run that fails is retried (LTS requeued it).";
-    RetryOfSuspended "retry_of_suspended" promise 5 lts "" World "C5":
+    RetryOfSuspended "retry_of_suspended" guarantee 5 lts "" World "C5":
         "A run of a suspended job is retried immediately after it fails or is reclaimed.";
-    SuspendLeavesReady "suspend_leaves_ready" promise 5 lts "W14" World "C5":
+    SuspendLeavesReady "suspend_leaves_ready" guarantee 5 lts "W14" World "C5":
         "A job is marked as suspended, but its ready run stays in the queue.";
-    ReplaceRevives "replace_revives" promise 5 lts "" World "C5":
+    ReplaceRevives "replace_revives" guarantee 5 lts "" World "C5":
         "A submit that replaces a suspended job also resumes it (as in LTS).";
-    CancelledWhileExecuting "cancelled_while_executing" promise 5 lts "" World "C3":
+    CancelledWhileExecuting "cancelled_while_executing" guarantee 5 lts "" World "C3":
         "A cancel returns CANCELLED although the run is still executing.";
-    CancelledRunStays "cancelled_run_stays" promise 5 lts "" World "C1":
+    CancelledRunStays "cancelled_run_stays" guarantee 5 lts "" World "C1":
         "A ready run survives the cancellation of its job.";
-    ExecutingIsNotFound "executing_is_not_found" promise 5 lts "" World "C3":
+    ExecutingIsNotFound "executing_is_not_found" guarantee 5 lts "" World "C3":
         "A cancel returns NOT_FOUND for a job that is executing.";
-    TerminateIsSentOnce "terminate_is_sent_once" promise 5 lts "" Process "C4":
+    TerminateIsSentOnce "terminate_is_sent_once" guarantee 5 lts "" Process "C4":
         "A stop order is not resent to a TaskTracker that reconnects.";
-    AnswersNotFlushed "answers_not_flushed" promise 6 lts "W15" World "B2":
+    AnswersNotFlushed "answers_not_flushed" guarantee 6 lts "W15" World "B2":
         "Stored responses for request deduplication are not flushed to disk, so snapshots lack \
          them.";
-    FailStoreByTaskId "fail_store_by_task_id" promise 6 lts "W16" Sdk "F2":
+    FailStoreByTaskId "fail_store_by_task_id" guarantee 6 lts "W16" Sdk "F2":
         "A JobClient's FailStore uses the task id as its key, so submissions to two node \
          groups overwrite each other.";
-    FailStoreOfEachStart "fail_store_of_each_start" promise 6 lts "W17" Sdk "F2":
+    FailStoreOfEachStart "fail_store_of_each_start" guarantee 6 lts "W17" Sdk "F2":
         "A restarted JobClient gets a new identity and does not read its previous FailStore.";
-    ReplayUnderANewKey "replay_under_a_new_key" promise 6 lts "W15" Sdk "F2":
+    ReplayUnderANewKey "replay_under_a_new_key" guarantee 6 lts "W15" Sdk "F2":
         "A submission that may already have been applied is resent from the FailStore with a \
          new request id.";
-    UnknownToldAsNotApplied "unknown_told_as_not_applied" promise 6 lts "" Simulation "A2":
+    UnknownToldAsNotApplied "unknown_told_as_not_applied" guarantee 6 lts "" Simulation "A2":
         "A command whose leader was deposed is reported as never proposed, although its \
          outcome is unknown.";
-    ReadWithoutQuorum "read_without_quorum" promise 7 lts "" Process "A2":
+    ReadWithoutQuorum "read_without_quorum" guarantee 7 lts "" Process "A2":
         "A linearizable read does not confirm with a quorum that this node's tables are current.";
-    ListMissesWaiting "list_misses_waiting" promise 7 lts "" Process "Q1":
+    ListMissesWaiting "list_misses_waiting" guarantee 7 lts "" Process "Q1":
         "A listing that filters by state omits jobs that are waiting for a retry.";
-    ReplacedSessionHasNoEnd "replaced_session_has_no_end" promise 7 lts "" World "N1":
+    ReplacedSessionHasNoEnd "replaced_session_has_no_end" guarantee 7 lts "" World "N1":
         "A restarted TaskTracker replaces its old session, but the node history does not \
          record that session's end.";
-    ListPagesByOffset "list_pages_by_offset" promise 7 lts "" World "Q2":
+    ListPagesByOffset "list_pages_by_offset" guarantee 7 lts "" World "Q2":
         "A listing is paginated by offset instead of by the last key.";
-    NewLeaderDawdles "new_leader_dawdles" promise 8 lts "" Process "V1":
+    NewLeaderDawdles "new_leader_dawdles" guarantee 8 lts "" Process "V1":
         "A new leader starts working fifteen seconds after its election.";
-    FeedbackNotFlushed "feedback_not_flushed" promise 9 lts "W10" World "B5":
+    FeedbackNotFlushed "feedback_not_flushed" guarantee 9 lts "W10" World "B5":
         "Feedback is not flushed to disk together with the final state that it reports.";
-    FeedbackOfSuccessOnly "feedback_of_success_only" promise 9 lts "W10" World "B5":
+    FeedbackOfSuccessOnly "feedback_of_success_only" guarantee 9 lts "W10" World "B5":
         "Feedback is written when a result arrives instead of when a run ends, so runs that \
          die without a result get none.";
-    FailedHandlerIsAcknowledged "failed_handler_is_acknowledged" promise 9 lts "W18" Sdk "B5":
+    FailedHandlerIsAcknowledged "failed_handler_is_acknowledged" guarantee 9 lts "W18" Sdk "B5":
         "A JobClient acknowledges feedback although its handler failed.";
-    FailedFeedbackRestsForEver "failed_feedback_rests_for_ever" promise 9 lts "W21" World "B5":
+    FailedFeedbackRestsForEver "failed_feedback_rests_for_ever" guarantee 9 lts "W21" World "B5":
         "Feedback whose handler failed is not redelivered for weeks.";
 }
 
@@ -215,18 +215,24 @@ pub const fn is(_bug: Bug) -> bool {
 /// environment variable.
 #[cfg(feature = "planted-bugs")]
 pub fn is(bug: Bug) -> bool {
-    HERE.get().or(*CHOSEN) == Some(bug)
+    THREAD_BUG.get().or(*PROCESS_BUG) == Some(bug)
 }
 
 #[cfg(feature = "planted-bugs")]
 thread_local! {
-    static HERE: Cell<Option<Bug>> = const { Cell::new(None) };
+    static THREAD_BUG: Cell<Option<Bug>> = const { Cell::new(None) };
 }
 
 #[cfg(feature = "planted-bugs")]
-static CHOSEN: LazyLock<Option<Bug>> = LazyLock::new(|| {
+static PROCESS_BUG: LazyLock<Option<Bug>> = LazyLock::new(|| {
     let name = std::env::var(VARIABLE).ok().filter(|name| !name.is_empty())?;
-    Some(find(&name).unwrap_or_else(|| panic!("{VARIABLE}={name} is not a planted bug; `raftsman planted-bugs` lists them")).bug)
+    Some(
+        find(&name)
+            .unwrap_or_else(|| {
+                panic!("{VARIABLE}={name} is not a planted bug; `raftsman planted-bugs` lists them")
+            })
+            .bug,
+    )
 });
 
 /// Returns the bug that the environment variable selects for this process.
@@ -234,21 +240,21 @@ static CHOSEN: LazyLock<Option<Bug>> = LazyLock::new(|| {
 /// # Panics
 /// Panics if the variable names an unknown bug, so that a test cannot silently run without its bug.
 #[cfg(feature = "planted-bugs")]
-pub fn chosen() -> Option<&'static Planting> {
-    let chosen = (*CHOSEN)?;
-    ALL.iter().find(|planting| planting.bug == chosen)
+pub fn chosen() -> Option<&'static BugInfo> {
+    let chosen = (*PROCESS_BUG)?;
+    ALL.iter().find(|info| info.bug == chosen)
 }
 
 /// Returns the bug with this name.
 #[cfg(feature = "planted-bugs")]
-pub fn find(name: &str) -> Option<&'static Planting> {
-    ALL.iter().find(|planting| planting.name == name)
+pub fn find(name: &str) -> Option<&'static BugInfo> {
+    ALL.iter().find(|info| info.name == name)
 }
 
 /// Plants a bug in the current thread only. `None` removes it.
 #[cfg(feature = "planted-bugs")]
-pub fn plant_here(bug: Option<Bug>) {
-    HERE.set(bug);
+pub fn plant_in_thread(bug: Option<Bug>) {
+    THREAD_BUG.set(bug);
 }
 
 #[cfg(test)]
@@ -259,27 +265,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_promise_has_a_bug_and_every_bug_a_name_of_its_own() {
-        let names: BTreeSet<_> = ALL.iter().map(|planting| planting.name).collect();
+    fn every_guarantee_has_a_bug_and_names_are_unique() {
+        let names: BTreeSet<_> = ALL.iter().map(|info| info.name).collect();
         assert_eq!(names.len(), ALL.len());
-        let promises: BTreeSet<_> = ALL.iter().map(|planting| planting.promise).collect();
+        let promises: BTreeSet<_> = ALL.iter().map(|info| info.guarantee).collect();
         assert_eq!(promises, (1..=9).collect());
         assert!(ALL.len() >= 24, "only {} bugs", ALL.len());
     }
 
     #[test]
     fn the_page_lists_every_bug() {
-        const MADE: &str = "<!-- made from src/planted.rs: UPDATE_EXPECT=1 cargo test --lib planted -->\n";
+        const GENERATED_MARKER: &str =
+            "<!-- made from src/planted.rs: UPDATE_EXPECT=1 cargo test --lib planted -->\n";
         let page = include_str!("../docs/internals/planted-bugs.md");
-        let by_hand = page.split(MADE).next().expect("split gives at least one part");
+        let introduction = page.split(GENERATED_MARKER).next().expect("split gives at least one part");
         let mut page = format!(
-            "{by_hand}{MADE}\n| bug | guarantee | LTS | found in | checker | description \
+            "{introduction}{GENERATED_MARKER}\n| bug | guarantee | LTS | found in | checker | description \
              |\n|---|---|---|---|---|---|\n"
         );
-        for planting in ALL {
-            let Planting { name, promise, lts, lane, checker, breaks, .. } = planting;
-            let lane = lane.as_str();
-            writeln!(page, "| `{name}` | {promise} | {lts} | {lane} | {checker} | {breaks} |")
+        for info in ALL {
+            let BugInfo { name, guarantee, lts, suite, checker, description, .. } = info;
+            let suite = suite.as_str();
+            writeln!(page, "| `{name}` | {guarantee} | {lts} | {suite} | {checker} | {description} |")
                 .expect("writing to a String cannot fail");
         }
         expect_test::expect_file!["../docs/internals/planted-bugs.md"].assert_eq(&page);
@@ -287,11 +294,12 @@ mod tests {
 
     #[cfg(feature = "planted-bugs")]
     #[test]
-    fn a_bug_is_planted_in_the_thread_that_asked_and_nowhere_else() {
-        plant_here(Some(Bug::RipensEarly));
-        let elsewhere = std::thread::spawn(|| is(Bug::RipensEarly)).join().expect("the thread does not panic");
+    fn thread_local_bug_does_not_affect_other_threads() {
+        plant_in_thread(Some(Bug::RipensEarly));
+        let elsewhere =
+            std::thread::spawn(|| is(Bug::RipensEarly)).join().expect("the thread does not panic");
         assert!(is(Bug::RipensEarly) && !is(Bug::HalfABatch) && !elsewhere);
-        plant_here(None);
+        plant_in_thread(None);
         assert!(!is(Bug::RipensEarly));
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The minimum time between log lines for the same source and reason.
-const FOLDED_FOR: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of tracked sources. Rejections from further sources are counted but not logged.
 const SOURCES_MAX: usize = 256;
 /// The maximum number of handshake failure causes logged per source. With more than one, an operator who
@@ -23,31 +23,31 @@ pub const HANDSHAKE: &str = "handshake";
 
 /// The counts and the rate-limited log of the connections and requests that this process rejected.
 #[derive(Debug, Default)]
-pub struct Refusals(Mutex<Book>);
+pub struct RejectionLog(Mutex<LogState>);
 
 #[derive(Debug, Default)]
-struct Book {
+struct LogState {
     counts: BTreeMap<&'static str, u64>,
-    told: BTreeMap<Refused, Told>,
+    logged: BTreeMap<RejectionKey, LastLogged>,
 }
 
 /// The source address, the reason, and the cause if the reason can have several.
-type Refused = (Option<IpAddr>, &'static str, String);
+type RejectionKey = (Option<IpAddr>, &'static str, String);
 
 #[derive(Debug)]
-struct Told {
+struct LastLogged {
     at: Instant,
-    since: u64,
+    suppressed: u64,
 }
 
-impl Refusals {
+impl RejectionLog {
     /// Counts a rejection and logs it unless it is rate-limited. `reason` is one of a few fixed labels and
     /// `detail` is human-readable.
     pub fn note(&self, from: Option<IpAddr>, reason: &'static str, detail: impl fmt::Display) {
         let cause = if reason == HANDSHAKE { detail.to_string() } else { String::new() };
-        if let Some(since) = self.0.lock().note((from, reason, cause), Instant::now()) {
+        if let Some(suppressed) = self.0.lock().record((from, reason, cause), Instant::now()) {
             let from = from.map_or_else(|| "this process".into(), |from| from.to_string());
-            tracing::warn!(from, reason, %detail, folded = since, "refused");
+            tracing::warn!(from, reason, %detail, folded = suppressed, "refused");
         }
     }
 
@@ -57,31 +57,31 @@ impl Refusals {
     }
 }
 
-impl Book {
+impl LogState {
     /// Counts a rejection. If it should be logged now, returns the number of rejections suppressed since the
     /// previous log line.
-    fn note(&mut self, refused: Refused, now: Instant) -> Option<u64> {
-        let (from, reason, _) = refused;
+    fn record(&mut self, key: RejectionKey, now: Instant) -> Option<u64> {
+        let (from, reason, _) = key;
         *self.counts.entry(reason).or_default() += 1;
-        if let Some(told) = self.told.get_mut(&refused) {
-            if now.duration_since(told.at) < FOLDED_FOR {
-                told.since += 1;
+        if let Some(logged) = self.logged.get_mut(&key) {
+            if now.duration_since(logged.at) < LOG_INTERVAL {
+                logged.suppressed += 1;
                 return None;
             }
-            told.at = now;
-            return Some(std::mem::take(&mut told.since));
+            logged.at = now;
+            return Some(std::mem::take(&mut logged.suppressed));
         }
-        if self.told.len() >= SOURCES_MAX {
-            self.told.retain(|_, told| now.duration_since(told.at) < FOLDED_FOR);
+        if self.logged.len() >= SOURCES_MAX {
+            self.logged.retain(|_, logged| now.duration_since(logged.at) < LOG_INTERVAL);
         }
         let causes = self
-            .told
+            .logged
             .range((from, reason, String::new())..)
             .take_while(|((of, why, _), _)| (*of, *why) == (from, reason));
-        if causes.count() >= CAUSES_MAX || self.told.len() >= SOURCES_MAX {
+        if causes.count() >= CAUSES_MAX || self.logged.len() >= SOURCES_MAX {
             return None;
         }
-        self.told.insert(refused, Told { at: now, since: 0 });
+        self.logged.insert(key, LastLogged { at: now, suppressed: 0 });
         Some(0)
     }
 }
@@ -91,18 +91,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_source_is_told_once_a_minute_and_strangers_cannot_fill_the_log() {
-        let (mut book, begin) = (Book::default(), Instant::now());
+    fn each_source_is_logged_once_a_minute_and_cannot_flood_the_log() {
+        let (mut state, begin) = (LogState::default(), Instant::now());
         let from = |n: u32| Some(IpAddr::from(std::net::Ipv4Addr::from(n)));
-        let mut note = |n: u32, reason, cause: &str, now| book.note((from(n), reason, cause.to_owned()), now);
+        let mut note =
+            |n: u32, reason, cause: &str, now| state.record((from(n), reason, cause.to_owned()), now);
         assert_eq!(note(1, "tls", "", begin), Some(0));
         assert_eq!(note(1, "tls", "", begin), None);
         assert_eq!(note(1, "token", "", begin), Some(0), "a different reason is logged");
-        assert_eq!(note(1, "tls", "", begin + FOLDED_FOR), Some(1));
+        assert_eq!(note(1, "tls", "", begin + LOG_INTERVAL), Some(1));
         let causes = (0..100).filter(|n| note(2, HANDSHAKE, &n.to_string(), begin).is_some()).count();
         assert_eq!(causes, CAUSES_MAX, "different causes are logged up to the limit");
-        let told = (0..10_000).filter(|n| note(*n, "many", "", begin + FOLDED_FOR).is_some()).count();
-        assert!(told < SOURCES_MAX, "{told}");
-        assert_eq!(book.counts["many"], 10_000);
+        let logged = (0..10_000).filter(|n| note(*n, "many", "", begin + LOG_INTERVAL).is_some()).count();
+        assert!(logged < SOURCES_MAX, "{logged}");
+        assert_eq!(state.counts["many"], 10_000);
     }
 }

@@ -14,7 +14,7 @@ use std::process::{Child, ChildStdout, Command, Output, Stdio};
 const RAFTSMAN: &str = env!("CARGO_BIN_EXE_raftsman");
 
 /// A `raftsman dev` process, which is stopped at the end of the test.
-struct Dev {
+struct DevCluster {
     process: Child,
     stdout: BufReader<ChildStdout>,
     address: String,
@@ -24,12 +24,12 @@ struct Dev {
     _temporary: tempfile::TempDir,
 }
 
-impl Dev {
-    fn start() -> Dev {
-        Dev::start_with(&[])
+impl DevCluster {
+    fn start() -> DevCluster {
+        DevCluster::start_with(&[])
     }
 
-    fn start_with(more: &[&str]) -> Dev {
+    fn start_with(more: &[&str]) -> DevCluster {
         let temporary = tempfile::tempdir().expect("a temporary directory");
         let mut process = raftsman(&[&["dev", "--port", "0"], more].concat())
             .env("TMPDIR", temporary.path())
@@ -47,7 +47,7 @@ impl Dev {
         let banner = banner.unwrap_or_else(|| panic!("no address in:\n{told}"));
         let addresses = banner.split(", ").filter_map(|node| Some(node.split_once(' ')?.1.to_owned()));
         let addresses: Vec<String> = addresses.collect();
-        Dev { process, stdout, address: addresses[0].clone(), addresses, _temporary: temporary }
+        DevCluster { process, stdout, address: addresses[0].clone(), addresses, _temporary: temporary }
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
@@ -60,7 +60,7 @@ impl Dev {
     }
 }
 
-impl Drop for Dev {
+impl Drop for DevCluster {
     fn drop(&mut self) {
         // It may have ended by itself, and a test that fails has said why.
         let _gone = self.process.kill();
@@ -108,7 +108,7 @@ fn one_job_and_out() {
 
 #[test]
 fn a_job_is_submitted_waited_for_and_shown_in_every_format() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let (code, stdout, stderr) =
         dev.told(&["job", "submit", "echo", "--payload", "{\"hi\":1}", "--task-id", "t1", "--wait"]);
     assert_eq!(code, 0, "{stderr}");
@@ -146,7 +146,7 @@ fn what_nobody_answers_for_is_saved_seen_and_sent_later() {
     let json: serde_json::Value = serde_json::from_str(&json).expect("it is one JSON document");
     assert_eq!((code, json["outcome"].as_str()), (9, Some("SAVED_LOCALLY")));
 
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let (_, status, _) = dev.told(&["fail-store", "status", directory, "-o", "json"]);
     let status: serde_json::Value = serde_json::from_str(&status).expect("it is one JSON document");
     assert_eq!((status["waiting_jobs"].as_u64(), status["dead_letters"].as_u64()), (Some(2), Some(0)));
@@ -178,7 +178,7 @@ fn what_nobody_answers_for_is_saved_seen_and_sent_later() {
 
 #[test]
 fn every_exit_code_tells_what_happened() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let submit = |more: &[&str]| dev.told(&[&["job", "submit", "sh"], more].concat());
     // 7: the job ended unsuccessfully.
     let (code, stdout, _) = submit(&["--payload", "echo no >&2; exit 3", "--wait"]);
@@ -211,7 +211,7 @@ fn every_exit_code_tells_what_happened() {
 
 #[test]
 fn who_waits_too_short_learns_that_the_job_goes_on() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let line = ["job", "submit", "sh", "--payload", "sleep 1; echo over", "--task-id", "slow", "--wait"];
     let (code, _, stderr) = dev.told(&[&line[..], &["--wait-timeout", "10ms"]].concat());
     let (_, id, _) = dev.told(&["job", "list", "-o", "id"]);
@@ -229,7 +229,7 @@ fn who_waits_too_short_learns_that_the_job_goes_on() {
 
 #[test]
 fn a_job_is_addressed_by_its_name_in_its_group() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let named = |verb: &[&str]| dev.told(&[&["job"], verb, &["--task-id", "ship-1", "-g", "trade"]].concat());
     let submit = ["job", "submit", "echo", "-g", "trade", "--task-id", "ship-1", "--in", "1h"];
     assert_eq!(dev.told(&submit).0, 0);
@@ -257,7 +257,7 @@ fn a_job_is_addressed_by_its_name_in_its_group() {
 
 #[test]
 fn what_a_job_returns_comes_out_as_it_was() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     // Half a character, a number of 28 digits, and what no text has.
     let script = r"printf '4200001234202312251234567890'";
     let (code, stdout, stderr) =
@@ -277,7 +277,7 @@ fn what_a_job_returns_comes_out_as_it_was() {
 
 #[test]
 fn lists_show_the_last_runs_and_say_that_there_are_more() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let line = ["job", "submit", "sh", "--payload", "true", "--every", "100ms", "--count", "55"];
     let (_, stdout, _) = dev.told(&[&line[..], &["--allow-overlap"]].concat());
     let job = stdout.lines().nth(1).and_then(|row| row.split(' ').next()).expect("it is accepted").to_owned();
@@ -308,7 +308,7 @@ fn lists_show_the_last_runs_and_say_that_there_are_more() {
 
 #[test]
 fn a_time_without_an_offset_is_told_as_it_was_understood() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let line = ["job", "submit", "sh", "--at", "2031-04-05 06:07", "--task-id", "local", "-o", "id"];
     let local = raftsman(&line).env("RAFTSMAN_ADDR", &dev.address).env("TZ", "Asia/Shanghai").output();
     let (code, _, stderr) = told(local.expect("the binary is built"));
@@ -319,7 +319,7 @@ fn a_time_without_an_offset_is_told_as_it_was_understood() {
 
 #[test]
 fn alarms_are_listed_silenced_and_tried() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let (code, listed, stderr) = dev.told(&["alarm", "list", "--raised", "-o", "json"]);
     assert_eq!((code, listed.trim()), (0, "[]"), "{stderr}");
     let (code, _, stderr) = dev.told(&["alarm", "list", "--here"]);
@@ -346,7 +346,7 @@ fn alarms_are_listed_silenced_and_tried() {
 
 #[test]
 fn ctrl_c_ends_a_wait_with_130_and_dev_with_0() {
-    let mut dev = Dev::start();
+    let mut dev = DevCluster::start();
     let mut waits = raftsman(&["job", "submit", "sh", "--in", "1h", "--wait"])
         .env("RAFTSMAN_ADDR", &dev.address)
         .stderr(Stdio::piped())
@@ -432,7 +432,7 @@ fn a_configuration_is_explained_and_checked() {
 }
 
 /// What an import reports: its totals by outcome, and the outcome and job id of each row.
-fn imported(dev: &Dev, files: &[String], more: &[&str]) -> (i32, serde_json::Value) {
+fn imported(dev: &DevCluster, files: &[String], more: &[&str]) -> (i32, serde_json::Value) {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let report = folder.path().join("report.json").display().to_string();
     let mut line =
@@ -452,7 +452,7 @@ fn outcome<'a>(report: &'a serde_json::Value, task_id: &str) -> (&'a str, &'a st
 
 #[test]
 fn an_import_from_lts_twice_is_the_same_jobs_and_runs_nothing_again() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let folder = tempfile::tempdir().expect("a temporary directory");
     let due = folder.path().join("lts_wjq_default.csv");
     let row =
@@ -502,7 +502,7 @@ fn an_import_from_lts_twice_is_the_same_jobs_and_runs_nothing_again() {
 
 #[test]
 fn an_import_from_xxl_job_or_dkron_twice_is_the_same_jobs() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let folder = tempfile::tempdir().expect("a temporary directory");
     let list = || dev.told(&["job", "list", "--limit", "1000", "-o", "id"]).1;
     for (from, files, paused) in [

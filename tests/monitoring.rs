@@ -51,8 +51,9 @@ fn each_alert_has_a_section_that_says_what_to_do() {
     let alerts: Vec<&str> = rules.split("- alert: ").skip(1).collect();
     for alert in &alerts {
         let name = alert.lines().next().expect("split gives a line");
-        let (_, link) =
-            alert.split_once("docs/operations/monitoring.md#").unwrap_or_else(|| panic!("{name} has no runbook"));
+        let (_, link) = alert
+            .split_once("docs/operations/monitoring.md#")
+            .unwrap_or_else(|| panic!("{name} has no runbook"));
         let section = link.lines().next().expect("split gives a line");
         assert!(sections.contains(section), "docs/operations/monitoring.md has no section {section}");
         assert!(section.split("-and-").any(|part| part == name.to_lowercase()), "{name} leads to {section}");

@@ -11,7 +11,7 @@ use tokio::task::block_in_place;
 use tokio::time::Instant;
 
 use super::clock::monotonic_ns;
-use super::{JobTracker, Stage, pause};
+use super::{BenchCluster, JobTracker, pause};
 
 /// All members are up and no further behind than this before the next blow: what is on its way at a few hundred jobs/s.
 const LAG_MAX: u64 = 500;
@@ -20,7 +20,7 @@ pub(crate) const CALM_MS: u64 = 300;
 const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(30);
 
 /// Kills the leader; returns when. It is started again at once and has caught up when this returns.
-pub(crate) async fn kill(stage: &mut Stage) -> anyhow::Result<u64> {
+pub(crate) async fn kill(stage: &mut BenchCluster) -> anyhow::Result<u64> {
     let leader = leader(stage).await?;
     signal(&stage.jobtrackers[leader], Signal::KILL)?;
     let at = monotonic_ns();
@@ -37,7 +37,7 @@ pub(crate) async fn kill(stage: &mut Stage) -> anyhow::Result<u64> {
 
 /// Tells the leader to stop, as a service manager would; returns when. It is started again once it has, and has caught up when
 /// this returns.
-pub(crate) async fn stop(stage: &mut Stage) -> anyhow::Result<u64> {
+pub(crate) async fn stop(stage: &mut BenchCluster) -> anyhow::Result<u64> {
     let leader = leader(stage).await?;
     let process = &mut stage.jobtrackers[leader].process;
     let at = monotonic_ns();
@@ -55,7 +55,7 @@ pub(crate) fn signal(node: &JobTracker, signal: Signal) -> anyhow::Result<()> {
     node.process.signal(signal)
 }
 
-pub(crate) async fn leader(stage: &Stage) -> anyhow::Result<usize> {
+pub(crate) async fn leader(stage: &BenchCluster) -> anyhow::Result<usize> {
     let status = status(&stage.client).await?;
     let leads = |node: &pb::ClusterNode| node.role() == pb::NodeRole::Leader;
     let name = status.nodes.into_iter().find(leads).context("somebody leads")?.name;

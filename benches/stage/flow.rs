@@ -21,7 +21,7 @@ const PAYLOAD_WORDS: u64 = 25;
 
 /// The state of the generator between batches.
 #[derive(Debug)]
-pub(crate) struct Flow {
+pub(crate) struct JobStream {
     batch: usize,
     executing: usize,
     client: ClientId,
@@ -31,9 +31,9 @@ pub(crate) struct Flow {
     running: VecDeque<ExecutionId>,
 }
 
-impl Flow {
+impl JobStream {
     /// Opens the sessions, one command after the other.
-    pub(crate) fn open(batch: usize, executing: usize, mut apply: impl FnMut(Command) -> Reply) -> Flow {
+    pub(crate) fn open(batch: usize, executing: usize, mut apply: impl FnMut(Command) -> Reply) -> JobStream {
         let identity = Identity::new("w1").expect("a name");
         let client = match apply(Command::ClientOpen(ClientOpen { identity: identity.clone() })) {
             Reply::ClientOpened(client) => client,
@@ -42,16 +42,16 @@ impl Flow {
         let online = TrackerOnline {
             node_group: group(),
             identity,
-            start: 1,
+            incarnation: 1,
             capacity: CAPACITY,
             kinds: Vec::new(),
-            holds: Vec::new(),
+            held_executions: Vec::new(),
         };
         let session = match apply(Command::TrackerOnline(online)) {
             Reply::Online(session) => session,
             other => panic!("{other:?}"),
         };
-        Flow {
+        JobStream {
             batch,
             executing,
             client,
@@ -64,8 +64,8 @@ impl Flow {
 
     /// Task ids in no order, as UUIDs are.
     #[allow(dead_code, reason = "one of two benchmarks has them")]
-    pub(crate) fn with_random_ids(self, has_random_ids: bool) -> Flow {
-        Flow { has_random_ids, ..self }
+    pub(crate) fn with_random_ids(self, has_random_ids: bool) -> JobStream {
+        JobStream { has_random_ids, ..self }
     }
 
     /// The next batch is submitted, and as many runs are dispatched.
@@ -74,15 +74,18 @@ impl Flow {
         let numbers = first..first + self.batch as u64;
         let numbers = numbers.map(|number| if self.has_random_ids { scattered(number) } else { number });
         let submit = self.submit(numbers.map(|number| job(group(), number)).collect());
-        let want = u32::try_from(self.batch).expect("a batch");
-        vec![submit, Command::Dispatch(Dispatch { session: self.session, want })]
+        let runs_max = u32::try_from(self.batch).expect("a batch");
+        vec![submit, Command::Dispatch(Dispatch { session: self.session, runs_max })]
     }
 
     fn submit(&mut self, jobs: Vec<Arc<JobSpec>>) -> Command {
         self.batches += 1;
-        let request =
-            RequestKey::Session { client: self.client, sequence: self.batches, asks: Fingerprint::default() };
-        Command::Submit(Submit { request, jobs, refused: Vec::new() })
+        let request = RequestKey::Session {
+            client: self.client,
+            sequence: self.batches,
+            fingerprint: Fingerprint::default(),
+        };
+        Command::Submit(Submit { request, jobs, rejected: Vec::new() })
     }
 
     /// A job for a node group of its own, where nobody takes it.
@@ -92,7 +95,7 @@ impl Flow {
         self.submit(vec![job(group, 0)])
     }
 
-    /// What became of [`Flow::start`].
+    /// What became of [`JobStream::start`].
     pub(crate) fn started(&mut self, replies: &[Reply]) {
         let Some(Reply::Dispatched(dispatched)) = replies.last() else { panic!("{replies:?}") };
         self.running.extend(dispatched.pushes.iter().map(|push| push.execution));

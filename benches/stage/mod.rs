@@ -65,7 +65,7 @@ where
 
 /// The name, addresses and directory of a JobTracker, which stay the same across restarts.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct NodeLocation {
     pub(crate) name: String,
     pub(crate) client: String,
     peer: String,
@@ -74,13 +74,13 @@ pub(crate) struct Place {
 
 #[derive(Debug)]
 pub(crate) struct JobTracker {
-    pub(crate) place: Place,
+    pub(crate) place: NodeLocation,
     pub(crate) process: Process,
 }
 
 /// The JobTrackers of a benchmark, and a client for them.
 #[derive(Debug)]
-pub(crate) struct Stage {
+pub(crate) struct BenchCluster {
     pub(crate) jobtrackers: Vec<JobTracker>,
     pub(crate) client: JobClient,
     /// What programs show to JobTrackers that ask who calls.
@@ -94,16 +94,16 @@ pub(crate) fn title(bench: &str) -> String {
     format!("\"bench\":\"{bench}\",\"config\":\"{}\"", Config::default().hash())
 }
 
-impl Stage {
+impl BenchCluster {
     /// Three JobTrackers that are one cluster, and a client that reaches its leader.
-    pub(crate) async fn set() -> anyhow::Result<Stage> {
+    pub(crate) async fn set() -> anyhow::Result<BenchCluster> {
         println!("settings: the shipped defaults, {}", Config::default().hash());
         let dir = tempfile::Builder::new().prefix("raftsman-bench").tempdir()?;
         let mut jobtrackers = Vec::new();
         for number in 1..=3 {
             let [client, peer] = [free_address()?, free_address()?];
             let name = format!("n{number}");
-            let place = Place { dir: dir.path().join(&name), name, client, peer };
+            let place = NodeLocation { dir: dir.path().join(&name), name, client, peer };
             let process = place.start()?;
             jobtrackers.push(JobTracker { place, process });
         }
@@ -115,7 +115,7 @@ impl Stage {
         };
         let access = token.iter().fold(Access::new(), |access, token| access.token(token));
         let client = JobClient::builder().addresses(client_addresses(&jobtrackers)).access(access);
-        Ok(Stage { client: client.connect().await?, jobtrackers, token, trackers_made: 0, dir })
+        Ok(BenchCluster { client: client.connect().await?, jobtrackers, token, trackers_made: 0, dir })
     }
 
     /// A TaskTracker of a group; it runs every job as a no-op.
@@ -130,7 +130,7 @@ impl Stage {
     }
 }
 
-impl Stage {
+impl BenchCluster {
     /// Lets jobs pass through that are not measured, until `load` has made so many; their rows stay, as those of a cluster that has
     /// run for long.
     pub(crate) async fn pass(&mut self, load: &Load, group: &str, jobs: u64) -> anyhow::Result<()> {
@@ -168,7 +168,7 @@ impl Stage {
     }
 }
 
-impl Place {
+impl NodeLocation {
     /// Starts the JobTracker on what its directory holds, and waits until it listens. The client's tasks go on meanwhile.
     pub(crate) fn start(&self) -> anyhow::Result<Process> {
         let build = option(BUILD, String::new())?;

@@ -17,7 +17,7 @@ const PAUSE_NS: u64 = 20_000_000;
 
 /// A running measurement of fsync latency.
 #[derive(Debug)]
-pub(crate) struct Probe {
+pub(crate) struct DiskProbe {
     stop: mpsc::Sender<()>,
     syncs: JoinHandle<std::io::Result<Vec<u64>>>,
     began_ns: u64,
@@ -25,14 +25,14 @@ pub(crate) struct Probe {
 
 /// The disk stalls that a probe observed.
 #[derive(Debug)]
-pub(crate) struct Pauses {
+pub(crate) struct DiskStalls {
     /// Of all the time.
     pub(crate) percent: f64,
     pub(crate) longest_ms: f64,
 }
 
-impl Probe {
-    pub(crate) fn start() -> std::io::Result<Probe> {
+impl DiskProbe {
+    pub(crate) fn start() -> std::io::Result<DiskProbe> {
         let mut file = tempfile::tempfile()?;
         let (stop, stopped) = mpsc::channel();
         let syncs = thread::spawn(move || {
@@ -45,19 +45,19 @@ impl Probe {
             }
             Ok(took)
         });
-        Ok(Probe { stop, syncs, began_ns: monotonic_ns() })
+        Ok(DiskProbe { stop, syncs, began_ns: monotonic_ns() })
     }
 
-    pub(crate) fn end(self) -> std::io::Result<Pauses> {
+    pub(crate) fn end(self) -> std::io::Result<DiskStalls> {
         drop(self.stop);
         let took = self.syncs.join().expect("it does not panic")?;
         let paused: u64 = took.iter().filter(|ns| **ns > PAUSE_NS).sum();
         let percent = 100.0 * paused as f64 / (monotonic_ns() - self.began_ns) as f64;
-        Ok(Pauses { percent, longest_ms: Times::of_ns(took).max() })
+        Ok(DiskStalls { percent, longest_ms: Times::of_ns(took).max() })
     }
 }
 
-impl fmt::Display for Pauses {
+impl fmt::Display for DiskStalls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the disk paused for {:.1} % of the time, {:.0} ms at most", self.percent, self.longest_ms)
     }

@@ -22,13 +22,13 @@ pub(crate) struct Start {
 /// On disk, so that a long run does not look as if the TaskTracker grew.
 #[derive(Debug)]
 pub(crate) struct Starts {
-    seen: Mutex<Seen>,
+    seen: Mutex<StartLog>,
     moved: Notify,
 }
 
 /// The job starts that have been recorded so far.
 #[derive(Debug)]
-struct Seen {
+struct StartLog {
     all: BufWriter<File>,
     /// A bit for each job number, in words of 64. A table of all numbers would hold up the starts while it grows.
     started: BTreeMap<u64, u64>,
@@ -36,7 +36,7 @@ struct Seen {
     until: Option<u64>,
 }
 
-impl Seen {
+impl StartLog {
     fn is_enough(&self) -> bool {
         self.until.is_some_and(|until| self.distinct >= until)
     }
@@ -47,7 +47,7 @@ impl Starts {
     pub(crate) fn into_file(file: &Path) -> std::io::Result<Starts> {
         file.parent().map_or(Ok(()), std::fs::create_dir_all)?;
         let all = BufWriter::new(File::create(file)?);
-        let seen = Seen { all, started: BTreeMap::new(), distinct: 0, until: None };
+        let seen = StartLog { all, started: BTreeMap::new(), distinct: 0, until: None };
         Ok(Starts { seen: Mutex::new(seen), moved: Notify::new() })
     }
 

@@ -6,11 +6,11 @@ use anyhow::Context as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::Stage;
+use super::BenchCluster;
 
 /// The write statistics, summed over all JobTrackers.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Writes {
+pub(crate) struct WriteStats {
     pub(crate) syncs: u64,
     pub(crate) log_bytes: u64,
     /// Rows of the state's database, deletions included.
@@ -21,11 +21,11 @@ pub(crate) struct Writes {
     pub(crate) entries: u64,
 }
 
-impl Sub for Writes {
-    type Output = Writes;
+impl Sub for WriteStats {
+    type Output = WriteStats;
 
-    fn sub(self, before: Writes) -> Writes {
-        Writes {
+    fn sub(self, before: WriteStats) -> WriteStats {
+        WriteStats {
             syncs: self.syncs - before.syncs,
             log_bytes: self.log_bytes - before.log_bytes,
             rows: self.rows - before.rows,
@@ -35,10 +35,10 @@ impl Sub for Writes {
     }
 }
 
-impl Stage {
+impl BenchCluster {
     /// Up to now.
-    pub(crate) async fn writes(&self) -> anyhow::Result<Writes> {
-        let mut all = Writes::default();
+    pub(crate) async fn writes(&self) -> anyhow::Result<WriteStats> {
+        let mut all = WriteStats::default();
         for node in &self.jobtrackers {
             let page = page(&node.place.client).await?;
             all.syncs += value(&page, "raftsman_log_syncs_total")?;

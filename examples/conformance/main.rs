@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use raftsman::client::{CancelAnswer, ClientError, JobHandle};
+use raftsman::client::{CancelResult, ClientError, JobHandle};
 use raftsman::{JobClient, TaskTracker, shutdown_signal};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
@@ -89,7 +89,7 @@ impl Driver {
             client = client.identity(identity);
         }
         if let Some(patience) = patience {
-            client = client.patience(patience);
+            client = client.request_timeout(patience);
         }
         Ok(self.clients.entry(patience).or_insert(client.open()?).clone())
     }
@@ -148,10 +148,10 @@ async fn answer(client: &JobClient, line: &Value) -> Result<Value, ClientError> 
             json!({ "state": state, "result_base64": base64(&run.result), "failure": run.error })
         }
         "cancel" => json!({ "job_id": job_id, "outcome": match client.cancel(job_id).await? {
-            CancelAnswer::Cancelled { .. } => "CANCELLED",
-            CancelAnswer::CancelRequested { .. } => "CANCEL_REQUESTED",
-            CancelAnswer::AlreadyFinished { .. } => "ALREADY_FINISHED",
-            CancelAnswer::NotFound => "NOT_FOUND",
+            CancelResult::Cancelled { .. } => "CANCELLED",
+            CancelResult::CancelRequested { .. } => "CANCEL_REQUESTED",
+            CancelResult::AlreadyFinished { .. } => "ALREADY_FINISHED",
+            CancelResult::NotFound => "NOT_FOUND",
         } }),
         "terminate" => {
             let answer = client.terminate(text(line, "run_id"), text(line, "reason")).await?;

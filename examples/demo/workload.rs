@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use raftsman::client::{CancelAnswer, Submit, SubmitOutcome};
+use raftsman::client::{CancelResult, Submit, SubmitOutcome};
 use raftsman::domain::{Clock as _, SystemClock, Timestamp};
 use raftsman::{JobClient, JobHandle, Retry};
 
@@ -129,7 +129,7 @@ impl Workload {
         let waiting = self.job("unwanted", "").run_in(Duration::from_secs(3600));
         let job = self.awkward("unwanted", What::CancelledWaiting, waiting).await?;
         let answer = job.cancel().await.context("cannot cancel a job that waits")?;
-        if !matches!(answer, CancelAnswer::Cancelled { .. }) {
+        if !matches!(answer, CancelResult::Cancelled { .. }) {
             self.problems.push(format!("cancelling a job that waits was answered by {answer:?}"));
         }
         Ok(())
@@ -145,7 +145,7 @@ impl Workload {
         let job = self.awkward("long", What::CancelledRunning, long).await?;
         self.effects.reach("long", 1).await;
         let answer = job.cancel().await.context("cannot cancel a job that runs")?;
-        if !matches!(answer, CancelAnswer::CancelRequested { .. }) {
+        if !matches!(answer, CancelResult::CancelRequested { .. }) {
             self.problems.push(format!("cancelling a job that runs was answered by {answer:?}"));
         }
         Ok(())
@@ -160,7 +160,7 @@ impl Workload {
             self.submitted.iter_mut().find(|job| kind(&job.task_id) == "cron").context("there is a cron")?;
         cron.what = What::Cron { cancelled: Some(SystemClock.wall()) };
         let answer = self.client.cancel(cron.job_id.as_str()).await.context("cannot cancel the cron")?;
-        if !matches!(answer, CancelAnswer::Cancelled { .. } | CancelAnswer::CancelRequested { .. }) {
+        if !matches!(answer, CancelResult::Cancelled { .. } | CancelResult::CancelRequested { .. }) {
             self.problems.push(format!("cancelling the cron was answered by {answer:?}"));
         }
         Ok(())

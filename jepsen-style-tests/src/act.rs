@@ -6,12 +6,12 @@ use serde_json::Value;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::client::{Task, timed};
+use crate::client::{JobHandle, timed};
 use crate::generator::answer;
 
 /// An action that a client can perform on a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
+pub(crate) enum ActionKind {
     Suspend,
     Resume,
     Trigger,
@@ -20,7 +20,7 @@ pub(crate) enum Act {
 
 /// The result of a job action, in the form that the history records.
 #[derive(Clone, Debug)]
-pub(crate) struct Acted {
+pub(crate) struct ActionOutcome {
     pub(crate) word: Value,
     pub(crate) committed: Option<pb::Committed>,
 }
@@ -30,42 +30,42 @@ macro_rules! call {
     ($jobs:ident.$call:ident, $task:ident, $idempotency:ident, $target:ident in $request:ident, $word:path) => {{
         let target = match &$task.job_id {
             Some(id) => pb::$target::Target::JobId(id.clone()),
-            None => pb::$target::Target::Task($task.key()),
+            None => pb::$target::Target::JobHandle($task.key()),
         };
         let request =
             pb::$request { target: Some(target), idempotency: $idempotency, ..pb::$request::default() };
         let answer = $jobs.$call(timed(request)).await?.into_inner();
-        Ok(Acted { word: $word(&answer), committed: answer.committed })
+        Ok(ActionOutcome { word: $word(&answer), committed: answer.committed })
     }};
 }
 
-impl Act {
+impl ActionKind {
     pub(crate) fn word(self) -> &'static str {
         match self {
-            Act::Suspend => "suspend",
-            Act::Resume => "resume",
-            Act::Trigger => "trigger",
-            Act::Delete => "delete",
+            ActionKind::Suspend => "suspend",
+            ActionKind::Resume => "resume",
+            ActionKind::Trigger => "trigger",
+            ActionKind::Delete => "delete",
         }
     }
 
     pub(crate) async fn call(
         self,
         jobs: &mut JobServiceClient<Channel>,
-        task: &Task,
+        task: &JobHandle,
         idempotency: Option<pb::Idempotency>,
-    ) -> Result<Acted, Status> {
+    ) -> Result<ActionOutcome, Status> {
         match self {
-            Act::Suspend => {
+            ActionKind::Suspend => {
                 call!(jobs.suspend, task, idempotency, suspend_request in SuspendRequest, answer::suspended)
             }
-            Act::Resume => {
+            ActionKind::Resume => {
                 call!(jobs.resume, task, idempotency, resume_request in ResumeRequest, answer::resumed)
             }
-            Act::Trigger => {
+            ActionKind::Trigger => {
                 call!(jobs.trigger, task, idempotency, trigger_request in TriggerRequest, answer::triggered)
             }
-            Act::Delete => {
+            ActionKind::Delete => {
                 call!(jobs.delete, task, idempotency, delete_request in DeleteRequest, answer::deleted)
             }
         }

@@ -36,17 +36,17 @@ pub(crate) fn channel(address: &str) -> Channel {
 
 /// A client for administrative calls, with a channel to each JobTracker.
 #[derive(Debug)]
-pub(crate) struct Admin {
+pub(crate) struct AdminClient {
     nodes: Vec<Arc<JobTracker>>,
     channels: BTreeMap<String, Channel>,
 }
 
-impl Admin {
+impl AdminClient {
     /// Guests are members for a while only: they are asked who leads, and need not agree.
-    pub(crate) fn of(nodes: &[Arc<JobTracker>], guests: &[Arc<JobTracker>]) -> Admin {
+    pub(crate) fn of(nodes: &[Arc<JobTracker>], guests: &[Arc<JobTracker>]) -> AdminClient {
         let all = nodes.iter().chain(guests);
         let channels = all.map(|node| (node.name.clone(), channel(&node.client))).collect();
-        Admin { nodes: nodes.to_vec(), channels }
+        AdminClient { nodes: nodes.to_vec(), channels }
     }
 
     pub(crate) fn channel(&self, node: &str) -> Channel {

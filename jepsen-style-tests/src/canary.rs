@@ -14,15 +14,15 @@ const LATE: Duration = Duration::from_millis(250);
 
 /// The canary threads. They run until this value is dropped.
 #[derive(Debug)]
-pub(crate) struct Canaries {
+pub(crate) struct StallDetector {
     over: Arc<AtomicBool>,
     stalled_ms: Vec<Arc<AtomicU64>>,
 }
 
-impl Canaries {
+impl StallDetector {
     /// # Errors
     /// If the machine has no threads left.
-    pub(crate) fn sing() -> anyhow::Result<Canaries> {
+    pub(crate) fn sing() -> anyhow::Result<StallDetector> {
         let over = Arc::new(AtomicBool::new(false));
         let mut stalled_ms = Vec::new();
         for _ in 0..std::thread::available_parallelism()?.get() {
@@ -32,7 +32,7 @@ impl Canaries {
             let sing = move || runtime.block_on(one(&over, &stalled));
             std::thread::Builder::new().name("canary".into()).spawn(sing)?;
         }
-        Ok(Canaries { over, stalled_ms })
+        Ok(StallDetector { over, stalled_ms })
     }
 
     /// How long the one that was kept waiting most was late beyond what is usual, all in all.
@@ -41,7 +41,7 @@ impl Canaries {
     }
 }
 
-impl Drop for Canaries {
+impl Drop for StallDetector {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
     }

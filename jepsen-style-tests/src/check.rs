@@ -11,7 +11,7 @@ use anyhow::Context as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::checker::{Case, CrashMarker, Evidence, Judged, Verdict, check};
+use crate::checker::{Analysis, CrashMarker, Evidence, RuleFinding, Verdict, check};
 use crate::history::{Event, EventKind, RunInfo, Save, SaveEvent};
 
 /// Logical processes of submissions through a FailStore count from here.
@@ -19,7 +19,7 @@ const FIRST_OF_SAVES: u64 = 1 << 40;
 
 /// The arguments of `jst check`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Check {
+pub(crate) struct CheckArgs {
     /// The directory of the test run.
     dir: PathBuf,
     /// Also write `report.html` into that directory.
@@ -27,7 +27,7 @@ pub(crate) struct Check {
     report: bool,
 }
 
-impl Check {
+impl CheckArgs {
     /// 0 is valid, 1 invalid, 2 unknown.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
         Ok(exit_code(judge(&self.dir, self.report)?))
@@ -49,7 +49,7 @@ pub(crate) fn exit_code(verdict: Verdict) -> ExitCode {
 /// If there is no run that can be read, or the results cannot be written.
 pub(crate) fn judge(dir: &Path, report: bool) -> anyhow::Result<Verdict> {
     let evidence = load(dir)?;
-    let case = Case::new(&evidence);
+    let case = Analysis::new(&evidence);
     let (verdict, judged) = check(&case);
     print!("{}", table(verdict, &judged));
     let path = dir.join("results.json");
@@ -86,8 +86,8 @@ struct RuleResult<'a> {
     doubts: &'a [String],
 }
 
-fn results<'a>(evidence: &'a Evidence, verdict: Verdict, judged: &'a [Judged]) -> Results<'a> {
-    let rules = judged.iter().map(|Judged { rule, finding }| RuleResult {
+fn results<'a>(evidence: &'a Evidence, verdict: Verdict, judged: &'a [RuleFinding]) -> Results<'a> {
+    let rules = judged.iter().map(|RuleFinding { rule, finding }| RuleResult {
         id: rule.id,
         name: rule.name,
         promise: rule.promise,
@@ -111,9 +111,9 @@ pub(crate) fn word(verdict: Verdict) -> &'static str {
 }
 
 /// One line a rule, then the worst example or doubt of those that are not valid.
-pub(crate) fn table(verdict: Verdict, judged: &[Judged]) -> String {
+pub(crate) fn table(verdict: Verdict, judged: &[RuleFinding]) -> String {
     let mut text = String::new();
-    for Judged { rule, finding } in judged {
+    for RuleFinding { rule, finding } in judged {
         let counts: Vec<String> = finding.counts.iter().map(|(what, n)| format!("{n} {what}")).collect();
         text += &format!("{:<3} {:<22} {:<13} ", rule.id, rule.name, word(finding.verdict()));
         text += &format!("{:>7} checked  {}\n", finding.checked, counts.join(", "));
@@ -134,20 +134,20 @@ fn load(dir: &Path) -> anyhow::Result<Evidence> {
     let text = fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
     let info: RunInfo = serde_json::from_str(&text).with_context(|| format!("reading {}", path.display()))?;
     let mut unreadable = Vec::new();
-    let mut history: Vec<Event> = lines(&dir.join("history.jsonl"), Missing::IsWrong, &mut unreadable);
-    let execs = lines(&dir.join("exec.jsonl"), Missing::IsEmpty, &mut unreadable);
-    let effects = lines(&dir.join("effects.jsonl"), Missing::IsEmpty, &mut unreadable);
-    let heard = lines(&dir.join("heard.jsonl"), Missing::IsEmpty, &mut unreadable);
-    let faults = lines(&dir.join("nemesis.jsonl"), Missing::IsEmpty, &mut unreadable);
-    let saves: Vec<Save> = lines(&dir.join("saves.jsonl"), Missing::IsEmpty, &mut unreadable);
-    let digests = lines(&dir.join("digests.jsonl"), Missing::IsEmpty, &mut unreadable);
+    let mut history: Vec<Event> = lines(&dir.join("history.jsonl"), IfMissing::IsWrong, &mut unreadable);
+    let execs = lines(&dir.join("exec.jsonl"), IfMissing::IsEmpty, &mut unreadable);
+    let effects = lines(&dir.join("effects.jsonl"), IfMissing::IsEmpty, &mut unreadable);
+    let heard = lines(&dir.join("heard.jsonl"), IfMissing::IsEmpty, &mut unreadable);
+    let faults = lines(&dir.join("nemesis.jsonl"), IfMissing::IsEmpty, &mut unreadable);
+    let saves: Vec<Save> = lines(&dir.join("saves.jsonl"), IfMissing::IsEmpty, &mut unreadable);
+    let digests = lines(&dir.join("digests.jsonl"), IfMissing::IsEmpty, &mut unreadable);
     history.extend(as_operations(&saves));
     history.sort_by_key(|event| event.t);
     let mut logs = BTreeMap::new();
     let mut crashes = Vec::new();
     for node in info.nodes.iter().chain(&info.guests) {
         let of_node = dir.join("nodes").join(node);
-        let log = lines(&of_node.join("log.jsonl"), Missing::IsWrong, &mut unreadable);
+        let log = lines(&of_node.join("log.jsonl"), IfMissing::IsWrong, &mut unreadable);
         logs.insert(node.clone(), log);
         for name in ["jobtracker.log", "stderr.log"] {
             crashes.extend(crash_markers(node, &of_node.join(name)));
@@ -196,17 +196,17 @@ fn task_trackers(dir: &Path) -> Vec<(String, PathBuf)> {
 
 /// Whether a missing file is an error or is treated as empty.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Missing {
+enum IfMissing {
     IsWrong,
     IsEmpty,
 }
 
-fn lines<T: DeserializeOwned>(path: &Path, missing: Missing, unreadable: &mut Vec<String>) -> Vec<T> {
+fn lines<T: DeserializeOwned>(path: &Path, missing: IfMissing, unreadable: &mut Vec<String>) -> Vec<T> {
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) => {
             let absent = error.kind() == std::io::ErrorKind::NotFound;
-            if !absent || missing == Missing::IsWrong {
+            if !absent || missing == IfMissing::IsWrong {
                 unreadable.push(format!("{}: {error}", path.display()));
             }
             return Vec::new();

@@ -10,12 +10,12 @@ use tokio::time::Instant;
 
 use crate::checker::Verdict;
 use crate::doctor::ask;
-use crate::failpoints::Failpoints;
-use crate::hunt::Planted;
-use crate::launch::{Launch, Ran};
-use crate::nemesis::Family;
+use crate::failpoints::FailpointsArgs;
+use crate::hunt::PlantedArgs;
+use crate::launch::{RunOutcome, RunRequest};
+use crate::nemesis::Nemesis;
 use crate::product;
-use crate::soak::{Deck, draw};
+use crate::soak::{NemesisDeck, draw};
 use crate::workload::Workload;
 
 /// Under faults; booting, draining and reading back take as long again.
@@ -28,7 +28,7 @@ const BUGS: usize = 2;
 
 /// The arguments of `jst ci`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct Ci {
+pub(crate) struct CiArgs {
     /// Time budget in seconds. A cluster test starts only if it can finish within it. Planted bugs take
     /// additional time.
     #[arg(long, default_value_t = 480)]
@@ -52,20 +52,20 @@ pub(crate) struct Ci {
 
 /// The numbers of passed, failed and skipped tests.
 #[derive(Debug, Default)]
-struct Count {
+struct TestCounts {
     passed: Vec<String>,
     failed: Vec<String>,
     skipped: Vec<String>,
 }
 
-impl Ci {
+impl CiArgs {
     /// Does it; says whether nothing failed.
     ///
     /// # Errors
     /// If a run cannot be started at all.
     pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<bool> {
         println!("seed {}", self.seed);
-        let mut count = Count::default();
+        let mut count = TestCounts::default();
         let (allowed, no_cluster) = self.allowed(&mut count).await?;
         match no_cluster {
             None => self.clusters(binary, &allowed, &mut count).await?,
@@ -77,8 +77,8 @@ impl Ci {
     }
 
     /// The faults that can be had; and why there can be no cluster, if so.
-    async fn allowed(&self, count: &mut Count) -> anyhow::Result<(Vec<Family>, Option<&'static str>)> {
-        let findings = ask(Family::of_the_shipped()).await?;
+    async fn allowed(&self, count: &mut TestCounts) -> anyhow::Result<(Vec<Nemesis>, Option<&'static str>)> {
+        let findings = ask(Nemesis::of_the_shipped()).await?;
         let mut allowed = Vec::new();
         for finding in findings {
             match finding.problem {
@@ -88,11 +88,16 @@ impl Ci {
         }
         // A kill needs no more than a stage: namespaces and mounts.
         let no_cluster =
-            (!allowed.contains(&Family::Kill)).then_some("no namespaces or mounts; see jst doctor");
+            (!allowed.contains(&Nemesis::Kill)).then_some("no namespaces or mounts; see jst doctor");
         Ok((allowed, no_cluster))
     }
 
-    async fn clusters(&self, binary: &Path, allowed: &[Family], count: &mut Count) -> anyhow::Result<()> {
+    async fn clusters(
+        &self,
+        binary: &Path,
+        allowed: &[Nemesis],
+        count: &mut TestCounts,
+    ) -> anyhow::Result<()> {
         let began = Instant::now();
         let until = Duration::from_secs(self.seconds);
         match product::failpoints(&self.hurt_binary).await {
@@ -101,14 +106,14 @@ impl Ci {
         }
         let mut workloads = Workload::ALL.to_vec();
         Rng::with_seed(self.seed).shuffle(&mut workloads);
-        let mut deck = Deck::of(self.seed, allowed.to_vec());
+        let mut deck = NemesisDeck::of(self.seed, allowed.to_vec());
         for (number, workload) in workloads.into_iter().cycle().enumerate() {
             if began.elapsed() + RUN_TAKES > until {
                 break;
             }
             let seed = self.seed.wrapping_add(number as u64);
             let order = draw(seed, Some(workload), &mut deck);
-            let launch = Launch {
+            let launch = RunRequest {
                 workload,
                 families: order.families,
                 told: Vec::new(),
@@ -124,9 +129,9 @@ impl Ci {
 
     /// Once more if nobody knows what it was. A place that a slow machine did not reach in time is no fault of the product's:
     /// `jst failpoints` fails for it.
-    async fn failpoints(&self, count: &mut Count) -> anyhow::Result<()> {
+    async fn failpoints(&self, count: &mut TestCounts) -> anyhow::Result<()> {
         let some = |dir: &str| {
-            Failpoints::some(FAILPOINTS, self.seed, FAILPOINTS_TIME_S, self.dir.join(dir))
+            FailpointsArgs::some(FAILPOINTS, self.seed, FAILPOINTS_TIME_S, self.dir.join(dir))
                 .run(&self.hurt_binary)
         };
         let mut outcome = some("failpoints").await?;
@@ -141,7 +146,7 @@ impl Ci {
     }
 
     /// Once more if nobody knows what it was.
-    async fn one(&self, binary: &Path, launch: &Launch, count: &mut Count) -> anyhow::Result<()> {
+    async fn one(&self, binary: &Path, launch: &RunRequest, count: &mut TestCounts) -> anyhow::Result<()> {
         let name = format!("{}-{}", launch.workload.name(), launch.seed);
         let mut ran = launch.run(binary, &self.dir.join(&name)).await?;
         let mut told = name.clone();
@@ -155,12 +160,12 @@ impl Ci {
         Ok(())
     }
 
-    async fn bugs(&self, clusters: bool, count: &mut Count) -> anyhow::Result<()> {
+    async fn bugs(&self, clusters: bool, count: &mut TestCounts) -> anyhow::Result<()> {
         let mut lanes = vec!["world".to_owned()];
         lanes.extend(clusters.then(|| "process".to_owned()));
         lanes.extend(self.simulation.is_some().then(|| "simulation".to_owned()));
         let dir = self.dir.join("planted");
-        let hunt = Planted::some(BUGS, lanes, self.seed, self.simulation.clone(), dir);
+        let hunt = PlantedArgs::some(BUGS, lanes, self.seed, self.simulation.clone(), dir);
         if let Err(error) = product::planted_bugs(&self.hurt_binary).await {
             count.skip(format!("{BUGS} planted bugs: {error:#}"));
             return Ok(());
@@ -174,11 +179,11 @@ impl Ci {
     }
 }
 
-fn is_valid(ran: &Ran) -> bool {
+fn is_valid(ran: &RunOutcome) -> bool {
     ran.verdict == Verdict::Valid
 }
 
-impl Count {
+impl TestCounts {
     fn skip(&mut self, what: String) {
         println!("SKIPPED {what}");
         self.skipped.push(what);

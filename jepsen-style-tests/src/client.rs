@@ -8,19 +8,19 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use raftsman::wire::pb::job_service_client::JobServiceClient;
-use raftsman::wire::{Certainty, Fault, LOG_INDEX_TRAILER, Reason, pb};
+use raftsman::wire::{Certainty, LOG_INDEX_TRAILER, Reason, RpcError, pb};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::act::{Act, Acted};
+use crate::act::{ActionKind, ActionOutcome};
 use crate::admin::channel;
 use crate::generator::answer;
 use crate::generator::spec::to_json;
 use crate::history::{Event, EventKind};
-use crate::record::Record;
+use crate::record::Recorder;
 
 /// One try.
 const TRY_PATIENCE: Duration = Duration::from_secs(1);
@@ -34,8 +34,8 @@ const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// The state that all clients of a test run share.
 #[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) history: Record,
+pub(crate) struct SharedClientState {
+    pub(crate) history: Recorder,
     processes: AtomicU64,
     requests: AtomicU64,
     /// Operations that were answered.
@@ -48,58 +48,58 @@ pub(crate) struct Shared {
     pub(crate) inherited: AtomicU64,
 }
 
-impl Shared {
-    pub(crate) fn new(history: Record) -> Shared {
+impl SharedClientState {
+    pub(crate) fn new(history: Recorder) -> SharedClientState {
         let [processes, requests, answered, refused, unknown, changes, inherited] =
             [0; 7].map(AtomicU64::new);
-        Shared { history, processes, requests, answered, refused, unknown, changes, inherited }
+        SharedClientState { history, processes, requests, answered, refused, unknown, changes, inherited }
     }
 }
 
 /// A JobTracker that a client can call, and the gRPC channel to it.
 #[derive(Clone, Debug)]
-pub(crate) struct Door {
+pub(crate) struct NodeChannel {
     pub(crate) node: String,
     pub(crate) address: String,
     pub(crate) channel: Channel,
 }
 
-impl Door {
-    pub(crate) fn new(node: String, address: String) -> Door {
+impl NodeChannel {
+    pub(crate) fn new(node: String, address: String) -> NodeChannel {
         let channel = channel(&address);
-        Door { node, address, channel }
+        NodeChannel { node, address, channel }
     }
 }
 
 /// Reports whether a nemesis has currently killed the clients of a host.
-pub(crate) type Mortality = watch::Receiver<bool>;
+pub(crate) type KillSignal = watch::Receiver<bool>;
 
 #[derive(Debug)]
 pub(crate) struct Client {
-    shared: Arc<Shared>,
-    doors: Vec<Door>,
+    shared: Arc<SharedClientState>,
+    doors: Vec<NodeChannel>,
     pub(crate) rng: Rng,
     process: u64,
     name: String,
-    mortality: Option<Mortality>,
+    mortality: Option<KillSignal>,
     /// It tries once, and takes the answer as it is.
     hasty: bool,
 }
 
 /// The outcome of the calls for one operation.
 #[derive(Clone, Debug)]
-pub(crate) enum Ended<T> {
+pub(crate) enum CallOutcome<T> {
     Answered {
         node: String,
         answer: T,
     },
     /// Surely not done.
-    Refused(Fault),
-    Unknown(Fault),
+    Refused(RpcError),
+    Unknown(RpcError),
 }
 
 /// The description of an operation in the history.
-struct Op<'a> {
+struct OperationInfo<'a> {
     f: &'a str,
     job: Option<&'a str>,
     v: Value,
@@ -107,14 +107,19 @@ struct Op<'a> {
 }
 
 impl Client {
-    pub(crate) fn new(shared: Arc<Shared>, name: String, doors: Vec<Door>, rng: Rng) -> Client {
+    pub(crate) fn new(
+        shared: Arc<SharedClientState>,
+        name: String,
+        doors: Vec<NodeChannel>,
+        rng: Rng,
+    ) -> Client {
         let process = shared.processes.fetch_add(1, Ordering::Relaxed);
         Client { shared, doors, rng, process, name, mortality: None, hasty: false }
     }
 
     /// The same, which dies when its host's clients are killed. A successor takes over: it has the request id that was
     /// under way, as an application has that writes it down before it calls, connections of its own, and nothing else.
-    pub(crate) fn mortal(self, mortality: Mortality) -> Client {
+    pub(crate) fn mortal(self, mortality: KillSignal) -> Client {
         Client { mortality: Some(mortality), ..self }
     }
 
@@ -124,13 +129,18 @@ impl Client {
     }
 
     /// The same, asking this JobTracker only.
-    pub(crate) fn only(shared: Arc<Shared>, name: String, door: Door) -> Client {
+    pub(crate) fn only(shared: Arc<SharedClientState>, name: String, door: NodeChannel) -> Client {
         Client::new(shared, name, vec![door], Rng::with_seed(0))
     }
 
-    pub(crate) async fn submit(&mut self, job: pb::Job) -> Ended<pb::SubmitResponse> {
+    pub(crate) async fn submit(&mut self, job: pb::Job) -> CallOutcome<pb::SubmitResponse> {
         let task_id = job.task_id.clone();
-        let op = Op { f: "submit", job: Some(&task_id), v: json!({ "spec": to_json(&job) }), reads: false };
+        let op = OperationInfo {
+            f: "submit",
+            job: Some(&task_id),
+            v: json!({ "spec": to_json(&job) }),
+            reads: false,
+        };
         let answered = |response: &pb::SubmitResponse| {
             let answer = response.results.first().map_or(Value::Null, answer::submitted);
             (json!({ "answer": answer }), position(response.committed.as_ref()), None)
@@ -142,9 +152,9 @@ impl Client {
         .await
     }
 
-    pub(crate) async fn submit_batch(&mut self, batch: Vec<pb::Job>) -> Ended<pb::SubmitResponse> {
+    pub(crate) async fn submit_batch(&mut self, batch: Vec<pb::Job>) -> CallOutcome<pb::SubmitResponse> {
         let specs: Vec<Value> = batch.iter().map(to_json).collect();
-        let op = Op { f: "submit_batch", job: None, v: json!({ "specs": specs }), reads: false };
+        let op = OperationInfo { f: "submit_batch", job: None, v: json!({ "specs": specs }), reads: false };
         let answered = |response: &pb::SubmitResponse| {
             let answers: Vec<Value> = response.results.iter().map(answer::submitted).collect();
             (json!({ "answers": answers }), position(response.committed.as_ref()), None)
@@ -156,12 +166,12 @@ impl Client {
         .await
     }
 
-    pub(crate) async fn cancel(&mut self, task: Task) -> Ended<pb::CancelResponse> {
+    pub(crate) async fn cancel(&mut self, task: JobHandle) -> CallOutcome<pb::CancelResponse> {
         let target = match &task.job_id {
             Some(id) => pb::cancel_request::Target::JobId(id.clone()),
             None => pb::cancel_request::Target::Task(task.key()),
         };
-        let op = Op { f: "cancel", job: Some(&task.task_id), v: task.to_json(), reads: false };
+        let op = OperationInfo { f: "cancel", job: Some(&task.task_id), v: task.to_json(), reads: false };
         let answered = |response: &pb::CancelResponse| {
             (json!({ "answer": answer::cancelled(response) }), position(response.committed.as_ref()), None)
         };
@@ -173,8 +183,13 @@ impl Client {
         .await
     }
 
-    pub(crate) async fn terminate(&mut self, task_id: &str, run_id: &str) -> Ended<pb::TerminateResponse> {
-        let op = Op { f: "terminate", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
+    pub(crate) async fn terminate(
+        &mut self,
+        task_id: &str,
+        run_id: &str,
+    ) -> CallOutcome<pb::TerminateResponse> {
+        let op =
+            OperationInfo { f: "terminate", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
         let answered = |response: &pb::TerminateResponse| {
             (json!({ "answer": answer::terminated(response) }), position(response.committed.as_ref()), None)
         };
@@ -186,8 +201,8 @@ impl Client {
         .await
     }
 
-    pub(crate) async fn retry(&mut self, task_id: &str, run_id: &str) -> Ended<pb::RetryResponse> {
-        let op = Op { f: "retry", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
+    pub(crate) async fn retry(&mut self, task_id: &str, run_id: &str) -> CallOutcome<pb::RetryResponse> {
+        let op = OperationInfo { f: "retry", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
         let answered = |response: &pb::RetryResponse| {
             (json!({ "answer": answer::retried(response) }), position(response.committed.as_ref()), None)
         };
@@ -199,10 +214,11 @@ impl Client {
     }
 
     /// Suspend, resume, trigger or delete.
-    pub(crate) async fn act(&mut self, act: Act, task: Task) -> Ended<Value> {
-        let op = Op { f: act.word(), job: Some(&task.task_id), v: task.to_json(), reads: false };
-        let answered =
-            |answer: &Acted| (json!({ "answer": answer.word }), position(answer.committed.as_ref()), None);
+    pub(crate) async fn act(&mut self, act: ActionKind, task: JobHandle) -> CallOutcome<Value> {
+        let op = OperationInfo { f: act.word(), job: Some(&task.task_id), v: task.to_json(), reads: false };
+        let answered = |answer: &ActionOutcome| {
+            (json!({ "answer": answer.word }), position(answer.committed.as_ref()), None)
+        };
         let ended = self
             .call(op, answered, |channel, idempotency| {
                 let task = task.clone();
@@ -210,20 +226,20 @@ impl Client {
             })
             .await;
         match ended {
-            Ended::Answered { node, answer } => Ended::Answered { node, answer: answer.word },
-            Ended::Refused(fault) => Ended::Refused(fault),
-            Ended::Unknown(fault) => Ended::Unknown(fault),
+            CallOutcome::Answered { node, answer } => CallOutcome::Answered { node, answer: answer.word },
+            CallOutcome::Refused(fault) => CallOutcome::Refused(fault),
+            CallOutcome::Unknown(fault) => CallOutcome::Unknown(fault),
         }
     }
 
     /// A linearizable read of one job; `None` if there is none.
-    pub(crate) async fn get(&mut self, task: Task) -> Ended<Option<pb::StoredJob>> {
+    pub(crate) async fn get(&mut self, task: JobHandle) -> CallOutcome<Option<pb::StoredJob>> {
         let target = match &task.job_id {
             Some(id) => pb::get_job_request::Target::JobId(id.clone()),
             None => pb::get_job_request::Target::Task(task.key()),
         };
         let request = pb::GetJobRequest { target: Some(target), ..pb::GetJobRequest::default() };
-        let op = Op { f: "get", job: Some(&task.task_id), v: task.to_json(), reads: true };
+        let op = OperationInfo { f: "get", job: Some(&task.task_id), v: task.to_json(), reads: true };
         let answered = |response: &pb::GetJobResponse| {
             let v = json!({ "job": response.job.as_ref().map(answer::job) });
             (v, None, response.read.as_ref().map(|read| read.read_index))
@@ -243,14 +259,14 @@ impl Client {
             })
             .await;
         match ended {
-            Ended::Answered { node, answer } => Ended::Answered { node, answer: answer.job },
-            Ended::Refused(fault) => Ended::Refused(fault),
-            Ended::Unknown(fault) => Ended::Unknown(fault),
+            CallOutcome::Answered { node, answer } => CallOutcome::Answered { node, answer: answer.job },
+            CallOutcome::Refused(fault) => CallOutcome::Refused(fault),
+            CallOutcome::Unknown(fault) => CallOutcome::Unknown(fault),
         }
     }
 
     /// One page of a linearizable list.
-    pub(crate) async fn list(&mut self, request: pb::ListJobsRequest) -> Ended<pb::ListJobsResponse> {
+    pub(crate) async fn list(&mut self, request: pb::ListJobsRequest) -> CallOutcome<pb::ListJobsResponse> {
         let states: Vec<String> = request.states().map(answer::state).collect();
         let v = json!({
             "node_group": request.node_group, "states": states, "kind": request.kind,
@@ -259,7 +275,7 @@ impl Client {
             "task_id_prefix": request.task_id_prefix, "page_size": request.page_size,
             "page_token": request.page_token,
         });
-        let op = Op { f: "list", job: None, v, reads: true };
+        let op = OperationInfo { f: "list", job: None, v, reads: true };
         let answered = |response: &pb::ListJobsResponse| {
             let jobs: Vec<Value> = response.jobs.iter().map(answer::job).collect();
             let v = json!({ "jobs": jobs, "next_page_token": response.next_page_token });
@@ -278,7 +294,7 @@ impl Client {
         task_id: &str,
         job_id: &str,
         token: &str,
-    ) -> Ended<pb::ListRunsResponse> {
+    ) -> CallOutcome<pb::ListRunsResponse> {
         let request = pb::ListRunsRequest {
             target: Some(pb::list_runs_request::Target::JobId(job_id.into())),
             page_size: 1000,
@@ -286,7 +302,7 @@ impl Client {
             ..pb::ListRunsRequest::default()
         };
         let v = json!({ "job_id": job_id, "page_token": token });
-        let op = Op { f: "runs", job: Some(task_id), v, reads: true };
+        let op = OperationInfo { f: "runs", job: Some(task_id), v, reads: true };
         let answered = |response: &pb::ListRunsResponse| {
             let runs: Vec<Value> = response.runs.iter().map(answer::run).collect();
             let v = json!({ "runs": runs, "next_page_token": response.next_page_token });
@@ -302,10 +318,10 @@ impl Client {
     /// Invokes, tries until it is answered, and writes how it ended.
     async fn call<T, Calling>(
         &mut self,
-        op: Op<'_>,
+        op: OperationInfo<'_>,
         answered: impl Fn(&T) -> (Value, Option<u64>, Option<u64>),
         attempt: impl Fn(Channel, Option<pb::Idempotency>) -> Calling,
-    ) -> Ended<T>
+    ) -> CallOutcome<T>
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
@@ -319,7 +335,7 @@ impl Client {
         });
         let ended = self.tries(&req, first, attempt).await;
         match &ended {
-            Ended::Answered { node, answer } => {
+            CallOutcome::Answered { node, answer } => {
                 self.shared.answered.fetch_add(1, Ordering::Relaxed);
                 self.shared.changes.fetch_add(u64::from(!op.reads), Ordering::Relaxed);
                 let (v, pos, rdx) = answered(answer);
@@ -327,12 +343,12 @@ impl Client {
                     *event = Event { node: Some(node.clone()), v, pos, rdx, ..event.clone() };
                 });
             }
-            Ended::Unknown(fault) if !op.reads => {
+            CallOutcome::Unknown(fault) if !op.reads => {
                 self.shared.unknown.fetch_add(1, Ordering::Relaxed);
                 self.write(EventKind::Info, &op, &req, |event| tell(event, fault));
                 self.process = self.shared.processes.fetch_add(1, Ordering::Relaxed);
             }
-            Ended::Refused(fault) | Ended::Unknown(fault) => {
+            CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
                 self.shared.refused.fetch_add(1, Ordering::Relaxed);
                 self.write(EventKind::Fail, &op, &req, |event| tell(event, fault));
             }
@@ -345,7 +361,7 @@ impl Client {
         req: &str,
         first: usize,
         attempt: impl Fn(Channel, Option<pb::Idempotency>) -> Calling,
-    ) -> Ended<T>
+    ) -> CallOutcome<T>
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
@@ -363,26 +379,26 @@ impl Client {
             let Some(tried) = tried else {
                 self.successor().await;
                 until = Instant::now() + PATIENCE;
-                unknown = Some(Fault::unknown(Reason::OutcomeUnknown, "its client died"));
+                unknown = Some(RpcError::unknown(Reason::OutcomeUnknown, "its client died"));
                 continue;
             };
             let fault = match tried {
                 Ok(Ok(response)) => {
-                    return Ended::Answered { node: door.node, answer: response.into_inner() };
+                    return CallOutcome::Answered { node: door.node, answer: response.into_inner() };
                 }
                 // Refused where it stands in the log, so it is there, and changed nothing.
                 Ok(Err(status)) if status.metadata().contains_key(LOG_INDEX_TRAILER) => {
-                    return Ended::Unknown(Fault::from(status));
+                    return CallOutcome::Unknown(RpcError::from(status));
                 }
-                Ok(Err(status)) => Fault::from(status),
-                Err(_) => Fault::unknown(Reason::DeadlineExceeded, "no answer in time"),
+                Ok(Err(status)) => RpcError::from(status),
+                Err(_) => RpcError::unknown(Reason::DeadlineExceeded, "no answer in time"),
             };
             let definite = fault.certainty == Certainty::NotApplied;
             if !fault.reason.is_retryable() || Instant::now() >= until {
                 return match unknown {
-                    Some(fault) => Ended::Unknown(fault),
-                    None if definite => Ended::Refused(fault),
-                    None => Ended::Unknown(fault),
+                    Some(fault) => CallOutcome::Unknown(fault),
+                    None if definite => CallOutcome::Refused(fault),
+                    None => CallOutcome::Unknown(fault),
                 };
             }
             if !definite {
@@ -398,7 +414,7 @@ impl Client {
         self.shared.inherited.fetch_add(1, Ordering::Relaxed);
         self.alive().await;
         for door in &mut self.doors {
-            *door = Door::new(door.node.clone(), door.address.clone());
+            *door = NodeChannel::new(door.node.clone(), door.address.clone());
         }
     }
 
@@ -410,7 +426,7 @@ impl Client {
         }
     }
 
-    fn write(&self, kind: EventKind, op: &Op<'_>, req: &str, fill: impl FnOnce(&mut Event)) {
+    fn write(&self, kind: EventKind, op: &OperationInfo<'_>, req: &str, fill: impl FnOnce(&mut Event)) {
         self.shared.history.append(|t| {
             let mut event = Event {
                 t,
@@ -431,14 +447,14 @@ impl Client {
     }
 }
 
-fn tell(event: &mut Event, fault: &Fault) {
+fn tell(event: &mut Event, fault: &RpcError) {
     let retry_after_ms = fault.retry_after.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
     event.v = json!({ "reason": fault.reason.as_str(), "retry_after_ms": retry_after_ms });
     event.err = Some(fault.to_string());
 }
 
 /// Ends when the clients of the host are killed.
-async fn killed(mortality: Option<Mortality>) {
+async fn killed(mortality: Option<KillSignal>) {
     if let Some(mut mortality) = mortality
         && mortality.wait_for(|dead| *dead).await.is_ok()
     {
@@ -449,14 +465,14 @@ async fn killed(mortality: Option<Mortality>) {
 
 /// The identifiers by which a client refers to a job.
 #[derive(Clone, Debug)]
-pub(crate) struct Task {
+pub(crate) struct JobHandle {
     pub(crate) node_group: String,
     pub(crate) task_id: String,
     /// By its id, if there is one; else by its key.
     pub(crate) job_id: Option<String>,
 }
 
-impl Task {
+impl JobHandle {
     pub(crate) fn key(&self) -> pb::TaskKey {
         pb::TaskKey { node_group: self.node_group.clone(), task_id: self.task_id.clone() }
     }
@@ -485,5 +501,5 @@ fn position(committed: Option<&pb::Committed>) -> Option<u64> {
 }
 
 fn is_not_found(status: &Status) -> bool {
-    Fault::from(status.clone()).reason == Reason::JobNotFound
+    RpcError::from(status.clone()).reason == Reason::JobNotFound
 }

@@ -8,14 +8,14 @@ use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::admin::Admin;
+use crate::admin::AdminClient;
 use crate::history::FaultOutcome;
 use crate::jobtracker::{JobTracker, Options, Releases};
 use crate::netns::Network;
-use crate::place::Place;
-use crate::record::FaultRecord;
+use crate::place::Sandbox;
+use crate::record::FaultRecorder;
 use crate::submitter::Submitter;
-use crate::tracker::{Identity, Surroundings, Tracker};
+use crate::tracker::{Identity, Tracker, TrackerEnvironment};
 
 pub(crate) const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// JobTrackers that are members for a while, in runs that want them.
@@ -37,8 +37,8 @@ pub(crate) struct Cluster {
     pub(crate) guests: Vec<Arc<JobTracker>>,
     pub(crate) trackers: Vec<Arc<Tracker>>,
     pub(crate) twin: Arc<Tracker>,
-    pub(crate) admin: Admin,
-    pub(crate) faults: Arc<FaultRecord>,
+    pub(crate) admin: AdminClient,
+    pub(crate) faults: Arc<FaultRecorder>,
     /// What the binary can panic at; empty if it cannot.
     pub(crate) failpoints: Vec<String>,
     /// Between which the JobTrackers go, if they do.
@@ -55,7 +55,7 @@ impl Cluster {
     /// # Errors
     /// If the machine does not allow it or the cluster does not come up.
     pub(crate) async fn boot(
-        place: &Place,
+        place: &Sandbox,
         kept: &Path,
         options: &Options,
         effects: PathBuf,
@@ -64,7 +64,7 @@ impl Cluster {
         let names = NODES.into_iter().chain(TRACKERS).chain([TWIN]).chain(CLIENTS);
         let names: Vec<&str> = names.chain(guests.iter().copied()).collect();
         let network = Network::build(place, &names).await?;
-        let faults = Arc::new(FaultRecord::create(&kept.join("nemesis.jsonl"))?);
+        let faults = Arc::new(FaultRecorder::create(&kept.join("nemesis.jsonl"))?);
         let mut nodes = Vec::new();
         for name in NODES.iter().chain(guests) {
             let dir = kept.join("nodes").join(name);
@@ -76,7 +76,7 @@ impl Cluster {
         }
         let guests = nodes.split_off(NODES.len());
         let addresses: Vec<&str> = nodes.iter().map(|node| node.client.as_str()).collect();
-        let around = Surroundings {
+        let around = TrackerEnvironment {
             addresses: addresses.join(","),
             dir: place.dir(),
             kept,
@@ -96,7 +96,7 @@ impl Cluster {
         for node in &nodes {
             node.start().await?;
         }
-        let admin = Admin::of(&nodes, &guests);
+        let admin = AdminClient::of(&nodes, &guests);
         admin.init().await?;
         admin.agree(AGREE_PATIENCE).await?;
         for tracker in &trackers {

@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use crate::cluster::Cluster;
 use crate::command::run;
 use crate::disk::text;
-use crate::generator::schedule::{Aim, Plan};
-use crate::nemesis::Family;
+use crate::generator::schedule::{FaultTarget, PlannedFault};
+use crate::nemesis::Nemesis;
 
 const LIBRARIES: [&str; 2] =
     ["/usr/lib/x86_64-linux-gnu/libeatmydata.so", "/usr/lib/aarch64-linux-gnu/libeatmydata.so"];
@@ -21,12 +21,12 @@ const WRITE_BACK_EVERY: Duration = Duration::from_secs(2);
 
 /// The mechanism that a negative control disables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Control {
+pub(crate) enum NegativeControl {
     /// JobTrackers acknowledge writes without fsync, and every power loss affects all of them at once.
     NoFsync,
 }
 
-impl Control {
+impl NegativeControl {
     pub(crate) fn name(self) -> String {
         clap::ValueEnum::to_possible_value(&self)
             .map_or_else(String::new, |value| value.get_name().to_owned())
@@ -38,7 +38,7 @@ impl Control {
     /// If libeatmydata is not installed.
     pub(crate) fn environment(self) -> anyhow::Result<Vec<(String, String)>> {
         match self {
-            Control::NoFsync => {
+            NegativeControl::NoFsync => {
                 let library = LIBRARIES.into_iter().find(|library| Path::new(library).exists());
                 let library = library.context("libeatmydata is not installed (Debian: eatmydata)")?;
                 Ok(vec![("LD_PRELOAD".into(), library.into())])
@@ -47,8 +47,11 @@ impl Control {
     }
 
     /// One that forgets is outvoted by the others: all must.
-    pub(crate) fn aim(self, plans: &mut [Plan]) {
-        plans.iter_mut().filter(|plan| plan.family == Family::Power).for_each(|plan| plan.aim = Aim::All);
+    pub(crate) fn aim(self, plans: &mut [PlannedFault]) {
+        plans
+            .iter_mut()
+            .filter(|plan| plan.family == Nemesis::Power)
+            .for_each(|plan| plan.aim = FaultTarget::All);
     }
 }
 

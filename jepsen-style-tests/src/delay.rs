@@ -30,7 +30,7 @@ pub(crate) struct Delay {
 
 /// A packet delay that is in effect.
 #[derive(Debug)]
-pub(crate) struct Delaying {
+pub(crate) struct ActiveDelay {
     stop: Arc<AtomicBool>,
     rules: Vec<Vec<String>>,
 }
@@ -40,14 +40,14 @@ impl Delay {
     ///
     /// # Errors
     /// If the machine does not allow it.
-    pub(crate) async fn start(self, hosts: &[String]) -> anyhow::Result<Delaying> {
+    pub(crate) async fn start(self, hosts: &[String]) -> anyhow::Result<ActiveDelay> {
         let mut queue = Queue::open().context("cannot open the packet queue")?;
         queue.bind(QUEUE).context("cannot bind the packet queue")?;
         queue.set_nonblocking(true);
         let stop = Arc::new(AtomicBool::new(false));
         let ending = Arc::clone(&stop);
         std::thread::Builder::new().name("delay".into()).spawn(move || self.serve(queue, &ending))?;
-        let mut delaying = Delaying { stop, rules: Vec::new() };
+        let mut delaying = ActiveDelay { stop, rules: Vec::new() };
         for host in hosts {
             for side in ["-i", "-o"] {
                 let rule = ["FORWARD", side, host, "-j", "NFQUEUE", "--queue-num", "0", "--queue-bypass"];
@@ -62,18 +62,22 @@ impl Delay {
     #[expect(clippy::disallowed_methods, reason = "a thread of its own that polls a socket may sleep")]
     fn serve(self, mut queue: Queue, stop: &AtomicBool) {
         let mut rng = Rng::with_seed(self.seed);
-        let mut held: BinaryHeap<Reverse<Held>> = BinaryHeap::new();
+        let mut held: BinaryHeap<Reverse<DelayedPacket>> = BinaryHeap::new();
         let mut number = 0;
         while !stop.load(Ordering::SeqCst) || !held.is_empty() {
             let mut busy = false;
             while let Ok(message) = queue.recv() {
                 let wait_us = self.base_ms * 1000 + rng.u64(..=self.jitter_ms * 1000);
                 number += 1;
-                held.push(Reverse(Held { until_ns: monotonic_ns() + wait_us * 1000, number, message }));
+                held.push(Reverse(DelayedPacket {
+                    until_ns: monotonic_ns() + wait_us * 1000,
+                    number,
+                    message,
+                }));
                 busy = true;
             }
             while held.peek().is_some_and(|first| first.0.until_ns <= monotonic_ns()) {
-                if let Some(Reverse(Held { mut message, .. })) = held.pop() {
+                if let Some(Reverse(DelayedPacket { mut message, .. })) = held.pop() {
                     message.set_verdict(Verdict::Accept);
                     // A packet whose host is gone is lost, as packets are.
                     let _ = queue.verdict(message);
@@ -87,7 +91,7 @@ impl Delay {
     }
 }
 
-impl Delaying {
+impl ActiveDelay {
     /// Lets go what is held, then ends.
     ///
     /// # Errors
@@ -100,7 +104,7 @@ impl Delaying {
     }
 }
 
-impl Drop for Delaying {
+impl Drop for ActiveDelay {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::SeqCst);
     }
@@ -113,28 +117,28 @@ async fn change(how: &str, rule: &[String]) -> anyhow::Result<()> {
 }
 
 /// A queued packet and the time of its release.
-struct Held {
+struct DelayedPacket {
     until_ns: u64,
     number: u64,
     message: Message,
 }
 
-impl Ord for Held {
-    fn cmp(&self, other: &Held) -> std::cmp::Ordering {
+impl Ord for DelayedPacket {
+    fn cmp(&self, other: &DelayedPacket) -> std::cmp::Ordering {
         (self.until_ns, self.number).cmp(&(other.until_ns, other.number))
     }
 }
 
-impl PartialOrd for Held {
-    fn partial_cmp(&self, other: &Held) -> Option<std::cmp::Ordering> {
+impl PartialOrd for DelayedPacket {
+    fn partial_cmp(&self, other: &DelayedPacket) -> Option<std::cmp::Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Held {
-    fn eq(&self, other: &Held) -> bool {
+impl PartialEq for DelayedPacket {
+    fn eq(&self, other: &DelayedPacket) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Held {}
+impl Eq for DelayedPacket {}

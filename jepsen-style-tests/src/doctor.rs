@@ -12,19 +12,19 @@ use tokio::time::{Instant, timeout};
 use crate::command::run;
 use crate::delay::Delay;
 use crate::disk::{Disk, Filesystem, text};
-use crate::nemesis::Family;
+use crate::nemesis::Nemesis;
 use crate::netns::{Network, both_ways};
-use crate::place::Place;
-use crate::process::Recipe;
-use crate::throttle::Cpu;
+use crate::place::Sandbox;
+use crate::process::ProcessSpec;
+use crate::throttle::CpuLimit;
 
 const HOSTS: [&str; 2] = ["h1", "h2"];
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The result of testing whether this host supports one nemesis.
 #[derive(Debug)]
-pub(crate) struct Finding {
-    pub(crate) family: Family,
+pub(crate) struct ProbeResult {
+    pub(crate) family: Nemesis,
     /// Why not, if not.
     pub(crate) problem: Option<String>,
 }
@@ -38,7 +38,7 @@ pub(crate) fn is_root() -> bool {
 ///
 /// # Errors
 /// If even a temporary directory cannot be had.
-pub(crate) async fn ask(families: Vec<Family>) -> anyhow::Result<Vec<Finding>> {
+pub(crate) async fn ask(families: Vec<Nemesis>) -> anyhow::Result<Vec<ProbeResult>> {
     let examined = tokio::task::spawn_blocking(move || {
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -53,13 +53,13 @@ pub(crate) async fn ask(families: Vec<Family>) -> anyhow::Result<Vec<Finding>> {
 ///
 /// # Errors
 /// If even a temporary directory cannot be had.
-async fn examine(families: &[Family]) -> anyhow::Result<Vec<Finding>> {
+async fn examine(families: &[Nemesis]) -> anyhow::Result<Vec<ProbeResult>> {
     if !is_root() {
-        let skipped = |family: &Family| Finding { family: *family, problem: Some("needs root".into()) };
+        let skipped = |family: &Nemesis| ProbeResult { family: *family, problem: Some("needs root".into()) };
         return Ok(families.iter().map(skipped).collect());
     }
-    let place = Place::take()?;
-    let stage = Stage::set(&place).await;
+    let place = Sandbox::take()?;
+    let stage = TestBed::set(&place).await;
     let mut findings = Vec::new();
     for family in families {
         let tried = match &stage {
@@ -69,48 +69,48 @@ async fn examine(families: &[Family]) -> anyhow::Result<Vec<Finding>> {
             },
             Err(error) => Err(anyhow::anyhow!("{error:#}")),
         };
-        findings.push(Finding { family: *family, problem: tried.err().map(|error| one_line(&error)) });
+        findings.push(ProbeResult { family: *family, problem: tried.err().map(|error| one_line(&error)) });
     }
     Ok(findings)
 }
 
 /// The network, directory and CPU limit on which the faults are tried.
-struct Stage {
+struct TestBed {
     network: std::sync::Arc<Network>,
     dir: PathBuf,
     throttle: String,
 }
 
-impl Stage {
+impl TestBed {
     /// Without namespaces nothing runs at all.
-    async fn set(place: &Place) -> anyhow::Result<Stage> {
+    async fn set(place: &Sandbox) -> anyhow::Result<TestBed> {
         let network = Network::build(place, &HOSTS).await?;
-        Ok(Stage { network, dir: place.dir().to_owned(), throttle: place.namespace("doctor") })
+        Ok(TestBed { network, dir: place.dir().to_owned(), throttle: place.namespace("doctor") })
     }
 
-    async fn try_out(&self, family: Family) -> anyhow::Result<()> {
+    async fn try_out(&self, family: Nemesis) -> anyhow::Result<()> {
         match family {
-            Family::Kill
-            | Family::TrackerKill
-            | Family::TrackerTwin
-            | Family::Rolling
-            | Family::Upgrade
-            | Family::Snapshot
-            | Family::Failpoint => self.signals(&[Signal::KILL]).await,
-            Family::Pause | Family::TrackerPause => {
+            Nemesis::Kill
+            | Nemesis::TrackerKill
+            | Nemesis::TrackerTwin
+            | Nemesis::Rolling
+            | Nemesis::Upgrade
+            | Nemesis::Snapshot
+            | Nemesis::Failpoint => self.signals(&[Signal::KILL]).await,
+            Nemesis::Pause | Nemesis::TrackerPause => {
                 self.signals(&[Signal::STOP, Signal::CONT, Signal::KILL]).await
             }
-            Family::Partition | Family::TrackerCut | Family::Flap => self.partition().await,
-            Family::Loss => self.loss().await,
-            Family::Delay => self.delay().await,
-            Family::Power | Family::TrackerPower | Family::DiskDead => self.power().await,
-            Family::DiskFull => self.full().await,
-            Family::DiskSlow => self.slow().await,
-            Family::Wipe | Family::Corrupt | Family::Members => self.emptied().await,
-            Family::Clock => self.clock().await,
-            Family::CpuStarve => self.starve().await,
+            Nemesis::Partition | Nemesis::TrackerCut | Nemesis::Flap => self.partition().await,
+            Nemesis::Loss => self.loss().await,
+            Nemesis::Delay => self.delay().await,
+            Nemesis::Power | Nemesis::TrackerPower | Nemesis::DiskDead => self.power().await,
+            Nemesis::DiskFull => self.full().await,
+            Nemesis::DiskSlow => self.slow().await,
+            Nemesis::Wipe | Nemesis::Corrupt | Nemesis::Members => self.emptied().await,
+            Nemesis::Clock => self.clock().await,
+            Nemesis::CpuStarve => self.starve().await,
             // Clients are tasks of the harness.
-            Family::ClientKill => Ok(()),
+            Nemesis::ClientKill => Ok(()),
         }
     }
 
@@ -121,7 +121,7 @@ impl Stage {
     fn sleeper(&self) -> anyhow::Result<crate::process::Process> {
         let host = self.network.host(HOSTS[0]).clone();
         let (program, args) = (PathBuf::from("sleep"), vec!["60".to_owned()]);
-        Recipe { host, program, args, env: Vec::new(), log: self.dir.join("sleep.log") }.start()
+        ProcessSpec { host, program, args, env: Vec::new(), log: self.dir.join("sleep.log") }.start()
     }
 
     async fn signals(&self, signals: &[Signal]) -> anyhow::Result<()> {
@@ -206,8 +206,9 @@ impl Stage {
         let host = self.network.host(HOSTS[0]).clone();
         let args = vec!["-c".to_owned(), "while :; do :; done".into()];
         let log = self.dir.join("busy.log");
-        let busy = Recipe { host, program: PathBuf::from("bash"), args, env: Vec::new(), log }.start()?;
-        let cpu = Cpu::of(&self.throttle);
+        let busy =
+            ProcessSpec { host, program: PathBuf::from("bash"), args, env: Vec::new(), log }.start()?;
+        let cpu = CpuLimit::of(&self.throttle);
         cpu.limit(busy.pid(), 10)?;
         while cpu.throttled()? == 0 {
             tokio::time::sleep(Duration::from_millis(20)).await;

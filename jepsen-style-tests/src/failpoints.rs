@@ -8,9 +8,9 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::checker::Verdict;
-use crate::generator::schedule::{Aim, Plan};
-use crate::launch::{Launch, Ran};
-use crate::nemesis::Family;
+use crate::generator::schedule::{FaultTarget, PlannedFault};
+use crate::launch::{RunOutcome, RunRequest};
+use crate::nemesis::Nemesis;
 use crate::nemesis::failpoint::{struck, wants_a_long_log};
 use crate::product;
 use crate::workload::Workload;
@@ -26,7 +26,7 @@ const LONG_LOG_S: u64 = 15;
 
 /// The arguments of `jst failpoints`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct Failpoints {
+pub(crate) struct FailpointsArgs {
     /// Test only this failpoint; can be repeated. Default: all failpoints.
     #[arg(long = "name")]
     names: Vec<String>,
@@ -49,7 +49,7 @@ pub(crate) struct Failpoints {
 
 /// The results for one failpoint.
 #[derive(Clone, Debug, Default)]
-struct Place {
+struct FailpointResult {
     /// Its number in the product's list.
     number: usize,
     tries: u32,
@@ -57,7 +57,7 @@ struct Place {
     verdicts: Vec<String>,
 }
 
-impl Place {
+impl FailpointResult {
     fn is_open(&self) -> bool {
         self.panicked == 0 && self.tries < TRIES_MAX
     }
@@ -65,36 +65,36 @@ impl Place {
 
 /// The combined result for all failpoints.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct FailpointsSummary {
     pub(crate) unreached: Vec<String>,
     pub(crate) invalid: Vec<String>,
     /// Nobody can say what these runs were.
     pub(crate) unknown: Vec<String>,
 }
 
-impl Outcome {
+impl FailpointsSummary {
     /// Each was reached and every run was valid.
     pub(crate) fn is_well(&self) -> bool {
         self.unreached.is_empty() && self.invalid.is_empty() && self.unknown.is_empty()
     }
 }
 
-impl Failpoints {
+impl FailpointsArgs {
     /// So many, drawn from the seed.
-    pub(crate) fn some(some: usize, seed: u64, time: u64, dir: PathBuf) -> Failpoints {
-        Failpoints { names: Vec::new(), some: Some(some), seed, time, binary: None, dir }
+    pub(crate) fn some(some: usize, seed: u64, time: u64, dir: PathBuf) -> FailpointsArgs {
+        FailpointsArgs { names: Vec::new(), some: Some(some), seed, time, binary: None, dir }
     }
 
     /// Goes through all of them.
     ///
     /// # Errors
     /// If the binary has no failpoints, one is asked for that it does not have, or a run tried none.
-    pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<Outcome> {
+    pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<FailpointsSummary> {
         let all = product::failpoints(binary).await?;
         let mut places = self.chosen(&all)?;
         let mut rng = Rng::with_seed(self.seed);
-        let (mut runs, mut outcome) = (0, Outcome::default());
-        while places.values().any(Place::is_open) {
+        let (mut runs, mut outcome) = (0, FailpointsSummary::default());
+        while places.values().any(FailpointResult::is_open) {
             let seed = self.seed + runs;
             let dir = self.dir.join(format!("failpoints-{seed}"));
             let ran = self.launch(&places, seed, &mut rng).run(binary, &dir).await?;
@@ -113,7 +113,7 @@ impl Failpoints {
         Ok(outcome)
     }
 
-    fn chosen(&self, all: &[String]) -> anyhow::Result<BTreeMap<String, Place>> {
+    fn chosen(&self, all: &[String]) -> anyhow::Result<BTreeMap<String, FailpointResult>> {
         for name in &self.names {
             anyhow::ensure!(all.contains(name), "no failpoint is called {name}");
         }
@@ -123,33 +123,35 @@ impl Failpoints {
             Rng::with_seed(self.seed).shuffle(&mut names);
             names.truncate(some);
         }
-        let place = |(number, name): (usize, &String)| (name.clone(), Place { number, ..Place::default() });
+        let place = |(number, name): (usize, &String)| {
+            (name.clone(), FailpointResult { number, ..FailpointResult::default() })
+        };
         Ok(names.into_iter().map(place).collect())
     }
 
     /// All that are open, one after another as soon as each is over; what does not fit comes in the next run.
-    fn launch(&self, places: &BTreeMap<String, Place>, seed: u64, rng: &mut Rng) -> Launch {
+    fn launch(&self, places: &BTreeMap<String, FailpointResult>, seed: u64, rng: &mut Rng) -> RunRequest {
         let open = places.iter().filter(|(_, place)| place.is_open());
-        let mut open: Vec<(bool, &Place)> =
+        let mut open: Vec<(bool, &FailpointResult)> =
             open.map(|(name, place)| (wants_a_long_log(name), place)).collect();
         rng.shuffle(&mut open);
         open.sort_by_key(|(long, place)| (place.tries, *long));
         let begin_s = if open.iter().any(|(long, _)| *long) { LONG_LOG_S } else { BASE_S };
         let time_s = self.time.min(begin_s + EACH_S * open.len() as u64);
-        let plan = |(number, (long, place)): (usize, (bool, &Place))| Plan {
-            family: Family::Failpoint,
+        let plan = |(number, (long, place)): (usize, (bool, &FailpointResult))| PlannedFault {
+            family: Nemesis::Failpoint,
             at: Duration::from_secs(if long { LONG_LOG_S } else { 0 })
                 + Duration::from_millis(500 + number as u64),
             hold: Duration::ZERO,
-            aim: if rng.bool() { Aim::Leader } else { Aim::One(0) },
+            aim: if rng.bool() { FaultTarget::Leader } else { FaultTarget::One(0) },
             variant: place.number,
             measure: rng.u32(..100),
         };
         let told = open.into_iter().enumerate().map(plan).collect();
         let (workload, time) = (Workload::Mixed, Duration::from_secs(time_s));
-        Launch {
+        RunRequest {
             workload,
-            families: vec![Family::Failpoint],
+            families: vec![Nemesis::Failpoint],
             told,
             seed,
             time,
@@ -160,7 +162,7 @@ impl Failpoints {
 }
 
 /// Counts what a run struck; says whether it struck anything.
-fn note(places: &mut BTreeMap<String, Place>, ran: &Ran) -> bool {
+fn note(places: &mut BTreeMap<String, FailpointResult>, ran: &RunOutcome) -> bool {
     let struck = struck(&ran.faults());
     for one in &struck {
         let Some(place) = places.get_mut(&one.name) else { continue };
@@ -171,7 +173,7 @@ fn note(places: &mut BTreeMap<String, Place>, ran: &Ran) -> bool {
     !struck.is_empty()
 }
 
-fn tell(places: &BTreeMap<String, Place>, runs: u64, outcome: &Outcome) {
+fn tell(places: &BTreeMap<String, FailpointResult>, runs: u64, outcome: &FailpointsSummary) {
     println!("{:<32} {:>5} {:>8}  the runs were", "failpoint", "tries", "panicked");
     for (name, place) in places {
         let reached = if place.panicked == 0 { "NOT REACHED " } else { "" };

@@ -14,12 +14,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::checker::left_by;
-use crate::client::{Client, Door, Shared};
+use crate::client::{Client, NodeChannel, SharedClientState};
 use crate::cluster::{CLIENTS, Cluster};
-use crate::generator::spec::{Kind, Work, job};
+use crate::generator::spec::{JobBehavior, Kind, job};
 use crate::history::{Flood, Usage};
 use crate::netns::enter;
-use crate::run::{Order, join};
+use crate::run::{RunConfig, join};
 use crate::stamp::monotonic_ns;
 use crate::tracker::CONCURRENCY;
 
@@ -47,7 +47,7 @@ const BETWEEN: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// If the cluster takes no limit, or a JobTracker is not there.
-pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<Shared>) -> anyhow::Result<Flood> {
+pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<SharedClientState>) -> anyhow::Result<Flood> {
     cluster.admin.limit("group_waiting_max", WAITING_MAX).await?;
     let groups = GROUPS.map(str::to_owned).to_vec();
     let before = measure(cluster, shared, "before").await?;
@@ -61,15 +61,15 @@ pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<Shared>) -> anyhow::R
 pub(crate) async fn come(
     flood: &mut Flood,
     cluster: &Cluster,
-    shared: &Arc<Shared>,
-    order: &Order,
+    shared: &Arc<SharedClientState>,
+    order: &RunConfig,
 ) -> anyhow::Result<()> {
     flood.from_ns = monotonic_ns();
     let (tell_stop, stop) = watch::channel(false);
     let numbers = Arc::new(AtomicU64::new(0));
     let mut hosts = Vec::new();
     for (number, host) in CLIENTS.into_iter().enumerate() {
-        let callers = Callers {
+        let callers = FloodHost {
             host,
             namespace: cluster.network.host(host).namespace.clone(),
             doors: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
@@ -95,7 +95,11 @@ pub(crate) async fn come(
 ///
 /// # Errors
 /// If a JobTracker is not there.
-pub(crate) async fn ebb(flood: &mut Flood, cluster: &Cluster, shared: &Arc<Shared>) -> anyhow::Result<()> {
+pub(crate) async fn ebb(
+    flood: &mut Flood,
+    cluster: &Cluster,
+    shared: &Arc<SharedClientState>,
+) -> anyhow::Result<()> {
     let began = Instant::now();
     loop {
         let when = format!("after-{}", flood.after.len());
@@ -110,18 +114,24 @@ pub(crate) async fn ebb(flood: &mut Flood, cluster: &Cluster, shared: &Arc<Share
 }
 
 /// What each JobTracker uses, as the kernel says, and how quickly it answers.
-async fn measure(cluster: &Cluster, shared: &Arc<Shared>, when: &str) -> anyhow::Result<Vec<Usage>> {
+async fn measure(
+    cluster: &Cluster,
+    shared: &Arc<SharedClientState>,
+    when: &str,
+) -> anyhow::Result<Vec<Usage>> {
     let mut all = Vec::new();
     for node in &cluster.nodes {
         let name = format!("{when}-{}", node.name);
         let channel = cluster.admin.channel(&node.name);
-        let door = Door { node: node.name.clone(), address: node.client.clone(), channel };
+        let door = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
         let mut client = Client::only(Arc::clone(shared), name.clone(), door);
         let mut took = Vec::new();
         for number in 0..PROBES {
             let began = Instant::now();
             // Whatever the answer is, it took so long.
-            client.submit(job(format!("{name}-{number}"), Kind::Sleep, Work { ms: 1, failures: 0 })).await;
+            client
+                .submit(job(format!("{name}-{number}"), Kind::Sleep, JobBehavior { ms: 1, failures: 0 }))
+                .await;
             took.push(began.elapsed());
         }
         took.sort_unstable();
@@ -145,19 +155,19 @@ fn memory_bytes(pid: u32) -> anyhow::Result<u64> {
 }
 
 /// The flooding clients of both node groups on one host. They share one thread.
-struct Callers {
+struct FloodHost {
     host: &'static str,
     namespace: String,
     /// Names and client addresses of the JobTrackers.
     doors: Vec<(String, String)>,
     rng: Rng,
-    shared: Arc<Shared>,
+    shared: Arc<SharedClientState>,
     /// For the names of the jobs.
     numbers: Arc<AtomicU64>,
     stop: watch::Receiver<bool>,
 }
 
-impl Callers {
+impl FloodHost {
     fn call(mut self) -> anyhow::Result<()> {
         enter(&self.namespace)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -168,8 +178,9 @@ impl Callers {
                     let name = format!("{group}-{}-{number}", self.host);
                     let (doors, rng) = (self.doors.clone(), self.rng.fork());
                     let (shared, numbers) = (Arc::clone(&self.shared), Arc::clone(&self.numbers));
-                    callers
-                        .spawn(Caller { group, name, doors, rng, shared, numbers }.until(self.stop.clone()));
+                    callers.spawn(
+                        FloodClient { group, name, doors, rng, shared, numbers }.until(self.stop.clone()),
+                    );
                 }
             }
             callers.join_all().await;
@@ -180,21 +191,22 @@ impl Callers {
 
 /// A source of open-loop load: its clients submit at a fixed rate, regardless of the responses and their
 /// latency.
-struct Caller {
+struct FloodClient {
     group: &'static str,
     name: String,
     doors: Vec<(String, String)>,
     rng: Rng,
-    shared: Arc<Shared>,
+    shared: Arc<SharedClientState>,
     numbers: Arc<AtomicU64>,
 }
 
-impl Caller {
+impl FloodClient {
     async fn until(mut self, mut stop: watch::Receiver<bool>) {
         let mut next = Instant::now();
         loop {
             let (node, address) = self.doors[self.rng.usize(..self.doors.len())].clone();
-            let client = Client::only(Arc::clone(&self.shared), self.name.clone(), Door::new(node, address));
+            let client =
+                Client::only(Arc::clone(&self.shared), self.name.clone(), NodeChannel::new(node, address));
             let mut client = client.hasty();
             let died = Instant::now() + LIFE;
             while next < died {
@@ -209,7 +221,7 @@ impl Caller {
 
     fn draw(&self) -> raftsman::wire::pb::Job {
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
-        let work = Work { ms: WORK_MS, failures: 0 };
+        let work = JobBehavior { ms: WORK_MS, failures: 0 };
         let mut one = job(format!("{}-{number}", self.group), Kind::Sleep, work);
         // Blanks behind JSON are JSON.
         let mut payload = one.payload.to_vec();

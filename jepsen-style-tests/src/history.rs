@@ -104,7 +104,7 @@ pub(crate) struct Effect {
 
 /// One line of `heard.jsonl`: a JobClient's handler received the final state of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Heard {
+pub(crate) struct ReceivedFeedback {
     pub(crate) t: u64,
     /// The host of the JobClient.
     pub(crate) client: String,
@@ -180,7 +180,7 @@ pub(crate) enum FaultOutcome {
 
 /// One line of `nodes/<name>/log.jsonl`: a log entry as that node applied it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Applied {
+pub(crate) struct AppliedEntry {
     pub(crate) index: u64,
     pub(crate) term: u64,
     /// The machine's `at` of the entry, RFC 3339.

@@ -14,8 +14,8 @@ use tokio::time::{sleep, timeout};
 use crate::cluster::TRACKERS;
 use crate::disk::{Disk, Filesystem, text};
 use crate::netns::Host;
-use crate::process::{Process, Recipe};
-use crate::record::FaultRecord;
+use crate::process::{Process, ProcessSpec};
+use crate::record::FaultRecorder;
 
 const CLIENT_PORT: u16 = 5870;
 const PEER_PORT: u16 = 5871;
@@ -38,16 +38,16 @@ pub(crate) struct JobTracker {
     pub(crate) throttle: String,
     /// Where its faked wall clock is told, if it has one.
     pub(crate) clock: Option<std::path::PathBuf>,
-    recipe: Recipe,
+    recipe: ProcessSpec,
     /// What its next start runs.
     program: Mutex<PathBuf>,
-    life: Mutex<Option<Life>>,
-    faults: Arc<FaultRecord>,
+    life: Mutex<Option<ProcessState>>,
+    faults: Arc<FaultRecorder>,
 }
 
 /// The current process of a JobTracker, and whether its exit is expected.
 #[derive(Debug)]
-struct Life {
+struct ProcessState {
     process: Arc<Process>,
     /// The harness ends it; else its end is a finding.
     expected: Arc<AtomicBool>,
@@ -89,7 +89,7 @@ impl JobTracker {
         dir: &Path,
         log: &Path,
         options: &Options,
-        faults: Arc<FaultRecord>,
+        faults: Arc<FaultRecorder>,
     ) -> anyhow::Result<JobTracker> {
         let disk = Disk::make(dir, &host.name, options.filesystem).await?;
         let [client, peer] = [CLIENT_PORT, PEER_PORT].map(|port| format!("{}:{port}", host.ip));
@@ -117,7 +117,7 @@ impl JobTracker {
         }
         let throttle = host.namespace.clone();
         let name = host.name.clone();
-        let recipe = Recipe { host, program: options.binary.clone(), args, env, log: log.to_owned() };
+        let recipe = ProcessSpec { host, program: options.binary.clone(), args, env, log: log.to_owned() };
         let (program, life) = (Mutex::new(options.binary.clone()), Mutex::new(None));
         Ok(JobTracker { name, client, peer, disk, throttle, clock, recipe, program, life, faults })
     }
@@ -151,12 +151,12 @@ impl JobTracker {
         if life.as_ref().is_some_and(|life| !life.process.has_ended()) {
             return Ok(());
         }
-        let recipe = Recipe { program: self.program.lock().await.clone(), ..self.recipe.clone() };
+        let recipe = ProcessSpec { program: self.program.lock().await.clone(), ..self.recipe.clone() };
         crate::control::remove_sync_record(&recipe.env, &self.disk.mount().join("data"));
         let process = Arc::new(recipe.start_with(env)?);
         let expected = Arc::new(AtomicBool::new(may_end));
         self.report_an_unexpected_end(Arc::clone(&process), Arc::clone(&expected));
-        *life = Some(Life { process: Arc::clone(&process), expected });
+        *life = Some(ProcessState { process: Arc::clone(&process), expected });
         drop(life);
         let listens = async {
             while tokio::net::TcpStream::connect(&self.client).await.is_err() && !process.has_ended() {

@@ -9,18 +9,18 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::checker::Verdict;
-use crate::generator::schedule::Plan;
+use crate::generator::schedule::PlannedFault;
 use crate::history::Fault;
-use crate::nemesis::Family;
+use crate::nemesis::Nemesis;
 use crate::summary::Summary;
 use crate::workload::Workload;
 
 /// The parameters of a test run in a child process.
 #[derive(Clone, Debug)]
-pub(crate) struct Launch {
+pub(crate) struct RunRequest {
     pub(crate) workload: Workload,
-    pub(crate) families: Vec<Family>,
-    pub(crate) told: Vec<Plan>,
+    pub(crate) families: Vec<Nemesis>,
+    pub(crate) told: Vec<PlannedFault>,
     pub(crate) seed: u64,
     pub(crate) time: Duration,
     pub(crate) env: Vec<(String, String)>,
@@ -30,7 +30,7 @@ pub(crate) struct Launch {
 
 /// The result of a test run in a child process.
 #[derive(Debug)]
-pub(crate) struct Ran {
+pub(crate) struct RunOutcome {
     /// Unknown, too, if it did not come to its end.
     pub(crate) verdict: Verdict,
     /// The rules that were broken, each with its first violation.
@@ -52,12 +52,12 @@ struct RuleResult {
     examples: Vec<String>,
 }
 
-impl Launch {
+impl RunRequest {
     /// Runs it; what it prints is seen.
     ///
     /// # Errors
     /// If this program cannot start itself.
-    pub(crate) async fn run(&self, binary: &Path, dir: &Path) -> anyhow::Result<Ran> {
+    pub(crate) async fn run(&self, binary: &Path, dir: &Path) -> anyhow::Result<RunOutcome> {
         if dir.exists() {
             fs::remove_dir_all(dir).with_context(|| dir.display().to_string())?;
         }
@@ -83,7 +83,7 @@ impl Launch {
         let (summary, results) = (Summary::read(dir), read::<Results>(&dir.join("results.json")));
         let (Ok(summary), Ok(results)) = (summary, results) else {
             let (verdict, broken) = (Verdict::Unknown, Vec::new());
-            return Ok(Ran { verdict, broken, summary: Summary::default(), dir: dir.to_owned() });
+            return Ok(RunOutcome { verdict, broken, summary: Summary::default(), dir: dir.to_owned() });
         };
         let verdict = match status.code() {
             Some(0) => Verdict::Valid,
@@ -92,11 +92,11 @@ impl Launch {
         };
         let broken = results.rules.into_iter().filter(|rule| rule.verdict == Verdict::Invalid);
         let broken = broken.map(|rule| (rule.id, rule.examples.into_iter().next().unwrap_or_default()));
-        Ok(Ran { verdict, broken: broken.collect(), summary, dir: dir.to_owned() })
+        Ok(RunOutcome { verdict, broken: broken.collect(), summary, dir: dir.to_owned() })
     }
 }
 
-impl Ran {
+impl RunOutcome {
     /// The faults that it wrote down.
     pub(crate) fn faults(&self) -> Vec<Fault> {
         let text = fs::read_to_string(self.dir.join("nemesis.jsonl")).unwrap_or_default();

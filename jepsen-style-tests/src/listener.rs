@@ -8,9 +8,9 @@ use raftsman::JobClient;
 use raftsman::client::Feedback;
 use tokio::sync::watch;
 
-use crate::history::Heard;
+use crate::history::ReceivedFeedback;
 use crate::netns::enter;
-use crate::record::Record;
+use crate::record::Recorder;
 
 /// The group of JobClients that hears.
 pub(crate) const EARS: &str = "ears";
@@ -18,7 +18,7 @@ pub(crate) const EARS: &str = "ears";
 const FAILS_ONE_IN: u64 = 4;
 
 /// One JobClient that receives feedback in a client namespace.
-pub(crate) struct Listener {
+pub(crate) struct FeedbackListener {
     pub(crate) host: &'static str,
     pub(crate) namespace: String,
     /// JobTrackers, with commas between.
@@ -29,18 +29,18 @@ pub(crate) struct Listener {
 ///
 /// # Errors
 /// If the file cannot be made.
-pub(crate) fn record(kept: &Path) -> anyhow::Result<Arc<Record>> {
-    Record::create(&kept.join("heard.jsonl")).map(Arc::new)
+pub(crate) fn record(kept: &Path) -> anyhow::Result<Arc<Recorder>> {
+    Recorder::create(&kept.join("heard.jsonl")).map(Arc::new)
 }
 
-impl Listener {
+impl FeedbackListener {
     /// Listens on a thread of its own until `stop` says so.
     ///
     /// # Errors
     /// If there can be no thread.
     pub(crate) fn start(
         self,
-        record: &Arc<Record>,
+        record: &Arc<Recorder>,
         stop: watch::Receiver<bool>,
     ) -> anyhow::Result<std::thread::JoinHandle<anyhow::Result<()>>> {
         let record = Arc::clone(record);
@@ -48,7 +48,7 @@ impl Listener {
         Ok(thread.spawn(move || self.listen(&record, stop))?)
     }
 
-    fn listen(self, record: &Arc<Record>, mut stop: watch::Receiver<bool>) -> anyhow::Result<()> {
+    fn listen(self, record: &Arc<Recorder>, mut stop: watch::Receiver<bool>) -> anyhow::Result<()> {
         enter(&self.namespace)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (host, record) = (self.host, Arc::clone(record));
@@ -64,12 +64,12 @@ impl Listener {
     }
 }
 
-fn handle(host: &str, record: &Record, feedback: &Feedback) -> Result<(), String> {
+fn handle(host: &str, record: &Recorder, feedback: &Feedback) -> Result<(), String> {
     let told = feedback.message();
     let chance = xxhash_rust::xxh3::xxh3_64(told.run_id.as_bytes());
     let fails =
         chance.is_multiple_of(FAILS_ONE_IN) && u64::from(told.attempt) <= 1 + chance / FAILS_ONE_IN % 2;
-    record.append(|t| Heard {
+    record.append(|t| ReceivedFeedback {
         t,
         client: host.into(),
         run: told.run_id.clone(),

@@ -52,9 +52,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Parser as _;
 
-use control::Control;
-use nemesis::Family;
-use run::Order;
+use control::NegativeControl;
+use nemesis::Nemesis;
+use run::RunConfig;
 use workload::Workload;
 
 /// The exit code of a run that shows neither that all is well nor that something is wrong.
@@ -73,19 +73,19 @@ enum Command {
     /// Run one workload on a cluster while injecting faults. Requires root and a `raftsman` binary.
     Run(RunArgs),
     /// Repeat test runs with consecutive seeds, and append a summary row to a table.
-    Soak(soak::Soak),
+    Soak(soak::SoakArgs),
     /// Enable each planted bug and verify that the tests detect it. Exits with 1 if a bug is missed.
-    Planted(hunt::Planted),
+    Planted(hunt::PlantedArgs),
     /// Run a seeded sample of cluster tests, failpoints and planted bugs. Exits with 0 if nothing failed.
-    Ci(ci::Ci),
+    Ci(ci::CiArgs),
     /// Trigger a panic at every failpoint and check the resulting histories.
-    Failpoints(failpoints::Failpoints),
+    Failpoints(failpoints::FailpointsArgs),
     /// Run short tests with a damaged file, a lagging node and a leader restart. Exits with 0 if nothing was
     /// lost. Does not require root.
-    Damage(damage::Campaign),
+    Damage(damage::DamageArgs),
     /// Check the history of a finished test run. Exits with 0 if it is valid, 1 if invalid and 2 if unknown.
-    Check(check::Check),
-    Fuzz(fuzz::Fuzz),
+    Check(check::CheckArgs),
+    Fuzz(fuzz::FuzzArgs),
     /// Report which nemeses this host supports.
     Doctor,
     /// Remove the namespaces, mounts and processes that killed test runs left behind.
@@ -103,7 +103,7 @@ struct RunArgs {
     workload: Workload,
     /// Nemeses to enable, separated by commas. Default: those of the workload.
     #[arg(long, value_enum, value_delimiter = ',')]
-    nemesis: Vec<Family>,
+    nemesis: Vec<Nemesis>,
     /// Seed for all random choices. Default: a random seed.
     #[arg(long)]
     seed: Option<u64>,
@@ -121,11 +121,11 @@ struct RunArgs {
     dir: Option<PathBuf>,
     /// Run a negative control: disable a safety mechanism, so that the checker must report a violation.
     #[arg(long, value_enum)]
-    control: Option<Control>,
+    control: Option<NegativeControl>,
     /// Inject this fault instead of a random schedule, for example `kill:at=1000,hold=0,aim=leader`. Can be
     /// repeated.
     #[arg(long = "fault")]
-    told: Vec<generator::schedule::Plan>,
+    told: Vec<generator::schedule::PlannedFault>,
     /// Write disks back every two seconds, even without fsync. Otherwise a power loss discards all unsynced
     /// data.
     #[arg(long)]
@@ -195,7 +195,7 @@ fn act(command: Command) -> anyhow::Result<ExitCode> {
 }
 
 impl RunArgs {
-    fn order(self) -> anyhow::Result<Order> {
+    fn order(self) -> anyhow::Result<RunConfig> {
         let seed = self.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
         let drawn = self.nemesis.is_empty() && self.told.is_empty();
         let nemeses = if drawn { self.workload.nemeses().to_vec() } else { self.nemesis };
@@ -205,7 +205,7 @@ impl RunArgs {
             Some((name.to_owned(), value.to_owned()))
         };
         let env: Option<Vec<_>> = self.environment.iter().map(pair).collect();
-        Ok(Order {
+        Ok(RunConfig {
             workload: self.workload,
             nemeses,
             seed,
@@ -234,7 +234,7 @@ fn binary(given: Option<PathBuf>) -> anyhow::Result<PathBuf> {
     })
 }
 
-fn run_one(order: &Order) -> anyhow::Result<ExitCode> {
+fn run_one(order: &RunConfig) -> anyhow::Result<ExitCode> {
     println!("{}", order.rerun());
     let summary = runtime()?.block_on(async {
         tokio::select! {
@@ -258,7 +258,7 @@ fn run_one(order: &Order) -> anyhow::Result<ExitCode> {
 }
 
 fn doctor() -> anyhow::Result<ExitCode> {
-    let findings = runtime()?.block_on(doctor::ask(Family::ALL.to_vec()))?;
+    let findings = runtime()?.block_on(doctor::ask(Nemesis::ALL.to_vec()))?;
     let mut skipped = 0;
     for finding in &findings {
         let name = finding.family.name();

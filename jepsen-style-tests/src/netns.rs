@@ -12,7 +12,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use tokio::sync::Mutex;
 
 use crate::command::{feed, run};
-use crate::place::Place;
+use crate::place::Sandbox;
 
 const ROUTER: &str = "router";
 
@@ -25,21 +25,21 @@ pub(crate) struct Host {
 }
 
 /// The direction from the first host to the second.
-pub(crate) type Way = (String, String);
+pub(crate) type Direction = (String, String);
 
 /// The hosts and the rules between them.
 #[derive(Debug)]
 pub(crate) struct Network {
     hosts: BTreeMap<String, Host>,
     /// How many faults hold each way closed, and at which loss in percent each lossy way is.
-    rules: Mutex<Rules>,
+    rules: Mutex<FilterRules>,
 }
 
 /// The directions in which packets are currently blocked or randomly dropped.
 #[derive(Debug, Default)]
-struct Rules {
-    closed: BTreeMap<Way, u32>,
-    lossy: BTreeMap<Way, u8>,
+struct FilterRules {
+    closed: BTreeMap<Direction, u32>,
+    lossy: BTreeMap<Direction, u8>,
 }
 
 impl Network {
@@ -48,7 +48,7 @@ impl Network {
     ///
     /// # Errors
     /// If the machine does not allow it.
-    pub(crate) async fn build(place: &Place, names: &[&str]) -> anyhow::Result<Arc<Network>> {
+    pub(crate) async fn build(place: &Sandbox, names: &[&str]) -> anyhow::Result<Arc<Network>> {
         let router = place.namespace(ROUTER);
         let mut script = format!("netns add {router}\n");
         let mut hosts = BTreeMap::new();
@@ -76,7 +76,7 @@ impl Network {
         enter(&router)?;
         run(&["sysctl", "-qw", "net.ipv4.ip_forward=1"]).await?;
         let network = Network { hosts, rules: Mutex::default() };
-        network.write(&Rules::default()).await?;
+        network.write(&FilterRules::default()).await?;
         Ok(Arc::new(network))
     }
 
@@ -90,7 +90,7 @@ impl Network {
     ///
     /// # Errors
     /// If the rules cannot be changed.
-    pub(crate) async fn close(&self, ways: &[Way]) -> anyhow::Result<()> {
+    pub(crate) async fn close(&self, ways: &[Direction]) -> anyhow::Result<()> {
         let mut rules = self.rules.lock().await;
         ways.iter().for_each(|way| *rules.closed.entry(way.clone()).or_default() += 1);
         self.write(&rules).await
@@ -100,7 +100,7 @@ impl Network {
     ///
     /// # Errors
     /// If the rules cannot be changed.
-    pub(crate) async fn open(&self, ways: &[Way]) -> anyhow::Result<()> {
+    pub(crate) async fn open(&self, ways: &[Direction]) -> anyhow::Result<()> {
         let mut rules = self.rules.lock().await;
         for way in ways {
             if let Some(holders) = rules.closed.get_mut(way) {
@@ -115,7 +115,7 @@ impl Network {
     ///
     /// # Errors
     /// If the rules cannot be changed.
-    pub(crate) async fn lose(&self, ways: &[Way], percent: u8) -> anyhow::Result<()> {
+    pub(crate) async fn lose(&self, ways: &[Direction], percent: u8) -> anyhow::Result<()> {
         let mut rules = self.rules.lock().await;
         for way in ways {
             rules.lossy.insert(way.clone(), percent);
@@ -130,12 +130,12 @@ impl Network {
     /// If the rules cannot be changed.
     pub(crate) async fn heal(&self) -> anyhow::Result<()> {
         let mut rules = self.rules.lock().await;
-        *rules = Rules::default();
+        *rules = FilterRules::default();
         self.write(&rules).await
     }
 
     /// All rules at once, in one transaction.
-    async fn write(&self, rules: &Rules) -> anyhow::Result<()> {
+    async fn write(&self, rules: &FilterRules) -> anyhow::Result<()> {
         let mut script = "table ip jst {}\ndelete table ip jst\ntable ip jst {\n chain forward {\n  \
              type filter hook forward priority 0; policy accept;\n"
             .to_owned();
@@ -161,13 +161,13 @@ pub(crate) fn enter(namespace: &str) -> anyhow::Result<()> {
 }
 
 /// All ways between two sets of hosts, in both directions.
-pub(crate) fn both_ways(some: &[String], others: &[String]) -> Vec<Way> {
+pub(crate) fn both_ways(some: &[String], others: &[String]) -> Vec<Direction> {
     let there = one_way(some, others);
     let back = one_way(others, some);
     there.into_iter().chain(back).collect()
 }
 
 /// All ways from some hosts to others.
-pub(crate) fn one_way(from: &[String], to: &[String]) -> Vec<Way> {
+pub(crate) fn one_way(from: &[String], to: &[String]) -> Vec<Direction> {
     from.iter().flat_map(|from| to.iter().map(|to| (from.clone(), to.clone()))).collect()
 }

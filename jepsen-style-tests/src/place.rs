@@ -9,7 +9,7 @@ use anyhow::Context as _;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::command::run_now;
-use crate::throttle::Cpu;
+use crate::throttle::CpuLimit;
 
 const PREFIX: &str = "jst-";
 /// How often an unmount is tried while the kernel still lets go of a process that was killed.
@@ -17,20 +17,20 @@ const UNMOUNT_TRIES: u32 = 50;
 
 /// The host resources of one test run. Dropping it removes them.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct Sandbox {
     id: String,
     dir: PathBuf,
 }
 
-impl Place {
+impl Sandbox {
     /// A name that no other live process has.
     ///
     /// # Errors
     /// If the directory cannot be made.
-    pub(crate) fn take() -> anyhow::Result<Place> {
+    pub(crate) fn take() -> anyhow::Result<Sandbox> {
         let pid = std::process::id();
         let place =
-            Place { id: format!("{pid:x}"), dir: std::env::temp_dir().join(format!("{PREFIX}{pid:x}")) };
+            Sandbox { id: format!("{pid:x}"), dir: std::env::temp_dir().join(format!("{PREFIX}{pid:x}")) };
         place.remove();
         fs::create_dir_all(&place.dir).with_context(|| place.dir.display().to_string())?;
         fs::write(place.dir.join("pid"), pid.to_string())?;
@@ -60,14 +60,14 @@ impl Place {
         for namespace in &namespaces {
             complain(run_now(&["ip", "netns", "del", namespace]).map(drop));
         }
-        Cpu::remove_all(&ours);
+        CpuLimit::remove_all(&ours);
         if self.dir.exists() {
             complain(fs::remove_dir_all(&self.dir).with_context(|| self.dir.display().to_string()));
         }
     }
 }
 
-impl Drop for Place {
+impl Drop for Sandbox {
     fn drop(&mut self) {
         self.remove();
     }
@@ -92,7 +92,7 @@ pub(crate) fn clean() -> anyhow::Result<Vec<String>> {
         let lives = owner.and_then(Pid::from_raw).is_some_and(|pid| test_kill_process(pid).is_ok());
         if !lives {
             cleaned.push(id.to_owned());
-            drop(Place { id: id.to_owned(), dir: dir.clone() });
+            drop(Sandbox { id: id.to_owned(), dir: dir.clone() });
         }
     }
     Ok(cleaned)

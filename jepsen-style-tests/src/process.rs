@@ -15,7 +15,7 @@ use crate::netns::Host;
 
 /// The command line and environment with which a process is started and restarted.
 #[derive(Clone, Debug)]
-pub(crate) struct Recipe {
+pub(crate) struct ProcessSpec {
     pub(crate) host: Host,
     pub(crate) program: PathBuf,
     pub(crate) args: Vec<String>,
@@ -31,7 +31,7 @@ pub(crate) struct Process {
     ended: watch::Receiver<Option<ExitStatus>>,
 }
 
-impl Recipe {
+impl ProcessSpec {
     /// Needs the harness's one thread: the process dies with the thread that started it.
     ///
     /// # Errors
@@ -43,7 +43,7 @@ impl Recipe {
     /// The same with more in its environment.
     ///
     /// # Errors
-    /// As [`Recipe::start`].
+    /// As [`ProcessSpec::start`].
     pub(crate) fn start_with(&self, more: &[(String, String)]) -> anyhow::Result<Process> {
         let log = open_log(&self.log)?;
         let mut command = tokio::process::Command::new("nsenter");

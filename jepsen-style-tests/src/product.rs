@@ -20,7 +20,7 @@ pub(crate) struct Bug {
 
 /// A failpoint, as the binary lists it.
 #[derive(Debug, Deserialize)]
-struct Place {
+struct FailpointInfo {
     name: String,
 }
 
@@ -39,7 +39,7 @@ pub(crate) async fn failpoints(binary: &Path) -> anyhow::Result<Vec<String>> {
     let listed = run(&[text(binary), "failpoints"]).await.with_context(|| {
         format!("{}: no failpoints; build it with the feature failpoints", binary.display())
     })?;
-    Ok(lines::<Place>(&listed)?.into_iter().map(|place| place.name).collect())
+    Ok(lines::<FailpointInfo>(&listed)?.into_iter().map(|place| place.name).collect())
 }
 
 fn lines<T: serde::de::DeserializeOwned>(listed: &str) -> anyhow::Result<Vec<T>> {

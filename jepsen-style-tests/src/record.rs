@@ -15,16 +15,16 @@ use crate::stamp::monotonic_ns;
 
 /// A shared file of JSON lines.
 #[derive(Debug)]
-pub(crate) struct Record {
+pub(crate) struct Recorder {
     file: Mutex<BufWriter<File>>,
 }
 
-impl Record {
+impl Recorder {
     /// # Errors
     /// If the file cannot be made.
-    pub(crate) fn create(path: &Path) -> anyhow::Result<Record> {
+    pub(crate) fn create(path: &Path) -> anyhow::Result<Recorder> {
         let file = File::create(path).with_context(|| path.display().to_string())?;
-        Ok(Record { file: Mutex::new(BufWriter::new(file)) })
+        Ok(Recorder { file: Mutex::new(BufWriter::new(file)) })
     }
 
     /// Appends what `line` makes of the time, and returns the time.
@@ -48,15 +48,15 @@ impl Record {
 
 /// Writes `nemesis.jsonl`.
 #[derive(Debug)]
-pub(crate) struct FaultRecord {
-    record: Record,
+pub(crate) struct FaultRecorder {
+    record: Recorder,
     next: AtomicU64,
 }
 
 /// A fault whose start has been recorded and whose end has not.
 #[derive(Debug)]
-pub(crate) struct Open<'a> {
-    record: &'a FaultRecord,
+pub(crate) struct ActiveFault<'a> {
+    record: &'a FaultRecorder,
     id: u64,
     /// Before anything was done: the window of a fault must cover it.
     opened_ns: u64,
@@ -65,17 +65,17 @@ pub(crate) struct Open<'a> {
     targets: Vec<String>,
 }
 
-impl FaultRecord {
+impl FaultRecorder {
     /// # Errors
     /// If the file cannot be made.
-    pub(crate) fn create(path: &Path) -> anyhow::Result<FaultRecord> {
-        Ok(FaultRecord { record: Record::create(path)?, next: AtomicU64::new(1) })
+    pub(crate) fn create(path: &Path) -> anyhow::Result<FaultRecorder> {
+        Ok(FaultRecorder { record: Recorder::create(path)?, next: AtomicU64::new(1) })
     }
 
     /// A fault is about to begin.
-    pub(crate) fn open(&self, what: &str, detail: String, targets: Vec<String>) -> Open<'_> {
+    pub(crate) fn open(&self, what: &str, detail: String, targets: Vec<String>) -> ActiveFault<'_> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        Open { record: self, id, opened_ns: monotonic_ns(), what: what.into(), detail, targets }
+        ActiveFault { record: self, id, opened_ns: monotonic_ns(), what: what.into(), detail, targets }
     }
 
     /// # Errors
@@ -85,7 +85,7 @@ impl FaultRecord {
     }
 }
 
-impl Open<'_> {
+impl ActiveFault<'_> {
     /// It was begun, or tried.
     pub(crate) fn start(&self, outcome: FaultOutcome) {
         self.edge(FaultEdge::Start, Some(self.opened_ns), &self.detail, outcome);

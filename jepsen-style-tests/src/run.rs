@@ -15,29 +15,29 @@ use raftsman::wire::pb::job_client_service_client::JobClientServiceClient;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::act::Act;
-use crate::canary::Canaries;
-use crate::client::{Client, Door, Ended, Mortality, Shared, Task};
+use crate::act::ActionKind;
+use crate::canary::StallDetector;
+use crate::client::{CallOutcome, Client, JobHandle, KillSignal, NodeChannel, SharedClientState};
 use crate::cluster::{CLIENTS, Cluster};
-use crate::control::Control;
+use crate::control::NegativeControl;
 use crate::disk::{Filesystem, text};
-use crate::doctor::{Finding, ask, is_root};
-use crate::effects::Effects;
+use crate::doctor::{ProbeResult, ask, is_root};
+use crate::effects::FencedStoreServer;
 use crate::flood;
-use crate::generator::schedule::{Plan, schedule};
-use crate::generator::spec::{GROUP, Kind, Work, job};
+use crate::generator::schedule::{PlannedFault, schedule};
+use crate::generator::spec::{GROUP, JobBehavior, Kind, job};
 use crate::history::{Exec, Fault, FaultOutcome, RunInfo, Save};
 use crate::jobtracker::{JobTracker, Options, Releases};
-use crate::listener::{self, Listener};
-use crate::nemesis::{self, Family};
+use crate::listener::{self, FeedbackListener};
+use crate::nemesis::{self, Nemesis};
 use crate::netns::enter;
-use crate::place::Place;
+use crate::place::Sandbox;
 use crate::product::failpoints;
-use crate::record::Record;
+use crate::record::Recorder;
 use crate::stamp::{monotonic_ns, wall_text};
 use crate::summary::Summary;
-use crate::tail::{Tails, digests};
-use crate::workload::{Known, Player, Workload};
+use crate::tail::{LogExports, digests};
+use crate::workload::{AcknowledgedJobs, Workload, WorkloadDriver};
 
 /// Clients in each of the client's namespaces.
 const PLAYERS: u64 = 8;
@@ -51,9 +51,9 @@ const PAGE_ROWS: i32 = 500;
 
 /// The parameters of a test run.
 #[derive(Clone, Debug)]
-pub(crate) struct Order {
+pub(crate) struct RunConfig {
     pub(crate) workload: Workload,
-    pub(crate) nemeses: Vec<Family>,
+    pub(crate) nemeses: Vec<Nemesis>,
     pub(crate) seed: u64,
     pub(crate) time: Duration,
     pub(crate) binary: PathBuf,
@@ -61,9 +61,9 @@ pub(crate) struct Order {
     /// Environment of JobTrackers and TaskTrackers: a planted bug.
     pub(crate) env: Vec<(String, String)>,
     /// Faults that are told; then none is drawn.
-    pub(crate) told: Vec<Plan>,
+    pub(crate) told: Vec<PlannedFault>,
     pub(crate) write_back: bool,
-    pub(crate) control: Option<Control>,
+    pub(crate) control: Option<NegativeControl>,
     /// The release with which the JobTrackers begin, for `upgrade`.
     pub(crate) released: Option<PathBuf>,
 }
@@ -80,29 +80,29 @@ fn empty(directory: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// If the machine does not allow it, or the cluster does not come up or does not come back.
-pub(crate) async fn run(order: &Order) -> anyhow::Result<Summary> {
+pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
     anyhow::ensure!(is_root(), "a run needs root: it makes network namespaces and mounts; see jst doctor");
     let failpoints = failpoints(&order.binary).await;
     let (families, skipped) = allowed(&order.families(), failpoints.as_ref().err()).await?;
     anyhow::ensure!(
-        order.released.is_some() || !families.contains(&Family::Upgrade),
+        order.released.is_some() || !families.contains(&Nemesis::Upgrade),
         "upgrade needs the release to begin with: --released"
     );
     empty(&order.dir.join("nodes")).with_context(|| order.dir.display().to_string())?;
     let kept = fs::canonicalize(&order.dir)?;
-    let place = Place::take()?;
-    let effects = Effects::serve(&place.dir().join("effects"), &kept.join("effects.jsonl"))?;
+    let place = Sandbox::take()?;
+    let effects = FencedStoreServer::serve(&place.dir().join("effects"), &kept.join("effects.jsonl"))?;
     let options = options(order, &families, failpoints.unwrap_or_default())?;
-    let canaries = Canaries::sing()?;
+    let canaries = StallDetector::sing()?;
     let (started_at, started_ns, began) = (wall_text(), monotonic_ns(), Instant::now());
     let cluster = Cluster::boot(&place, &kept, &options, place.dir().join("effects")).await?;
-    let tails = Tails::follow(&cluster, &kept)?;
-    let digested = Record::create(&kept.join("digests.jsonl"))?;
+    let tails = LogExports::follow(&cluster, &kept)?;
+    let digested = Recorder::create(&kept.join("digests.jsonl"))?;
     cluster.keep_trackers_alive();
     if order.write_back || order.control.is_some() {
         crate::control::write_back(&cluster);
     }
-    for Finding { family, problem } in &skipped {
+    for ProbeResult { family, problem } in &skipped {
         let problem = problem.clone().unwrap_or_default();
         println!("  {} SKIPPED: {problem}", family.name());
         cluster.faults.open(&family.name(), problem, Vec::new()).start(FaultOutcome::Skipped);
@@ -120,12 +120,12 @@ pub(crate) async fn run(order: &Order) -> anyhow::Result<Summary> {
     }
     fs::write(kept.join("schedule.txt"), plans.iter().map(|plan| format!("{plan:?}\n")).collect::<String>())?;
 
-    let shared = Arc::new(Shared::new(Record::create(&kept.join("history.jsonl"))?));
-    let known = Arc::new(Known::default());
+    let shared = Arc::new(SharedClientState::new(Recorder::create(&kept.join("history.jsonl"))?));
+    let known = Arc::new(AcknowledgedJobs::default());
     let (tell_stop, stop) = watch::channel(false);
     let mut crowds = Vec::new();
     for (number, host) in CLIENTS.into_iter().enumerate() {
-        let crowd = Crowd {
+        let crowd = ClientHost {
             host,
             namespace: cluster.network.host(host).namespace.clone(),
             doors: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
@@ -147,7 +147,7 @@ pub(crate) async fn run(order: &Order) -> anyhow::Result<Summary> {
         for host in CLIENTS {
             let namespace = cluster.network.host(host).namespace.clone();
             let addresses: Vec<&str> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
-            let listener = Listener { host, namespace, addresses: addresses.join(",") };
+            let listener = FeedbackListener { host, namespace, addresses: addresses.join(",") };
             ears.push(listener.start(&heard, ears_stop.clone())?);
         }
     }
@@ -173,7 +173,7 @@ pub(crate) async fn run(order: &Order) -> anyhow::Result<Summary> {
     let agreed = cluster.admin.agree(AGREE_PATIENCE).await?;
     println!("  healed; a common leader after {agreed:.1?}");
     // Operations go on for a moment, to show that the cluster serves again.
-    let mut closing = ClosingWords { cluster: &cluster, shared: &shared, tails: &tails, digests: &digested };
+    let mut closing = FinalPhase { cluster: &cluster, shared: &shared, tails: &tails, digests: &digested };
     let serves = closing.serves_again().await?;
     println!("  each serves again after {serves:.1?}");
     sleep(WARM_UP).await;
@@ -260,11 +260,11 @@ pub(crate) async fn run(order: &Order) -> anyhow::Result<Summary> {
 
 /// Which of the families the machine allows, and which not.
 async fn allowed(
-    families: &[Family],
+    families: &[Nemesis],
     no_failpoints: Option<&anyhow::Error>,
-) -> anyhow::Result<(Vec<Family>, Vec<Finding>)> {
+) -> anyhow::Result<(Vec<Nemesis>, Vec<ProbeResult>)> {
     let mut findings = ask(families.to_vec()).await?;
-    for finding in findings.iter_mut().filter(|finding| finding.family == Family::Failpoint) {
+    for finding in findings.iter_mut().filter(|finding| finding.family == Nemesis::Failpoint) {
         finding.problem = finding.problem.take().or(no_failpoints.map(|error| format!("{error:#}")));
     }
     let (fine, skipped): (Vec<_>, Vec<_>) =
@@ -272,40 +272,40 @@ async fn allowed(
     Ok((fine.into_iter().map(|finding| finding.family).collect(), skipped))
 }
 
-fn options(order: &Order, families: &[Family], failpoints: Vec<String>) -> anyhow::Result<Options> {
+fn options(order: &RunConfig, families: &[Nemesis], failpoints: Vec<String>) -> anyhow::Result<Options> {
     let mut settings = vec!["telemetry.log_filter=info,openraft=warn".to_owned()];
     settings.extend(families.iter().flat_map(|family| family.settings()).map(|s| (*s).to_owned()));
     let mut env = order.env.clone();
     if let Some(control) = order.control {
         env.extend(control.environment()?);
     }
-    if families.contains(&Family::Clock) {
+    if families.contains(&Nemesis::Clock) {
         env.extend(crate::clock::environment().context("libfaketime is not installed; see jst doctor")?);
     }
     let (tracker_env, filesystem) = (order.env.clone(), Filesystem::of_run(order.seed));
-    let upgraded = order.released.clone().filter(|_| families.contains(&Family::Upgrade));
+    let upgraded = order.released.clone().filter(|_| families.contains(&Nemesis::Upgrade));
     let releases = upgraded.map(|old| Releases { old, new: order.binary.clone() });
     let binary = releases.as_ref().map_or(&order.binary, |releases| &releases.old).clone();
-    let (groups, has_guests) = (order.workload.groups(), families.contains(&Family::Members));
+    let (groups, has_guests) = (order.workload.groups(), families.contains(&Nemesis::Members));
     Ok(Options { binary, settings, env, tracker_env, failpoints, releases, filesystem, groups, has_guests })
 }
 
 /// The clients of one namespace. They share one thread.
-struct Crowd {
+struct ClientHost {
     host: &'static str,
     namespace: String,
     /// Names and client addresses of the JobTrackers.
     doors: Vec<(String, String)>,
     seed: u64,
     workload: Workload,
-    mortality: Mortality,
+    mortality: KillSignal,
 }
 
-impl Crowd {
+impl ClientHost {
     fn play(
         self,
-        shared: &Arc<Shared>,
-        known: &Arc<Known>,
+        shared: &Arc<SharedClientState>,
+        known: &Arc<AcknowledgedJobs>,
         stop: &watch::Receiver<bool>,
     ) -> anyhow::Result<()> {
         enter(&self.namespace)?;
@@ -315,12 +315,13 @@ impl Crowd {
             let mut players = tokio::task::JoinSet::new();
             for number in 0..PLAYERS {
                 // Each has its own connections, as processes would.
-                let door = |(node, address): &(String, String)| Door::new(node.clone(), address.clone());
+                let door =
+                    |(node, address): &(String, String)| NodeChannel::new(node.clone(), address.clone());
                 let doors = self.doors.iter().map(door).collect();
                 let name = format!("{}{number}", self.host);
                 let client = Client::new(Arc::clone(shared), name, doors, rng.fork());
                 let client = client.mortal(self.mortality.clone());
-                let mut player = Player {
+                let mut player = WorkloadDriver {
                     client,
                     known: Arc::clone(known),
                     workload: self.workload,
@@ -348,17 +349,17 @@ pub(crate) async fn join(thread: std::thread::JoinHandle<anyhow::Result<()>>) ->
 }
 
 /// The steps that complete a test run after fault injection.
-struct ClosingWords<'a> {
+struct FinalPhase<'a> {
     cluster: &'a Arc<Cluster>,
-    shared: &'a Arc<Shared>,
-    tails: &'a Tails,
-    digests: &'a Record,
+    shared: &'a Arc<SharedClientState>,
+    tails: &'a LogExports,
+    digests: &'a Recorder,
 }
 
-impl ClosingWords<'_> {
+impl FinalPhase<'_> {
     fn client(&self, name: String, node: &JobTracker) -> Client {
         let channel = self.cluster.admin.channel(&node.name);
-        let door = Door { node: node.name.clone(), address: node.client.clone(), channel };
+        let door = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
         Client::only(Arc::clone(self.shared), name, door)
     }
 
@@ -370,8 +371,8 @@ impl ClosingWords<'_> {
             let mut number = 0;
             loop {
                 let task_id = format!("again-{}-{number}", node.name);
-                let work = Work { ms: 1, failures: 0 };
-                if let Ended::Answered { .. } = client.submit(job(task_id, Kind::Sleep, work)).await {
+                let work = JobBehavior { ms: 1, failures: 0 };
+                if let CallOutcome::Answered { .. } = client.submit(job(task_id, Kind::Sleep, work)).await {
                     break;
                 }
                 let waited = began.elapsed();
@@ -392,7 +393,7 @@ impl ClosingWords<'_> {
         {
             if matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat) {
                 let task_id = job.spec.map(|spec| spec.task_id).unwrap_or_default();
-                let task = Task { node_group: GROUP.into(), task_id, job_id: Some(job.job_id) };
+                let task = JobHandle { node_group: GROUP.into(), task_id, job_id: Some(job.job_id) };
                 client.cancel(task).await;
                 cancelled += 1;
             }
@@ -400,12 +401,12 @@ impl ClosingWords<'_> {
         for job in all(&mut client, &[pb::JobState::Suspended]).await? {
             let recurs = matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat);
             let task_id = job.spec.map(|spec| spec.task_id).unwrap_or_default();
-            let task = Task { node_group: GROUP.into(), task_id, job_id: Some(job.job_id) };
+            let task = JobHandle { node_group: GROUP.into(), task_id, job_id: Some(job.job_id) };
             if recurs {
                 client.cancel(task).await;
                 cancelled += 1;
             } else {
-                client.act(Act::Resume, task).await;
+                client.act(ActionKind::Resume, task).await;
             }
         }
         if cancelled > 0 {
@@ -524,14 +525,14 @@ async fn all(client: &mut Client, states: &[pb::JobState]) -> anyhow::Result<Vec
     let mut jobs = Vec::new();
     loop {
         match client.list(request.clone()).await {
-            Ended::Answered { answer, .. } => {
+            CallOutcome::Answered { answer, .. } => {
                 jobs.extend(answer.jobs);
                 if answer.next_page_token.is_empty() {
                     return Ok(jobs);
                 }
                 request.page_token = answer.next_page_token;
             }
-            Ended::Refused(fault) | Ended::Unknown(fault) => {
+            CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
                 return Err(fault).context("cannot list all jobs");
             }
         }
@@ -543,9 +544,9 @@ async fn read_ledger(client: &mut Client, job: &pb::StoredJob) -> anyhow::Result
     let mut token = String::new();
     loop {
         match client.runs(&task_id, &job.job_id, &token).await {
-            Ended::Answered { answer, .. } if answer.next_page_token.is_empty() => return Ok(()),
-            Ended::Answered { answer, .. } => token = answer.next_page_token,
-            Ended::Refused(fault) | Ended::Unknown(fault) => {
+            CallOutcome::Answered { answer, .. } if answer.next_page_token.is_empty() => return Ok(()),
+            CallOutcome::Answered { answer, .. } => token = answer.next_page_token,
+            CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
                 return Err(fault).context("cannot read a ledger");
             }
         }
@@ -571,9 +572,9 @@ async fn of_config(binary: &Path, verb: &[&str], settings: &[String]) -> anyhow:
     crate::command::run(&words).await
 }
 
-impl Order {
+impl RunConfig {
     /// Those that were named and those of the faults that are told.
-    fn families(&self) -> Vec<Family> {
+    fn families(&self) -> Vec<Nemesis> {
         let mut families = self.nemeses.clone();
         for plan in &self.told {
             if !families.contains(&plan.family) {
@@ -607,7 +608,7 @@ fn gather(kept: &Path) -> anyhow::Result<Vec<Fault>> {
     gather_one::<Save>(kept, "saves.jsonl", |line| line.t)?;
     let mut faults = lines::<Fault>(&kept.join("nemesis.jsonl"))?;
     faults.sort_by_key(|line| line.t);
-    let record = Record::create(&kept.join("nemesis.jsonl"))?;
+    let record = Recorder::create(&kept.join("nemesis.jsonl"))?;
     for line in &faults {
         record.append(|_| line);
     }
@@ -629,7 +630,7 @@ fn gather_one<T: serde::Serialize + serde::de::DeserializeOwned>(
         }
     }
     seen.sort_by_key(at);
-    let record = Record::create(&kept.join(name))?;
+    let record = Recorder::create(&kept.join(name))?;
     for line in &seen {
         record.append(|_| line);
     }

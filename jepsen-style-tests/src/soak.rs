@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::doctor::ask;
-use crate::nemesis::Family;
+use crate::nemesis::Nemesis;
 use crate::stamp::wall_text;
 use crate::summary::Summary;
 use crate::workload::Workload;
@@ -27,7 +27,7 @@ const HEAD: &str = "| began | commit | runs | operations | faults | verdicts |\n
 
 /// The arguments of `jst soak`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct Soak {
+pub(crate) struct SoakArgs {
     /// Start no new test run after this many hours.
     #[arg(long)]
     hours: f64,
@@ -51,7 +51,7 @@ pub(crate) struct Soak {
     workload: Option<Workload>,
     /// Nemeses to choose from, separated by commas. Default: all that this host supports.
     #[arg(long, value_enum, value_delimiter = ',')]
-    nemesis: Vec<Family>,
+    nemesis: Vec<Nemesis>,
     /// The binary's commit, which is recorded in the summary row.
     #[arg(long, default_value = "unknown")]
     commit: String,
@@ -68,7 +68,7 @@ pub(crate) struct Soak {
 
 /// The combined results of all test runs.
 #[derive(Debug, Default)]
-struct Total {
+struct SoakTotals {
     runs: u64,
     valid: u64,
     invalid: Vec<String>,
@@ -79,25 +79,25 @@ struct Total {
 }
 
 /// The result of one test run.
-struct Outcome {
+struct SoakRunResult {
     name: String,
     dir: PathBuf,
     verdict: Verdict,
-    families: Vec<Family>,
+    families: Vec<Nemesis>,
     /// None if it did not come to its end.
     figures: Option<Summary>,
 }
 
-impl Soak {
+impl SoakArgs {
     /// Runs until the time is over; says whether all was well.
     ///
     /// # Errors
     /// If a run cannot be started or the row cannot be written.
     pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<bool> {
-        let mut deck = Deck::of(self.seed, self.allowed().await?);
+        let mut deck = NemesisDeck::of(self.seed, self.allowed().await?);
         let began = Instant::now();
         let started_at = wall_text();
-        let mut total = Total::default();
+        let mut total = SoakTotals::default();
         let mut seed = self.seed;
         let mut under_way = JoinSet::new();
         loop {
@@ -120,15 +120,15 @@ impl Soak {
         Ok(total.invalid.is_empty() && total.unknown.is_empty())
     }
 
-    async fn allowed(&self) -> anyhow::Result<Vec<Family>> {
-        let wanted = if self.nemesis.is_empty() { Family::of_the_shipped() } else { self.nemesis.clone() };
+    async fn allowed(&self) -> anyhow::Result<Vec<Nemesis>> {
+        let wanted = if self.nemesis.is_empty() { Nemesis::of_the_shipped() } else { self.nemesis.clone() };
         let findings = ask(wanted.clone()).await?;
         for finding in findings.iter().filter(|finding| finding.problem.is_some()) {
             println!("skipped: {}", finding.family.name());
         }
         let allowed =
             findings.iter().filter(|finding| finding.problem.is_none()).map(|finding| finding.family);
-        let allowed: Vec<Family> = allowed.filter(|family| wanted.contains(family)).collect();
+        let allowed: Vec<Nemesis> = allowed.filter(|family| wanted.contains(family)).collect();
         anyhow::ensure!(!allowed.is_empty(), "this machine allows none of the faults");
         Ok(allowed)
     }
@@ -138,8 +138,8 @@ impl Soak {
         &self,
         binary: &Path,
         seed: u64,
-        order: Order,
-    ) -> anyhow::Result<impl Future<Output = anyhow::Result<Outcome>> + use<>> {
+        order: PlannedRun,
+    ) -> anyhow::Result<impl Future<Output = anyhow::Result<SoakRunResult>> + use<>> {
         let name = format!("{}-{seed}", order.workload.name());
         let dir = self.dir.join(&name);
         let families: Vec<String> = order.families.iter().map(|family| family.name()).collect();
@@ -154,12 +154,12 @@ impl Soak {
         Ok(async move {
             let verdict = verdict(command.status().await?);
             let figures = Summary::read(&dir).ok();
-            Ok(Outcome { name, dir, verdict, families: order.families, figures })
+            Ok(SoakRunResult { name, dir, verdict, families: order.families, figures })
         })
     }
 
-    fn count(&self, outcome: Outcome, total: &mut Total) -> anyhow::Result<()> {
-        let Outcome { name, dir, verdict, families, figures } = outcome;
+    fn count(&self, outcome: SoakRunResult, total: &mut SoakTotals) -> anyhow::Result<()> {
+        let SoakRunResult { name, dir, verdict, families, figures } = outcome;
         total.runs += 1;
         // It may have been judged by nobody.
         let Some(figures) = figures else {
@@ -183,8 +183,8 @@ impl Soak {
         Ok(())
     }
 
-    fn row(&self, started_at: &str, next_seed: u64, total: &Total) -> String {
-        let Total { runs, valid, invalid, unknown, figures, .. } = total;
+    fn row(&self, started_at: &str, next_seed: u64, total: &SoakTotals) -> String {
+        let SoakTotals { runs, valid, invalid, unknown, figures, .. } = total;
         format!(
             "| {started_at} | {}, configuration {} | {runs} × {} s, seeds {} to {} | {} answered, of them {} changes, \
              {} sent again by a successor, {} refused, {} unknown | {} power cuts, {} kills of a leader: {} | \
@@ -212,27 +212,27 @@ impl Soak {
 
 /// The workload and nemeses of a test run that has not started yet.
 #[derive(Debug)]
-pub(crate) struct Order {
+pub(crate) struct PlannedRun {
     pub(crate) workload: Workload,
-    pub(crate) families: Vec<Family>,
+    pub(crate) families: Vec<Nemesis>,
 }
 
 /// Deals nemeses like shuffled cards, so that all are used equally often. The first seed of the soak test
 /// determines the order.
 #[derive(Debug)]
-pub(crate) struct Deck {
+pub(crate) struct NemesisDeck {
     rng: Rng,
-    all: Vec<Family>,
-    left: Vec<Family>,
+    all: Vec<Nemesis>,
+    left: Vec<Nemesis>,
 }
 
-impl Deck {
-    pub(crate) fn of(seed: u64, all: Vec<Family>) -> Deck {
-        Deck { rng: Rng::with_seed(seed), all, left: Vec::new() }
+impl NemesisDeck {
+    pub(crate) fn of(seed: u64, all: Vec<Nemesis>) -> NemesisDeck {
+        NemesisDeck { rng: Rng::with_seed(seed), all, left: Vec::new() }
     }
 
     /// So many that are not among those that were taken already.
-    fn deal(&mut self, count: usize, taken: &mut Vec<Family>) {
+    fn deal(&mut self, count: usize, taken: &mut Vec<Nemesis>) {
         while taken.len() < count.min(self.all.len()) {
             match self.left.iter().rposition(|family| !taken.contains(family)) {
                 Some(i) => taken.push(self.left.remove(i)),
@@ -249,29 +249,29 @@ impl Deck {
 
 /// Workloads take turns; what a workload is named after is always there, and so is the death of leaders. A flood is compared
 /// with the calm before it, so it has no other faults.
-pub(crate) fn draw(seed: u64, only: Option<Workload>, deck: &mut Deck) -> Order {
+pub(crate) fn draw(seed: u64, only: Option<Workload>, deck: &mut NemesisDeck) -> PlannedRun {
     let turn = usize::try_from(seed % Workload::SOAKED.len() as u64).expect("a small number");
     let workload = only.unwrap_or(Workload::SOAKED[turn]);
     if workload.floods() {
-        return Order { workload, families: Vec::new() };
+        return PlannedRun { workload, families: Vec::new() };
     }
     let mut rng = Rng::with_seed(seed);
-    let wanted = workload.must_have().iter().chain(&[Family::Kill]).copied();
-    let mut families: Vec<Family> = wanted.filter(|family| deck.all.contains(family)).collect();
+    let wanted = workload.must_have().iter().chain(&[Nemesis::Kill]).copied();
+    let mut families: Vec<Nemesis> = wanted.filter(|family| deck.all.contains(family)).collect();
     deck.deal(rng.usize(FAMILIES), &mut families);
-    Order { workload, families }
+    PlannedRun { workload, families }
 }
 
 /// A setting comes about by itself; others may have found no time, or were not installed.
-fn came_about(family: Family, figures: &Summary) -> bool {
+fn came_about(family: Nemesis, figures: &Summary) -> bool {
     let name = family.name();
     let of = format!("{name} of ");
     family.lane().is_none() || figures.faults.keys().any(|kind| *kind == name || kind.starts_with(&of))
 }
 
 /// What a soak is to reach, and whether this one did.
-fn bars(total: &Total) -> Vec<String> {
-    let fewest = Family::of_the_shipped()
+fn bars(total: &SoakTotals) -> Vec<String> {
+    let fewest = Nemesis::of_the_shipped()
         .iter()
         .map(|family| (total.families.get(&family.name()).copied().unwrap_or(0), family.name()))
         .min();
@@ -327,15 +327,15 @@ fn append(results: &Path, row: &str) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::generator::schedule::{Aim, schedule};
+    use crate::generator::schedule::{FaultTarget, schedule};
 
     #[test]
     fn in_six_rounds_every_workload_and_every_family_has_its_turns_and_a_seed_always_draws_the_same() {
         let runs = 6 * Workload::SOAKED.len() as u64;
         for first in [1, 1000, 77_777] {
             let drawn = || {
-                let mut deck = Deck::of(first, Family::ALL.to_vec());
-                (first..first + runs).map(|seed| draw(seed, None, &mut deck)).collect::<Vec<Order>>()
+                let mut deck = NemesisDeck::of(first, Nemesis::ALL.to_vec());
+                (first..first + runs).map(|seed| draw(seed, None, &mut deck)).collect::<Vec<PlannedRun>>()
             };
             let orders = drawn();
             for workload in Workload::SOAKED {
@@ -343,9 +343,9 @@ mod tests {
             }
             for order in &orders {
                 assert!(FAMILIES.contains(&order.families.len()), "{order:?}");
-                assert!(order.families.contains(&Family::Kill), "{order:?}");
+                assert!(order.families.contains(&Nemesis::Kill), "{order:?}");
             }
-            for family in Family::ALL {
+            for family in Nemesis::ALL {
                 let runs = orders.iter().filter(|order| order.families.contains(family)).count();
                 assert!(runs >= 6, "first seed {first}: {family:?} in {runs} runs");
             }
@@ -355,13 +355,14 @@ mod tests {
 
     #[test]
     fn sixty_runs_of_forty_seconds_kill_enough_leaders() {
-        let mut deck = Deck::of(1, Family::ALL.to_vec());
+        let mut deck = NemesisDeck::of(1, Nemesis::ALL.to_vec());
         let planned = (1..=60).flat_map(|seed| {
             let order = draw(seed, None, &mut deck);
             schedule(seed, &order.families, Duration::from_secs(40))
         });
-        let kills =
-            planned.filter(|plan| plan.family == Family::Kill && matches!(plan.aim, Aim::Leader | Aim::All));
+        let kills = planned.filter(|plan| {
+            plan.family == Nemesis::Kill && matches!(plan.aim, FaultTarget::Leader | FaultTarget::All)
+        });
         let kills = kills.count();
         println!("{kills} kills of a leader are planned");
         assert!(kills >= 180, "{kills}");
@@ -370,8 +371,13 @@ mod tests {
     #[test]
     fn a_soak_says_which_bars_it_met() {
         let figures = Summary { answered: 300_000, ..Summary::default() };
-        let total =
-            Total { runs: 60, valid: 59, invalid: vec!["cron-7".into()], figures, ..Total::default() };
+        let total = SoakTotals {
+            runs: 60,
+            valid: 59,
+            invalid: vec!["cron-7".into()],
+            figures,
+            ..SoakTotals::default()
+        };
         let told = bars(&total);
         assert!(told.contains(&"bar NOT MET: 59 valid runs, at least 60".to_owned()), "{told:?}");
         assert!(

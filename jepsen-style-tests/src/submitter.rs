@@ -10,8 +10,8 @@ use tokio::sync::Mutex;
 
 use crate::disk::text;
 use crate::netns::Host;
-use crate::process::{Process, Recipe};
-use crate::tracker::Surroundings;
+use crate::process::{Process, ProcessSpec};
+use crate::tracker::TrackerEnvironment;
 
 /// It sends what it has saved before it ends.
 const END_PATIENCE: Duration = Duration::from_secs(60);
@@ -19,7 +19,7 @@ const END_PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct Submitter {
     name: String,
-    recipe: Recipe,
+    recipe: ProcessSpec,
     life: Mutex<Option<Process>>,
 }
 
@@ -28,7 +28,7 @@ impl Submitter {
     ///
     /// # Errors
     /// If its directories cannot be made.
-    pub(crate) fn make(host: Host, around: &Surroundings<'_>) -> anyhow::Result<Submitter> {
+    pub(crate) fn make(host: Host, around: &TrackerEnvironment<'_>) -> anyhow::Result<Submitter> {
         let name = host.name.clone();
         let kept = around.kept.join("nodes").join(&name);
         std::fs::create_dir_all(&kept).with_context(|| kept.display().to_string())?;
@@ -45,7 +45,7 @@ impl Submitter {
         }
         let program = std::env::current_exe().context("this program has a path")?;
         let (env, log) = (around.env.to_vec(), kept.join("submitter.log"));
-        let recipe = Recipe { host, program, args, env, log };
+        let recipe = ProcessSpec { host, program, args, env, log };
         Ok(Submitter { name, recipe, life: Mutex::new(None) })
     }
 

@@ -18,8 +18,8 @@ use tonic::transport::Channel;
 
 use crate::cluster::Cluster;
 use crate::generator::spec::ns_of;
-use crate::history::{Applied, AppliedCommand};
-use crate::record::Record;
+use crate::history::{AppliedCommand, AppliedEntry};
+use crate::record::Recorder;
 use crate::stamp::{monotonic_ns, text_of_ns};
 
 /// A record may hold a whole batch of jobs.
@@ -29,26 +29,26 @@ const DIGEST_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The log exports of all JobTrackers.
 #[derive(Debug)]
-pub(crate) struct Tails {
+pub(crate) struct LogExports {
     /// Those of the guests come last.
-    tails: Vec<Arc<Tail>>,
+    tails: Vec<Arc<LogExport>>,
     guests: usize,
     tasks: Vec<JoinHandle<()>>,
 }
 
 /// The log export of one JobTracker.
 #[derive(Debug)]
-struct Tail {
+struct LogExport {
     node: String,
     channel: Channel,
-    record: Record,
+    record: Recorder,
     /// The last index that was written.
     last: AtomicU64,
 }
 
 /// One line of `digests.jsonl`. All JobTrackers are queried at the same point of the test run.
 #[derive(Debug, Serialize)]
-struct Digested<'a> {
+struct DigestLine<'a> {
     t: u64,
     when: &'a str,
     node: &'a str,
@@ -57,17 +57,17 @@ struct Digested<'a> {
     now: String,
 }
 
-impl Tails {
+impl LogExports {
     /// Follows each JobTracker through all its restarts.
     ///
     /// # Errors
     /// If a file cannot be made.
-    pub(crate) fn follow(cluster: &Cluster, kept: &Path) -> anyhow::Result<Tails> {
-        let mut tails = Tails { tails: Vec::new(), guests: cluster.guests.len(), tasks: Vec::new() };
+    pub(crate) fn follow(cluster: &Cluster, kept: &Path) -> anyhow::Result<LogExports> {
+        let mut tails = LogExports { tails: Vec::new(), guests: cluster.guests.len(), tasks: Vec::new() };
         for node in cluster.nodes.iter().chain(&cluster.guests) {
-            let record = Record::create(&kept.join("nodes").join(&node.name).join("log.jsonl"))?;
+            let record = Recorder::create(&kept.join("nodes").join(&node.name).join("log.jsonl"))?;
             let channel = cluster.admin.channel(&node.name);
-            let tail = Tail { node: node.name.clone(), channel, record, last: AtomicU64::new(0) };
+            let tail = LogExport { node: node.name.clone(), channel, record, last: AtomicU64::new(0) };
             let tail = Arc::new(tail);
             tails.tasks.push(tokio::spawn(Arc::clone(&tail).forever()));
             tails.tails.push(tail);
@@ -98,13 +98,13 @@ impl Tails {
     }
 }
 
-impl Tail {
+impl LogExport {
     /// Tails end by themselves only where there is no export at all.
     fn has_ended(&self, tasks: &[JoinHandle<()>]) -> bool {
         tasks.iter().all(JoinHandle::is_finished)
     }
 
-    async fn forever(self: Arc<Tail>) {
+    async fn forever(self: Arc<LogExport>) {
         loop {
             if let Err(status) = self.once().await
                 && status.code() == Code::Unimplemented
@@ -131,7 +131,7 @@ impl Tail {
     }
 }
 
-fn applied(record: pb::ExportLogResponse) -> anyhow::Result<Applied> {
+fn applied(record: pb::ExportLogResponse) -> anyhow::Result<AppliedEntry> {
     let mut commands = Vec::new();
     for command in &record.commands {
         let reply = (!command.reply_json.is_empty()).then(|| serde_json::from_str(&command.reply_json));
@@ -140,7 +140,7 @@ fn applied(record: pb::ExportLogResponse) -> anyhow::Result<Applied> {
             reply: reply.transpose().context("a reply is no JSON")?,
         });
     }
-    Ok(Applied {
+    Ok(AppliedEntry {
         index: record.index,
         term: record.term,
         at: record.at.map(|at| text_of_ns(ns_of(&at))).unwrap_or_default(),
@@ -156,7 +156,7 @@ fn applied(record: pb::ExportLogResponse) -> anyhow::Result<Applied> {
 /// If the digests differ: the JobTrackers do not have the same state. If they never stand at the same index.
 pub(crate) async fn digests(
     cluster: &Cluster,
-    record: &Record,
+    record: &Recorder,
     when: &str,
     patience: Duration,
 ) -> anyhow::Result<Option<u64>> {
@@ -177,7 +177,7 @@ pub(crate) async fn digests(
             for (node, answer) in &answers {
                 let now = answer.now.map(|at| text_of_ns(ns_of(&at))).unwrap_or_default();
                 let (index, digest) = (answer.index, answer.digest.as_str());
-                record.append(|_| Digested { t: monotonic_ns(), when, node, index, digest, now });
+                record.append(|_| DigestLine { t: monotonic_ns(), when, node, index, digest, now });
             }
             let same = answers.iter().all(|(_, answer)| answer.digest == answers[0].1.digest);
             anyhow::ensure!(same, "{when}: the digests at {greatest} differ: {answers:?}");

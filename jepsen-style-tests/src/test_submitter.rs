@@ -12,7 +12,7 @@ use raftsman::JobClient;
 use raftsman::client::{FailStoreOptions, SubmitOutcome};
 use tokio::time::sleep;
 
-use crate::generator::spec::{Kind, Work, job, to_json};
+use crate::generator::spec::{JobBehavior, Kind, job, to_json};
 use crate::history::{Save, SaveEvent};
 use crate::stamp::monotonic_ns;
 
@@ -53,7 +53,7 @@ impl TestSubmitter {
             let file = Mutex::new(file.with_context(|| self.saves.display().to_string())?);
             let options = FailStoreOptions::at(self.fail_store).save_after(SAVE_AFTER);
             let client = JobClient::builder().addresses(self.addresses).fail_store(options).open()?;
-            let book = Arc::new(Book { client: self.client, file });
+            let book = Arc::new(SaveRecorder { client: self.client, file });
             let mut callers = tokio::task::JoinSet::new();
             for caller in 0..CALLERS {
                 callers.spawn(call(client.clone(), Arc::clone(&book), caller));
@@ -70,10 +70,10 @@ impl TestSubmitter {
     }
 }
 
-async fn call(client: JobClient, book: Arc<Book>, caller: usize) {
+async fn call(client: JobClient, book: Arc<SaveRecorder>, caller: usize) {
     for n in 0_u64.. {
         let task_id = format!("s{}-{}-{caller}-{n}", book.client, std::process::id());
-        let job = job(task_id.clone(), Kind::Sleep, Work { ms: fastrand::u64(0..60), failures: 0 });
+        let job = job(task_id.clone(), Kind::Sleep, JobBehavior { ms: fastrand::u64(0..60), failures: 0 });
         book.write(&task_id, SaveEvent::Invoke, to_json(&job), None);
         let (ev, err) = match client.submit_job(job).await {
             Ok(job) if job.outcome() == SubmitOutcome::SavedLocally => (SaveEvent::Saved, None),
@@ -87,12 +87,12 @@ async fn call(client: JobClient, book: Arc<Book>, caller: usize) {
 
 /// Writes `saves.jsonl`.
 #[derive(Debug)]
-struct Book {
+struct SaveRecorder {
     client: String,
     file: Mutex<File>,
 }
 
-impl Book {
+impl SaveRecorder {
     fn write(&self, task: &str, ev: SaveEvent, spec: serde_json::Value, err: Option<String>) {
         let mut file = self.file.lock().expect("nobody panics while writing a line");
         let (t, client, task) = (monotonic_ns(), self.client.clone(), task.to_owned());

@@ -13,8 +13,8 @@ use raftsman::tasktracker::RawRun;
 use raftsman::{JobContext, JobError, JobResult, RawRunner, TaskTracker};
 use tokio::time::{Instant, sleep};
 
-use crate::effects::{Store, Write};
-use crate::generator::spec::{Kind, Work};
+use crate::effects::{FencedStoreClient, FencedWrite};
+use crate::generator::spec::{JobBehavior, Kind};
 use crate::history::{Exec, ExecEvent};
 use crate::stamp::{monotonic_ns, wall_ns};
 
@@ -56,8 +56,8 @@ impl TestTracker {
         runtime.block_on(async {
             let file = OpenOptions::new().create(true).append(true).open(&self.exec);
             let file = file.with_context(|| self.exec.display().to_string())?;
-            let witness = Arc::new(Witness { tracker: self.identity.clone(), file: Mutex::new(file) });
-            let store = Store::at(self.effects);
+            let witness = Arc::new(ExecRecorder { tracker: self.identity.clone(), file: Mutex::new(file) });
+            let store = FencedStoreClient::at(self.effects);
             let mut builder = TaskTracker::builder(self.group)
                 .addresses(self.addresses)
                 .identity(self.identity)
@@ -74,12 +74,12 @@ impl TestTracker {
 }
 
 /// Writes `exec.jsonl`.
-struct Witness {
+struct ExecRecorder {
     tracker: String,
     file: Mutex<File>,
 }
 
-impl Witness {
+impl ExecRecorder {
     fn saw(&self, context: &JobContext, ev: ExecEvent) {
         let planned = context.planned_time();
         let mut file = self.file.lock().expect("nobody panics while writing a line");
@@ -105,8 +105,8 @@ impl Witness {
 #[derive(Clone)]
 struct Runner {
     kind: Kind,
-    witness: Arc<Witness>,
-    store: Store,
+    witness: Arc<ExecRecorder>,
+    store: FencedStoreClient,
 }
 
 impl RawRunner for Runner {
@@ -114,7 +114,7 @@ impl RawRunner for Runner {
         let runner = self.clone();
         Box::pin(async move {
             runner.witness.saw(&context, ExecEvent::Begin);
-            let work: Work =
+            let work: JobBehavior =
                 serde_json::from_slice(&payload).map_err(|error| JobError::fail(error.to_string()))?;
             match runner.kind {
                 // The SDK drops a future that does not stop; a task of its own it cannot reach.
@@ -127,7 +127,7 @@ impl RawRunner for Runner {
 
 impl Runner {
     /// Works, and stops when it is told to.
-    async fn obey(&self, context: &JobContext, work: Work) -> JobResult<Bytes> {
+    async fn obey(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         tokio::select! {
             done = self.work(context, work) => done,
             () = context.cancelled() => {
@@ -138,7 +138,7 @@ impl Runner {
     }
 
     /// Writes down that it was told to stop, and works on.
-    async fn disobey(&self, context: &JobContext, work: Work) -> JobResult<Bytes> {
+    async fn disobey(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         let mut working = std::pin::pin!(self.work(context, work));
         tokio::select! {
             done = &mut working => return done,
@@ -147,7 +147,7 @@ impl Runner {
         working.await
     }
 
-    async fn work(&self, context: &JobContext, work: Work) -> JobResult<Bytes> {
+    async fn work(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         match self.kind {
             Kind::Effect | Kind::Stubborn => return self.write_for(context, work).await,
             Kind::Poison => {
@@ -164,9 +164,9 @@ impl Runner {
     }
 
     /// Writes to the store at the begin, on the way and at the end.
-    async fn write_for(&self, context: &JobContext, work: Work) -> JobResult<Bytes> {
+    async fn write_for(&self, context: &JobContext, work: JobBehavior) -> JobResult<Bytes> {
         let end = Instant::now() + Duration::from_millis(work.ms);
-        let write = Write {
+        let write = FencedWrite {
             job: context.task_id().into(),
             run: context.run_id().into(),
             execution: context.fencing_token(),

@@ -11,17 +11,17 @@ const PERIOD_US: u32 = 100_000;
 
 /// A cgroup that limits the CPU time of its processes.
 #[derive(Debug)]
-pub(crate) struct Cpu {
+pub(crate) struct CpuLimit {
     root: PathBuf,
     group: PathBuf,
 }
 
-impl Cpu {
+impl CpuLimit {
     /// The name must be the run's.
-    pub(crate) fn of(name: &str) -> Cpu {
+    pub(crate) fn of(name: &str) -> CpuLimit {
         let root = ROOTS.into_iter().map(Path::new).find(|root| root.join("cgroup.procs").exists());
         let root = root.unwrap_or(Path::new(ROOTS[0])).to_owned();
-        Cpu { group: root.join(name), root }
+        CpuLimit { group: root.join(name), root }
     }
 
     /// From now on a process, with all its threads, gets so many percent of one core.

@@ -12,8 +12,8 @@ use tokio::time::sleep;
 
 use crate::disk::{Disk, Filesystem, text};
 use crate::netns::Host;
-use crate::process::{Process, Recipe};
-use crate::record::FaultRecord;
+use crate::process::{Process, ProcessSpec};
+use crate::record::FaultRecorder;
 
 /// In `nemesis.jsonl`: a job has killed it, or it has ended by itself.
 pub(crate) const KILLED: &str = "tracker-killed";
@@ -26,17 +26,17 @@ const DEATH_PATIENCE: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 pub(crate) struct Tracker {
     pub(crate) name: String,
-    recipe: Recipe,
+    recipe: ProcessSpec,
     /// There while it is meant to live, even if it has ended.
     /// Where its FailStore is.
     disk: Disk,
-    life: Mutex<Option<Life>>,
-    faults: Arc<FaultRecord>,
+    life: Mutex<Option<ProcessState>>,
+    faults: Arc<FaultRecorder>,
 }
 
 /// The current process of a TaskTracker, and whether its exit is expected.
 #[derive(Debug)]
-struct Life {
+struct ProcessState {
     process: Arc<Process>,
     /// The harness ends it; else a job did.
     expected: Arc<AtomicBool>,
@@ -51,7 +51,7 @@ pub(crate) struct Identity<'a> {
 
 /// The addresses, paths and environment variables that a TaskTracker is started with.
 #[derive(Clone, Debug)]
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct TrackerEnvironment<'a> {
     /// Client addresses of the JobTrackers, with commas between.
     pub(crate) addresses: String,
     /// For data directories.
@@ -60,7 +60,7 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) kept: &'a Path,
     /// The fenced store.
     pub(crate) effects: PathBuf,
-    pub(crate) faults: Arc<FaultRecord>,
+    pub(crate) faults: Arc<FaultRecorder>,
     pub(crate) env: &'a [(String, String)],
 }
 
@@ -72,7 +72,7 @@ impl Tracker {
     pub(crate) async fn make(
         host: Host,
         who: Identity<'_>,
-        around: &Surroundings<'_>,
+        around: &TrackerEnvironment<'_>,
     ) -> anyhow::Result<Tracker> {
         let name = host.name.clone();
         let disk = Disk::make(around.dir, &name, Filesystem::Ext4).await?;
@@ -94,7 +94,7 @@ impl Tracker {
         }
         let program = std::env::current_exe().context("this program has a path")?;
         let (env, log) = (around.env.to_vec(), node.join("tasktracker.log"));
-        let recipe = Recipe { host, program, args, env, log };
+        let recipe = ProcessSpec { host, program, args, env, log };
         Ok(Tracker { name, recipe, disk, life: Mutex::new(None), faults: Arc::clone(&around.faults) })
     }
 
@@ -122,14 +122,14 @@ impl Tracker {
         Ok(process)
     }
 
-    fn begin(&self) -> anyhow::Result<Life> {
+    fn begin(&self) -> anyhow::Result<ProcessState> {
         self.begin_with(&[], false)
     }
 
-    fn begin_with(&self, env: &[(String, String)], may_end: bool) -> anyhow::Result<Life> {
+    fn begin_with(&self, env: &[(String, String)], may_end: bool) -> anyhow::Result<ProcessState> {
         let process = Arc::new(self.recipe.start_with(env)?);
         let expected = Arc::new(AtomicBool::new(may_end));
-        let life = Life { process: Arc::clone(&process), expected: Arc::clone(&expected) };
+        let life = ProcessState { process: Arc::clone(&process), expected: Arc::clone(&expected) };
         let (faults, name) = (Arc::clone(&self.faults), self.name.clone());
         tokio::spawn(async move {
             let status = process.its_end().await;
@@ -188,7 +188,7 @@ impl Tracker {
     }
 
     async fn end_by(&self, signal: Signal) -> anyhow::Result<()> {
-        if let Some(Life { process, expected }) = self.life.lock().await.take() {
+        if let Some(ProcessState { process, expected }) = self.life.lock().await.take() {
             expected.store(true, Ordering::SeqCst);
             process.signal(signal);
             anyhow::ensure!(process.end(DEATH_PATIENCE).await.is_some(), "{} does not end", self.name);

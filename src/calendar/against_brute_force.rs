@@ -36,7 +36,7 @@ const RULES: [DstRule; 5] =
 
 /// Counts of the rare cases that a run must cover.
 #[derive(Debug, Default)]
-struct Met {
+struct Coverage {
     gap: u64,
     overlap: u64,
     shifted_onto_regular: u64,
@@ -45,14 +45,14 @@ struct Met {
     both_days: u64,
     special_day: u64,
     wrapped: u64,
-    instants: u64,
-    quiet: u64,
+    occurrences: u64,
+    never_fired: u64,
 }
 
-impl Met {
+impl Coverage {
     fn check(&self) {
         println!("{self:?}");
-        for (what, count, least) in [
+        for (case, count, least) in [
             ("gaps", self.gap, 50),
             ("overlaps", self.overlap, 50),
             ("shifted onto a regular time", self.shifted_onto_regular, 5),
@@ -61,19 +61,19 @@ impl Met {
             ("both days restricted", self.both_days, 3),
             ("special days", self.special_day, 20),
             ("wrapped ranges", self.wrapped, 10),
-            ("occurrences", self.instants, 100_000),
+            ("occurrences", self.occurrences, 100_000),
         ] {
-            assert!(count >= least, "covered only {count} {what}: {self:?}");
+            assert!(count >= least, "covered only {count} {case}: {self:?}");
         }
-        assert!(self.quiet < 30, "too many expressions never fired in four years: {self:?}");
+        assert!(self.never_fired < 30, "too many expressions never fired in four years: {self:?}");
     }
 }
 
 /// A SplitMix64 random number generator.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
-    fn roll(&mut self, sides: u64) -> u64 {
+impl Rng {
+    fn below(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -81,7 +81,7 @@ impl Dice {
         (z ^ (z >> 31)) % sides
     }
     fn pick<'a>(&mut self, choices: &[&'a str]) -> &'a str {
-        choices[self.roll(choices.len() as u64) as usize]
+        choices[self.below(choices.len() as u64) as usize]
     }
 }
 
@@ -89,14 +89,14 @@ impl Dice {
 
 /// One elapsed minute and the local time at its start. All offsets in the scanned periods are whole minutes.
 #[derive(Clone, Copy)]
-struct Shown {
+struct ElapsedMinute {
     at: i64,
     wall: i64,
 }
 
 /// A local minute that a gap skipped, with the UTC time that it has under the previous offset.
 #[derive(Clone, Copy)]
-struct Missing {
+struct SkippedMinute {
     shifted: i64,
     wall: i64,
 }
@@ -105,8 +105,8 @@ struct Scan {
     zone: &'static str,
     from: i64,
     until: i64,
-    shown: Vec<Shown>,
-    missing: Vec<Missing>,
+    elapsed: Vec<ElapsedMinute>,
+    missing: Vec<SkippedMinute>,
     /// The local minutes that occurred twice.
     twice: BTreeSet<i64>,
 }
@@ -115,18 +115,18 @@ fn scan(name: &'static str, from: &str) -> Scan {
     let zone = TimeZoneDatabase::bundled().get(name).unwrap();
     let from = from.parse::<Instant>().unwrap().as_second();
     let until = from + SCAN_DAYS * 86_400;
-    let mut scan = Scan { zone: name, from, until, shown: vec![], missing: vec![], twice: BTreeSet::new() };
+    let mut scan = Scan { zone: name, from, until, elapsed: vec![], missing: vec![], twice: BTreeSet::new() };
     // Scan two extra days at each end, because a shift can move a time from there into the four years.
     for at in (from - 2 * 86_400..until + 2 * 86_400).step_by(60) {
         let wall = at + offset(&zone, at);
-        if let Some(last) = scan.shown.last().copied() {
+        if let Some(last) = scan.elapsed.last().copied() {
             let expected = last.wall + 60;
             for wall in (expected..wall).step_by(60) {
-                scan.missing.push(Missing { shifted: wall - (last.wall - last.at), wall });
+                scan.missing.push(SkippedMinute { shifted: wall - (last.wall - last.at), wall });
             }
             scan.twice.extend((wall..expected).step_by(60));
         }
-        scan.shown.push(Shown { at, wall });
+        scan.elapsed.push(ElapsedMinute { at, wall });
     }
     scan
 }
@@ -149,31 +149,32 @@ fn shifts_and_pass(rule: DstRule, every_hour: bool) -> (bool, [bool; 2]) {
 
 impl Scan {
     /// Returns all seconds at which the expression fires, in ascending order.
-    fn fires(&self, plain: &Plain, rule: DstRule, met: &mut Met) -> Vec<i64> {
-        let (shifts, passes) = shifts_and_pass(rule, plain.every_hour);
+    fn fires(&self, reference: &ReferenceCron, rule: DstRule, coverage: &mut Coverage) -> Vec<i64> {
+        let (shifts, passes) = shifts_and_pass(rule, reference.every_hour);
         let mut seen = BTreeMap::new();
         let mut minutes = vec![];
         let mut cached_day = (i64::MIN, false);
-        for shown in &self.shown {
-            if !plain.matches(shown.wall, &mut cached_day) {
+        for elapsed in &self.elapsed {
+            if !reference.matches(elapsed.wall, &mut cached_day) {
                 continue;
             }
-            if self.twice.contains(&shown.wall) {
-                let pass = seen.entry(shown.wall).and_modify(|pass| *pass += 1).or_insert(0usize);
-                met.overlap += 1;
+            if self.twice.contains(&elapsed.wall) {
+                let pass = seen.entry(elapsed.wall).and_modify(|pass| *pass += 1).or_insert(0usize);
+                coverage.overlap += 1;
                 if passes[*pass] {
-                    minutes.push(shown.at);
+                    minutes.push(elapsed.at);
                 }
             } else {
-                minutes.push(shown.at);
+                minutes.push(elapsed.at);
             }
         }
         let mut shifted = vec![];
         for missing in &self.missing {
-            if plain.matches(missing.wall, &mut cached_day) {
-                met.gap += 1;
+            if reference.matches(missing.wall, &mut cached_day) {
+                coverage.gap += 1;
                 if shifts {
-                    met.shifted_onto_regular += u64::from(minutes.binary_search(&missing.shifted).is_ok());
+                    coverage.shifted_onto_regular +=
+                        u64::from(minutes.binary_search(&missing.shifted).is_ok());
                     shifted.push(missing.shifted);
                 }
             }
@@ -182,14 +183,14 @@ impl Scan {
         minutes.sort_unstable();
         minutes.dedup();
         let seconds =
-            minutes.iter().flat_map(|minute| plain.seconds.iter().map(move |second| minute + second));
+            minutes.iter().flat_map(|minute| reference.seconds.iter().map(move |second| minute + second));
         seconds.filter(|second| (self.from..self.until).contains(second)).collect()
     }
 }
 
 // -- The reference parser --
 
-struct Plain {
+struct ReferenceCron {
     seconds: BTreeSet<i64>,
     /// Which minutes of a day match.
     minutes_of_day: Vec<bool>,
@@ -205,18 +206,18 @@ const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 
-impl Plain {
-    fn read(text: &str) -> Plain {
+impl ReferenceCron {
+    fn parse(text: &str) -> ReferenceCron {
         let mut fields: Vec<&str> = text.split(' ').collect();
         let quartz = fields.len() > 5;
         if !quartz {
             fields.insert(0, "0");
         }
         let numbers = |text: &str, low, high, names: &[&str]| -> BTreeSet<i64> {
-            (low..=high).filter(|value| takes(text, *value, low, high, names)).collect()
+            (low..=high).filter(|value| field_matches(text, *value, low, high, names)).collect()
         };
         let (minutes, hours) = (numbers(fields[1], 0, 59, &[]), numbers(fields[2], 0, 23, &[]));
-        Plain {
+        ReferenceCron {
             seconds: numbers(fields[0], 0, 59, &[]),
             minutes_of_day: (0..1440)
                 .map(|m| hours.contains(&(m / 60)) && minutes.contains(&(m % 60)))
@@ -236,14 +237,14 @@ impl Plain {
         }
         let day = wall.div_euclid(86_400);
         if cached_day.0 != day {
-            *cached_day = (day, self.takes_day(civil(day * 86_400).date()));
+            *cached_day = (day, self.matches_day(civil(day * 86_400).date()));
         }
         cached_day.1
     }
 
-    fn takes_day(&self, date: Date) -> bool {
-        let by_month = self.day_of_month.split(',').any(|item| takes_day_of_month(item, date));
-        let by_week = self.weekday.split(',').any(|item| self.takes_weekday(item, date));
+    fn matches_day(&self, date: Date) -> bool {
+        let by_month = self.day_of_month.split(',').any(|item| matches_day_of_month(item, date));
+        let by_week = self.weekday.split(',').any(|item| self.matches_weekday(item, date));
         let any = |field: &str| field == "*" || field == "?";
         let days = if any(&self.day_of_month) || any(&self.weekday) {
             by_month && by_week
@@ -254,7 +255,7 @@ impl Plain {
             && self.years.as_ref().is_none_or(|years| years.contains(&i64::from(date.year())))
     }
 
-    fn takes_weekday(&self, item: &str, date: Date) -> bool {
+    fn matches_weekday(&self, item: &str, date: Date) -> bool {
         let today = i64::from(date.weekday().to_sunday_zero_offset());
         let number = |text: &str| {
             let named = WEEKDAYS.iter().position(|name| *name == text).map(|index| index as i64);
@@ -282,7 +283,7 @@ impl Plain {
 
 /// Returns whether `value` matches a list of `*`, `*/n`, `a/n`, `a-b`, `a-b/n` or `a`. Ranges may wrap
 /// around.
-fn takes(text: &str, value: i64, low: i64, high: i64, names: &[&str]) -> bool {
+fn field_matches(text: &str, value: i64, low: i64, high: i64, names: &[&str]) -> bool {
     let number = |text: &str| {
         let named = names.iter().position(|name| *name == text).map(|index| index as i64 + low);
         named.or_else(|| text.parse().ok()).unwrap()
@@ -302,7 +303,7 @@ fn takes(text: &str, value: i64, low: i64, high: i64, names: &[&str]) -> bool {
     })
 }
 
-fn takes_day_of_month(item: &str, date: Date) -> bool {
+fn matches_day_of_month(item: &str, date: Date) -> bool {
     if item == "*" || item == "?" {
         return true;
     }
@@ -313,7 +314,7 @@ fn takes_day_of_month(item: &str, date: Date) -> bool {
         Some("") => last,
         Some(back) => last + back.parse::<i64>().unwrap(),
         None if near => named.parse().unwrap(),
-        None => return takes(item, day, 1, 31, &[]),
+        None => return field_matches(item, day, 1, 31, &[]),
     };
     if !near {
         return day == wanted;
@@ -335,50 +336,42 @@ fn civil(wall: i64) -> DateTime {
 // -- Random expressions --
 
 /// Generates an expression that is biased towards the hours of DST transitions.
-fn expression(dice: &mut Dice) -> String {
+fn expression(rng: &mut Rng) -> String {
     let minute =
-        dice.pick(&["0", "30", "15", "45", "0/30", "*/20", "10,50", "5-59/27", "50-10/10", "59", "*"]);
+        rng.pick(&["0", "30", "15", "45", "0/30", "*/20", "10,50", "5-59/27", "50-10/10", "59", "*"]);
     let hours = [
         "0", "1", "2", "3", "23", "0,12", "1,2,3", "*", "*", "*/2", "1-23/2", "22-2", "0-23", "1-3", "12",
         "9-17/4", "2,3",
     ];
-    let hour = dice.pick(&hours);
-    let month = dice.pick(&["*", "*", "*", "*", "3,10,11", "NOV-FEB", "FEB", "*/3", "1/5", "DEC"]);
-    let (day, weekday) = days(dice);
-    if dice.roll(3) == 0 {
-        let (day, weekday) = vixie_days(dice, day, weekday);
+    let hour = rng.pick(&hours);
+    let month = rng.pick(&["*", "*", "*", "*", "3,10,11", "NOV-FEB", "FEB", "*/3", "1/5", "DEC"]);
+    let (day, weekday) = days(rng);
+    if rng.below(3) == 0 {
+        let (day, weekday) = vixie_days(rng, day, weekday);
         return format!("{minute} {hour} {day} {month} {weekday}");
     }
-    let second = dice.pick(&["0", "0", "0", "30", "59", "0/20", "55-5/5"]);
-    let year = dice.pick(&[
-        "",
-        "",
-        "",
-        " *",
-        " */2",
-        " 2010-2027",
-        " 2011,2018,2025,2026,2099-2101",
-        " 2011-2101/3",
-    ]);
+    let second = rng.pick(&["0", "0", "0", "30", "59", "0/20", "55-5/5"]);
+    let year =
+        rng.pick(&["", "", "", " *", " */2", " 2010-2027", " 2011,2018,2025,2026,2099-2101", " 2011-2101/3"]);
     format!("{second} {minute} {hour} {day} {month} {weekday}{year}")
 }
 
-fn days(dice: &mut Dice) -> (&'static str, &'static str) {
-    match dice.roll(4) {
+fn days(rng: &mut Rng) -> (&'static str, &'static str) {
+    match rng.below(4) {
         0 => ("*", "?"),
         1 => {
             let days = [
                 "1", "15", "29", "30", "31", "*/2", "28-3", "L", "LW", "L-2", "L-2W", "15W", "1W", "31W",
                 "1,15", "L,10", "29,L-1",
             ];
-            (dice.pick(&days), "?")
+            (rng.pick(&days), "?")
         }
         2 => {
             let weekdays = [
                 "SUN", "MON-FRI", "FRI-MON", "2-6", "1", "7", "L", "SUNL", "6L", "SUN#2", "1#1", "6#5",
                 "SAT,SUN", "SUNL,WED",
             ];
-            ("?", dice.pick(&weekdays))
+            ("?", rng.pick(&weekdays))
         }
         _ => ("?", "*"),
     }
@@ -386,11 +379,11 @@ fn days(dice: &mut Dice) -> (&'static str, &'static str) {
 
 /// Adapts the day fields to the five-field dialect, which may restrict both of them and has no bare `L`
 /// weekday.
-fn vixie_days(dice: &mut Dice, day: &'static str, weekday: &'static str) -> (&'static str, &'static str) {
-    if dice.roll(3) == 0 {
+fn vixie_days(rng: &mut Rng, day: &'static str, weekday: &'static str) -> (&'static str, &'static str) {
+    if rng.below(3) == 0 {
         return (
-            dice.pick(&["1", "13", "1,15", "L", "28-3"]),
-            dice.pick(&["FRI", "0", "7", "5-7", "1-5", "5L", "7#1"]),
+            rng.pick(&["1", "13", "1,15", "L", "28-3"]),
+            rng.pick(&["FRI", "0", "7", "5-7", "1-5", "5L", "7#1"]),
         );
     }
     let renumbered = match weekday {
@@ -412,15 +405,15 @@ fn just_before(second: i64) -> Timestamp {
     timestamp(second) - Millis::new(1)
 }
 
-fn compare(scan: &Scan, text: &str, rule: DstRule, dice: &mut Dice, met: &mut Met) {
+fn compare(scan: &Scan, text: &str, rule: DstRule, rng: &mut Rng, coverage: &mut Coverage) {
     let schedule = CronSchedule { expression: text.into(), time_zone: scan.zone.into(), dst: rule };
     let cron = PreparedCron::new(&schedule).unwrap_or_else(|errors| panic!("{text}: {errors:?}"));
     let case = format!("{text:?} in {} by {rule:?}", scan.zone);
-    let expected = scan.fires(&Plain::read(text), rule, met);
-    note(scan, text, &expected, met);
+    let expected = scan.fires(&ReferenceCron::parse(text), rule, coverage);
+    record_coverage(scan, text, &expected, coverage);
 
     let (after, until) = (just_before(scan.from), just_before(scan.until));
-    let mut found = cron.instants(after);
+    let mut found = cron.occurrences(after);
     for second in &expected {
         assert_eq!(found.next(), Some(timestamp(*second)), "{case}: the scan expects {}", timestamp(*second));
     }
@@ -430,20 +423,20 @@ fn compare(scan: &Scan, text: &str, rule: DstRule, dice: &mut Dice, met: &mut Me
     let last: Vec<_> = expected[expected.len().saturating_sub(3)..].iter().copied().map(timestamp).collect();
     assert_eq!(cron.last_between(after, until, 3), last, "{case}");
     for _ in 0..8 {
-        compare_from(scan, &cron, &expected, dice, &case);
+        compare_from(scan, &cron, &expected, rng, &case);
     }
 }
 
 /// Compares the results from a random starting time, as the planner would request them.
-fn compare_from(scan: &Scan, cron: &PreparedCron, expected: &[i64], dice: &mut Dice, case: &str) {
+fn compare_from(scan: &Scan, cron: &PreparedCron, expected: &[i64], rng: &mut Rng, case: &str) {
     let length = (scan.until - scan.from) as u64;
-    let near_a_change = |dice: &mut Dice| {
-        let change = scan.missing.get(dice.roll(scan.missing.len().max(1) as u64) as usize);
-        change.map(|change| change.shifted + dice.roll(7200) as i64 - 3600)
+    let near_a_change = |rng: &mut Rng| {
+        let change = scan.missing.get(rng.below(scan.missing.len().max(1) as u64) as usize);
+        change.map(|change| change.shifted + rng.below(7200) as i64 - 3600)
     };
-    let second = near_a_change(dice).filter(|_| dice.roll(2) == 0);
-    let from = second.unwrap_or(scan.from + dice.roll(length) as i64).clamp(scan.from, scan.until);
-    let until = from + dice.roll((scan.until - from + 1) as u64) as i64;
+    let second = near_a_change(rng).filter(|_| rng.below(2) == 0);
+    let from = second.unwrap_or(scan.from + rng.below(length) as i64).clamp(scan.from, scan.until);
+    let until = from + rng.below((scan.until - from + 1) as u64) as i64;
     let start = expected.partition_point(|second| *second <= from);
     let end = expected.partition_point(|second| *second <= until);
     let next: Vec<_> = expected[start..].iter().take(4).copied().map(timestamp).collect();
@@ -453,16 +446,16 @@ fn compare_from(scan: &Scan, cron: &PreparedCron, expected: &[i64], dice: &mut D
     assert_eq!(count, (end - start) as u64, "{case} from {} to {}", timestamp(from), timestamp(until));
 }
 
-fn note(scan: &Scan, text: &str, expected: &[i64], met: &mut Met) {
+fn record_coverage(scan: &Scan, text: &str, expected: &[i64], coverage: &mut Coverage) {
     let fields: Vec<&str> = text.split(' ').collect();
     let (day, weekday) = if fields.len() == 5 { (fields[2], fields[4]) } else { (fields[3], fields[5]) };
     let any = |field| field == "*" || field == "?";
-    met.both_days += u64::from(!any(day) && !any(weekday));
-    met.special_day += u64::from(day.contains(['L', 'W']) || weekday.contains(['L', '#']));
-    met.wrapped +=
+    coverage.both_days += u64::from(!any(day) && !any(weekday));
+    coverage.special_day += u64::from(day.contains(['L', 'W']) || weekday.contains(['L', '#']));
+    coverage.wrapped +=
         u64::from(["22-2", "28-3", "FRI-MON", "NOV-FEB", "50-10"].iter().any(|wrap| text.contains(wrap)));
-    met.instants += expected.len() as u64;
-    met.quiet += u64::from(expected.is_empty());
+    coverage.occurrences += expected.len() as u64;
+    coverage.never_fired += u64::from(expected.is_empty());
     let zone = TimeZoneDatabase::bundled().get(scan.zone).unwrap();
     let dates = || {
         expected
@@ -470,8 +463,8 @@ fn note(scan: &Scan, text: &str, expected: &[i64], met: &mut Met) {
             .step_by(expected.len() / 2000 + 1)
             .map(|second| civil(second + offset(&zone, *second)).date())
     };
-    met.leap_day += u64::from(dates().any(|date| (date.month(), date.day()) == (2, 29)));
-    met.year_end += u64::from(dates().any(|date| (date.month(), date.day()) == (12, 31)));
+    coverage.leap_day += u64::from(dates().any(|date| (date.month(), date.day()) == (2, 29)));
+    coverage.year_end += u64::from(dates().any(|date| (date.month(), date.day()) == (12, 31)));
 }
 
 fn seed() -> u64 {
@@ -479,64 +472,67 @@ fn seed() -> u64 {
 }
 
 #[test]
-fn random_expressions_fire_as_a_scan_of_four_years_says() {
+fn random_expressions_match_a_four_year_scan() {
     let seed = seed();
     println!("RAFTSMAN_SEED={seed}");
-    let (mut dice, mut met) = (Dice(seed), Met::default());
+    let (mut rng, mut coverage) = (Rng(seed), Coverage::default());
     for (zone, from) in SCANS {
         let scan = scan(zone, from);
         for _ in 0..EXPRESSIONS_PER_SCAN {
-            let text = expression(&mut dice);
-            let rule = RULES[dice.roll(RULES.len() as u64) as usize];
-            compare(&scan, &text, rule, &mut dice, &mut met);
+            let text = expression(&mut rng);
+            let rule = RULES[rng.below(RULES.len() as u64) as usize];
+            compare(&scan, &text, rule, &mut rng, &mut coverage);
         }
     }
-    met.check();
+    coverage.check();
 }
 
 /// Tests common expressions under every DST rule in the zones with the most difficult transitions.
 #[test]
-fn common_expressions_fire_as_a_scan_says_under_every_rule() {
-    let (mut dice, mut met) = (Dice(1), Met::default());
+fn common_expressions_match_the_scan_under_every_dst_rule() {
+    let (mut rng, mut coverage) = (Rng(1), Coverage::default());
     for (zone, from) in [SCANS[2], SCANS[4], SCANS[6]] {
         let scan = scan(zone, from);
         for text in
             ["0 30 2 * * ?", "0 0 * * * ?", "0 0 0 * * ?", "45 1 * * *", "0 15/30 1-3 * * ?", "0 0 9 30 12 ?"]
         {
             for rule in RULES {
-                compare(&scan, text, rule, &mut dice, &mut met);
+                compare(&scan, text, rule, &mut rng, &mut coverage);
             }
         }
     }
-    assert!(met.gap > 100 && met.overlap > 100 && met.shifted_onto_regular > 10, "{met:?}");
+    assert!(
+        coverage.gap > 100 && coverage.overlap > 100 && coverage.shifted_onto_regular > 10,
+        "{coverage:?}"
+    );
 }
 
 /// Generates random fragments of expressions, or a valid expression with one character changed.
-fn text(dice: &mut Dice) -> String {
+fn text(rng: &mut Rng) -> String {
     let pieces = [
         "0", "5", "31", "60", "2026", "9999", "*", "?", "/", "-", ",", "L", "W", "#", " ", " ", " ", " ",
         "MON", "JUL", "@", "@every ", "h", "m", "s", "@daily", "é", "\t", "+", "H", "* * ", "0 0 ", " ? ",
     ];
-    if dice.roll(2) == 0 {
-        return (0..dice.roll(14)).map(|_| dice.pick(&pieces)).collect();
+    if rng.below(2) == 0 {
+        return (0..rng.below(14)).map(|_| rng.pick(&pieces)).collect();
     }
-    let mut changed: Vec<char> = expression(dice).chars().collect();
-    let place = dice.roll(changed.len() as u64) as usize;
-    changed[place] = dice.pick(&pieces).chars().next().unwrap();
+    let mut changed: Vec<char> = expression(rng).chars().collect();
+    let index = rng.below(changed.len() as u64) as usize;
+    changed[index] = rng.pick(&pieces).chars().next().unwrap();
     changed.into_iter().collect()
 }
 
 /// Random input must not cause a panic or an endless search.
 #[test]
-fn random_text_is_refused_or_understood() {
+fn random_text_is_parsed_or_rejected() {
     let seed = seed();
     println!("RAFTSMAN_SEED={seed}");
-    let mut dice = Dice(seed);
+    let mut rng = Rng(seed);
     let now = Timestamp::from_millis(1_800_000_000_000);
     let (mut understood, mut never) = (0, 0);
     for _ in 0..10_000 {
         let schedule = CronSchedule {
-            expression: text(&mut dice),
+            expression: text(&mut rng),
             time_zone: "Asia/Kathmandu".into(),
             dst: DstRule::Auto,
         };
@@ -544,7 +540,7 @@ fn random_text_is_refused_or_understood() {
             Ok(cron) => {
                 understood += 1;
                 never += u64::from(cron.check_fires(now).is_err());
-                assert!(!cron.words().is_empty());
+                assert!(!cron.description().is_empty());
                 assert!(cron.next_after(now, 3).is_sorted_by(|a, b| a < b));
             }
             Err(errors) => assert!(errors.iter().all(|error| error.field == "cron.expression"), "{errors:?}"),

@@ -8,8 +8,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::field::{Dialect, Field, Unit};
-use super::parsers::Fields;
-use super::wall::Wall;
+use super::parsers::CronFields;
+use super::wall::LocalPattern;
 use crate::domain::limits::{EXPRESSION_BYTES_MAX, SPAN_MS_MAX};
 use crate::domain::{FieldError, Millis};
 
@@ -40,7 +40,7 @@ pub struct CronExpression {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     /// A pattern of local times.
-    Wall(Box<(Fields, Wall)>),
+    Wall(Box<(CronFields, LocalPattern)>),
     /// A fixed interval that is independent of local time.
     Every(Millis),
 }
@@ -53,7 +53,7 @@ impl CronExpression {
     /// Returns a [`FieldError`] for `cron.expression` that describes the problem and the fix.
     pub fn parse(text: &str) -> Result<CronExpression, FieldError> {
         let text = text.trim();
-        match read(text) {
+        match parse_form(text) {
             Ok(form) => Ok(CronExpression { text: text.to_owned(), form }),
             Err(problem) => Err(FieldError::new("cron.expression", problem)),
         }
@@ -78,29 +78,29 @@ impl fmt::Display for CronExpression {
     }
 }
 
-fn read(text: &str) -> Result<Form, String> {
+fn parse_form(text: &str) -> Result<Form, String> {
     if text.len() > EXPRESSION_BYTES_MAX {
         return Err(format!("has {} bytes; at most {EXPRESSION_BYTES_MAX} are allowed", text.len()));
     }
-    if let Some(strange) = text.chars().find(|c| c.is_control() && *c != '\t') {
-        return Err(format!("contains {strange:?}; write it on one line"));
+    if let Some(invalid) = text.chars().find(|c| c.is_control() && *c != '\t') {
+        return Err(format!("contains {invalid:?}; write it on one line"));
     }
     let upper = text.to_ascii_uppercase();
     match upper.strip_prefix('@') {
-        Some(_) => read_alias(&upper),
+        Some(_) => parse_alias(&upper),
         None if upper.starts_with("TZ=") || upper.starts_with("CRON_TZ=") => {
             Err("starts with a time zone; set the job's time zone instead".into())
         }
-        None => read_fields(&upper),
+        None => parse_fields(&upper),
     }
 }
 
-fn read_alias(upper: &str) -> Result<Form, String> {
-    if let Some(span) = upper.strip_prefix("@EVERY ") {
-        return read_every(span.trim());
+fn parse_alias(upper: &str) -> Result<Form, String> {
+    if let Some(duration) = upper.strip_prefix("@EVERY ") {
+        return parse_every(duration.trim());
     }
     if let Some((_, fields)) = ALIASES.iter().find(|(alias, _)| *alias == upper) {
-        return read_fields(fields);
+        return parse_fields(fields);
     }
     let shown = upper.to_ascii_lowercase();
     match upper {
@@ -113,12 +113,12 @@ fn read_alias(upper: &str) -> Result<Form, String> {
 }
 
 /// Parses the interval of `@every`, such as `90s`, `5m`, `1h30m` or `2d`.
-fn read_every(span: &str) -> Result<Form, String> {
-    let seconds = seconds_of(span).ok_or_else(|| {
+fn parse_every(duration: &str) -> Result<Form, String> {
+    let seconds = seconds_of(duration).ok_or_else(|| {
         format!(
             "has the invalid interval {:?} after @every; write whole numbers with d, h, m or \
              s, such as 90s or 1h30m",
-            span.to_ascii_lowercase()
+            duration.to_ascii_lowercase()
         )
     })?;
     let every = Millis::from_secs(seconds);
@@ -131,8 +131,8 @@ fn read_every(span: &str) -> Result<Form, String> {
     Ok(Form::Every(every))
 }
 
-fn seconds_of(span: &str) -> Option<u64> {
-    let mut rest = span;
+fn seconds_of(duration: &str) -> Option<u64> {
+    let mut rest = duration;
     let mut seconds: u64 = 0;
     while !rest.is_empty() {
         let digits = rest.find(|c: char| !c.is_ascii_digit())?;
@@ -147,10 +147,10 @@ fn seconds_of(span: &str) -> Option<u64> {
         seconds = seconds.checked_add(number.checked_mul(unit)?)?;
         rest = &rest[digits + 1..];
     }
-    (!span.is_empty()).then_some(seconds)
+    (!duration.is_empty()).then_some(seconds)
 }
 
-fn read_fields(upper: &str) -> Result<Form, String> {
+fn parse_fields(upper: &str) -> Result<Form, String> {
     let texts: Vec<&str> = upper.split_whitespace().collect();
     let fields = match texts[..] {
         [minute, hour, day_of_month, month, weekday] => {
@@ -162,7 +162,7 @@ fn read_fields(upper: &str) -> Result<Form, String> {
         [second, minute, hour, day_of_month, month, weekday, year] => {
             fields_of(Dialect::Quartz, [second, minute, hour, day_of_month, month, weekday, year])?
         }
-        _ => return Err(wrong_count(texts.len())),
+        _ => return Err(field_count_error(texts.len())),
     };
     match fields.dialect {
         Dialect::Quartz => check_quartz_days(&fields)?,
@@ -172,7 +172,7 @@ fn read_fields(upper: &str) -> Result<Form, String> {
     Ok(Form::Wall(Box::new((fields, wall))))
 }
 
-fn wrong_count(count: usize) -> String {
+fn field_count_error(count: usize) -> String {
     match count {
         0 => "is empty; write for example \"0 0/5 * * * ?\"".into(),
         _ => format!(
@@ -183,9 +183,9 @@ fn wrong_count(count: usize) -> String {
     }
 }
 
-fn fields_of(dialect: Dialect, texts: [&str; 7]) -> Result<Fields, String> {
+fn fields_of(dialect: Dialect, texts: [&str; 7]) -> Result<CronFields, String> {
     let [second, minute, hour, day_of_month, month, weekday, year] = texts;
-    Ok(Fields {
+    Ok(CronFields {
         dialect,
         second: Field::parse(Unit::Second, second)?,
         minute: Field::parse(Unit::Minute, minute)?,
@@ -199,7 +199,7 @@ fn fields_of(dialect: Dialect, texts: [&str; 7]) -> Result<Fields, String> {
 
 /// Rejects an expression that restricts both day fields, as Quartz does. The `cron` crate would require both
 /// to match and croner either.
-fn check_quartz_days(fields: &Fields) -> Result<(), String> {
+fn check_quartz_days(fields: &CronFields) -> Result<(), String> {
     if fields.day_of_month.is_any || fields.weekday.is_any {
         return Ok(());
     }
@@ -209,7 +209,7 @@ fn check_quartz_days(fields: &Fields) -> Result<(), String> {
 
 /// With five fields, a day matches if either restricted day field matches. Implementations disagree on
 /// whether `*/2` counts as a restriction, so that case is rejected.
-fn check_vixie_days(fields: &Fields) -> Result<(), String> {
+fn check_vixie_days(fields: &CronFields) -> Result<(), String> {
     let (day_of_month, weekday) = (&fields.day_of_month, &fields.weekday);
     if day_of_month.is_any || weekday.is_any {
         return Ok(());
@@ -221,7 +221,7 @@ fn check_vixie_days(fields: &Fields) -> Result<(), String> {
                 .into(),
         );
     }
-    if day_of_month.specials.iter().any(|day| day.is_ours()) {
+    if day_of_month.specials.iter().any(|day| day.needs_own_evaluation()) {
         return Err("restricts both the day of month by L-n and the weekday; one of them must be *".into());
     }
     Ok(())
@@ -235,7 +235,7 @@ mod tests {
         CronExpression::parse(text).expect_err("the expression must be rejected").problem
     }
 
-    fn wall(text: &str) -> Wall {
+    fn wall(text: &str) -> LocalPattern {
         match CronExpression::parse(text).unwrap().form {
             Form::Wall(both) => both.1,
             Form::Every(_) => panic!("{text} is an interval"),
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn every_dialect_is_read() {
+    fn every_dialect_is_parsed() {
         for text in [
             "0 0/1 * * * ?",
             "0 15 10 ? * MON-FRI",
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn both_parsers_agree_on_what_both_read() {
+    fn both_parsers_agree_on_shared_syntax() {
         // croner parses the first expression because of its `L`.
         assert_eq!(wall("0 0 9 L * ?").days, wall("0 0 9 L-0 * ?").days);
         assert_eq!(wall("0 0/7 9-17 ? 1-6 2-6 2098-2100").days, wall("0 0/7 9-17 ? 1-6 2-6 2098-2101").days);
@@ -323,16 +323,12 @@ mod tests {
             assert!(problem(&format!("@every {text}")).contains("@every"), "{text}");
         }
         assert_eq!(problem("@every 0s"), "has an @every interval under 1s; the minimum is 1s");
-        assert_eq!(
-            problem("@every 4000d"),
-            "has an @every interval over ten years; the maximum is 3660d"
-        );
+        assert_eq!(problem("@every 4000d"), "has an @every interval over ten years; the maximum is 3660d");
     }
 
     #[test]
-    fn a_refusal_says_what_would_be_right() {
-        let fields =
-            "write 5 (minute hour day-of-month month weekday), 6 (second first) or 7 (year last)";
+    fn errors_suggest_a_fix() {
+        let fields = "write 5 (minute hour day-of-month month weekday), 6 (second first) or 7 (year last)";
         assert_eq!(problem(""), "is empty; write for example \"0 0/5 * * * ?\"");
         assert_eq!(problem("* * * *"), format!("has 4 fields; {fields}"));
         assert_eq!(problem("hello"), format!("has 1 field; {fields}"));

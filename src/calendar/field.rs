@@ -102,7 +102,7 @@ pub(super) enum SpecialDay {
 
 impl SpecialDay {
     /// Returns whether neither parser crate supports this day, so that the calendar must evaluate it itself.
-    pub(super) fn is_ours(self) -> bool {
+    pub(super) fn needs_own_evaluation(self) -> bool {
         matches!(self, SpecialDay::FromEnd { back: 1.., .. })
     }
 }
@@ -123,10 +123,10 @@ pub(super) struct Field {
 impl Field {
     /// Parses one field from upper-case `text`. The error is a lower-case phrase that names the field.
     pub(super) fn parse(unit: Unit, text: &str) -> Result<Field, String> {
-        Field::read(unit, text).map_err(|problem| format!("{} {text:?} {problem}", unit.name()))
+        Field::parse_items(unit, text).map_err(|problem| format!("{} {text:?} {problem}", unit.name()))
     }
 
-    fn read(unit: Unit, text: &str) -> Result<Field, String> {
+    fn parse_items(unit: Unit, text: &str) -> Result<Field, String> {
         if text == "*" || (text == "?" && unit.is_day()) {
             return Ok(Field { rewritten: text.into(), specials: vec![], is_any: true, is_starred: true });
         }
@@ -142,17 +142,17 @@ impl Field {
             ));
         }
         for item in text.split(',') {
-            match special(unit, item)? {
+            match parse_special(unit, item)? {
                 Some(day) => {
                     specials.push(day);
-                    if !day.is_ours() {
+                    if !day.needs_own_evaluation() {
                         parts.push(rewrite_special(unit, day));
                     }
                 }
-                None => parts.push(plain(unit, item)?),
+                None => parts.push(rewrite_item(unit, item)?),
             }
         }
-        refuse_both_ends(&specials)?;
+        reject_l_with_lw(&specials)?;
         Ok(Field {
             rewritten: parts.join(","),
             specials,
@@ -163,7 +163,7 @@ impl Field {
 }
 
 /// Rejects `L,LW`, because croner would treat it as `LW` alone.
-fn refuse_both_ends(specials: &[SpecialDay]) -> Result<(), String> {
+fn reject_l_with_lw(specials: &[SpecialDay]) -> Result<(), String> {
     let last_day = specials.contains(&SpecialDay::FromEnd { back: 0, weekday: false });
     let last_weekday = specials.contains(&SpecialDay::FromEnd { back: 0, weekday: true });
     if last_day && last_weekday {
@@ -174,7 +174,7 @@ fn refuse_both_ends(specials: &[SpecialDay]) -> Result<(), String> {
 
 /// Parses an item with `L`, `W` or `#`. Returns `None` for other items, including names such as `JUL` and
 /// `WED`.
-fn special(unit: Unit, item: &str) -> Result<Option<SpecialDay>, String> {
+fn parse_special(unit: Unit, item: &str) -> Result<Option<SpecialDay>, String> {
     match unit {
         Unit::DayOfMonth => special_day_of_month(item),
         Unit::Weekday(dialect) => special_weekday(unit, dialect, item),
@@ -189,7 +189,7 @@ fn special_day_of_month(item: &str) -> Result<Option<SpecialDay>, String> {
     };
     if let Some(back) = day.strip_prefix('L') {
         let back = match back.strip_prefix('-') {
-            Some(days) => number(days).filter(|days| *days <= 30),
+            Some(days) => parse_number(days).filter(|days| *days <= 30),
             None if back.is_empty() => Some(0),
             None => None,
         };
@@ -199,7 +199,7 @@ fn special_day_of_month(item: &str) -> Result<Option<SpecialDay>, String> {
     if !weekday {
         return Ok(None);
     }
-    match number(day).filter(|day| (1..=31).contains(day)) {
+    match parse_number(day).filter(|day| (1..=31).contains(day)) {
         Some(day) => Ok(Some(SpecialDay::NearestWeekday(day))),
         None => Err("has a W without one day from 1 to 31 before it, as in 15W or LW".into()),
     }
@@ -213,8 +213,8 @@ fn special_weekday(unit: Unit, dialect: Dialect, item: &str) -> Result<Option<Sp
         );
     }
     if let Some((weekday, nth)) = item.split_once('#') {
-        let weekday = value(unit, weekday)?;
-        return match number(nth).filter(|nth| (1..=5).contains(nth)) {
+        let weekday = parse_value(unit, weekday)?;
+        return match parse_number(nth).filter(|nth| (1..=5).contains(nth)) {
             Some(nth) => Ok(Some(SpecialDay::Nth(weekday, nth))),
             None => {
                 Err("has a # without a number from 1 to 5 after it, as in FRI#3 for the third Friday".into())
@@ -222,13 +222,13 @@ fn special_weekday(unit: Unit, dialect: Dialect, item: &str) -> Result<Option<Sp
         };
     }
     match item.strip_suffix('L').filter(|weekday| !weekday.is_empty()) {
-        Some(weekday) => value(unit, weekday).map(|weekday| Some(SpecialDay::Last(weekday))),
+        Some(weekday) => parse_value(unit, weekday).map(|weekday| Some(SpecialDay::Last(weekday))),
         None => Ok(None),
     }
 }
 
 fn rewrite_special(unit: Unit, day: SpecialDay) -> String {
-    debug_assert!(unit.is_day() && !day.is_ours());
+    debug_assert!(unit.is_day() && !day.needs_own_evaluation());
     match day {
         SpecialDay::FromEnd { weekday: false, .. } => "L".into(),
         SpecialDay::FromEnd { weekday: true, .. } => "LW".into(),
@@ -239,7 +239,7 @@ fn rewrite_special(unit: Unit, day: SpecialDay) -> String {
 }
 
 /// Rewrites an ordinary item: `*/5`, `5`, `1-5`, `1-5/2`, `5/15` or a wrapping range.
-fn plain(unit: Unit, item: &str) -> Result<String, String> {
+fn rewrite_item(unit: Unit, item: &str) -> Result<String, String> {
     if item == "*" {
         return Err("has a * in a list; write only *".into());
     }
@@ -247,7 +247,7 @@ fn plain(unit: Unit, item: &str) -> Result<String, String> {
         return Ok("7".into());
     }
     let (range, step) = match item.split_once('/') {
-        Some((range, step)) => (range, Some(step_of(unit, step)?)),
+        Some((range, step)) => (range, Some(parse_step(unit, step)?)),
         None => (item, None),
     };
     let (low, high) = unit.bounds();
@@ -256,12 +256,12 @@ fn plain(unit: Unit, item: &str) -> Result<String, String> {
         ("", _) if step.is_some() && unit != Unit::Weekday(Dialect::Vixie) => (low, high),
         // 7 normally parses as 0 (Sunday), but this range means the whole week.
         ("0-7" | "SUN-7", _) if unit == Unit::Weekday(Dialect::Vixie) => (low, high),
-        (_, Some((from, to))) => (value(unit, from)?, value(unit, to)?),
-        (_, None) if step.is_none() => return value(unit, range).map(|value| value.to_string()),
-        (_, None) => (value(unit, range)?, high),
+        (_, Some((from, to))) => (parse_value(unit, from)?, parse_value(unit, to)?),
+        (_, None) if step.is_none() => return parse_value(unit, range).map(|value| value.to_string()),
+        (_, None) => (parse_value(unit, range)?, high),
     };
     Ok(rewrite_range(unit, from, to, step.unwrap_or(1))?
-        .unwrap_or_else(|| values(unit, from, to, step.unwrap_or(1))))
+        .unwrap_or_else(|| expand_wrapping_range(unit, from, to, step.unwrap_or(1))))
 }
 
 /// Formats a range for the parser crates. Returns `None` if it wraps around.
@@ -275,7 +275,7 @@ fn rewrite_range(unit: Unit, from: u16, to: u16, step: u16) -> Result<Option<Str
 }
 
 /// Expands a wrapping range into a list.
-fn values(unit: Unit, from: u16, to: u16, step: u16) -> String {
+fn expand_wrapping_range(unit: Unit, from: u16, to: u16, step: u16) -> String {
     let (low, high) = unit.bounds();
     let count = high - low + 1;
     let mut values: Vec<u16> =
@@ -284,50 +284,51 @@ fn values(unit: Unit, from: u16, to: u16, step: u16) -> String {
     values.iter().map(u16::to_string).collect::<Vec<_>>().join(",")
 }
 
-fn step_of(unit: Unit, text: &str) -> Result<u16, String> {
+fn parse_step(unit: Unit, text: &str) -> Result<u16, String> {
     let (low, high) = unit.bounds();
     let most = high - low + 1;
-    match number(text) {
+    match parse_number(text) {
         Some(step) if (1..=most).contains(&step) => Ok(step),
         Some(step) if step > most => {
-            Err(format!("has the step {text:?}; a step is 1 to {most}{}", beat(unit, step)))
+            Err(format!("has the step {text:?}; a step is 1 to {most}{}", interval_hint(unit, step)))
         }
         Some(_) | None => Err(format!("has the step {text:?}; a step is 1 to {most}")),
     }
 }
 
 /// Suggests `@every` for a step that exceeds the range of its field.
-fn beat(unit: Unit, step: u16) -> String {
-    let (anew, units, letter) = match unit {
+fn interval_hint(unit: Unit, step: u16) -> String {
+    let (period, units, letter) = match unit {
         Unit::Second => ("minute", "seconds", 's'),
         Unit::Minute => ("hour", "minutes", 'm'),
         Unit::Hour => ("day", "hours", 'h'),
         Unit::DayOfMonth => ("month", "days", 'd'),
         Unit::Month | Unit::Weekday(_) | Unit::Year => return String::new(),
     };
-    format!(" and restarts each {anew}; for an interval of {step} {units} write @every {step}{letter}")
+    format!(" and restarts each {period}; for an interval of {step} {units} write @every {step}{letter}")
 }
 
 /// Parses a number or a name.
-fn value(unit: Unit, text: &str) -> Result<u16, String> {
+fn parse_value(unit: Unit, text: &str) -> Result<u16, String> {
     let (low, high) = unit.bounds();
     let named =
         unit.names().iter().position(|name| *name == text).and_then(|index| u16::try_from(index).ok());
     if let Some(index) = named {
         return Ok(index + low);
     }
-    match number(text) {
+    match parse_number(text) {
         Some(7) if unit == Unit::Weekday(Dialect::Vixie) => Ok(0),
         Some(value) if (low..=high).contains(&value) => Ok(value),
         Some(24) if unit == Unit::Hour => Err("has 24, and the hours are 0 to 23; midnight is 0".into()),
-        None if text.starts_with('H') => {
-            Err(format!("has {text:?}, which is Jenkins' hash syntax and is not supported; choose a value, {}", unit.allowed()))
-        }
+        None if text.starts_with('H') => Err(format!(
+            "has {text:?}, which is Jenkins' hash syntax and is not supported; choose a value, {}",
+            unit.allowed()
+        )),
         Some(_) | None => Err(format!("has {text:?}, which is not {}", unit.allowed())),
     }
 }
 
-fn number(text: &str) -> Option<u16> {
+fn parse_number(text: &str) -> Option<u16> {
     text.bytes().all(|digit| digit.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
 
@@ -339,7 +340,7 @@ mod tests {
     const VIXIE: Unit = Unit::Weekday(Dialect::Vixie);
 
     #[test]
-    fn what_the_parsers_cannot_read_is_rewritten() {
+    fn unsupported_syntax_is_rewritten() {
         let cases = [
             (Unit::Hour, "22-2", "0,1,2,22,23"),
             (Unit::Hour, "22-3/2", "0,2,22"),
@@ -369,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_field_the_fault_and_the_remedy() {
+    fn errors_name_the_field_the_problem_and_the_fix() {
         let cases = [
             (Unit::Minute, "60", "minute \"60\" has \"60\", which is not 0 to 59"),
             (
@@ -392,7 +393,11 @@ mod tests {
                 "W",
                 "day of month \"W\" has a W without one day from 1 to 31 before it, as in 15W or LW",
             ),
-            (Unit::DayOfMonth, "L,LW", "day of month \"L,LW\" has both L and LW; use a separate job for each"),
+            (
+                Unit::DayOfMonth,
+                "L,LW",
+                "day of month \"L,LW\" has both L and LW; use a separate job for each",
+            ),
             (QUARTZ, "0", "weekday \"0\" has \"0\", which is not 1 (Sunday) to 7 or SUN to SAT, 6L or 6#3"),
             (
                 QUARTZ,

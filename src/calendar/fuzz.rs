@@ -5,9 +5,9 @@ use super::PreparedCron;
 use crate::domain::{CronSchedule, DstRule, Millis, Timestamp};
 
 /// The number of occurrences computed per expression.
-const INSTANTS: usize = 64;
+const OCCURRENCES: usize = 64;
 /// The number of days in the long range that is counted.
-const COUNTED: u64 = 1000;
+const COUNTED_DAYS: u64 = 1000;
 
 /// The input is one byte for the DST rule, eight bytes for the start time, and then `zone|expression`.
 pub(crate) fn cron(data: &[u8]) {
@@ -22,21 +22,21 @@ pub(crate) fn cron(data: &[u8]) {
     let [_, time @ ..] = *head;
     // Allow times slightly beyond the maximum, which are clamped to it.
     let now = Timestamp::from_millis(u64::from_le_bytes(time) % (Timestamp::MAX.as_millis() + 1000));
-    walk(&cron.anchored_at(now), now);
+    check_occurrences(&cron.anchored_at(now), now);
 }
 
-fn walk(cron: &PreparedCron, now: Timestamp) {
-    let instants = cron.next_after(now, INSTANTS);
-    assert_eq!(cron.check_fires(now).is_ok(), !instants.is_empty(), "check_fires must agree with next_after");
-    assert!(instants.first().is_none_or(|first| *first > now), "{now}: {instants:?}");
-    assert!(instants.is_sorted_by(|one, next| one < next), "{instants:?}");
-    let _ = cron.words();
-    let Some(last) = instants.last().copied() else { return };
-    assert_eq!(cron.count_between(now, last), instants.len() as u64, "{now} to {last}: {instants:?}");
-    assert_eq!(cron.instants_between(now, last, INSTANTS), instants, "up to {last}");
+fn check_occurrences(cron: &PreparedCron, now: Timestamp) {
+    let times = cron.next_after(now, OCCURRENCES);
+    assert_eq!(cron.check_fires(now).is_ok(), !times.is_empty(), "check_fires must agree with next_after");
+    assert!(times.first().is_none_or(|first| *first > now), "{now}: {times:?}");
+    assert!(times.is_sorted_by(|one, next| one < next), "{times:?}");
+    let _ = cron.description();
+    let Some(last) = times.last().copied() else { return };
+    assert_eq!(cron.count_between(now, last), times.len() as u64, "{now} to {last}: {times:?}");
+    assert_eq!(cron.occurrences_between(now, last, OCCURRENCES), times, "up to {last}");
     let tail = cron.last_between(now, last, 3);
-    assert_eq!(tail, instants[instants.len() - tail.len()..], "the last three");
-    let _ = cron.local(last);
-    let far = last + Millis::from_secs(COUNTED * 86_400);
-    assert!(cron.count_between(now, far) >= instants.len() as u64, "{now} to {far}");
+    assert_eq!(tail, times[times.len() - tail.len()..], "the last three");
+    let _ = cron.format_local(last);
+    let far = last + Millis::from_secs(COUNTED_DAYS * 86_400);
+    assert!(cron.count_between(now, far) >= times.len() as u64, "{now} to {far}");
 }

@@ -31,5 +31,5 @@ mod against_brute_force;
 pub use expression::{CronExpression, EVERY_MAX, EVERY_MIN};
 pub use field::{YEAR_MAX, YEAR_MIN};
 pub use prepared::PreparedCron;
-pub use typed::{typed, typed_expression, typed_zone, weekday_note};
+pub use typed::{normalize_expression, normalize_schedule, normalize_zone, weekday_note};
 pub use words::{Preview, describe, preview};

@@ -10,11 +10,11 @@ use cron::TimeUnitSpec;
 use croner::parser::{CronParser, Seconds, Year};
 
 use super::field::{Dialect, Field, SpecialDay};
-use super::wall::{DayTable, MonthShape, Wall, Years};
+use super::wall::{DayTable, LocalPattern, MonthShape, Years};
 
 /// The seven fields of an expression, in Quartz's order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Fields {
+pub(super) struct CronFields {
     pub(super) dialect: Dialect,
     pub(super) second: Field,
     pub(super) minute: Field,
@@ -25,17 +25,17 @@ pub(super) struct Fields {
     pub(super) year: Field,
 }
 
-impl Fields {
+impl CronFields {
     /// Returns the pattern of local times that the fields match. The error is a lower-case phrase.
-    pub(super) fn wall(&self) -> Result<Wall, String> {
-        let theirs = match self.dialect {
+    pub(super) fn wall(&self) -> Result<LocalPattern, String> {
+        let from_crate = match self.dialect {
             Dialect::Quartz => match cron::Schedule::from_str(&self.quartz_text()) {
                 Ok(schedule) => from_cron(&schedule, self.year.is_any),
                 Err(_) => from_croner(&quartz_parser(), &self.quartz_text(), self.year.is_any)?,
             },
             Dialect::Vixie => from_croner(&vixie_parser(), &self.vixie_text(), true)?,
         };
-        Ok(Wall { days: self.with_our_days(theirs.days), ..theirs })
+        Ok(LocalPattern { days: self.with_days_from_end(from_crate.days), ..from_crate })
     }
 
     fn quartz_text(&self) -> String {
@@ -55,14 +55,14 @@ impl Fields {
         if self.day_of_month.rewritten.is_empty() { "*" } else { &self.day_of_month.rewritten }
     }
 
-    fn with_our_days(&self, theirs: DayTable) -> DayTable {
-        if !self.day_of_month.specials.iter().any(|day| day.is_ours()) {
-            return theirs;
+    fn with_days_from_end(&self, from_crate: DayTable) -> DayTable {
+        if !self.day_of_month.specials.iter().any(|day| day.needs_own_evaluation()) {
+            return from_crate;
         }
-        let ours = DayTable::new(|shape, day| {
+        let from_end = DayTable::new(|shape, day| {
             self.day_of_month.specials.iter().any(|special| counted_from_end(*special, shape) == Some(day))
         });
-        if self.day_of_month.rewritten.is_empty() { ours } else { ours.or(&theirs) }
+        if self.day_of_month.rewritten.is_empty() { from_end } else { from_end.or(&from_crate) }
     }
 }
 
@@ -91,11 +91,11 @@ fn vixie_parser() -> CronParser {
 
 /// Converts a `cron` schedule. That crate requires both day fields to match, which is correct because one of
 /// them is `*` or `?` in the Quartz dialect.
-fn from_cron(schedule: &cron::Schedule, all_years: bool) -> Wall {
+fn from_cron(schedule: &cron::Schedule, all_years: bool) -> LocalPattern {
     let days = bits(schedule.days_of_month().iter());
     let weekdays = bits(schedule.days_of_week().iter());
     let years = schedule.years().iter().filter_map(|year| i16::try_from(year).ok());
-    Wall {
+    LocalPattern {
         seconds: bits(schedule.seconds().iter()),
         minutes: bits(schedule.minutes().iter()),
         hours: narrow(bits(schedule.hours().iter())),
@@ -107,14 +107,14 @@ fn from_cron(schedule: &cron::Schedule, all_years: bool) -> Wall {
     }
 }
 
-fn from_croner(parser: &CronParser, text: &str, all_years: bool) -> Result<Wall, String> {
+fn from_croner(parser: &CronParser, text: &str, all_years: bool) -> Result<LocalPattern, String> {
     let cron = parser
         .parse(text)
         .map_err(|error| format!("cannot be parsed: {}", error.to_string().to_lowercase()))?;
     let pattern = &cron.pattern;
     let by_month = pattern.days.has_modifiers() || pattern.days_of_week.has_modifiers();
     let years = || pattern.years.values().into_iter().filter_map(|year| i16::try_from(year).ok());
-    Ok(Wall {
+    Ok(LocalPattern {
         seconds: bits(pattern.seconds.values()),
         minutes: bits(pattern.minutes.values()),
         hours: narrow(bits(pattern.hours.values())),
@@ -180,7 +180,7 @@ mod tests {
     const FROM: i64 = 1_766_000_000;
     const STEPS: usize = 300;
 
-    fn our_walk(text: &str) -> Vec<i64> {
+    fn occurrences(text: &str) -> Vec<i64> {
         let Form::Wall(fields_and_wall) = CronExpression::parse(text).unwrap().form else {
             panic!("{text} is an interval")
         };
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn our_walk_goes_where_the_walk_of_cron_goes() {
+    fn occurrences_match_the_cron_crate() {
         for text in [
             "0 0/7 * * * ?",
             "59 59 23 31 12 ? 2026-2090",
@@ -203,16 +203,16 @@ mod tests {
             "0 0 12 1/5 * ?",
             "0 0 0 29 2 ? 2026-2090",
         ] {
-            let theirs = cron::Schedule::from_str(text).unwrap();
+            let from_crate = cron::Schedule::from_str(text).unwrap();
             let from = chrono::DateTime::from_timestamp(FROM, 0).unwrap();
-            let walk: Vec<i64> = theirs.after(&from).take(STEPS).map(|time| time.timestamp()).collect();
+            let walk: Vec<i64> = from_crate.after(&from).take(STEPS).map(|time| time.timestamp()).collect();
             assert!(!walk.is_empty());
-            assert_eq!(our_walk(text), walk, "{text}");
+            assert_eq!(occurrences(text), walk, "{text}");
         }
     }
 
     #[test]
-    fn plain_days_are_those_that_croner_finds() {
+    fn fast_day_table_matches_croner() {
         let days = ["*", "*/2", "1", "31", "5-9", "1,15,30", "*/31"];
         let weekdays = ["*", "*/2", "0", "6", "1-5", "0,3", "*/6"];
         for (day, weekday) in days.iter().flat_map(|day| weekdays.map(|weekday| (day, weekday))) {
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn our_walk_goes_where_the_walk_of_croner_goes() {
+    fn occurrences_match_croner() {
         for text in [
             "*/7 * * * *",
             "0 9 * * 1",
@@ -233,14 +233,14 @@ mod tests {
             "0 12 * * 5L",
             "1 1 * * 2#5,0",
         ] {
-            let theirs = vixie_parser().parse(text).unwrap();
+            let from_crate = vixie_parser().parse(text).unwrap();
             let mut at = jiff::Timestamp::from_second(FROM).unwrap().to_zoned(jiff::tz::TimeZone::UTC);
             let step = || {
-                at = theirs.find_next_occurrence(&at, false).ok()?;
+                at = from_crate.find_next_occurrence(&at, false).ok()?;
                 Some(at.timestamp().as_second())
             };
             let walk: Vec<i64> = std::iter::from_fn(step).take(STEPS).collect();
-            assert_eq!(our_walk(text), walk, "{text}");
+            assert_eq!(occurrences(text), walk, "{text}");
         }
     }
 }

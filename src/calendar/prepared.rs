@@ -22,13 +22,13 @@
 use jiff::tz::TimeZone;
 
 use super::expression::{CronExpression, Form};
-use super::wall::Wall;
-use super::zone::{self, OFFSET_SECONDS_MAX, Steady};
+use super::wall::LocalPattern;
+use super::zone::{self, OFFSET_SECONDS_MAX, OffsetPeriod};
 use crate::domain::{CronSchedule, DstRule, FieldError, Millis, Timestamp};
 
 /// The search limit. A pattern that matches only skipped times in this many offset periods (about 500 years)
 /// is considered finished.
-const STEADY_TIMES_WALKED_MAX: usize = 1000;
+const PERIODS_SEARCHED_MAX: usize = 1000;
 
 /// How to treat local times that a transition skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,7 +92,7 @@ impl PreparedCron {
     /// # Errors
     /// Returns a [`FieldError`] for `cron.expression` if it has none.
     pub fn check_fires(&self, now: Timestamp) -> Result<(), FieldError> {
-        match self.instants(now).next() {
+        match self.occurrences(now).next() {
             Some(_) => Ok(()),
             None => Err(FieldError::new(
                 "cron.expression",
@@ -107,12 +107,12 @@ impl PreparedCron {
     /// Returns the next `count` occurrences strictly after `after`, in ascending order. There are fewer only
     /// if the schedule ends.
     pub fn next_after(&self, after: Timestamp, count: usize) -> Vec<Timestamp> {
-        self.instants(after).take(count).collect()
+        self.occurrences(after).take(count).collect()
     }
 
     /// Returns the first `limit` occurrences in `(after, until]`, in ascending order.
-    pub fn instants_between(&self, after: Timestamp, until: Timestamp, limit: usize) -> Vec<Timestamp> {
-        self.instants(after).take_while(|instant| *instant <= until).take(limit).collect()
+    pub fn occurrences_between(&self, after: Timestamp, until: Timestamp, limit: usize) -> Vec<Timestamp> {
+        self.occurrences(after).take_while(|time| *time <= until).take(limit).collect()
     }
 
     /// Returns the last `count` occurrences in `(after, until]`, in ascending order. Misfire policies use
@@ -129,7 +129,7 @@ impl PreparedCron {
                 low = middle + 1;
             }
         }
-        self.instants_between(Timestamp::from_millis(low).max(after), until, count)
+        self.occurrences_between(Timestamp::from_millis(low).max(after), until, count)
     }
 
     /// Counts the occurrences in `(after, until]` without listing them. Ten years of a per-second schedule
@@ -139,7 +139,9 @@ impl PreparedCron {
             return 0;
         }
         match &self.expression.form {
-            Form::Every(every) => beats(self.anchor, *every, until) - beats(self.anchor, *every, after),
+            Form::Every(every) => {
+                intervals_until(self.anchor, *every, until) - intervals_until(self.anchor, *every, after)
+            }
             Form::Wall(fields_and_wall) => {
                 self.count_seconds(&fields_and_wall.1, second_after(after), second_after(until))
             }
@@ -147,15 +149,15 @@ impl PreparedCron {
     }
 
     /// Iterates over all occurrences strictly after `after`, in ascending order.
-    pub fn instants(&self, after: Timestamp) -> impl Iterator<Item = Timestamp> + '_ {
-        let (mut last, mut second, mut steady) = (after, second_after(after), None);
+    pub fn occurrences(&self, after: Timestamp) -> impl Iterator<Item = Timestamp> + '_ {
+        let (mut last, mut second, mut period) = (after, second_after(after), None);
         std::iter::from_fn(move || match &self.expression.form {
             Form::Every(every) => {
-                last = next_beat(self.anchor, *every, last)?;
+                last = next_interval(self.anchor, *every, last)?;
                 Some(last)
             }
             Form::Wall(fields_and_wall) => {
-                let found = self.next_second(&fields_and_wall.1, second, &mut steady)?;
+                let found = self.next_second(&fields_and_wall.1, second, &mut period)?;
                 second = found + 1;
                 u64::try_from(found).ok().map(|found| Timestamp::from_millis(found * 1000))
             }
@@ -164,41 +166,41 @@ impl PreparedCron {
 
     /// Returns the first firing second at or after `from`. `period` caches the offset period of the previous
     /// call.
-    fn next_second(&self, wall: &Wall, from: i64, steady: &mut Option<Steady>) -> Option<i64> {
-        let mut here = match *steady {
+    fn next_second(&self, wall: &LocalPattern, from: i64, period: &mut Option<OffsetPeriod>) -> Option<i64> {
+        let mut current = match *period {
             Some(known) if known.from <= from && from < known.until => known,
-            _ => Steady::around(&self.zone, from)?,
+            _ => OffsetPeriod::containing(&self.zone, from)?,
         };
-        for _ in 0..STEADY_TIMES_WALKED_MAX {
-            *steady = Some(here);
+        for _ in 0..PERIODS_SEARCHED_MAX {
+            *period = Some(current);
             let found =
-                self.stretches(here).into_iter().flatten().find_map(|stretch| stretch.next(wall, from));
+                self.segments(current).into_iter().flatten().find_map(|segment| segment.next(wall, from));
             if found.is_some() {
                 return found;
             }
             // Skip the periods without a match: find the next matching local time and jump to just before it.
-            let match_at = wall.next_from(here.until + here.offset.min(here.after))?;
-            here = Steady::around(&self.zone, here.until.max(match_at - OFFSET_SECONDS_MAX))?;
+            let match_at = wall.next_from(current.until + current.offset.min(current.after))?;
+            current = OffsetPeriod::containing(&self.zone, current.until.max(match_at - OFFSET_SECONDS_MAX))?;
         }
         None
     }
 
     /// Counts the firing seconds in `from..until`.
-    fn count_seconds(&self, wall: &Wall, from: i64, until: i64) -> u64 {
+    fn count_seconds(&self, wall: &LocalPattern, from: i64, until: i64) -> u64 {
         let (mut count, mut at) = (0, from);
         while at < until {
-            let Some(here) = Steady::around(&self.zone, at) else { break };
-            let stretches = self.stretches(here).into_iter().flatten();
-            count += stretches.map(|stretch| stretch.within(from, until).count(wall)).sum::<u64>();
-            at = here.until;
+            let Some(current) = OffsetPeriod::containing(&self.zone, at) else { break };
+            let segments = self.segments(current).into_iter().flatten();
+            count += segments.map(|segment| segment.within(from, until).count(wall)).sum::<u64>();
+            at = current.until;
         }
         count
     }
 
     /// Applies the DST rule to an offset period and returns the time ranges in which the pattern may fire,
     /// with their offsets.
-    fn stretches(&self, steady: Steady) -> [Option<Stretch>; 2] {
-        let Steady { mut from, mut until, before, offset, after } = steady;
+    fn segments(&self, period: OffsetPeriod) -> [Option<Segment>; 2] {
+        let OffsetPeriod { mut from, mut until, before, offset, after } = period;
         if self.overlap == Overlap::First && before > offset {
             from += before - offset;
         }
@@ -208,30 +210,30 @@ impl PreparedCron {
         if self.gap == Gap::Shift && before < offset {
             let shifted_until = (from + (offset - before)).min(until);
             return [
-                Some(Stretch { from, until: shifted_until, offset, shifted: Some(before) }),
-                Some(Stretch { from: shifted_until, until, offset, shifted: None }),
+                Some(Segment { from, until: shifted_until, offset, shifted: Some(before) }),
+                Some(Segment { from: shifted_until, until, offset, shifted: None }),
             ];
         }
-        [Some(Stretch { from, until, offset, shifted: None }), None]
+        [Some(Segment { from, until, offset, shifted: None }), None]
     }
 }
 
 /// A range of UTC seconds that is matched with one offset, or also with the previous offset directly after a
 /// shifted gap.
 #[derive(Clone, Copy, Debug)]
-struct Stretch {
+struct Segment {
     from: i64,
     until: i64,
     offset: i64,
     shifted: Option<i64>,
 }
 
-impl Stretch {
-    fn within(self, from: i64, until: i64) -> Stretch {
-        Stretch { from: self.from.max(from), until: self.until.min(until), ..self }
+impl Segment {
+    fn within(self, from: i64, until: i64) -> Segment {
+        Segment { from: self.from.max(from), until: self.until.min(until), ..self }
     }
 
-    fn next(self, wall: &Wall, from: i64) -> Option<i64> {
+    fn next(self, wall: &LocalPattern, from: i64) -> Option<i64> {
         let from = from.max(self.from);
         let by = |offset| wall.next_from(from + offset).map(|found| found - offset);
         let regular = by(self.offset);
@@ -242,7 +244,7 @@ impl Stretch {
         first.filter(|found| *found < self.until)
     }
 
-    fn count(self, wall: &Wall) -> u64 {
+    fn count(self, wall: &LocalPattern) -> u64 {
         if self.from >= self.until {
             return 0;
         }
@@ -266,7 +268,7 @@ impl Stretch {
 /// Returns the gap and overlap handling that `rule` implies for `expression`.
 fn resolve(rule: DstRule, expression: &CronExpression) -> (Gap, Overlap) {
     match (rule, &expression.form) {
-        (DstRule::Auto, Form::Wall(fields_and_wall)) if fields_and_wall.1.takes_every_hour() => {
+        (DstRule::Auto, Form::Wall(fields_and_wall)) if fields_and_wall.1.matches_every_hour() => {
             (Gap::Skip, Overlap::Both)
         }
         (DstRule::Auto | DstRule::ShiftFirst, _) => (Gap::Shift, Overlap::First),
@@ -277,17 +279,19 @@ fn resolve(rule: DstRule, expression: &CronExpression) -> (Gap, Overlap) {
 }
 
 /// Returns the first whole second after `time`.
-fn second_after(instant: Timestamp) -> i64 {
-    i64::try_from(instant.as_millis() / 1000).expect("a timestamp has at most twelve digits of seconds") + 1
+fn second_after(time: Timestamp) -> i64 {
+    i64::try_from(time.as_millis() / 1000).expect("a timestamp has at most twelve digits of seconds") + 1
 }
 
 /// Counts the occurrences of `@every` up to and including `until`.
-fn beats(anchor: Timestamp, every: Millis, until: Timestamp) -> u64 {
+fn intervals_until(anchor: Timestamp, every: Millis, until: Timestamp) -> u64 {
     until.since(anchor).get() / every.get()
 }
 
-fn next_beat(anchor: Timestamp, every: Millis, after: Timestamp) -> Option<Timestamp> {
-    let next = (beats(anchor, every, after) + 1).checked_mul(every.get())?.checked_add(anchor.as_millis())?;
+fn next_interval(anchor: Timestamp, every: Millis, after: Timestamp) -> Option<Timestamp> {
+    let next = (intervals_until(anchor, every, after) + 1)
+        .checked_mul(every.get())?
+        .checked_add(anchor.as_millis())?;
     (next <= Timestamp::MAX.as_millis()).then(|| Timestamp::from_millis(next))
 }
 
@@ -307,11 +311,11 @@ mod tests {
     /// Returns all occurrences in `(after, until]` as local day, time and offset.
     fn fires(expression: &str, zone: &str, dst: DstRule, after: &str, until: &str) -> Vec<String> {
         let cron = prepared(expression, zone, dst);
-        let local = |instant: Timestamp| {
-            let instant = jiff::Timestamp::from_millisecond(instant.as_millis() as i64).unwrap();
-            instant.to_zoned(cron.zone().clone()).strftime("%d %H:%M %:z").to_string()
+        let local = |time: Timestamp| {
+            let time = jiff::Timestamp::from_millisecond(time.as_millis() as i64).unwrap();
+            time.to_zoned(cron.zone().clone()).strftime("%d %H:%M %:z").to_string()
         };
-        let found = cron.instants_between(at(after), at(until), 10_000);
+        let found = cron.occurrences_between(at(after), at(until), 10_000);
         assert_eq!(cron.count_between(at(after), at(until)), found.len() as u64);
         assert!(found.is_sorted_by(|a, b| a < b));
         found.into_iter().map(local).collect()
@@ -358,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_through_the_hours_ticks_through_both() {
+    fn hourly_pattern_follows_elapsed_time_through_gaps_and_overlaps() {
         let half_hourly = "0 0/30 * * * ?";
         let gap = [
             "08 01:00 -05:00",
@@ -378,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn named_hours_are_times_of_the_day_however_often_they_tick() {
+    fn restricted_hours_are_treated_as_times_of_day() {
         let first_pass = ["01 01:00 -04:00", "01 01:30 -04:00"];
         assert_eq!(in_the_new_york_overlap("0 0/30 1 * * ?", DstRule::Auto), first_pass);
         let shifted = ["08 03:00 -04:00", "08 03:30 -04:00"];
@@ -439,7 +443,7 @@ mod tests {
     fn every_keeps_its_grid_from_the_anchor() {
         let every =
             prepared("@every 90s", NEW_YORK, DstRule::Auto).anchored_at(at("2026-03-08T06:59:00.250Z"));
-        let texts = |instants: Vec<Timestamp>| instants.iter().map(Timestamp::to_string).collect::<Vec<_>>();
+        let texts = |times: Vec<Timestamp>| times.iter().map(Timestamp::to_string).collect::<Vec<_>>();
         let first = ["2026-03-08T07:00:30.250Z", "2026-03-08T07:02:00.250Z"];
         assert_eq!(texts(every.next_after(at("2020-01-01T00:00:00Z"), 2)), first);
         assert_eq!(texts(every.next_after(at("2026-03-08T06:59:00.250Z"), 2)), first);
@@ -449,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_fires_is_refused_soon() {
+    fn schedule_that_never_fires_is_rejected() {
         let now = at("2026-06-01T00:00:00Z");
         for expression in [
             "0 0 0 31 2 ?",
@@ -461,10 +465,11 @@ mod tests {
             "0 0 31 2 *",
         ] {
             let cron = prepared(expression, NEW_YORK, DstRule::Auto);
-            let refusal = cron.check_fires(now).expect_err(expression).to_string();
+            let rejection = cron.check_fires(now).expect_err(expression).to_string();
             assert!(
-                refusal.starts_with(&format!("cron.expression: {expression:?} never fires after 2026-06-01")),
-                "{refusal}"
+                rejection
+                    .starts_with(&format!("cron.expression: {expression:?} never fires after 2026-06-01")),
+                "{rejection}"
             );
             assert_eq!(cron.next_after(now, 3), []);
         }
@@ -487,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instant_is_strictly_later_than_what_was_settled() {
+    fn occurrences_are_strictly_after_the_lower_bound() {
         let secondly = prepared("* * * * * ?", "UTC", DstRule::Auto);
         assert_eq!(secondly.next_after(Timestamp::from_millis(5000), 1), [Timestamp::from_millis(6000)]);
         assert_eq!(secondly.next_after(Timestamp::from_millis(5999), 1), [Timestamp::from_millis(6000)]);
@@ -497,7 +502,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_of_a_long_range_are_found_without_listing_it() {
+    fn last_occurrences_of_a_long_range_are_found_without_listing_it() {
         let secondly = prepared("* * * * * ?", NEW_YORK, DstRule::Auto);
         let (after, until) = (at("2016-01-01T00:00:00Z"), at("2026-01-01T00:00:00Z"));
         assert_eq!(secondly.count_between(after, until), until.since(after).get() / 1000);
@@ -513,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_wrong_is_told_at_once() {
+    fn expression_and_zone_errors_are_reported_together() {
         let schedule = CronSchedule {
             expression: "0 0 25 * * ?".into(),
             time_zone: "Asia/Shangai".into(),

@@ -15,7 +15,7 @@ pub(super) const DAY_SECONDS: i64 = 24 * 3600;
 
 /// The search limit: all months of the years that an expression may list (1970 to 5000). A search that finds
 /// nothing in that many months never will, because the calendar repeats every 400 years.
-const MONTHS_WALKED_MAX: usize = 3031 * 12;
+const MONTHS_SEARCHED_MAX: usize = 3031 * 12;
 
 /// The length of a month and the weekday of its first day. A day rule depends on nothing else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl Years {
 
 /// The local times that an expression matches. No field is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Wall {
+pub(super) struct LocalPattern {
     /// Bit `s` stands for second `s`. Minutes and hours use the same encoding.
     pub(super) seconds: u64,
     pub(super) minutes: u64,
@@ -94,16 +94,16 @@ pub(super) struct Wall {
     pub(super) days: DayTable,
 }
 
-impl Wall {
+impl LocalPattern {
     /// Returns whether the pattern matches all 24 hours.
-    pub(super) fn takes_every_hour(&self) -> bool {
+    pub(super) fn matches_every_hour(&self) -> bool {
         self.hours == (1 << 24) - 1
     }
 
     /// Returns the first match at or after `wall`, or `None` if there is none up to the year 9999.
     pub(super) fn next_from(&self, wall: i64) -> Option<i64> {
         let (date, second_of_day) = split(wall)?;
-        if self.takes(date)
+        if self.matches_date(date)
             && let Some(time) = self.next_time(second_of_day)
         {
             return Some(wall - second_of_day + time);
@@ -120,12 +120,12 @@ impl Wall {
         if from >= until {
             return 0;
         }
-        let before_last = if self.takes(last) { self.times_before(until_second) } else { 0 };
-        let before_first = if self.takes(first) { self.times_before(from_second) } else { 0 };
+        let before_last = if self.matches_date(last) { self.times_before(until_second) } else { 0 };
+        let before_first = if self.matches_date(first) { self.times_before(from_second) } else { 0 };
         self.days_between(first, last) * self.times_before(DAY_SECONDS) + before_last - before_first
     }
 
-    fn takes(&self, date: Date) -> bool {
+    fn matches_date(&self, date: Date) -> bool {
         self.days_of(date.year(), date.month()) & (1 << date.day()) != 0
     }
 
@@ -141,7 +141,7 @@ impl Wall {
     fn next_day(&self, from: Date) -> Option<Date> {
         let (mut year, mut month) = (from.year(), from.month());
         let mut days = self.days_of(year, month) & (u32::MAX << from.day());
-        for _ in 0..MONTHS_WALKED_MAX {
+        for _ in 0..MONTHS_SEARCHED_MAX {
             if days != 0 {
                 let day = i8::try_from(days.trailing_zeros()).expect("a day is at most 31");
                 return Date::new(year, month, day).ok();
@@ -260,13 +260,13 @@ mod tests {
         Offset::UTC.to_timestamp(civil).unwrap().as_second()
     }
 
-    fn every_day_at(hours: u32) -> Wall {
+    fn every_day_at(hours: u32) -> LocalPattern {
         let days = DayTable::new(|_, _| true);
-        Wall { seconds: 1, minutes: 1, hours, months: 0x1ffe, years: Years::All, days }
+        LocalPattern { seconds: 1, minutes: 1, hours, months: 0x1ffe, years: Years::All, days }
     }
 
     #[test]
-    fn a_walk_goes_over_the_end_of_a_day_a_month_and_a_year() {
+    fn search_crosses_day_month_and_year_boundaries() {
         let noon = every_day_at(1 << 12);
         let next = |from| noon.next_from(wall_time(from));
         assert_eq!(next("2026-12-31T11:59:59"), Some(wall_time("2026-12-31T12:00:00")));
@@ -275,21 +275,21 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_ends_with_the_calendar() {
+    fn search_ends_at_the_last_supported_date() {
         assert_eq!(every_day_at(1 << 12).next_from(wall_time("9999-12-30T12:00:01")), None);
         assert_eq!(every_day_at(1 << 12).next_from(i64::MAX / 4), None);
     }
 
     #[test]
-    fn a_day_that_no_month_has_ends_the_walk() {
-        let never = Wall { days: DayTable::new(|_, _| false), ..every_day_at(1) };
+    fn search_ends_if_no_day_matches() {
+        let never = LocalPattern { days: DayTable::new(|_, _| false), ..every_day_at(1) };
         assert_eq!(never.next_from(0), None);
         assert_eq!(never.count(0, wall_time("2100-01-01T00:00:00")), 0);
     }
 
     #[test]
-    fn a_range_is_counted_as_a_walk_would_list_it() {
-        let pattern = Wall {
+    fn count_equals_the_number_of_listed_matches() {
+        let pattern = LocalPattern {
             minutes: 1 << 3 | 1 << 59,
             days: DayTable::new(|shape, day| shape.weekday(day) == 5 || day == 1),
             years: Years::Listed([2026, 2028].into()),

@@ -10,9 +10,9 @@ use std::borrow::Cow;
 
 use super::expression::Form;
 use super::field::{Dialect, SpecialDay};
-use super::parsers::Fields;
+use super::parsers::CronFields;
 use super::prepared::PreparedCron;
-use super::wall::{Wall, Years};
+use super::wall::{LocalPattern, Years};
 use crate::domain::{CronSchedule, FieldError, Millis, Timestamp};
 
 /// Times of day are listed individually if there are at most this many.
@@ -41,9 +41,9 @@ const ORDINALS: [&str; 5] = ["first", "second", "third", "fourth", "fifth"];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Preview {
     /// The human-readable description of the expression and its time zone.
-    pub words: String,
+    pub description: String,
     /// The next occurrences in ascending order.
-    pub instants: Vec<Timestamp>,
+    pub occurrences: Vec<Timestamp>,
     /// The same occurrences in local time, such as `Sun 2026-03-08 03:30:00 -04:00`.
     pub local: Vec<String>,
 }
@@ -55,24 +55,24 @@ pub struct Preview {
 pub fn preview(schedule: &CronSchedule, now: Timestamp, n: usize) -> Result<Preview, Vec<FieldError>> {
     let cron = PreparedCron::new(schedule)?.anchored_at(now);
     cron.check_fires(now).map_err(|never| vec![never])?;
-    let instants = cron.next_after(now, n);
-    let local = instants.iter().map(|instant| cron.local(*instant)).collect();
-    Ok(Preview { words: cron.words(), instants, local })
+    let times = cron.next_after(now, n);
+    let local = times.iter().map(|time| cron.format_local(*time)).collect();
+    Ok(Preview { description: cron.description(), occurrences: times, local })
 }
 
 /// Returns the description of a schedule, or its validation errors.
 pub fn describe(schedule: &CronSchedule) -> String {
     match PreparedCron::new(schedule) {
-        Ok(cron) => cron.words(),
+        Ok(cron) => cron.description(),
         Err(errors) => errors.iter().map(FieldError::to_string).collect::<Vec<_>>().join("; "),
     }
 }
 
 impl PreparedCron {
     /// Returns an English description, such as `at 10:15, on Monday to Friday (America/New_York)`.
-    pub fn words(&self) -> String {
+    pub fn description(&self) -> String {
         match &self.expression().form {
-            Form::Every(every) => format!("every {}, regardless of clock changes", span(*every)),
+            Form::Every(every) => format!("every {}, regardless of clock changes", format_interval(*every)),
             Form::Wall(fields_and_wall) => {
                 let (fields, wall) = fields_and_wall.as_ref();
                 let parts = [Some(times(wall)), days(fields), months(wall), years(wall)];
@@ -84,18 +84,18 @@ impl PreparedCron {
 
     /// Returns the description for a language tag such as `zh-CN`. Unsupported languages fall back to
     /// English.
-    pub fn words_in(&self, language: &str) -> String {
+    pub fn description_in(&self, language: &str) -> String {
         match language.get(..2) {
-            Some(known) if known.eq_ignore_ascii_case("zh") => chinese::words(self),
-            Some(_) | None => self.words(),
+            Some(known) if known.eq_ignore_ascii_case("zh") => chinese::description(self),
+            Some(_) | None => self.description(),
         }
     }
 
     /// Formats a time in the schedule's time zone, such as `Sun 2026-03-08 03:30:00 -04:00`.
-    pub fn local(&self, instant: Timestamp) -> String {
-        let ms = i64::try_from(instant.as_millis()).expect("Timestamp::MAX fits in an i64");
-        let instant = jiff::Timestamp::from_millisecond(ms).expect("Timestamp::MAX is within jiff's range");
-        instant.to_zoned(self.zone().clone()).strftime("%a %Y-%m-%d %H:%M:%S %:z").to_string()
+    pub fn format_local(&self, time: Timestamp) -> String {
+        let ms = i64::try_from(time.as_millis()).expect("Timestamp::MAX fits in an i64");
+        let time = jiff::Timestamp::from_millisecond(ms).expect("Timestamp::MAX is within jiff's range");
+        time.to_zoned(self.zone().clone()).strftime("%a %Y-%m-%d %H:%M:%S %:z").to_string()
     }
 }
 
@@ -106,31 +106,31 @@ fn zone(name: &str) -> Cow<'_, str> {
 }
 
 /// Formats an interval, such as `1h 30m`.
-pub(super) fn span(every: Millis) -> String {
-    let parts = span_parts(every).into_iter().zip(["d", "h", "m", "s"]).filter(|(count, _)| *count > 0);
+pub(super) fn format_interval(every: Millis) -> String {
+    let parts = interval_parts(every).into_iter().zip(["d", "h", "m", "s"]).filter(|(count, _)| *count > 0);
     parts.map(|(count, unit)| format!("{count}{unit}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Splits an interval into days, hours, minutes and seconds.
-fn span_parts(every: Millis) -> [u64; 4] {
+fn interval_parts(every: Millis) -> [u64; 4] {
     let seconds = every.get() / 1000;
     [seconds / 86_400, seconds / 3600 % 24, seconds / 60 % 60, seconds % 60]
 }
 
-fn times(wall: &Wall) -> String {
+fn times(wall: &LocalPattern) -> String {
     let few = wall.seconds.count_ones() * wall.minutes.count_ones() * wall.hours.count_ones();
-    if few <= TIMES_SPELLED_MAX && !wall.takes_every_hour() {
+    if few <= TIMES_SPELLED_MAX && !wall.matches_every_hour() {
         return format!("at {}", list(&spelled_times(wall)));
     }
     let mut parts = Vec::new();
     let on_the_minute = wall.seconds == 1;
     if !on_the_minute {
-        parts.push(unit_words(wall.seconds, "second"));
+        parts.push(describe_unit(wall.seconds, "second"));
     }
     if on_the_minute || wall.minutes.count_ones() < 60 {
-        parts.push(unit_words(wall.minutes, "minute"));
+        parts.push(describe_unit(wall.minutes, "minute"));
     }
-    if !wall.takes_every_hour() {
+    if !wall.matches_every_hour() {
         parts.push(format!("in {}", numbered("hour", &bits(u64::from(wall.hours)))));
     } else if wall.minutes.count_ones() == 1 {
         parts.push("of every hour".into());
@@ -138,7 +138,7 @@ fn times(wall: &Wall) -> String {
     parts.join(", ").replace(", of every hour", " of every hour")
 }
 
-fn spelled_times(wall: &Wall) -> Vec<String> {
+fn spelled_times(wall: &LocalPattern) -> Vec<String> {
     let mut times = Vec::new();
     for hour in bits(u64::from(wall.hours)) {
         for minute in bits(wall.minutes) {
@@ -152,7 +152,7 @@ fn spelled_times(wall: &Wall) -> Vec<String> {
 }
 
 /// Describes the minutes or seconds: `every minute`, `every 5 minutes` or `at minutes 3 and 10 to 20`.
-fn unit_words(values: u64, unit: &str) -> String {
+fn describe_unit(values: u64, unit: &str) -> String {
     match even_step(values) {
         Some(1) => format!("every {unit}"),
         Some(step) => format!("every {step} {unit}s"),
@@ -168,7 +168,7 @@ fn even_step(values: u64) -> Option<u32> {
     (even && values.len() as u32 * step == 60).then_some(step)
 }
 
-fn days(fields: &Fields) -> Option<String> {
+fn days(fields: &CronFields) -> Option<String> {
     let days_of_month = (!fields.day_of_month.is_any).then(|| days_of_month(fields));
     let weekdays = (!fields.weekday.is_any).then(|| weekdays(fields));
     match (days_of_month, weekdays) {
@@ -178,7 +178,7 @@ fn days(fields: &Fields) -> Option<String> {
     }
 }
 
-fn days_of_month(fields: &Fields) -> String {
+fn days_of_month(fields: &CronFields) -> String {
     let plain = plain_values(&fields.day_of_month.rewritten);
     let mut parts = Vec::new();
     if !plain.is_empty() {
@@ -188,14 +188,15 @@ fn days_of_month(fields: &Fields) -> String {
     list(&parts)
 }
 
-fn weekdays(fields: &Fields) -> String {
-    let mut parts = runs(&from_monday(fields), TO, |day| WEEKDAYS[(day as usize + 1) % 7].to_owned());
+fn weekdays(fields: &CronFields) -> String {
+    let mut parts =
+        collapse_runs(&from_monday(fields), TO, |day| WEEKDAYS[(day as usize + 1) % 7].to_owned());
     parts.extend(fields.weekday.specials.iter().map(|day| special(*day, fields.dialect)));
     list(&parts)
 }
 
 /// Returns the matching weekdays in ascending order, where Monday is 0.
-fn from_monday(fields: &Fields) -> Vec<u32> {
+fn from_monday(fields: &CronFields) -> Vec<u32> {
     let plain = plain_values(&fields.weekday.rewritten).into_iter();
     let mut days: Vec<u32> = plain.map(|day| (sunday_zero(day, fields.dialect) + 6) % 7).collect();
     days.sort_unstable();
@@ -232,18 +233,18 @@ fn special(day: SpecialDay, dialect: Dialect) -> String {
     }
 }
 
-fn months(wall: &Wall) -> Option<String> {
+fn months(wall: &LocalPattern) -> Option<String> {
     let months = bits(u64::from(wall.months));
     let name = |month: u32| MONTHS[month as usize - 1].to_owned();
-    (months.len() < MONTHS.len()).then(|| format!("in {}", list(&runs(&months, TO, name))))
+    (months.len() < MONTHS.len()).then(|| format!("in {}", list(&collapse_runs(&months, TO, name))))
 }
 
-fn years(wall: &Wall) -> Option<String> {
+fn years(wall: &LocalPattern) -> Option<String> {
     match &wall.years {
         Years::All => None,
         Years::Listed(years) => {
             let years: Vec<u32> = years.iter().filter_map(|year| u32::try_from(*year).ok()).collect();
-            Some(format!("in {}", shortened(runs(&years, TO, |year| year.to_string()))))
+            Some(format!("in {}", shortened(collapse_runs(&years, TO, |year| year.to_string()))))
         }
     }
 }
@@ -282,11 +283,11 @@ fn bits(bits: u64) -> Vec<u32> {
 /// Formats values with their unit: `minute 5` or `minutes 3 and 10 to 20`.
 fn numbered(unit: &str, values: &[u32]) -> String {
     let plural = if values.len() == 1 { "" } else { "s" };
-    format!("{unit}{plural} {}", list(&runs(values, TO, |value| value.to_string())))
+    format!("{unit}{plural} {}", list(&collapse_runs(values, TO, |value| value.to_string())))
 }
 
 /// Collapses three or more consecutive values into `a to c`.
-fn runs(values: &[u32], to: &str, name: impl Fn(u32) -> String) -> Vec<String> {
+fn collapse_runs(values: &[u32], to: &str, name: impl Fn(u32) -> String) -> Vec<String> {
     let mut parts = Vec::new();
     for run in values.chunk_by(|a, b| a + 1 == *b) {
         match run {
@@ -350,8 +351,8 @@ mod tests {
             ("@yearly", "at 00:00, on day 1 of the month, in January (UTC)"),
             ("@every 90m", "every 1h 30m, regardless of clock changes"),
         ];
-        for (expression, words) in cases {
-            assert_eq!(describe(&schedule(expression, "UTC")), words, "{expression}");
+        for (expression, description) in cases {
+            assert_eq!(describe(&schedule(expression, "UTC")), description, "{expression}");
         }
         assert_eq!(describe(&schedule("@daily", "asia/shanghai")), "at 00:00 (Asia/Shanghai)");
         assert_eq!(describe(&schedule("@daily", "Etc/GMT-8")), "at 00:00 (UTC+8)");
@@ -359,17 +360,17 @@ mod tests {
     }
 
     #[test]
-    fn a_preview_shows_words_and_both_clocks() {
+    fn preview_shows_description_and_utc_and_local_times() {
         let now: Timestamp = "2026-03-07T12:00:00Z".parse().unwrap();
         let preview = preview(&schedule("0 30 2 * * ?", "America/New_York"), now, 2).unwrap();
-        assert_eq!(preview.words, "at 02:30 (America/New_York)");
+        assert_eq!(preview.description, "at 02:30 (America/New_York)");
         assert_eq!(preview.local, ["Sun 2026-03-08 03:30:00 -04:00", "Mon 2026-03-09 02:30:00 -04:00"]);
-        let instants: Vec<_> = preview.instants.iter().map(Timestamp::to_string).collect();
-        assert_eq!(instants, ["2026-03-08T07:30:00.000Z", "2026-03-09T06:30:00.000Z"]);
+        let times: Vec<_> = preview.occurrences.iter().map(Timestamp::to_string).collect();
+        assert_eq!(times, ["2026-03-08T07:30:00.000Z", "2026-03-09T06:30:00.000Z"]);
     }
 
     #[test]
-    fn a_preview_refuses_what_never_fires() {
+    fn preview_rejects_a_schedule_that_never_fires() {
         let errors = preview(&schedule("0 0 0 31 2 ?", "UTC"), Timestamp::ZERO, 5).unwrap_err();
         assert!(errors[0].problem.contains("never fires"));
     }

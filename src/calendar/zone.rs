@@ -26,11 +26,11 @@ const LETTERS_PER_MISTAKE: usize = 4;
 pub(super) fn find(name: &str) -> Result<TimeZone, FieldError> {
     match TimeZoneDatabase::bundled().get(name) {
         Ok(zone) if !zone.is_unknown() => Ok(zone),
-        Ok(_) | Err(_) => Err(FieldError::new("cron.time_zone", refusal(name))),
+        Ok(_) | Err(_) => Err(FieldError::new("cron.time_zone", unknown_zone_message(name))),
     }
 }
 
-fn refusal(name: &str) -> String {
+fn unknown_zone_message(name: &str) -> String {
     let shown: String = name.chars().take(64).collect();
     match nearest(&shown) {
         Some(near) => format!("{shown:?} is not a known time zone; did you mean {near}?"),
@@ -63,7 +63,7 @@ fn nearest(name: &str) -> Option<String> {
 
 /// A period in which a time zone's UTC offset is constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Steady {
+pub(super) struct OffsetPeriod {
     /// The transition that starts the period, or `LONG_AGO` if there is none.
     pub(super) from: i64,
     /// The transition that ends the period (exclusive), or `FAR_AHEAD` if there is none.
@@ -75,16 +75,16 @@ pub(super) struct Steady {
     pub(super) after: i64,
 }
 
-impl Steady {
+impl OffsetPeriod {
     /// Returns the period that contains `second`, or `None` if that is outside the supported range.
-    pub(super) fn around(zone: &TimeZone, second: i64) -> Option<Steady> {
-        let instant = Instant::from_second(second).ok()?;
-        let offset = offset_at(zone, instant);
-        let (began, ends) = changes_around(zone, instant);
+    pub(super) fn containing(zone: &TimeZone, second: i64) -> Option<OffsetPeriod> {
+        let time = Instant::from_second(second).ok()?;
+        let offset = offset_at(zone, time);
+        let (began, ends) = transitions_around(zone, time);
         let before = began
             .and_then(|began| Instant::from_second(began.as_second() - 1).ok())
             .map_or(offset, |earlier| offset_at(zone, earlier));
-        Some(Steady {
+        Some(OffsetPeriod {
             from: began.map_or(LONG_AGO, Instant::as_second),
             until: ends.map_or(FAR_AHEAD, Instant::as_second),
             before,
@@ -99,10 +99,10 @@ impl Steady {
 /// jiff's `preceding` omits the last transition in a zone's table if the rule for later years has none at
 /// that time (America/Ciudad_Juarez on 2022-11-30). The search therefore continues forward from its result
 /// until it passes `time`.
-fn changes_around(zone: &TimeZone, instant: Instant) -> (Option<Instant>, Option<Instant>) {
-    let mut began = zone.preceding(instant).next().map(|change| change.timestamp());
+fn transitions_around(zone: &TimeZone, time: Instant) -> (Option<Instant>, Option<Instant>) {
+    let mut began = zone.preceding(time).next().map(|change| change.timestamp());
     for change in zone.following(began.unwrap_or(Instant::MIN)) {
-        if change.timestamp() > instant {
+        if change.timestamp() > time {
             return (began, Some(change.timestamp()));
         }
         began = Some(change.timestamp());
@@ -110,8 +110,8 @@ fn changes_around(zone: &TimeZone, instant: Instant) -> (Option<Instant>, Option
     (began, None)
 }
 
-fn offset_at(zone: &TimeZone, instant: Instant) -> i64 {
-    i64::from(zone.to_offset(instant).seconds())
+fn offset_at(zone: &TimeZone, time: Instant) -> i64 {
+    i64::from(zone.to_offset(time).seconds())
 }
 
 #[cfg(test)]
@@ -123,21 +123,21 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_zone_is_refused_with_a_near_one() {
-        let refusal = |name| find(name).unwrap_err().to_string();
+    fn unknown_zone_is_rejected_with_a_suggestion() {
+        let rejection = |name| find(name).unwrap_err().to_string();
         let shanghai = "is not a known time zone; did you mean Asia/Shanghai?";
-        assert_eq!(refusal("Asia/Shangai"), format!("cron.time_zone: \"Asia/Shangai\" {shanghai}"));
-        assert_eq!(refusal("shanghai"), format!("cron.time_zone: \"shanghai\" {shanghai}"));
-        assert!(refusal("New York").ends_with("did you mean America/New_York?"));
-        for strange in ["", "+08:00", "Etc/Unknown", "Mars/Olympus Mons", "../../etc/passwd", "å\n"] {
-            assert!(refusal(strange).contains("is not a known time zone"), "{strange:?}");
+        assert_eq!(rejection("Asia/Shangai"), format!("cron.time_zone: \"Asia/Shangai\" {shanghai}"));
+        assert_eq!(rejection("shanghai"), format!("cron.time_zone: \"shanghai\" {shanghai}"));
+        assert!(rejection("New York").ends_with("did you mean America/New_York?"));
+        for invalid in ["", "+08:00", "Etc/Unknown", "Mars/Olympus Mons", "../../etc/passwd", "å\n"] {
+            assert!(rejection(invalid).contains("is not a known time zone"), "{invalid:?}");
         }
         assert!(find("Asia/Shanghai").is_ok() && find("UTC").is_ok() && find("asia/kathmandu").is_ok());
     }
 
     #[test]
-    fn a_zone_without_changes_is_steady_for_ever() {
-        let utc = Steady::around(&find("UTC").unwrap(), 0).unwrap();
+    fn zone_without_transitions_has_one_period() {
+        let utc = OffsetPeriod::containing(&find("UTC").unwrap(), 0).unwrap();
         assert_eq!((utc.from, utc.until, utc.before, utc.offset, utc.after), (LONG_AGO, FAR_AHEAD, 0, 0, 0));
     }
 
@@ -145,8 +145,8 @@ mod tests {
     fn the_second_of_a_change_belongs_to_the_new_time() {
         let zone = find("America/New_York").unwrap();
         let change = second("2026-03-08T07:00:00Z");
-        let winter = Steady::around(&zone, change - 1).unwrap();
-        let summer = Steady::around(&zone, change).unwrap();
+        let winter = OffsetPeriod::containing(&zone, change - 1).unwrap();
+        let summer = OffsetPeriod::containing(&zone, change).unwrap();
         assert_eq!((winter.until, winter.offset, winter.after), (change, -5 * 3600, -4 * 3600));
         assert_eq!((summer.from, summer.before, summer.offset), (change, -5 * 3600, -4 * 3600));
         assert_eq!(summer.until, second("2026-11-01T06:00:00Z"));
@@ -159,9 +159,9 @@ mod tests {
         let mut changes = 0;
         for name in TimeZoneDatabase::bundled().available() {
             let zone = find(name.as_str()).unwrap_or(TimeZone::UTC);
-            let mut at = Steady::around(&zone, 0).unwrap();
+            let mut at = OffsetPeriod::containing(&zone, 0).unwrap();
             while at.until < until {
-                let next = Steady::around(&zone, at.until).unwrap();
+                let next = OffsetPeriod::containing(&zone, at.until).unwrap();
                 assert_eq!(
                     (next.from, next.before, at.after),
                     (at.until, at.offset, next.offset),

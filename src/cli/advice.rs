@@ -5,7 +5,7 @@ use clap::{Command, Error};
 
 /// Replaces clap's tip where it misleads. For example, clap suggests `-- --wiat` when the user means
 /// `--payload=--wiat`.
-pub(super) fn correct(error: &mut Error, command: &Command, typed: &[String]) {
+pub(super) fn improve_tip(error: &mut Error, command: &Command, typed: &[String]) {
     if let Some(option) = option_without_value(error, typed) {
         let advice = format!("to pass a value that looks like a flag, use an equals sign: {option}=VALUE");
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
@@ -13,12 +13,12 @@ pub(super) fn correct(error: &mut Error, command: &Command, typed: &[String]) {
     if error.kind() != ErrorKind::UnknownArgument {
         return;
     }
-    let Some(ContextValue::String(stranger)) = error.get(ContextKind::InvalidArg) else { return };
-    match advice(stranger, command, typed) {
+    let Some(ContextValue::String(unexpected)) = error.get(ContextKind::InvalidArg) else { return };
+    match tip(unexpected, command, typed) {
         Some(advice) => {
             error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![advice.into()]));
         }
-        None if stranger.starts_with('-') => {
+        None if unexpected.starts_with('-') => {
             error.remove(ContextKind::Suggested);
         }
         None => {}
@@ -35,13 +35,14 @@ fn option_without_value(error: &Error, typed: &[String]) -> Option<String> {
     (is_missing && precedes_flag).then(|| option.to_owned())
 }
 
-fn advice(stranger: &str, command: &Command, typed: &[String]) -> Option<String> {
+fn tip(unexpected: &str, command: &Command, typed: &[String]) -> Option<String> {
     // For `-la`, clap reports only the first letter.
-    let is_it = |word: &&String| *word == stranger || (stranger.len() == 2 && word.starts_with(stranger));
-    let word = typed.iter().find(is_it)?;
-    let before = typed.iter().take_while(|word| !is_it(word)).last()?;
+    let is_match =
+        |word: &&String| *word == unexpected || (unexpected.len() == 2 && word.starts_with(unexpected));
+    let word = typed.iter().find(is_match)?;
+    let before = typed.iter().take_while(|word| !is_match(word)).last()?;
     let has = |text: &str| typed.iter().any(|word| word == text);
-    if stranger.starts_with('-') {
+    if unexpected.starts_with('-') {
         return takes_value(command, before.strip_prefix("--")?).then(|| {
             format!("to pass a value that looks like a flag, use an equals sign: {before}={}", quoted(word))
         });
@@ -54,8 +55,9 @@ fn advice(stranger: &str, command: &Command, typed: &[String]) -> Option<String>
 
 /// Returns whether any subcommand has a flag with this name that takes a value.
 fn takes_value(command: &Command, flag: &str) -> bool {
-    let is_it = |arg: &clap::Arg| arg.get_long() == Some(flag) && arg.get_action().takes_values();
-    command.get_arguments().any(is_it) || command.get_subcommands().any(|verb| takes_value(verb, flag))
+    let is_match = |arg: &clap::Arg| arg.get_long() == Some(flag) && arg.get_action().takes_values();
+    command.get_arguments().any(is_match)
+        || command.get_subcommands().any(|subcommand| takes_value(subcommand, flag))
 }
 
 /// Quotes `word`, if necessary, so that a shell reads it as one argument.
@@ -73,12 +75,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stranger_on_the_command_line_is_told_where_it_belongs() {
-        let told = |line: &[&str]| {
+    fn unexpected_arguments_get_a_helpful_tip() {
+        let error_lines = |line: &[&str]| {
             let typed: Vec<String> = ["raftsman"].iter().chain(line).map(|word| (*word).to_owned()).collect();
             let command = super::super::command();
-            let mut error = command.clone().try_get_matches_from(&typed).expect_err("the command line is invalid");
-            correct(&mut error, &command, &typed);
+            let mut error =
+                command.clone().try_get_matches_from(&typed).expect_err("the command line is invalid");
+            improve_tip(&mut error, &command, &typed);
             let text = error.to_string();
             text.lines()
                 .filter(|line| line.contains("error:") || line.contains("tip:"))
@@ -109,6 +112,6 @@ mod tests {
             error: unexpected argument '-p' found
             error: unexpected argument '--stat' found
               tip: a similar argument exists: '--state'"#]]
-        .assert_eq(&lines.map(told).join("\n"));
+        .assert_eq(&lines.map(error_lines).join("\n"));
     }
 }

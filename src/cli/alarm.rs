@@ -2,11 +2,11 @@
 
 use clap::Subcommand;
 
-use super::Global;
-use super::connect::{ANSWER_BYTES_MAX, named};
-use super::failure::{Failure, Outcome};
-use super::json::{self, Record, Shown};
-use super::output::{Column, Format, Row, Shape, column, say, wide};
+use super::GlobalOptions;
+use super::connect::{RESPONSE_BYTES_MAX, new_idempotency};
+use super::failure::{CommandResult, Failure};
+use super::json::{self, JsonObject, Record};
+use super::output::{Column, Format, Row, Shape, column, print_stderr, wide};
 use crate::client::ClientError;
 use crate::domain::Millis;
 use crate::wire::pb::alarm_service_client::AlarmServiceClient;
@@ -16,11 +16,11 @@ use crate::wire::{duration, pb};
 #[derive(Debug, clap::Args)]
 pub(super) struct AlarmCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// List active and recently recovered alarms
     ///
     /// With --local, the JobTracker at --addr responds even if the cluster has no leader, and
@@ -56,7 +56,7 @@ enum Verb {
     #[command(verbatim_doc_comment)]
     Silence {
         #[command(flatten)]
-        which: Which,
+        alarm: AlarmSelector,
         /// How long the silence lasts, at most 90 days
         #[arg(long = "for", value_name = "DURATION", default_value = "1h")]
         span: Millis,
@@ -71,7 +71,7 @@ enum Verb {
     #[command(verbatim_doc_comment)]
     Unsilence {
         #[command(flatten)]
-        which: Which,
+        alarm: AlarmSelector,
         /// Name to record as the author of the change. Default: cli@HOSTNAME
         #[arg(long, value_name = "NAME")]
         by: Option<String>,
@@ -101,7 +101,7 @@ struct List {
 }
 
 #[derive(Debug, clap::Args)]
-struct Which {
+struct AlarmSelector {
     /// Alarm rule, such as backlog_age
     rule: String,
     /// Alarm subject, such as a node group. Default: all subjects of the rule
@@ -126,126 +126,142 @@ const TARGETS: [Column; 5] =
 const SILENCES: [Column; 4] = [column("RULE"), column("SUBJECT"), column("UNTIL"), column("BY")];
 
 impl AlarmCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::List(list) => list.run(global).await,
-            Verb::Targets { here } => {
-                let answer = ask(global, pb::ListAlarmsRequest::default(), here).await?;
-                let rows: Vec<_> = answer.targets.iter().map(target).collect();
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::List(list) => list.run(global).await,
+            Subcommands::Targets { here } => {
+                let response = fetch_alarms(global, pb::ListAlarmsRequest::default(), here).await?;
+                let rows: Vec<_> = response.targets.iter().map(target).collect();
                 Ok(global.output().print(Shape::Many, &TARGETS, &rows)?)
             }
-            Verb::Silences => {
-                let answer = ask(global, pb::ListAlarmsRequest::default(), false).await?;
-                let rows: Vec<_> = answer.silences.iter().map(silence).collect();
+            Subcommands::Silences => {
+                let response = fetch_alarms(global, pb::ListAlarmsRequest::default(), false).await?;
+                let rows: Vec<_> = response.silences.iter().map(silence).collect();
                 Ok(global.output().print(Shape::Many, &SILENCES, &rows)?)
             }
-            Verb::Silence { which, span, by } => which.silence(global, span, by).await,
-            Verb::Unsilence { which, by } => which.unsilence(global, by).await,
-            Verb::Test { target } => test(global, target).await,
+            Subcommands::Silence { alarm: selector, span, by } => selector.silence(global, span, by).await,
+            Subcommands::Unsilence { alarm: selector, by } => selector.unsilence(global, by).await,
+            Subcommands::Test { target } => test(global, target).await,
         }
     }
 }
 
-fn whom(by: Option<String>) -> String {
+fn author(by: Option<String>) -> String {
     let host = || hostname::get().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
     let name = by.unwrap_or_else(|| format!("cli@{}", host()));
     name.chars().filter(|c| !c.is_control()).take(64).collect()
 }
 
-async fn ask(
-    global: &Global,
+async fn fetch_alarms(
+    global: &GlobalOptions,
     mut request: pb::ListAlarmsRequest,
     here: bool,
 ) -> Result<pb::ListAlarmsResponse, Failure> {
     if here {
         request.consistency = pb::Consistency::Stale.into();
-        let mut service = AlarmServiceClient::new(global.connect.straight().await?);
-        let answer = service.list_alarms(request).await;
-        return Ok(answer.map_err(|status| ClientError::Refused(status.into()))?.into_inner());
+        let mut service = AlarmServiceClient::new(global.connect.direct_channel().await?);
+        let response = service.list_alarms(request).await;
+        return Ok(response.map_err(|status| ClientError::Refused(status.into()))?.into_inner());
     }
     let client = global.connect.client().await?;
     let call = async |via, request| {
-        AlarmServiceClient::new(via).max_decoding_message_size(ANSWER_BYTES_MAX).list_alarms(request).await
+        AlarmServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX).list_alarms(request).await
     };
     Ok(client.read(request, call).await?)
 }
 
 impl List {
-    async fn run(self, global: &Global) -> Outcome {
+    async fn run(self, global: &GlobalOptions) -> CommandResult {
         let request = pb::ListAlarmsRequest {
             raised_only: self.raised,
             rule: self.rule.unwrap_or_default(),
             consistency: 0,
         };
-        let answer = ask(global, request, self.here).await?;
-        let rows: Vec<_> = answer.alarms.iter().map(alarm).collect();
+        let response = fetch_alarms(global, request, self.here).await?;
+        let rows: Vec<_> = response.alarms.iter().map(alarm).collect();
         Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
     }
 }
 
-impl Which {
-    async fn silence(self, global: &Global, span: Millis, by: Option<String>) -> Outcome {
+impl AlarmSelector {
+    async fn silence(self, global: &GlobalOptions, span: Millis, by: Option<String>) -> CommandResult {
         let request = pb::SilenceAlarmRequest {
             rule: self.rule,
             subject: self.subject.unwrap_or_default(),
             span: Some(duration(span)),
-            by: whom(by),
-            idempotency: named(),
+            by: author(by),
+            idempotency: new_idempotency(),
         };
         let client = global.connect.client().await?;
         let call = async |via, request| AlarmServiceClient::new(via).silence_alarm(request).await;
-        let answer = client.call(request.clone(), call).await?;
-        let until = json::time(answer.until_time);
-        self::done(global, &answer, &request.rule, &request.subject, &format!("silenced until {until}"))
+        let response = client.call(request.clone(), call).await?;
+        let until = json::time(response.until_time);
+        self::print_result(
+            global,
+            &response,
+            &request.rule,
+            &request.subject,
+            &format!("silenced until {until}"),
+        )
     }
 
-    async fn unsilence(self, global: &Global, by: Option<String>) -> Outcome {
+    async fn unsilence(self, global: &GlobalOptions, by: Option<String>) -> CommandResult {
         let subject = self.subject.unwrap_or_default();
-        let request =
-            pb::UnsilenceAlarmRequest { rule: self.rule, subject, by: whom(by), idempotency: named() };
+        let request = pb::UnsilenceAlarmRequest {
+            rule: self.rule,
+            subject,
+            by: author(by),
+            idempotency: new_idempotency(),
+        };
         let client = global.connect.client().await?;
         let call = async |via, request| AlarmServiceClient::new(via).unsilence_alarm(request).await;
-        let answer = client.call(request.clone(), call).await?;
-        self::done(global, &answer, &request.rule, &request.subject, "not silenced")
+        let response = client.call(request.clone(), call).await?;
+        self::print_result(global, &response, &request.rule, &request.subject, "not silenced")
     }
 }
 
-fn done(global: &Global, answer: &impl Record, rule: &str, subject: &str, what: &str) -> Outcome {
+fn print_result(
+    global: &GlobalOptions,
+    response: &impl Record,
+    rule: &str,
+    subject: &str,
+    result: &str,
+) -> CommandResult {
     let row = Row {
         id: rule.to_owned(),
-        cells: vec![rule.to_owned(), all_or(subject), what.to_owned()],
-        json: json::shown(answer).with("rule", rule).with("subject", subject).with("result", what),
+        cells: vec![rule.to_owned(), subject_or_all(subject), result.to_owned()],
+        json: json::to_json(response).with("rule", rule).with("subject", subject).with("result", result),
     };
     let columns = [column("RULE"), column("SUBJECT"), column("RESULT")];
     Ok(global.output().print(Shape::One, &columns, &[row])?)
 }
 
-async fn test(global: &Global, target: String) -> Outcome {
+async fn test(global: &GlobalOptions, target: String) -> CommandResult {
     let client = global.connect.client().await?;
-    let request = pb::TestTargetRequest { target: target.clone(), idempotency: named() };
+    let request = pb::TestTargetRequest { target: target.clone(), idempotency: new_idempotency() };
     let call = async |via, request| AlarmServiceClient::new(via).test_target(request).await;
-    let answer = client.call(request, call).await?;
-    if !answer.delivered {
-        let problem = format!("{} could not notify {target}: {}", answer.node, answer.error);
+    let response = client.call(request, call).await?;
+    if !response.delivered {
+        let problem = format!("{} could not notify {target}: {}", response.node, response.error);
         return Err(Failure::Failed(anyhow::anyhow!(problem)));
     }
     if matches!(global.output().format, Format::Table | Format::Wide) {
-        say(format_args!("{} sent a test notification to {target}", answer.node));
+        print_stderr(format_args!("{} sent a test notification to {target}", response.node));
         return Ok(());
     }
     let row =
-        Row { id: target.clone(), cells: Vec::new(), json: json::shown(&answer).with("target", target) };
+        Row { id: target.clone(), cells: Vec::new(), json: json::to_json(&response).with("target", target) };
     Ok(global.output().print(Shape::One, &[], &[row])?)
 }
 
-fn all_or(subject: &str) -> String {
+fn subject_or_all(subject: &str) -> String {
     if subject.is_empty() { "all".into() } else { subject.to_owned() }
 }
 
-fn alarm(alarm: &pb::Alarm) -> Row<Shown> {
+fn alarm(alarm: &pb::Alarm) -> Row<JsonObject> {
     let state = if alarm.raised { "raised" } else { "recovered" };
     let since = if alarm.raised { alarm.raised_time } else { alarm.recovered_time };
-    let told: Vec<String> = alarm.told.iter().map(|told| told.target.clone()).collect();
+    let notified: Vec<String> = alarm.told.iter().map(|notified| notified.target.clone()).collect();
     Row {
         id: format!("{}/{}", alarm.rule, alarm.subject),
         cells: vec![
@@ -259,9 +275,9 @@ fn alarm(alarm: &pb::Alarm) -> Row<Shown> {
             alarm.local_to.clone(),
             format!("{} {}", alarm.value, alarm.unit),
             format!("{} {}", alarm.threshold, alarm.unit),
-            told.join(","),
+            notified.join(","),
         ],
-        json: json::shown(alarm),
+        json: json::to_json(alarm),
     }
 }
 
@@ -273,7 +289,7 @@ fn severity(alarm: &pb::Alarm) -> &'static str {
     }
 }
 
-fn target(target: &pb::AlarmTarget) -> Row<Shown> {
+fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
     Row {
         id: target.name.clone(),
         cells: vec![
@@ -283,19 +299,19 @@ fn target(target: &pb::AlarmTarget) -> Row<Shown> {
             target.failed.to_string(),
             target.error.clone(),
         ],
-        json: json::shown(target),
+        json: json::to_json(target),
     }
 }
 
-fn silence(silence: &pb::Silence) -> Row<Shown> {
+fn silence(silence: &pb::Silence) -> Row<JsonObject> {
     Row {
         id: silence.rule.clone(),
         cells: vec![
             silence.rule.clone(),
-            all_or(&silence.subject),
+            subject_or_all(&silence.subject),
             json::time(silence.until_time),
             silence.by.clone(),
         ],
-        json: json::shown(silence),
+        json: json::to_json(silence),
     }
 }

@@ -54,7 +54,7 @@ pub(super) struct Invocation<'a> {
 pub(super) fn parse() -> Result<Cli, Failure> {
     let mut definition = command();
     definition.build();
-    let Scanned { words, subcommands } = scan(&definition, std::env::args_os());
+    let ScannedArgs { words, subcommands } = scan(&definition, std::env::args_os());
     let matches = command().try_get_matches_from(&words).unwrap_or_else(|error| exit(error, &words));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| exit(error, &words));
     let invocation = Invocation::of(&definition, &matches);
@@ -69,7 +69,7 @@ pub(super) fn parse() -> Result<Cli, Failure> {
 /// Prints clap's message and exits: with 2 for a wrong command, with 0 for help.
 fn exit(mut error: Error, words: &[OsString]) -> ! {
     let typed: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
-    advice::correct(&mut error, &command(), &typed);
+    advice::improve_tip(&mut error, &command(), &typed);
     let message = error.to_string();
     let redacted = redact_tokens(&message);
     if redacted == message {
@@ -79,16 +79,16 @@ fn exit(mut error: Error, words: &[OsString]) -> ! {
     std::process::exit(error.exit_code());
 }
 
-struct Scanned {
+struct ScannedArgs {
     /// The command line, with `--option -value` rewritten as `--option=-value`.
     words: Vec<OsString>,
     /// The subcommands as they were typed, which may be abbreviated.
     subcommands: Vec<String>,
 }
 
-fn scan(root: &Command, typed: impl Iterator<Item = OsString>) -> Scanned {
+fn scan(root: &Command, typed: impl Iterator<Item = OsString>) -> ScannedArgs {
     let mut typed = typed.peekable();
-    let mut scanned = Scanned { words: typed.next().into_iter().collect(), subcommands: Vec::new() };
+    let mut scanned = ScannedArgs { words: typed.next().into_iter().collect(), subcommands: Vec::new() };
     let mut current = root;
     while let Some(mut word) = typed.next() {
         let text = word.to_string_lossy().into_owned();

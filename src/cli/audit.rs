@@ -2,13 +2,13 @@
 
 use clap::Subcommand;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
-use super::json::{self, Shown};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
+use super::json::{self, JsonObject};
 use super::output::{Column, Format, Row, Shape, column, wide};
 use super::page::{Limit, page_size, wants_more};
-use super::span::{When, between};
-use crate::client::Via;
+use super::span::{TimeBound, time_range};
+use crate::client::CallChannel;
 use crate::wire::pb;
 use crate::wire::pb::audit_service_client::AuditServiceClient;
 
@@ -16,11 +16,11 @@ use crate::wire::pb::audit_service_client::AuditServiceClient;
 #[derive(Debug, clap::Args)]
 pub(super) struct AuditCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// List audited actions, newest first
     ///
     /// Requires the admin role, or the operator role for all node groups. With `-o jsonl`, every
@@ -52,10 +52,10 @@ struct List {
     target: Option<String>,
     /// Only actions at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
-    since: Option<When>,
+    since: Option<TimeBound>,
     /// Only actions before this time
     #[arg(long, value_name = "TIME")]
-    until: Option<When>,
+    until: Option<TimeBound>,
     #[command(flatten)]
     limit: Limit,
 }
@@ -75,29 +75,29 @@ const COLUMNS: [Column; 12] = [
     wide("TOKEN"),
 ];
 
-fn service(via: Via) -> AuditServiceClient<Via> {
+fn service(via: CallChannel) -> AuditServiceClient<CallChannel> {
     AuditServiceClient::new(via)
 }
 
 impl AuditCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        let Verb::List(list) = self.verb;
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let Subcommands::List(list) = self.subcommand;
         list.run(global).await
     }
 }
 
 impl List {
-    async fn run(self, global: &Global) -> Outcome {
+    async fn run(self, global: &GlobalOptions) -> CommandResult {
         let (client, output) = (global.connect.client().await?, global.output());
         let is_export = output.format == Format::Jsonl;
         let limit = if is_export { self.limit.or_all() } else { self.limit };
-        let wanted = limit.wanted();
+        let wanted = limit.rows_to_request();
         let mut request = pb::ListAuditRequest {
             by: self.by.unwrap_or_default(),
             what: self.what.unwrap_or_default(),
             node_group: self.node_group.unwrap_or_default(),
             target: self.target.unwrap_or_default(),
-            time: between(self.since, self.until)?,
+            time: time_range(self.since, self.until)?,
             page_size: page_size(wanted, 0),
             ..Default::default()
         };
@@ -118,12 +118,12 @@ impl List {
             request.page_size = page_size(wanted, have);
             request.page_token = page.next_page_token;
         }
-        limit.cut(&mut rows);
+        limit.truncate(&mut rows);
         if is_export { Ok(()) } else { Ok(output.print(Shape::Many, &COLUMNS, &rows)?) }
     }
 }
 
-fn row(record: &pb::AuditRecord) -> Row<Shown> {
+fn row(record: &pb::AuditRecord) -> Row<JsonObject> {
     let role = record.role().to_domain().map(|role| role.to_string());
     Row {
         id: record.number.to_string(),
@@ -141,6 +141,6 @@ fn row(record: &pb::AuditRecord) -> Row<Shown> {
             role.unwrap_or_default(),
             record.token_id.clone(),
         ],
-        json: json::shown(record),
+        json: json::to_json(record),
     }
 }

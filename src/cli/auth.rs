@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use clap::Subcommand;
 
-use super::Global;
-use super::connect::named;
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::connect::new_idempotency;
+use super::failure::{CommandResult, Failure};
 use super::json;
-use super::output::{Column, Row, Shape, column, say, wide};
-use crate::client::{ClientError, Via};
+use super::output::{Column, Row, Shape, column, print_stderr, wide};
+use crate::client::{CallChannel, ClientError};
 use crate::domain::{Millis, Role};
-use crate::jobtracker::OWN_SECRET_FILE;
+use crate::jobtracker::ADMIN_TOKEN_FILE;
 use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::{duration, pb};
 
@@ -19,11 +19,11 @@ use crate::wire::{duration, pb};
 #[derive(Debug, clap::Args)]
 pub(super) struct AuthCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Show the identity and role of your token
     ///
     /// Example:
@@ -104,67 +104,78 @@ const COLUMNS: [Column; 9] = [
     wide("BY"),
 ];
 
-fn service(via: Via) -> AccessServiceClient<Via> {
+fn service(via: CallChannel) -> AccessServiceClient<CallChannel> {
     AccessServiceClient::new(via)
 }
 
 impl AuthCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Whoami => whoami(global).await,
-            Verb::Create { name, role, groups, kinds, lifetime } => {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Whoami => whoami(global).await,
+            Subcommands::Create { name, role, groups, kinds, lifetime } => {
                 let request = pb::CreateTokenRequest {
                     name,
                     role: pb::Role::from(role).into(),
                     node_groups: groups,
                     kinds,
                     lifetime: lifetime.map(duration),
-                    idempotency: named(),
+                    idempotency: new_idempotency(),
                 };
                 let client = global.connect.client().await?;
                 let call = async |via, request| service(via).create_token(request).await;
-                made(global, client.call(request, call).await?)
+                print_created(global, client.call(request, call).await?)
             }
-            Verb::List => list(global).await,
-            Verb::Revoke { token } => revoke(global, token).await,
-            Verb::Recover { data_dir } => {
-                let own = data_dir.join(OWN_SECRET_FILE);
+            Subcommands::List => list(global).await,
+            Subcommands::Revoke { token } => revoke(global, token).await,
+            Subcommands::Recover { data_dir } => {
+                let secret_file = data_dir.join(ADMIN_TOKEN_FILE);
                 let request = pb::CreateTokenRequest {
                     name: "recovered".into(),
                     role: pb::Role::Admin.into(),
-                    idempotency: named(),
+                    idempotency: new_idempotency(),
                     ..Default::default()
                 };
                 // Only the JobTracker that owns this secret accepts it.
-                let line = global.connect.straight_as(global.connect.access().token_file(own)).await?;
-                let answer = AccessServiceClient::new(line).create_token(request).await;
-                made(global, answer.map_err(|status| ClientError::Refused(status.into()))?.into_inner())
+                let channel = global
+                    .connect
+                    .direct_channel_with(global.connect.access().token_file(secret_file))
+                    .await?;
+                let response = AccessServiceClient::new(channel).create_token(request).await;
+                print_created(
+                    global,
+                    response.map_err(|status| ClientError::Refused(status.into()))?.into_inner(),
+                )
             }
         }
     }
 }
 
-async fn whoami(global: &Global) -> Outcome {
+async fn whoami(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| service(via).get_caller(request).await;
     let caller = client.call(pb::GetCallerRequest {}, call).await?;
     if !caller.asked {
-        say(format_args!("authentication is disabled on this cluster: every caller is an admin"));
+        print_stderr(format_args!("authentication is disabled on this cluster: every caller is an admin"));
     }
     let role = role(caller.role());
-    let json = json::shown(&caller);
-    let cells = vec![caller.name.clone(), role.into(), all_or(&caller.node_groups), all_or(&caller.kinds)];
+    let json = json::to_json(&caller);
+    let cells = vec![
+        caller.name.clone(),
+        role.into(),
+        joined_or_all(&caller.node_groups),
+        joined_or_all(&caller.kinds),
+    ];
     Ok(global.output().print(Shape::One, &COLUMNS[1..5], &[Row { id: caller.name, cells, json }])?)
 }
 
-fn made(global: &Global, made: pb::CreateTokenResponse) -> Outcome {
-    let json = json::shown(&made);
-    let row = Row { id: made.secret.clone(), cells: vec![made.secret], json };
-    say("this secret cannot be shown again; save it in a file that only its owner can read");
+fn print_created(global: &GlobalOptions, created: pb::CreateTokenResponse) -> CommandResult {
+    let json = json::to_json(&created);
+    let row = Row { id: created.secret.clone(), cells: vec![created.secret], json };
+    print_stderr("this secret cannot be shown again; save it in a file that only its owner can read");
     Ok(global.output().print(Shape::One, &[column("SECRET")], &[row])?)
 }
 
-async fn list(global: &Global) -> Outcome {
+async fn list(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| service(via).list_tokens(request).await;
     let listed = client.call(pb::ListTokensRequest {}, call).await?;
@@ -173,29 +184,29 @@ async fn list(global: &Global) -> Outcome {
             token.token_id.clone(),
             token.name.clone(),
             role(token.role()).into(),
-            all_or(&token.node_groups),
-            all_or(&token.kinds),
+            joined_or_all(&token.node_groups),
+            joined_or_all(&token.kinds),
             time(token.expire_time),
             time(token.last_use_time),
             time(token.create_time),
             token.created_by.clone(),
         ];
-        Row { id: token.token_id.clone(), cells, json: json::shown(token) }
+        Row { id: token.token_id.clone(), cells, json: json::to_json(token) }
     };
     let rows: Vec<Row<_>> = listed.tokens.iter().map(row).collect();
     Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
 }
 
-async fn revoke(global: &Global, token: String) -> Outcome {
+async fn revoke(global: &GlobalOptions, token: String) -> CommandResult {
     let token_id = crate::domain::id_of_token(&token).unwrap_or(&token).to_owned();
     let client = global.connect.client().await?;
-    let request = pb::RevokeTokenRequest { token_id: token_id.clone(), idempotency: named() };
+    let request = pb::RevokeTokenRequest { token_id: token_id.clone(), idempotency: new_idempotency() };
     let call = async |via, request| service(via).revoke_token(request).await;
-    let done = client.call(request, call).await?;
-    if !done.revoked {
+    let response = client.call(request, call).await?;
+    if !response.revoked {
         return Err(Failure::NotFound(format!("token {token_id:?} was not found; see `raftsman auth list`")));
     }
-    let json = json::shown(&done);
+    let json = json::to_json(&response);
     let row = Row { id: token_id.clone(), cells: vec![token_id], json };
     Ok(global.output().print(Shape::One, &[column("REVOKED")], &[row])?)
 }
@@ -204,7 +215,7 @@ fn time(at: Option<prost_types::Timestamp>) -> String {
     Some(json::time(at)).filter(|at| !at.is_empty()).unwrap_or_else(|| "-".into())
 }
 
-fn all_or(names: &[String]) -> String {
+fn joined_or_all(names: &[String]) -> String {
     if names.is_empty() { "all".into() } else { names.join(",") }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
-use super::connect::Connect;
+use super::connect::ConnectOptions;
 use crate::domain::Millis;
 use crate::wire::pb;
 
@@ -34,15 +34,15 @@ pub(super) fn describe(nodes: &[pb::ClusterNode]) -> Vec<String> {
 
 /// An older release drops the fields that it does not know from the status of newer members. If one produced `status`, this asks
 /// the other members directly.
-pub(super) async fn complete(connect: &Connect, status: &mut pb::StatusResponse) {
+pub(super) async fn fill_in_missing(connect: &ConnectOptions, status: &mut pb::StatusResponse) {
     if status.nodes.iter().any(|node| !node.build_commit.is_empty()) {
         return;
     }
     let others =
         status.nodes.iter_mut().filter(|node| node.node_id != status.node_id && !node.version.is_empty());
     join_all(others.map(|node| async move {
-        let asked = tokio::time::timeout(MEMBER_TIMEOUT.into(), connect.member(node)).await;
-        let Ok(Ok((_, view))) = asked else { return };
+        let response = tokio::time::timeout(MEMBER_TIMEOUT.into(), connect.member(node)).await;
+        let Ok(Ok((_, view))) = response else { return };
         if let Some(own) = view.nodes.into_iter().find(|own| own.node_id == view.node_id) {
             node.build_commit = own.build_commit;
             node.feature_level_max = node.feature_level_max.max(own.feature_level_max);

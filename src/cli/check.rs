@@ -5,10 +5,10 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
 use crate::client::ClientError;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Check {
@@ -18,15 +18,17 @@ pub(super) struct Check {
 }
 
 impl Check {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        let ask = async {
-            let mut health = HealthClient::new(global.connect.straight().await?);
-            let answer = health.check(HealthCheckRequest::default()).await;
-            answer.map_err(|status| unavailable(status.message()))
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let check = async {
+            let mut health = HealthClient::new(global.connect.direct_channel().await?);
+            let response = health.check(HealthCheckRequest::default()).await;
+            response.map_err(|status| unavailable(status.message()))
         };
-        let answer = tokio::time::timeout(global.connect.patience.into(), ask).await;
-        let answer = answer.map_err(|_| unavailable("the JobTracker did not respond within --request-timeout"))??.into_inner();
-        if self.ready && answer.status() != ServingStatus::Serving {
+        let response = tokio::time::timeout(global.connect.patience.into(), check).await;
+        let response = response
+            .map_err(|_| unavailable("the JobTracker did not respond within --request-timeout"))??
+            .into_inner();
+        if self.ready && response.status() != ServingStatus::Serving {
             return Err(unavailable("the JobTracker is not ready; see /readyz for the reason"));
         }
         Ok(())
@@ -34,5 +36,5 @@ impl Check {
 }
 
 fn unavailable(why: &str) -> Failure {
-    ClientError::NotDone(Fault::not_applied(Reason::NoJobTracker, why)).into()
+    ClientError::NotDone(RpcError::not_applied(Reason::NoJobTracker, why)).into()
 }

@@ -5,12 +5,12 @@ use std::io::{self, BufRead as _, IsTerminal as _};
 use clap::Subcommand;
 use serde_json::json;
 
-use super::connect::{cluster, named};
-use super::failure::{Failure, Outcome};
-use super::json::{self, Shown};
+use super::connect::{cluster, new_idempotency};
+use super::failure::{CommandResult, Failure};
+use super::json::{self, JsonObject};
 use super::limits::LimitsCommand;
-use super::output::{Column, Format, Row, Shape, column, say, wide};
-use super::{Global, builds};
+use super::output::{Column, Format, Row, Shape, column, print_stderr, wide};
+use super::{GlobalOptions, builds};
 use crate::client::ClientError;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 use crate::wire::{Reason, pb};
@@ -19,11 +19,11 @@ use crate::wire::{Reason, pb};
 #[derive(Debug, clap::Args)]
 pub(super) struct ClusterCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Initialize a cluster from JobTrackers started with the same --join
     ///
     /// You can run this against any of the JobTrackers, or against all of them at once; exactly one
@@ -152,74 +152,77 @@ const COLUMNS: [Column; 16] = [
 ];
 
 impl ClusterCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Init { join, feature_level } => {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Init { join, feature_level } => {
                 init(global, pb::InitRequest { addresses: join, feature_level }).await
             }
-            Verb::Status => status(global).await,
-            Verb::Add { peer_address } => add(global, peer_address).await,
-            Verb::Promote { node } => promote(global, node).await,
-            Verb::Remove { node, yes } => remove(global, node, yes).await,
-            Verb::Digest { at_least } => digest(global, at_least).await,
-            Verb::Limits(limits) => limits.run(global).await,
-            Verb::FinishUpgrade => finish_upgrade(global).await,
+            Subcommands::Status => status(global).await,
+            Subcommands::Add { peer_address } => add(global, peer_address).await,
+            Subcommands::Promote { node } => promote(global, node).await,
+            Subcommands::Remove { node, yes } => remove(global, node, yes).await,
+            Subcommands::Digest { at_least } => digest(global, at_least).await,
+            Subcommands::Limits(limits) => limits.run(global).await,
+            Subcommands::FinishUpgrade => finish_upgrade(global).await,
             #[cfg(feature = "server")]
-            Verb::Recover(recover) => recover.run(global).await,
-            Verb::TransferLeader { to } => transfer_leader(global, to).await,
+            Subcommands::Recover(recover) => recover.run(global).await,
+            Subcommands::TransferLeader { to } => transfer_leader(global, to).await,
         }
     }
 }
 
-async fn init(global: &Global, request: pb::InitRequest) -> Outcome {
-    let answer = match global.connect.client().await {
+async fn init(global: &GlobalOptions, request: pb::InitRequest) -> CommandResult {
+    let response = match global.connect.client().await {
         Ok(client) => {
             let call = async |via, request| cluster(via).init(request).await;
             client.call(request, call).await?
         }
         // Authentication is required, but no token exists before the cluster is initialized.
         Err(Failure::Cluster(error)) if error.reason() == Some(Reason::Unauthenticated) => {
-            let made = ClusterServiceClient::new(global.connect.straight().await?).init(request).await;
-            made.map_err(|status| ClientError::Refused(status.into()))?.into_inner()
+            let initialized =
+                ClusterServiceClient::new(global.connect.direct_channel().await?).init(request).await;
+            initialized.map_err(|status| ClientError::Refused(status.into()))?.into_inner()
         }
         Err(failure) => return Err(failure),
     };
-    if !answer.token.is_empty() {
-        say(
+    if !response.token.is_empty() {
+        print_stderr(
             "the initial admin token is shown only once; save it in a file that only its owner \
              can read",
         );
         if global.output == Format::Id {
-            say(format_args!("admin token: {}", answer.token));
+            print_stderr(format_args!("admin token: {}", response.token));
         }
     }
-    let json = json::shown(&answer);
-    let (done, id) = (if answer.already { "existed" } else { "created" }, answer.cluster_id);
-    let row = Row { id: id.clone(), cells: vec![id, done.into(), answer.token.clone()], json };
+    let json = json::to_json(&response);
+    let (result, id) = (if response.already { "existed" } else { "created" }, response.cluster_id);
+    let row = Row { id: id.clone(), cells: vec![id, result.into(), response.token.clone()], json };
     let columns = [column("CLUSTER"), column("RESULT"), column("TOKEN")];
-    let shown = if answer.token.is_empty() { &columns[..2] } else { &columns[..] };
+    let shown = if response.token.is_empty() { &columns[..2] } else { &columns[..] };
     Ok(global.output().print(Shape::One, shown, &[row])?)
 }
 
-async fn status(global: &Global) -> Outcome {
+async fn status(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).status(request).await;
     let mut status = client.read(pb::StatusRequest {}, call).await?;
-    builds::complete(&global.connect, &mut status).await;
+    builds::fill_in_missing(&global.connect, &mut status).await;
     status.nodes.sort_by_key(|node| (node.role() != pb::NodeRole::Leader, node.name.clone()));
     if matches!(global.output, Format::Table | Format::Wide) {
-        say(match (status.cluster_id.as_str(), status.leader_id.as_str()) {
-            ("", _) => "this JobTracker is not part of a cluster yet; run `raftsman cluster init` once".to_owned(),
+        print_stderr(match (status.cluster_id.as_str(), status.leader_id.as_str()) {
+            ("", _) => {
+                "this JobTracker is not part of a cluster yet; run `raftsman cluster init` once".to_owned()
+            }
             (id, "") => format!("cluster {id}, term {}: NO LEADER is known", status.term),
             (id, _) => format!("cluster {id}, term {}, time {}", status.term, json::time(status.time)),
         });
         let builds = builds::describe(&status.nodes);
         if builds.len() > 1 {
-            say(format!("the members run different builds: {}", builds.join("; ")));
+            print_stderr(format!("the members run different builds: {}", builds.join("; ")));
         }
     }
-    if let Some(level) = upgradable(&status) {
-        say(format!(
+    if let Some(level) = available_feature_level(&status) {
+        print_stderr(format!(
             "all JobTrackers support feature level {level}, but the cluster is at {}; run \
              `raftsman cluster finish-upgrade` when you no longer need to roll back",
             status.feature_level
@@ -230,13 +233,13 @@ async fn status(global: &Global) -> Outcome {
 }
 
 /// Returns the feature level that the cluster can be raised to, if it is higher than the current one.
-fn upgradable(status: &pb::StatusResponse) -> Option<u32> {
+fn available_feature_level(status: &pb::StatusResponse) -> Option<u32> {
     let known = status.nodes.iter().map(|node| node.feature_level_max).min()?;
     (status.feature_level > 0 && known > status.feature_level).then_some(known)
 }
 
-fn row(node: &pb::ClusterNode) -> Row<Shown> {
-    let word = |text: &str, prefix| json::word(text, prefix).to_lowercase();
+fn row(node: &pb::ClusterNode) -> Row<JsonObject> {
+    let word = |text: &str, prefix| json::enum_name(text, prefix).to_lowercase();
     Row {
         id: node.node_id.clone(),
         cells: vec![
@@ -257,114 +260,116 @@ fn row(node: &pb::ClusterNode) -> Row<Shown> {
             node.feature_level_max.to_string(),
             node.build_commit.clone(),
         ],
-        json: json::shown(node),
+        json: json::to_json(node),
     }
 }
 
-async fn digest(global: &Global, at_least_index: u64) -> Outcome {
-    let mut client = ClusterServiceClient::new(global.connect.straight().await?);
-    let answer = client.digest(pb::DigestRequest { at_least_index }).await;
-    let answer = answer.map_err(|status| ClientError::Refused(status.into()))?.into_inner();
-    let (index, now) = (answer.index.to_string(), json::time(answer.now));
+async fn digest(global: &GlobalOptions, at_least_index: u64) -> CommandResult {
+    let mut client = ClusterServiceClient::new(global.connect.direct_channel().await?);
+    let response = client.digest(pb::DigestRequest { at_least_index }).await;
+    let response = response.map_err(|status| ClientError::Refused(status.into()))?.into_inner();
+    let (index, now) = (response.index.to_string(), json::time(response.now));
     let row = Row {
-        id: answer.digest.clone(),
-        json: json::shown(&answer).with("now", now.as_str()),
-        cells: vec![index, answer.digest, now],
+        id: response.digest.clone(),
+        json: json::to_json(&response).with("now", now.as_str()),
+        cells: vec![index, response.digest, now],
     };
     let columns = [column("INDEX"), column("DIGEST"), column("NOW")];
     Ok(global.output().print(Shape::One, &columns, &[row])?)
 }
 
-async fn add(global: &Global, peer_address: String) -> Outcome {
+async fn add(global: &GlobalOptions, peer_address: String) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).add_node(request).await;
-    let answer = client.call(pb::AddNodeRequest { peer_address, idempotency: named() }, call).await?;
-    let node = answer.node.unwrap_or_default();
-    say(format!(
+    let response =
+        client.call(pb::AddNodeRequest { peer_address, idempotency: new_idempotency() }, call).await?;
+    let node = response.node.unwrap_or_default();
+    print_stderr(format!(
         "{} joined as a learner; run `raftsman cluster promote {}` when it has caught up",
         node.name, node.name
     ));
     print_address(global, &node)
 }
 
-async fn promote(global: &Global, node: String) -> Outcome {
+async fn promote(global: &GlobalOptions, node: String) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).promote_node(request).await;
     print_voters(
         global,
-        client.call(pb::PromoteNodeRequest { node, idempotency: named() }, call).await?.voters,
+        client.call(pb::PromoteNodeRequest { node, idempotency: new_idempotency() }, call).await?.voters,
     )
 }
 
-async fn remove(global: &Global, node: String, yes: bool) -> Outcome {
+async fn remove(global: &GlobalOptions, node: String, yes: bool) -> CommandResult {
     let client = global.connect.client().await?;
     confirm(&format!("remove {node} from the cluster"), yes)?;
     let call = async |via, request| cluster(via).remove_node(request).await;
     print_voters(
         global,
-        client.call(pb::RemoveNodeRequest { node, idempotency: named() }, call).await?.voters,
+        client.call(pb::RemoveNodeRequest { node, idempotency: new_idempotency() }, call).await?.voters,
     )
 }
 
-async fn finish_upgrade(global: &Global) -> Outcome {
+async fn finish_upgrade(global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let call = async |via, request| cluster(via).finish_upgrade(request).await;
-    let answer = client.call(pb::FinishUpgradeRequest {}, call).await?;
+    let response = client.call(pb::FinishUpgradeRequest {}, call).await?;
     // A leader of an older release considers its own highest level the goal.
-    let ask = async |via, request| cluster(via).status(request).await;
-    let nodes = client.read(pb::StatusRequest {}, ask).await?.nodes;
-    if let Some(newer) = nodes.iter().find(|node| node.feature_level_max > answer.feature_level) {
+    let get_status = async |via, request| cluster(via).status(request).await;
+    let nodes = client.read(pb::StatusRequest {}, get_status).await?.nodes;
+    if let Some(newer) = nodes.iter().find(|node| node.feature_level_max > response.feature_level) {
         return Err(Failure::Conflict(format!(
             "the feature level is {}, but {} supports {}: the leader runs an older release; upgrade every JobTracker first",
-            answer.feature_level, newer.name, newer.feature_level_max
+            response.feature_level, newer.name, newer.feature_level_max
         )));
     }
-    let (level, done) = (answer.feature_level.to_string(), if answer.already { "unchanged" } else { "raised" });
-    let row = Row { id: level.clone(), cells: vec![level, done.into()], json: json::shown(&answer) };
+    let (level, result) =
+        (response.feature_level.to_string(), if response.already { "unchanged" } else { "raised" });
+    let row = Row { id: level.clone(), cells: vec![level, result.into()], json: json::to_json(&response) };
     Ok(global.output().print(Shape::One, &[column("FEATURE_LEVEL"), column("RESULT")], &[row])?)
 }
 
-async fn transfer_leader(global: &Global, to: Option<String>) -> Outcome {
+async fn transfer_leader(global: &GlobalOptions, to: Option<String>) -> CommandResult {
     let client = global.connect.client().await?;
-    let ask = async |via, request| cluster(via).status(request).await;
+    let get_status = async |via, request| cluster(via).status(request).await;
     // The client retries when the leader changes, and this request itself changes the leader. Sending the
     // term prevents a retry from transferring leadership a second time.
-    let term = client.read(pb::StatusRequest {}, ask).await?.term;
+    let term = client.read(pb::StatusRequest {}, get_status).await?.term;
     let call = async |via, request| cluster(via).transfer_leader(request).await;
     let request = pb::TransferLeaderRequest { node: to.unwrap_or_default(), term };
-    let answer = client.call(request, call).await?;
-    print_address(global, &answer.leader.unwrap_or_default())
+    let response = client.call(request, call).await?;
+    print_address(global, &response.leader.unwrap_or_default())
 }
 
 /// Asks the user to confirm a destructive action. Without a terminal, `--yes` is required.
-pub(super) fn confirm(what: &str, yes: bool) -> Outcome {
+pub(super) fn confirm(action: &str, yes: bool) -> CommandResult {
     if yes {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
-        return Err(Failure::usage("--yes", format!("is required without a terminal: this would {what}")));
+        return Err(Failure::usage("--yes", format!("is required without a terminal: this would {action}")));
     }
-    say(format!("This will {what}. Type yes to continue:"));
-    let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer)?;
-    if answer.trim() == "yes" {
+    print_stderr(format!("This will {action}. Type yes to continue:"));
+    let mut response = String::new();
+    io::stdin().lock().read_line(&mut response)?;
+    if response.trim() == "yes" {
         Ok(())
     } else {
         Err(Failure::usage("--yes", "was not given and the prompt was declined; nothing changed"))
     }
 }
 
-fn print_address(global: &Global, node: &pb::JobTrackerAddress) -> Outcome {
+fn print_address(global: &GlobalOptions, node: &pb::JobTrackerAddress) -> CommandResult {
     let columns = [column("NAME"), column("CLIENT_ADDRESS"), wide("ID")];
     let row = Row {
         id: node.node_id.clone(),
         cells: vec![node.name.clone(), node.client_address.clone(), node.node_id.clone()],
-        json: json::shown(node),
+        json: json::to_json(node),
     };
     Ok(global.output().print(Shape::One, &columns, &[row])?)
 }
 
-fn print_voters(global: &Global, voters: Vec<String>) -> Outcome {
+fn print_voters(global: &GlobalOptions, voters: Vec<String>) -> CommandResult {
     let row = |id: &String| Row { id: id.clone(), cells: vec![id.clone()], json: json!(id) };
     let rows: Vec<Row> = voters.iter().map(row).collect();
     Ok(global.output().print(Shape::Many, &[column("VOTER")], &rows)?)
@@ -375,12 +380,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn removing_without_a_yes_and_without_a_terminal_is_refused() {
+    fn confirmation_without_a_terminal_requires_yes() {
         assert!(confirm("remove n1", true).is_ok());
         if !io::stdin().is_terminal() {
-            let refused = confirm("remove n1", false).expect_err("there is no terminal to prompt at");
-            assert_eq!(refused.exit_code(), 2);
-            assert!(refused.message().contains("this would remove n1"), "{}", refused.message());
+            let failure = confirm("remove n1", false).expect_err("there is no terminal to prompt at");
+            assert_eq!(failure.exit_code(), 2);
+            assert!(failure.message().contains("this would remove n1"), "{}", failure.message());
         }
     }
 }

@@ -6,10 +6,10 @@ use anyhow::Context as _;
 use clap::Subcommand;
 use serde_json::json;
 
-use super::Global;
-use super::failure::Outcome;
+use super::GlobalOptions;
+use super::failure::CommandResult;
 use super::jobtracker::{Settings, host_name};
-use super::output::{Row, Shape, column, say};
+use super::output::{Row, Shape, column, print_stderr};
 use crate::domain::redact_tokens;
 use crate::jobtracker::config::default_file;
 
@@ -17,11 +17,11 @@ use crate::jobtracker::config::default_file;
 #[derive(Debug, clap::Args)]
 pub(super) struct ConfigCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Print a commented configuration file with every setting at its default
     ///
     /// Example:
@@ -65,25 +65,27 @@ enum Verb {
 }
 
 impl ConfigCommand {
-    pub(super) fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Init => Ok(std::io::stdout().write_all(default_file().as_bytes())?),
-            Verb::Validate { settings, skip_tls_files } => {
+    pub(super) fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Init => Ok(std::io::stdout().write_all(default_file().as_bytes())?),
+            Subcommands::Validate { settings, skip_tls_files } => {
                 let options = settings.load()?.config.node_options(&host_name());
                 if !skip_tls_files {
                     let warnings = options.check_tls_files().context("cannot load the TLS files")?;
-                    warnings.iter().for_each(|warning| say(format_args!("warning: {warning}")));
+                    warnings.iter().for_each(|warning| print_stderr(format_args!("warning: {warning}")));
                 }
-                say("the configuration is valid");
+                print_stderr("the configuration is valid");
                 Ok(())
             }
-            Verb::Show { settings, effective } => show(global, *settings, effective),
-            Verb::Hash(settings) => Ok(writeln!(std::io::stdout(), "{}", settings.load()?.config.hash())?),
+            Subcommands::Show { settings, effective } => show(global, *settings, effective),
+            Subcommands::Hash(settings) => {
+                Ok(writeln!(std::io::stdout(), "{}", settings.load()?.config.hash())?)
+            }
         }
     }
 }
 
-fn show(global: &Global, settings: Settings, all: bool) -> Outcome {
+fn show(global: &GlobalOptions, settings: Settings, all: bool) -> CommandResult {
     let shown = settings.load()?.effective().into_iter().filter(|setting| all || setting.origin != "default");
     let rows: Vec<Row> = shown
         .map(|setting| {

@@ -7,9 +7,9 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::failure::Failure;
-use crate::client::{ClientError, FailStoreOptions, JobClient, JobClientBuilder, Via};
+use crate::client::{CallChannel, ClientError, FailStoreOptions, JobClient, JobClientBuilder};
 use crate::domain::{FieldError, Millis};
-use crate::link::{self, Access, Line, Way};
+use crate::link::{self, Access, ConnectConfig, GrpcChannel};
 use crate::tls::{Connector, Dialer, Mode};
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 use crate::wire::pb::job_client_service_client::JobClientServiceClient;
@@ -17,10 +17,10 @@ use crate::wire::pb::job_service_client::JobServiceClient;
 use crate::wire::pb::monitor_service_client::MonitorServiceClient;
 use crate::wire::pb::node_service_client::NodeServiceClient;
 use crate::wire::pb::selection_service_client::SelectionServiceClient;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The maximum response size, which is enough for a page of 1,000 jobs.
-pub(super) const ANSWER_BYTES_MAX: usize = 64 << 20;
+pub(super) const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The address used when neither `--addr` nor `RAFTSMAN_ADDR` is set.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:5870";
 /// Keepalive pings detect a dead JobTracker within seconds, even during a long poll.
@@ -28,7 +28,7 @@ const KEEPALIVE: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, clap::Args)]
-pub(super) struct Connect {
+pub(super) struct ConnectOptions {
     /// Comma-separated JobTracker addresses (host:port); any one member of the cluster is enough
     #[arg(
         long,
@@ -41,7 +41,7 @@ pub(super) struct Connect {
     pub(super) addr: String,
     /// TLS mode: off, prefer or require. Default: require if an address starts with https:// or a CA file is
     /// given
-    #[arg(long, global = true, env = "RAFTSMAN_TLS", hide_env_values = true, value_parser = link::mode, value_name = "MODE")]
+    #[arg(long, global = true, env = "RAFTSMAN_TLS", hide_env_values = true, value_parser = link::parse_tls_mode, value_name = "MODE")]
     pub(super) tls: Option<Mode>,
     /// PEM file of trusted CAs. Default: the system CAs. The http runner trusts both for its URL
     #[arg(long, global = true, env = "RAFTSMAN_CA_FILE", hide_env_values = true, value_name = "FILE")]
@@ -60,10 +60,10 @@ pub(super) struct Connect {
     pub(super) patience: Millis,
 }
 
-impl Connect {
+impl ConnectOptions {
     /// Returns the `--addr` flag for a suggested follow-up command, or an empty string if that command would
     /// use the same address by default.
-    pub(super) fn as_flag(&self) -> String {
+    pub(super) fn addr_flag(&self) -> String {
         let found = std::env::var("RAFTSMAN_ADDR").unwrap_or_else(|_| ADDRESS_DEFAULT.into());
         if self.addr == found { String::new() } else { format!(" --addr {}", self.addr) }
     }
@@ -81,7 +81,7 @@ impl Connect {
     /// # Errors
     /// Fails if no JobTracker responds in time.
     pub(super) async fn client_with(&self, access: Access) -> Result<JobClient, Failure> {
-        Ok(self.named().access(access).connect().await?)
+        Ok(self.new_idempotency().access(access).connect().await?)
     }
 
     /// Opens a client that saves jobs to the FailStore in `directory` if it cannot submit them within the
@@ -89,17 +89,17 @@ impl Connect {
     ///
     /// # Errors
     /// Fails if the directory is unusable or another process is using it.
-    pub(super) fn saving_client(&self, directory: &Path) -> Result<JobClient, Failure> {
+    pub(super) fn client_with_fail_store(&self, directory: &Path) -> Result<JobClient, Failure> {
         let options = FailStoreOptions::at(directory).save_after(self.patience.into());
-        Ok(self.named().fail_store(options).open()?)
+        Ok(self.new_idempotency().fail_store(options).open()?)
     }
 
-    fn named(&self) -> JobClientBuilder {
-        let patience: Duration = self.patience.into();
+    fn new_idempotency(&self) -> JobClientBuilder {
+        let timeout: Duration = self.patience.into();
         let name = hostname::get().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
         let name: String = name.chars().filter(|c| !c.is_control()).take(50).collect();
         let builder = JobClient::builder().addresses(&self.addr).access(self.access());
-        builder.identity(format!("cli@{name}")).patience(patience)
+        builder.identity(format!("cli@{name}")).request_timeout(timeout)
     }
 
     /// Returns the TLS settings and credentials for connecting to JobTrackers.
@@ -116,24 +116,24 @@ impl Connect {
     }
 }
 
-impl Connect {
+impl ConnectOptions {
     /// Connects to the first reachable address without following the leader, for requests about that
     /// JobTracker itself.
     ///
     /// # Errors
     /// Fails if no address responds in time.
-    pub(super) async fn straight(&self) -> Result<Line, Failure> {
-        self.straight_as(self.access()).await
+    pub(super) async fn direct_channel(&self) -> Result<GrpcChannel, Failure> {
+        self.direct_channel_with(self.access()).await
     }
 
     /// Like `direct_channel`, with other credentials or TLS settings.
     ///
     /// # Errors
     /// Fails if no address responds in time.
-    pub(super) async fn straight_as(&self, access: Access) -> Result<Line, Failure> {
+    pub(super) async fn direct_channel_with(&self, access: Access) -> Result<GrpcChannel, Failure> {
         let mut problem = String::from("no JobTracker address was given");
-        let Way { addresses, dialer, token } =
-            link::way(Some(&self.addr), access).map_err(ClientError::Wrong)?;
+        let ConnectConfig { addresses, dialer, token } =
+            link::connect_config(Some(&self.addr), access).map_err(ClientError::Wrong)?;
         let bearer = token
             .bearer()
             .map_err(|problem| ClientError::Wrong(FieldError::new("token", problem.to_string())))?;
@@ -143,21 +143,25 @@ impl Connect {
                 Err(error) => problem = format!("cannot connect to a JobTracker at {address}: {error}"),
             }
         }
-        Err(ClientError::NotDone(Fault::not_applied(Reason::NoJobTracker, problem)).into())
+        Err(ClientError::NotDone(RpcError::not_applied(Reason::NoJobTracker, problem)).into())
     }
 }
 
-impl Connect {
+impl ConnectOptions {
     /// Connects to one member at its advertised address, and returns that member's view of the cluster.
     ///
     /// # Errors
     /// If it does not respond, or the address leads to another JobTracker from here, as it can behind a tunnel.
-    pub(super) async fn member(&self, node: &pb::ClusterNode) -> Result<(Line, pb::StatusResponse), Failure> {
+    pub(super) async fn member(
+        &self,
+        node: &pb::ClusterNode,
+    ) -> Result<(GrpcChannel, pb::StatusResponse), Failure> {
         let address = &node.client_address;
         // The scheme of the configured addresses applies to advertised ones as well.
         let scheme = if self.addr.contains("https://") { "https://" } else { "" };
-        let line = Connect { addr: format!("{scheme}{address}"), ..self.clone() }.straight().await?;
-        let mut client = ClusterServiceClient::new(line.clone());
+        let channel =
+            ConnectOptions { addr: format!("{scheme}{address}"), ..self.clone() }.direct_channel().await?;
+        let mut client = ClusterServiceClient::new(channel.clone());
         let status = tokio::time::timeout(self.patience.into(), client.status(pb::StatusRequest {})).await;
         let status =
             status.map_err(|_| anyhow::anyhow!("{address} did not respond within {}", self.patience))?;
@@ -169,19 +173,19 @@ impl Connect {
             );
             return Err(anyhow::anyhow!(problem).into());
         }
-        Ok((line, status))
+        Ok((channel, status))
     }
 }
 
 async fn connect(
     dialer: &Dialer,
     address: &str,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Channel, tonic::transport::Error> {
-    let connector = Connector { dialer: dialer.clone(), address: address.into(), within: patience };
+    let connector = Connector { dialer: dialer.clone(), address: address.into(), within: timeout };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
     endpoint
-        .connect_timeout(patience)
+        .connect_timeout(timeout)
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
         .keep_alive_while_idle(true)
@@ -191,34 +195,34 @@ async fn connect(
 
 /// Returns a random request id. Requests without a client session use one as their idempotency key, so that a
 /// retry receives the original response.
-pub(super) fn fresh_name() -> String {
+pub(super) fn random_request_id() -> String {
     format!("cli-{:016x}", fastrand::u64(..))
 }
 
-pub(super) fn named() -> Option<pb::Idempotency> {
-    Some(pb::Idempotency { request_id: fresh_name(), ..pb::Idempotency::default() })
+pub(super) fn new_idempotency() -> Option<pb::Idempotency> {
+    Some(pb::Idempotency { request_id: random_request_id(), ..pb::Idempotency::default() })
 }
 
-pub(super) fn jobs(via: Via) -> JobServiceClient<Via> {
-    JobServiceClient::new(via).max_decoding_message_size(ANSWER_BYTES_MAX)
+pub(super) fn jobs(via: CallChannel) -> JobServiceClient<CallChannel> {
+    JobServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
-pub(super) fn clients(via: Via) -> JobClientServiceClient<Via> {
-    JobClientServiceClient::new(via).max_decoding_message_size(ANSWER_BYTES_MAX)
+pub(super) fn clients(via: CallChannel) -> JobClientServiceClient<CallChannel> {
+    JobClientServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
-pub(super) fn nodes(via: Via) -> NodeServiceClient<Via> {
-    NodeServiceClient::new(via).max_decoding_message_size(ANSWER_BYTES_MAX)
+pub(super) fn nodes(via: CallChannel) -> NodeServiceClient<CallChannel> {
+    NodeServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
-pub(super) fn selections(via: Via) -> SelectionServiceClient<Via> {
-    SelectionServiceClient::new(via).max_decoding_message_size(ANSWER_BYTES_MAX)
+pub(super) fn selections(via: CallChannel) -> SelectionServiceClient<CallChannel> {
+    SelectionServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
-pub(super) fn monitor(via: Via) -> MonitorServiceClient<Via> {
-    MonitorServiceClient::new(via).max_decoding_message_size(ANSWER_BYTES_MAX)
+pub(super) fn monitor(via: CallChannel) -> MonitorServiceClient<CallChannel> {
+    MonitorServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
-pub(super) fn cluster(via: Via) -> ClusterServiceClient<Via> {
+pub(super) fn cluster(via: CallChannel) -> ClusterServiceClient<CallChannel> {
     ClusterServiceClient::new(via)
 }

@@ -3,15 +3,15 @@
 use clap::{Subcommand, ValueEnum};
 use serde_json::json;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
-use super::output::{Format, Row, Shape, column, say};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
+use super::output::{Format, Row, Shape, column, print_stderr};
 use super::span::TypedTime;
-use crate::calendar::{describe, preview, typed, weekday_note};
+use crate::calendar::{describe, normalize_schedule, preview, weekday_note};
 use crate::domain::{Clock, CronSchedule, DstRule, SystemClock};
 
 /// The same limit as in `CalendarService`.
-const INSTANTS_MAX: usize = 1_000;
+const OCCURRENCES_MAX: usize = 1_000;
 /// The time zone of an expression when `--tz` is not given.
 pub(super) const ZONE_DEFAULT: &str = "UTC";
 
@@ -19,11 +19,11 @@ pub(super) const ZONE_DEFAULT: &str = "UTC";
 #[derive(Debug, clap::Args)]
 pub(super) struct CronCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Describe a cron expression and show its next scheduled times
     ///
     /// Accepts Quartz syntax (6 or 7 fields, with `?` in one of the two day fields), Vixie syntax
@@ -92,43 +92,46 @@ impl From<Dst> for DstRule {
 /// Prints an accepted schedule in words on stderr, so that a user of another cron dialect sees how it was read.
 pub(super) fn explain(expression: &str, time_zone: &str) {
     let (expression, time_zone) = (expression.into(), time_zone.into());
-    if let Ok(schedule) = typed(&CronSchedule { expression, time_zone, dst: DstRule::Auto }) {
-        say(format_args!("schedule: {}", describe(&schedule)));
-        weekday_note(&schedule.expression).into_iter().for_each(say);
+    if let Ok(schedule) = normalize_schedule(&CronSchedule { expression, time_zone, dst: DstRule::Auto }) {
+        print_stderr(format_args!("schedule: {}", describe(&schedule)));
+        weekday_note(&schedule.expression).into_iter().for_each(print_stderr);
     }
 }
 
 impl CronCommand {
-    pub(super) fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Preview(preview) => preview.run(global),
+    pub(super) fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Preview(preview) => preview.run(global),
         }
     }
 }
 
 impl Preview {
-    fn run(self, global: &Global) -> Outcome {
-        if !(1..=INSTANTS_MAX).contains(&self.count) {
-            return Err(Failure::usage("--count", format!("is {}; must be between 1 and {INSTANTS_MAX}", self.count)));
+    fn run(self, global: &GlobalOptions) -> CommandResult {
+        if !(1..=OCCURRENCES_MAX).contains(&self.count) {
+            return Err(Failure::usage(
+                "--count",
+                format!("is {}; must be between 1 and {OCCURRENCES_MAX}", self.count),
+            ));
         }
         let after = self.after.map(|after| after.resolve("--after", self.tz.as_deref())).transpose()?;
         let after = after.unwrap_or_else(|| SystemClock.wall());
         let time_zone = self.tz.unwrap_or_else(|| ZONE_DEFAULT.into());
         let schedule = CronSchedule { expression: self.expression, time_zone, dst: self.dst.into() };
-        let schedule = typed(&schedule).map_err(Failure::Usage)?;
+        let schedule = normalize_schedule(&schedule).map_err(Failure::Usage)?;
         let shown = preview(&schedule, after, self.count).map_err(Failure::Usage)?;
         if matches!(global.output, Format::Table | Format::Wide) {
-            say(&shown.words);
-            weekday_note(&schedule.expression).into_iter().for_each(say);
+            print_stderr(&shown.description);
+            weekday_note(&schedule.expression).into_iter().for_each(print_stderr);
         }
         let rows: Vec<Row> = shown
-            .instants
+            .occurrences
             .iter()
             .zip(&shown.local)
-            .map(|(instant, local)| Row {
-                id: instant.to_string(),
-                cells: vec![local.clone(), instant.to_string()],
-                json: json!({ "time": instant.to_string(), "local_time": local, "words": shown.words }),
+            .map(|(time, local)| Row {
+                id: time.to_string(),
+                cells: vec![local.clone(), time.to_string()],
+                json: json!({ "time": time.to_string(), "local_time": local, "words": shown.description }),
             })
             .collect();
         Ok(global.output().print(Shape::Many, &[column("LOCAL"), column("UTC")], &rows)?)

@@ -16,11 +16,11 @@ use serde_json::{Value, json};
 
 use self::archive::Archive;
 use self::redact::redacted;
-use super::Global;
+use super::GlobalOptions;
 use super::connect::{cluster, monitor, nodes};
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandResult, Failure};
 use super::jobtracker::Settings;
-use super::json::shown;
+use super::json::to_json;
 use super::output::{Row, Shape, column};
 use super::{fetch, json as released};
 use crate::domain::{Clock, SystemClock};
@@ -37,11 +37,11 @@ const UNIT: &str = "raftsman-jobtracker";
 #[derive(Debug, clap::Args)]
 pub(super) struct DebugCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Write a diagnostics archive with secrets removed
     ///
     /// The tar.gz archive contains this host's configuration and log, and the status, metrics,
@@ -68,12 +68,12 @@ struct Bundle {
 }
 
 /// The archive being built, and the items that could not be collected.
-struct Gathered {
+struct BundleContents {
     archive: Archive,
     missing: Vec<String>,
 }
 
-impl Gathered {
+impl BundleContents {
     /// Adds a redacted file, or records why it is missing.
     fn add(&mut self, name: &str, text: Result<String, impl Display>) {
         match text {
@@ -89,15 +89,15 @@ impl Gathered {
 }
 
 impl DebugCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        let Verb::Bundle(bundle) = self.verb;
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let Subcommands::Bundle(bundle) = self.subcommand;
         bundle.run(global).await
     }
 }
 
 impl Bundle {
-    async fn run(self, global: &Global) -> Outcome {
-        let mut all = Gathered { archive: Archive::new(SystemClock.wall()), missing: Vec::new() };
+    async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let mut all = BundleContents { archive: Archive::new(SystemClock.wall()), missing: Vec::new() };
         let about = json!({
             "release": env!("CARGO_PKG_VERSION"), "time": SystemClock.wall().to_string(),
             "host": crate::process::host(), "processors": std::thread::available_parallelism().map_or(0, usize::from),
@@ -105,11 +105,11 @@ impl Bundle {
         all.add_json("about.json", Ok(about));
         all.add("configuration.txt", configuration(self.settings));
         all.add("log.txt", log(self.log.as_deref()));
-        of_cluster(global, &mut all).await;
+        collect_from_cluster(global, &mut all).await;
         let missing = all.missing.concat();
         all.archive.add("missing.txt", missing.as_bytes());
         let files = all.archive.files();
-        let bytes = all.archive.end()?;
+        let bytes = all.archive.finish()?;
         crate::process::private::create(&self.file)?.write_all(&bytes)?;
         let path = self.file.display().to_string();
         let json = json!({ "file": path, "bytes": bytes.len(), "files": files, "missing": missing.lines().collect::<Vec<_>>() });
@@ -147,17 +147,17 @@ fn log(file: Option<&Path>) -> Result<String, anyhow::Error> {
     Ok(String::from_utf8_lossy(whole).into_owned())
 }
 
-async fn of_cluster(global: &Global, all: &mut Gathered) {
+async fn collect_from_cluster(global: &GlobalOptions, all: &mut BundleContents) {
     let client = match global.connect.client().await {
         Ok(client) => client,
         Err(failure) => return all.add_json("cluster.json", Err(failure)),
     };
-    let ask = async |via, request| cluster(via).status(request).await;
-    let status = match client.read(pb::StatusRequest {}, ask).await {
+    let get_status = async |via, request| cluster(via).status(request).await;
+    let status = match client.read(pb::StatusRequest {}, get_status).await {
         Ok(status) => status,
         Err(error) => return all.add_json("cluster.json", Err(error.into())),
     };
-    let members: Vec<Value> = status.nodes.iter().map(|node| json!(shown(node))).collect();
+    let members: Vec<Value> = status.nodes.iter().map(|node| json!(to_json(node))).collect();
     let about = json!({
         "cluster_id": status.cluster_id, "leader_id": status.leader_id, "term": status.term,
         "time": released::time(status.time), "feature_level": status.feature_level, "nodes": members,
@@ -165,39 +165,40 @@ async fn of_cluster(global: &Global, all: &mut Gathered) {
     all.add_json("cluster.json", Ok(about));
     for node in status.nodes {
         let name: String = node.name.chars().map(|c| if c.is_alphanumeric() { c } else { '-' }).collect();
-        let there = global
+        let connection = global
             .connect
             .member(&node)
             .await
-            .map(|(line, _)| line)
-            .map_err(|failure| told(failure).to_string());
+            .map(|(channel, _)| channel)
+            .map_err(|failure| to_one_line_error(failure).to_string());
         for (path, file) in [("/metrics", "metrics.txt"), ("/readyz", "readyz.txt")] {
-            let told = async { fetch::get(&mut there.clone().map_err(anyhow::Error::msg)?, path).await };
-            let told = told.await.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-            all.add(&format!("nodes/{name}/{file}"), told);
+            let body = async { fetch::get(&mut connection.clone().map_err(anyhow::Error::msg)?, path).await };
+            let body = body.await.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+            all.add(&format!("nodes/{name}/{file}"), body);
         }
         let request = pb::GetProcessRequest { identity: node.name, ..Default::default() };
         let process =
             client.read(request, async |via, request| monitor(via).get_process(request).await).await;
-        let process = process.map(|answer| json!(answer.process.as_ref().map(shown))).map_err(Failure::from);
+        let process =
+            process.map(|response| json!(response.process.as_ref().map(to_json))).map_err(Failure::from);
         all.add_json(&format!("nodes/{name}/process.json"), process);
     }
     let consistency = pb::Consistency::Stale.into();
     let request = pb::ListNodeGroupsRequest { consistency, ..Default::default() };
     let groups = client.read(request, async |via, request| nodes(via).list_node_groups(request).await).await;
-    let groups = groups.map(|all| json!(all.node_groups.iter().map(shown).collect::<Vec<_>>()));
+    let groups = groups.map(|all| json!(all.node_groups.iter().map(to_json).collect::<Vec<_>>()));
     all.add_json("node-groups.json", groups.map_err(Failure::from));
     let request = pb::ListAlarmsRequest { consistency, ..Default::default() };
     let call = async |via, request| AlarmServiceClient::new(via).list_alarms(request).await;
     let alarms = client.read(request, call).await;
-    let alarms = alarms.map(|all| json!(all.alarms.iter().map(shown).collect::<Vec<_>>()));
+    let alarms = alarms.map(|all| json!(all.alarms.iter().map(to_json).collect::<Vec<_>>()));
     all.add_json("alarms.json", alarms.map_err(Failure::from));
     let request = pb::GetLimitsRequest { consistency };
     let limits = client.read(request, async |via, request| cluster(via).get_limits(request).await).await;
-    let limits = limits.map(|all| json!(all.limits.iter().map(shown).collect::<Vec<_>>()));
+    let limits = limits.map(|all| json!(all.limits.iter().map(to_json).collect::<Vec<_>>()));
     all.add_json("limits.json", limits.map_err(Failure::from));
 }
 
-fn told(failure: Failure) -> anyhow::Error {
+fn to_one_line_error(failure: Failure) -> anyhow::Error {
     anyhow::anyhow!(failure.message().trim().replace('\n', " "))
 }

@@ -15,12 +15,12 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::connect::cluster;
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandResult, Failure};
 use super::job::NODE_GROUP_DEFAULT;
-use super::jobtracker::Running;
-use super::logging::{self, Style};
-use super::output::tell;
-use super::stop::told_to_stop;
+use super::jobtracker::RunningNode;
+use super::logging::{self, LogStyle};
+use super::output::print_stdout;
+use super::stop::register_shutdown_signal;
 use crate::client::JobClient;
 use crate::jobtracker::NodeOptions;
 use crate::link::Access;
@@ -35,9 +35,9 @@ const CONCURRENCY: u32 = 8;
 /// A development cluster stores very little, so it should also work on a nearly full disk.
 const DISK_FREE_MIN_PERCENT: u64 = 1;
 /// The request timeout, which must be longer than the first election takes.
-const PATIENCE: Duration = Duration::from_secs(20);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long running jobs have to finish after Ctrl-C.
-const DRAIN: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Run a local development cluster with no configuration or authentication
 ///
@@ -76,54 +76,57 @@ pub(super) struct Dev {
 }
 
 /// The data directory of the development cluster.
-enum Data {
-    Kept(PathBuf),
-    ThrownAway(TempDir),
+enum DataDir {
+    Persistent(PathBuf),
+    Temporary(TempDir),
 }
 
-impl Data {
+impl DataDir {
     fn path(&self) -> &Path {
         match self {
-            Data::Kept(path) => path,
-            Data::ThrownAway(directory) => directory.path(),
+            DataDir::Persistent(path) => path,
+            DataDir::Temporary(directory) => directory.path(),
         }
     }
 }
 
 /// The running components, in the order in which they are stopped.
-struct Everything {
+struct DevCluster {
     tasktracker: JoinHandle<Result<(), TaskTrackerError>>,
     stop_tasktracker: CancellationToken,
-    nodes: Vec<Running>,
-    data: Data,
+    nodes: Vec<RunningNode>,
+    data: DataDir,
 }
 
 impl Dev {
-    pub(super) async fn run(self) -> Outcome {
+    pub(super) async fn run(self) -> CommandResult {
         if !(1..=NODES_MAX).contains(&self.nodes) {
-            return Err(Failure::usage("--nodes", format!("is {}; must be between 1 and {NODES_MAX}", self.nodes)));
+            return Err(Failure::usage(
+                "--nodes",
+                format!("is {}; must be between 1 and {NODES_MAX}", self.nodes),
+            ));
         }
-        logging::start(Style::Text, &self.log)?;
-        let stopped = told_to_stop().await;
-        let everything = self.start().await?;
-        let shown = tokio::select! {
-            shown = self.show(&everything) => shown,
+        logging::start(LogStyle::Text, &self.log)?;
+        let stopped = register_shutdown_signal().await;
+        let dev_cluster = self.start().await?;
+        let result = tokio::select! {
+            result = self.serve(&dev_cluster) => result,
             () = stopped => Ok(()),
         };
-        everything.stop().await;
-        shown
+        dev_cluster.stop().await;
+        result
     }
 
-    async fn start(&self) -> Result<Everything, Failure> {
+    async fn start(&self) -> Result<DevCluster, Failure> {
         let data = match &self.data_dir {
-            Some(path) => Data::Kept(path.clone()),
-            None => Data::ThrownAway(
+            Some(path) => DataDir::Persistent(path.clone()),
+            None => DataDir::Temporary(
                 TempDir::with_prefix("raftsman-dev-").context("cannot create a temporary directory")?,
             ),
         };
         let mut nodes = Vec::new();
         for number in 0..self.nodes {
-            nodes.push(Running::start(self.options(number, data.path())?).await?);
+            nodes.push(RunningNode::start(self.options(number, data.path())?).await?);
         }
         let stop_tasktracker = CancellationToken::new();
         let tasktracker = TaskTracker::builder(NODE_GROUP_DEFAULT)
@@ -131,12 +134,12 @@ impl Dev {
             .access(Access::new().tls(Mode::Off))
             .identity("dev")
             .concurrency(CONCURRENCY)
-            .drain_timeout(DRAIN)
-            .register_raw("echo", ShellRunner::command("cat").kept())
-            .register_raw("sh", ShellRunner::script_from_payload().kept())
+            .drain_timeout(DRAIN_TIMEOUT)
+            .register_raw("echo", ShellRunner::command("cat").supervised())
+            .register_raw("sh", ShellRunner::script_from_payload().supervised())
             .run_until(stop_tasktracker.clone().cancelled_owned());
         let tasktracker = tokio::spawn(tasktracker);
-        Ok(Everything { tasktracker, stop_tasktracker, nodes, data })
+        Ok(DevCluster { tasktracker, stop_tasktracker, nodes, data })
     }
 
     fn options(&self, number: u16, data: &Path) -> Result<NodeOptions, Failure> {
@@ -157,17 +160,17 @@ impl Dev {
 
     /// Initializes the cluster, prints the banner and runs the requested sample jobs. It returns only with
     /// `--once` or on an error.
-    async fn show(&self, everything: &Everything) -> Outcome {
+    async fn serve(&self, dev_cluster: &DevCluster) -> CommandResult {
         let client = JobClient::builder()
-            .addresses(addresses(&everything.nodes))
+            .addresses(addresses(&dev_cluster.nodes))
             .access(Access::new().tls(Mode::Off))
             .identity("dev")
             .node_group(NODE_GROUP_DEFAULT)
-            .patience(PATIENCE)
+            .request_timeout(REQUEST_TIMEOUT)
             .connect()
             .await?;
-        init(&client, &everything.nodes).await?;
-        tell(banner(everything))?;
+        init(&client, &dev_cluster.nodes).await?;
+        print_stdout(banner(dev_cluster))?;
         if self.once || self.demo {
             first_job(&client).await?;
         }
@@ -175,14 +178,14 @@ impl Dev {
             return Ok(());
         }
         if self.demo {
-            demo::start(&client, &everything.nodes[0].tracker).await?;
+            demo::start(&client, &dev_cluster.nodes[0].tracker).await?;
         }
-        tell(try_this(&everything.nodes))?;
+        print_stdout(usage_hint(&dev_cluster.nodes))?;
         std::future::pending().await
     }
 }
 
-impl Everything {
+impl DevCluster {
     async fn stop(self) {
         self.stop_tasktracker.cancel();
         match self.tasktracker.await {
@@ -191,36 +194,36 @@ impl Everything {
             Err(error) => tracing::error!(%error, "the tasktracker panicked"),
         }
         // Stop all nodes at once. Otherwise the last ones would try to transfer leadership with no peer left.
-        join_all(self.nodes.iter().map(Running::stop)).await;
+        join_all(self.nodes.iter().map(RunningNode::stop)).await;
     }
 }
 
-fn addresses(nodes: &[Running]) -> String {
+fn addresses(nodes: &[RunningNode]) -> String {
     nodes.iter().map(|node| node.tracker.client_addr().to_string()).collect::<Vec<_>>().join(",")
 }
 
 /// Initializes the cluster. This has no effect on a data directory from an earlier run.
-async fn init(client: &JobClient, nodes: &[Running]) -> Outcome {
+async fn init(client: &JobClient, nodes: &[RunningNode]) -> CommandResult {
     let addresses = nodes.iter().map(|node| node.tracker.peer_addr().to_string()).collect();
     let call = async |via, request| cluster(via).init(request).await;
     client.call(pb::InitRequest { addresses, ..Default::default() }, call).await?;
     Ok(())
 }
 
-async fn first_job(client: &JobClient) -> Outcome {
+async fn first_job(client: &JobClient) -> CommandResult {
     let script = "echo hello from $(uname -s); echo one plus one is $((1 + 1))";
-    tell(format_args!("\n$ raftsman job submit sh --payload '{script}' --wait"))?;
+    print_stdout(format_args!("\n$ raftsman job submit sh --payload '{script}' --wait"))?;
     let job = client.submit_raw("sh", script).run_timeout(Duration::from_secs(10)).await?;
-    let ended = job.wait(Some(PATIENCE)).await?;
+    let ended = job.wait(Some(REQUEST_TIMEOUT)).await?;
     let (state, run) = (ended.state(), ended.run.unwrap_or_default());
     let tasktracker = run.attempts.last().map(|attempt| attempt.tasktracker.clone()).unwrap_or_default();
-    tell(format_args!(
+    print_stdout(format_args!(
         "job {} finished: {} on TaskTracker {tasktracker}",
         job.id(),
         super::json::job_state(state)
     ))?;
     for line in String::from_utf8_lossy(&run.result).lines() {
-        tell(format_args!("  {line}"))?;
+        print_stdout(format_args!("  {line}"))?;
     }
     match state == pb::JobState::Succeeded {
         true => Ok(()),
@@ -228,16 +231,16 @@ async fn first_job(client: &JobClient) -> Outcome {
     }
 }
 
-fn banner(everything: &Everything) -> String {
-    let first = &everything.nodes[0].tracker;
-    let all: Vec<String> = everything
+fn banner(dev_cluster: &DevCluster) -> String {
+    let first = &dev_cluster.nodes[0].tracker;
+    let all: Vec<String> = dev_cluster
         .nodes
         .iter()
         .map(|node| format!("{} {}", node.tracker.name(), node.tracker.client_addr()))
         .collect();
-    let fate = match &everything.data {
-        Data::Kept(_) => "kept on exit",
-        Data::ThrownAway(_) => "deleted on exit; --data-dir keeps it",
+    let retention = match &dev_cluster.data {
+        DataDir::Persistent(_) => "kept on exit",
+        DataDir::Temporary(_) => "deleted on exit; --data-dir keeps it",
     };
     format!(
         "raftsman {} dev: no authentication, loopback only; not for production\n  \
@@ -245,16 +248,16 @@ fn banner(everything: &Everything) -> String {
          JobTrackers  {}\n  \
          TaskTracker  dev, node group {NODE_GROUP_DEFAULT}, kinds echo and sh\n  \
          Metrics      http://{}/metrics\n  \
-         Data         {} ({fate})",
+         Data         {} ({retention})",
         env!("CARGO_PKG_VERSION"),
         first.client_addr(),
         all.join(", "),
         first.client_addr(),
-        everything.data.path().display(),
+        dev_cluster.data.path().display(),
     )
 }
 
-fn try_this(nodes: &[Running]) -> String {
+fn usage_hint(nodes: &[RunningNode]) -> String {
     // Commands use port 5870 by default, so `--addr` is needed only for another port.
     let addr = match nodes[0].tracker.client_addr().port() {
         5870 => String::new(),

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::connect::{cluster, nodes};
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandResult, Failure};
 use super::fetch;
 use super::output::{Column, Row, Shape, column};
-use super::{Global, builds};
-use crate::jobtracker::backup::{LookError, Stopped, look_at_stopped};
+use super::{GlobalOptions, builds};
+use crate::jobtracker::backup::{DataDirCheckError, DataDirReport, check_data_dir};
 use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::pb::alarm_service_client::AlarmServiceClient;
 use crate::wire::{pb, read_timestamp};
@@ -27,7 +27,7 @@ const DISK_FREE_MIN: f64 = 0.15;
 const CLOCK_SKEW_MAX: f64 = 1.0;
 /// The maximum number of invariant violations that are listed. One bug often causes thousands.
 const VIOLATIONS_MAX: usize = 20;
-const DAMAGED: &str = "check the disk, then start the node; it repairs itself, from the leader if necessary. If no majority \
+const DAMAGE_FIX: &str = "check the disk, then start the node; it repairs itself, from the leader if necessary. If no majority \
                        of other nodes is available, see `raftsman cluster recover`";
 
 /// Diagnose a running cluster, or the data of a stopped JobTracker, and suggest fixes
@@ -54,69 +54,84 @@ pub(super) struct Doctor {
 struct Finding {
     check: &'static str,
     /// The node, node group or token that was checked. Empty for the whole cluster.
-    of: String,
+    subject: String,
     found: String,
     /// The suggested fix. `Some` if and only if the check failed.
-    cure: Option<String>,
+    fix: Option<String>,
 }
 
 const COLUMNS: [Column; 5] =
     [column("CHECK"), column("SUBJECT"), column("STATE"), column("FINDING"), column("FIX")];
 
 impl Finding {
-    fn right(check: &'static str, of: &str, found: impl Into<String>) -> Finding {
-        Finding { check, of: of.into(), found: found.into(), cure: None }
+    fn passed(check: &'static str, subject: &str, found: impl Into<String>) -> Finding {
+        Finding { check, subject: subject.into(), found: found.into(), fix: None }
     }
 
-    fn wrong(check: &'static str, of: &str, found: impl Into<String>, cure: impl Into<String>) -> Finding {
-        Finding { cure: Some(cure.into()), ..Finding::right(check, of, found) }
+    fn failed(
+        check: &'static str,
+        subject: &str,
+        found: impl Into<String>,
+        fix: impl Into<String>,
+    ) -> Finding {
+        Finding { fix: Some(fix.into()), ..Finding::passed(check, subject, found) }
     }
 
     /// Returns a passed finding if `is_ok`, and otherwise a failed one with `fix`.
-    fn of(is_right: bool, check: &'static str, of: &str, found: impl Into<String>, cure: &str) -> Finding {
-        if is_right { Finding::right(check, of, found) } else { Finding::wrong(check, of, found, cure) }
+    fn subject(
+        is_ok: bool,
+        check: &'static str,
+        subject: &str,
+        found: impl Into<String>,
+        fix: &str,
+    ) -> Finding {
+        if is_ok {
+            Finding::passed(check, subject, found)
+        } else {
+            Finding::failed(check, subject, found, fix)
+        }
     }
 }
 
 impl Doctor {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let findings = match &self.data_dir {
-            Some(dir) => stopped(dir).await?,
-            None => running(global).await?,
+            Some(dir) => check_stopped(dir).await?,
+            None => check_running(global).await?,
         };
         let rows: Vec<Row> = findings.iter().map(row).collect();
         global.output().print(Shape::Many, &COLUMNS, &rows)?;
-        if findings.iter().any(|finding| finding.cure.is_some()) { Err(Failure::Unhealthy) } else { Ok(()) }
+        if findings.iter().any(|finding| finding.fix.is_some()) { Err(Failure::Unhealthy) } else { Ok(()) }
     }
 }
 
 fn row(finding: &Finding) -> Row {
-    let state = if finding.cure.is_some() { "wrong" } else { "ok" };
-    let Finding { check, of, found, cure } = finding;
-    let cure = cure.clone().unwrap_or_default();
+    let state = if finding.fix.is_some() { "wrong" } else { "ok" };
+    let Finding { check, subject, found, fix } = finding;
+    let fix = fix.clone().unwrap_or_default();
     Row {
-        id: format!("{check} {of}").trim().to_owned(),
-        json: json!({ "check": check, "of": of, "state": state, "found": found, "cure": cure }),
-        cells: vec![(*check).into(), of.clone(), state.into(), found.clone(), cure],
+        id: format!("{check} {subject}").trim().to_owned(),
+        json: json!({ "check": check, "of": subject, "state": state, "found": found, "cure": fix }),
+        cells: vec![(*check).into(), subject.clone(), state.into(), found.clone(), fix],
     }
 }
 
-async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
+async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> {
     let client = global.connect.client().await?;
     let ask = async |via, request| cluster(via).status(request).await;
     let mut status = client.read(pb::StatusRequest {}, ask).await?;
-    builds::complete(&global.connect, &mut status).await;
-    let mut findings = of_cluster(&status);
+    builds::fill_in_missing(&global.connect, &mut status).await;
+    let mut findings = check_cluster(&status);
     let mut views = Vec::new();
     for node in status.nodes.iter().filter(|node| node.health() == pb::NodeHealth::Up) {
         let metrics = async {
-            let (mut line, view) = global.connect.member(node).await?;
+            let (mut channel, view) = global.connect.member(node).await?;
             views.push(view);
-            fetch::get(&mut line, "/metrics").await.map_err(Failure::from)
+            fetch::get(&mut channel, "/metrics").await.map_err(Failure::from)
         };
         findings.extend(match metrics.await {
-            Ok(metrics) => of_node(&node.name, &String::from_utf8_lossy(&metrics)),
-            Err(error) => vec![Finding::wrong(
+            Ok(metrics) => check_node(&node.name, &String::from_utf8_lossy(&metrics)),
+            Err(error) => vec![Finding::failed(
                 "metrics",
                 &node.name,
                 error.message().trim().to_owned(),
@@ -132,51 +147,54 @@ async fn running(global: &Global) -> Result<Vec<Finding>, Failure> {
     let request = pb::ListNodeGroupsRequest { consistency: stale, ..Default::default() };
     let groups =
         client.read(request, async |via, request| nodes(via).list_node_groups(request).await).await?;
-    findings.extend(groups.node_groups.iter().map(of_group));
+    findings.extend(groups.node_groups.iter().map(check_group));
     let call = async |via, request| AccessServiceClient::new(via).list_tokens(request).await;
     // Only admins may list tokens, and the first release has none. Other callers see the alarm.
     if let Ok(listed) = client.read(pb::ListTokensRequest {}, call).await {
         let now = status.time.map_or(0, |time| time.seconds);
-        findings.extend(listed.tokens.iter().filter_map(|token| of_token(token, now)));
+        findings.extend(listed.tokens.iter().filter_map(|token| check_token(token, now)));
     }
     let request = pb::ListAlarmsRequest { raised_only: true, ..Default::default() };
     let call = async |via, request| AlarmServiceClient::new(via).list_alarms(request).await;
     let alarms = client.read(request, call).await?.alarms;
     if alarms.is_empty() {
-        findings.push(Finding::right("alarms", "", "no alarms are raised"));
+        findings.push(Finding::passed("alarms", "", "no alarms are raised"));
     }
     findings.extend(alarms.iter().map(|alarm| {
-        let cure = format!("see {} in `raftsman help alarms`", alarm.rule);
-        Finding::wrong("alarms", &alarm.subject, format!("{}: {}", alarm.rule, alarm.text), cure)
+        let fix = format!("see {} in `raftsman help alarms`", alarm.rule);
+        Finding::failed("alarms", &alarm.subject, format!("{}: {}", alarm.rule, alarm.text), fix)
     }));
     Ok(findings)
 }
 
-fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
+fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
     let leader = status.nodes.iter().find(|node| node.node_id == status.leader_id);
     let mut findings = vec![match leader {
-        Some(leader) => Finding::right("leader", "", format!("{} is the leader in term {}", leader.name, status.term)),
+        Some(leader) => {
+            Finding::passed("leader", "", format!("{} is the leader in term {}", leader.name, status.term))
+        }
         None => {
-            let cure = "restart the unreachable nodes; if their disks are lost, see `raftsman help operations`";
-            Finding::wrong("leader", "", "no leader is known", cure)
+            let fix =
+                "restart the unreachable nodes; if their disks are lost, see `raftsman help operations`";
+            Finding::failed("leader", "", "no leader is known", fix)
         }
     }];
     for node in &status.nodes {
         findings.push(match node.health() {
-            pb::NodeHealth::Up => Finding::of(
+            pb::NodeHealth::Up => Finding::subject(
                 node.lag <= LAG_MAX,
                 "node",
                 &node.name,
                 format!("up, {} entries behind", node.lag),
                 "check its CPU, disk and network",
             ),
-            _ if node.repairing => Finding::wrong(
+            _ if node.repairing => Finding::failed(
                 "node",
                 &node.name,
                 &node.note,
                 "check its disk, and keep a majority of the other nodes running until the repair is finished",
             ),
-            _ => Finding::wrong(
+            _ => Finding::failed(
                 "node",
                 &node.name,
                 if node.note.is_empty() { "unreachable" } else { &node.note },
@@ -185,7 +203,7 @@ fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
         });
     }
     let builds = builds::describe(&status.nodes);
-    findings.push(Finding::of(
+    findings.push(Finding::subject(
         builds.len() <= 1,
         "releases",
         "",
@@ -196,73 +214,76 @@ fn of_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
 }
 
 /// Checks a node's metrics for disk, clock and certificate problems.
-fn of_node(name: &str, metrics: &str) -> Vec<Finding> {
+fn check_node(name: &str, metrics: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let (Some(free), Some(size)) =
-        (greatest(metrics, "raftsman_disk_free_bytes"), greatest(metrics, "raftsman_disk_size_bytes"))
+        (max_sample(metrics, "raftsman_disk_free_bytes"), max_sample(metrics, "raftsman_disk_size_bytes"))
     {
         let part = free / size.max(1.0);
-        let is_low = greatest(metrics, "raftsman_disk_low").is_some_and(|low| low > 0.0);
-        let (found, cure) =
-            (format!("{:.0} % free", part * 100.0), "free up disk space; submits are rejected below 10 % free");
-        findings.push(Finding::of(part >= DISK_FREE_MIN && !is_low, "disk", name, found, cure));
+        let is_low = max_sample(metrics, "raftsman_disk_low").is_some_and(|low| low > 0.0);
+        let (found, fix) = (
+            format!("{:.0} % free", part * 100.0),
+            "free up disk space; submits are rejected below 10 % free",
+        );
+        findings.push(Finding::subject(part >= DISK_FREE_MIN && !is_low, "disk", name, found, fix));
     }
-    if greatest(metrics, "raftsman_disk_damage_found").is_some_and(|found| found > 0.0) {
-        let found = "the node found damaged files at startup and has been repaired; check its disk and its log";
-        findings.push(Finding::right("data", name, found));
+    if max_sample(metrics, "raftsman_disk_damage_found").is_some_and(|found| found > 0.0) {
+        let found =
+            "the node found damaged files at startup and has been repaired; check its disk and its log";
+        findings.push(Finding::passed("data", name, found));
     }
-    let skew = greatest(metrics, "raftsman_clock_skew_seconds").unwrap_or_default();
-    let stands = greatest(metrics, "raftsman_time_stands_seconds").unwrap_or_default();
-    let found = match stands > 0.0 {
-        true => format!("cluster time is stalled for {stands:.0} s"),
+    let skew = max_sample(metrics, "raftsman_clock_skew_seconds").unwrap_or_default();
+    let stalled = max_sample(metrics, "raftsman_time_stands_seconds").unwrap_or_default();
+    let found = match stalled > 0.0 {
+        true => format!("cluster time is stalled for {stalled:.0} s"),
         false => format!("clock skew is at most {skew:.3} s"),
     };
-    let is_right = skew <= CLOCK_SKEW_MAX && stands <= 0.0;
-    findings.push(Finding::of(
-        is_right,
+    let is_ok = skew <= CLOCK_SKEW_MAX && stalled <= 0.0;
+    findings.push(Finding::subject(
+        is_ok,
         "clocks",
         name,
         found,
         "synchronize the clock of every host with NTP",
     ));
-    let days = greatest(metrics, "raftsman_certificate_days");
-    if greatest(metrics, "raftsman_certificate_untrusted").is_some_and(|untrusted| untrusted > 0.0) {
+    let days = max_sample(metrics, "raftsman_certificate_days");
+    if max_sample(metrics, "raftsman_certificate_untrusted").is_some_and(|untrusted| untrusted > 0.0) {
         let found = "its certificate is not issued by a CA in its tls.ca_file or tls.peer_ca_file";
-        let cure = "add the issuer to that file, or use a certificate from the cluster's CA: `raftsman help security`";
-        findings.push(Finding::wrong("certificate", name, found, cure));
+        let fix = "add the issuer to that file, or use a certificate from the cluster's CA: `raftsman help security`";
+        findings.push(Finding::failed("certificate", name, found, fix));
     } else if days.is_some_and(|days| days < 1.0) {
         // The metric is 0 for every invalid certificate, and older releases do not report an unknown issuer.
         let found = "its certificate expires within a day or is not valid now";
-        let cure = "check its dates and its issuer, and renew it: `raftsman help security`";
-        findings.push(Finding::wrong("certificate", name, found, cure));
+        let fix = "check its dates and its issuer, and renew it: `raftsman help security`";
+        findings.push(Finding::failed("certificate", name, found, fix));
     } else if let Some(days) = days {
-        let (found, cure) =
+        let (found, fix) =
             (format!("its certificate expires in {days:.0} days"), "renew it: `raftsman help security`");
-        findings.push(Finding::of(days >= CERTIFICATE_DAYS_MIN, "certificate", name, found, cure));
+        findings.push(Finding::subject(days >= CERTIFICATE_DAYS_MIN, "certificate", name, found, fix));
     }
-    if greatest(metrics, "raftsman_certificate_error").is_some_and(|error| error > 0.0) {
+    if max_sample(metrics, "raftsman_certificate_error").is_some_and(|error| error > 0.0) {
         let found = "its TLS files cannot be loaded, or its peers would reject them";
-        let cure = "fix them before it restarts; its log and `raftsman config validate` give the reason";
-        findings.push(Finding::wrong("TLS files", name, found, cure));
+        let fix = "fix them before it restarts; its log and `raftsman config validate` give the reason";
+        findings.push(Finding::failed("TLS files", name, found, fix));
     }
     findings
 }
 
 /// Returns the largest absolute value among the samples of a metric.
-fn greatest(metrics: &str, name: &str) -> Option<f64> {
-    let samples = metrics.lines().filter_map(|line| {
-        let rest = line.strip_prefix(name)?;
-        let is_it = rest.starts_with([' ', '{']);
-        is_it.then(|| rest.rsplit(' ').next()?.parse::<f64>().ok()).flatten()
+fn max_sample(metrics: &str, name: &str) -> Option<f64> {
+    let samples = metrics.lines().filter_map(|channel| {
+        let rest = channel.strip_prefix(name)?;
+        let is_match = rest.starts_with([' ', '{']);
+        is_match.then(|| rest.rsplit(' ').next()?.parse::<f64>().ok()).flatten()
     });
     samples.map(f64::abs).reduce(f64::max)
 }
 
-fn of_group(group: &pb::NodeGroup) -> Finding {
+fn check_group(group: &pb::NodeGroup) -> Finding {
     let ready = group.counts.as_ref().map_or(0, |counts| counts.ready);
     let found = format!("{} TaskTrackers are online, {ready} runs are ready", group.tasktrackers_online);
     let is_served = ready == 0 || group.tasktrackers_online > 0 || group.paused.is_some();
-    Finding::of(
+    Finding::subject(
         is_served,
         "node group",
         &group.name,
@@ -272,36 +293,43 @@ fn of_group(group: &pb::NodeGroup) -> Finding {
 }
 
 /// A finding for a token that has been used and is about to expire. `now` is in seconds since 1970.
-fn of_token(token: &pb::Token, now: i64) -> Option<Finding> {
+fn check_token(token: &pb::Token, now: i64) -> Option<Finding> {
     let expires = token.expire_time.filter(|_| token.last_use_time.is_some())?;
-    let verb = if expires.seconds > now { "expires" } else { "expired" };
-    let found = format!("token {} {verb} at {}", token.name, read_timestamp(expires).ok()?);
-    let cure = format!("create a new token, distribute it, then run `raftsman auth revoke {}`", token.token_id);
+    let subcommand = if expires.seconds > now { "expires" } else { "expired" };
+    let found = format!("token {} {subcommand} at {}", token.name, read_timestamp(expires).ok()?);
+    let fix =
+        format!("create a new token, distribute it, then run `raftsman auth revoke {}`", token.token_id);
     let is_near = TOKEN_SECONDS_LEFT.contains(&(expires.seconds - now));
-    is_near.then(|| Finding::wrong("token", &token.token_id, found, cure))
+    is_near.then(|| Finding::failed("token", &token.token_id, found, fix))
 }
 
-async fn stopped(dir: &Path) -> Result<Vec<Finding>, Failure> {
-    match look_at_stopped(dir).await {
-        Ok(found) => Ok(of_stopped(&found)),
-        Err(LookError::Damaged(error)) => Ok(vec![Finding::wrong("data", "", error.to_string(), DAMAGED)]),
-        Err(error @ LookError::Directory(_)) => Err(Failure::Conflict(error.to_string())),
+async fn check_stopped(dir: &Path) -> Result<Vec<Finding>, Failure> {
+    match check_data_dir(dir).await {
+        Ok(found) => Ok(check_data(&found)),
+        Err(DataDirCheckError::Damaged(error)) => {
+            Ok(vec![Finding::failed("data", "", error.to_string(), DAMAGE_FIX)])
+        }
+        Err(error @ DataDirCheckError::Directory(_)) => Err(Failure::Conflict(error.to_string())),
     }
 }
 
-fn of_stopped(found: &Stopped) -> Vec<Finding> {
+fn check_data(found: &DataDirReport) -> Vec<Finding> {
     let cluster = if found.cluster_id.is_empty() { "not initialized" } else { &found.cluster_id };
     let log = found.log.map_or("no entries".to_owned(), |(first, last)| format!("entries {first} to {last}"));
     let mut findings = vec![
-        Finding::right("data", "", format!("node {}, cluster {cluster}", found.node_id)),
-        Finding::right("format", "", format!("feature level {}, supported by this release", found.feature_level)),
-        Finding::right("log", "", format!("{log}, none missing or damaged")),
-        Finding::right(
+        Finding::passed("data", "", format!("node {}, cluster {cluster}", found.node_id)),
+        Finding::passed(
+            "format",
+            "",
+            format!("feature level {}, supported by this release", found.feature_level),
+        ),
+        Finding::passed("log", "", format!("{log}, none missing or damaged")),
+        Finding::passed(
             "digest",
             "",
             format!("{} after entry {}, at {}", found.digest, found.index, found.time),
         ),
-        Finding::of(
+        Finding::subject(
             found.disk.free_percent() >= 15,
             "disk",
             "",
@@ -309,13 +337,13 @@ fn of_stopped(found: &Stopped) -> Vec<Finding> {
             "free up disk space; submits are rejected below 10 % free",
         ),
     ];
-    findings.extend(found.damage.iter().map(|damage| Finding::wrong("data", "", damage, DAMAGED)));
+    findings.extend(found.damage.iter().map(|damage| Finding::failed("data", "", damage, DAMAGE_FIX)));
     if found.violations.is_empty() {
-        findings.push(Finding::right("tables", "", "no inconsistencies"));
+        findings.push(Finding::passed("tables", "", "no inconsistencies"));
     }
-    let cure = "replace this node (see `raftsman help operations`) and report this as a bug";
+    let fix = "replace this node (see `raftsman help operations`) and report this as a bug";
     let listed = found.violations.iter().take(VIOLATIONS_MAX);
-    findings.extend(listed.map(|violation| Finding::wrong("tables", "", violation, cure)));
+    findings.extend(listed.map(|violation| Finding::failed("tables", "", violation, fix)));
     findings
 }
 
@@ -324,12 +352,12 @@ mod tests {
     use super::*;
 
     pub(super) fn shown(findings: &[Finding]) -> String {
-        let line = |finding: &Finding| row(finding).cells[..4].join(" | ");
-        findings.iter().map(line).collect::<Vec<_>>().join("\n")
+        let channel = |finding: &Finding| row(finding).cells[..4].join(" | ");
+        findings.iter().map(channel).collect::<Vec<_>>().join("\n")
     }
 
     #[test]
-    fn what_is_wrong_is_told_apart_from_what_is_right() {
+    fn findings_distinguish_passed_and_failed_checks() {
         let node = |name: &str, health: pb::NodeHealth, lag, version: &str| pb::ClusterNode {
             node_id: name.into(),
             name: name.into(),
@@ -356,7 +384,8 @@ mod tests {
             counts: Some(pb::JobCounts { ready: 5, ..Default::default() }),
             ..Default::default()
         };
-        let findings = [of_cluster(&status), of_node("n1", metrics), vec![of_group(&group)]].concat();
+        let findings =
+            [check_cluster(&status), check_node("n1", metrics), vec![check_group(&group)]].concat();
         expect_test::expect![[r#"
             leader |  | ok | n1 is the leader in term 3
             node | n1 | ok | up, 0 entries behind
@@ -368,8 +397,8 @@ mod tests {
             certificate | n1 | wrong | its certificate expires in 13 days
             node group | trade | wrong | 0 TaskTrackers are online, 5 runs are ready"#]]
         .assert_eq(&shown(&findings));
-        assert!(findings.iter().all(|finding| finding.cure.as_ref().is_none_or(|cure| !cure.is_empty())));
-        let nobody = of_cluster(&pb::StatusResponse::default());
-        assert_eq!(shown(&nobody[..1]), "leader |  | wrong | no leader is known");
+        assert!(findings.iter().all(|finding| finding.fix.as_ref().is_none_or(|fix| !fix.is_empty())));
+        let leaderless = check_cluster(&pb::StatusResponse::default());
+        assert_eq!(shown(&leaderless[..1]), "leader |  | wrong | no leader is known");
     }
 }

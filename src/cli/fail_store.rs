@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::Subcommand;
 use serde_json::json;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
-use super::output::{Column, Row, Shape, column, say, wide};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
+use super::output::{Column, Row, Shape, column, print_stderr, wide};
 use crate::client::{DeadLetter, FailStoreContents, JobClient, SavedJob};
 use crate::domain::{Millis, Timestamp};
 
@@ -17,11 +17,11 @@ use crate::domain::{Millis, Timestamp};
 #[derive(Debug, clap::Args)]
 pub(super) struct FailStoreCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Show the size of a FailStore's backlog, even while a JobClient is using it
     ///
     /// Example:
@@ -75,7 +75,7 @@ enum Verb {
     #[command(verbatim_doc_comment)]
     Resend {
         #[command(flatten)]
-        letters: Letters,
+        letters: DeadLetterSelector,
         /// Also resend dead letters that the cluster may already have accepted
         #[arg(long = "allow-duplicates", alias = "maybe-done")]
         maybe_done: bool,
@@ -87,14 +87,14 @@ enum Verb {
     #[command(verbatim_doc_comment)]
     Discard {
         #[command(flatten)]
-        letters: Letters,
+        letters: DeadLetterSelector,
     },
 }
 
 /// The dead letters that a command applies to.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
-struct Letters {
+struct DeadLetterSelector {
     /// FailStore directory
     #[arg(value_name = "DIRECTORY")]
     directory: PathBuf,
@@ -107,39 +107,39 @@ struct Letters {
 }
 
 impl FailStoreCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Status { directory } => status(global, &directory),
-            Verb::List { directory, dead } => list(global, &directory, dead),
-            Verb::Replay { directory, timeout } => replay(global, &directory, timeout).await,
-            Verb::Resend { letters, maybe_done } => letters.resend(global, maybe_done).await,
-            Verb::Discard { letters } => letters.discard(global).await,
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Status { directory } => status(global, &directory),
+            Subcommands::List { directory, dead } => list(global, &directory, dead),
+            Subcommands::Replay { directory, timeout } => replay(global, &directory, timeout).await,
+            Subcommands::Resend { letters, maybe_done } => letters.resend(global, maybe_done).await,
+            Subcommands::Discard { letters } => letters.discard(global).await,
         }
     }
 }
 
-fn look(directory: &Path) -> Result<FailStoreContents, Failure> {
-    FailStoreContents::look(directory).map_err(|error| {
-        let told = "specify the directory used by `job submit --fail-store` or by the JobClient";
-        Failure::NotFound(format!("no failstore in {}: {error}\n  {told}", directory.display()))
+fn read_contents(directory: &Path) -> Result<FailStoreContents, Failure> {
+    FailStoreContents::read(directory).map_err(|error| {
+        let hint = "specify the directory used by `job submit --fail-store` or by the JobClient";
+        Failure::NotFound(format!("no failstore in {}: {error}\n  {hint}", directory.display()))
     })
 }
 
 /// Opens an existing FailStore. It checks first, because a JobClient would create a new store at a mistyped
 /// path.
-fn open(global: &Global, directory: &Path) -> Result<(FailStoreContents, JobClient), Failure> {
-    Ok((look(directory)?, global.connect.saving_client(directory)?))
+fn open(global: &GlobalOptions, directory: &Path) -> Result<(FailStoreContents, JobClient), Failure> {
+    Ok((read_contents(directory)?, global.connect.client_with_fail_store(directory)?))
 }
 
-fn status(global: &Global, directory: &Path) -> Outcome {
-    let contents = look(directory)?;
+fn status(global: &GlobalOptions, directory: &Path) -> CommandResult {
+    let contents = read_contents(directory)?;
     let columns = [column("DIRECTORY"), column("WAITING"), column("DEAD"), column("OLDEST")];
     let (waiting, dead) = (contents.waiting.len(), contents.dead_letters.len());
     let oldest = contents.waiting.first().map(|saved| saved.saved_at);
     let shown = directory.display().to_string();
     let row = Row {
         id: shown.clone(),
-        cells: vec![shown.clone(), waiting.to_string(), dead.to_string(), told(oldest)],
+        cells: vec![shown.clone(), waiting.to_string(), dead.to_string(), format_time(oldest)],
         json: json!({
             "directory": shown, "waiting_jobs": waiting, "dead_letters": dead,
             "oldest_saved_time": oldest.map(|at| at.to_string()),
@@ -148,7 +148,7 @@ fn status(global: &Global, directory: &Path) -> Outcome {
     Ok(global.output().print(Shape::One, &columns, &[row])?)
 }
 
-fn told(at: Option<Timestamp>) -> String {
+fn format_time(at: Option<Timestamp>) -> String {
     at.map(|at| at.to_string()).unwrap_or_default()
 }
 
@@ -164,8 +164,8 @@ const COLUMNS: [Column; 9] = [
     wide("MESSAGE"),
 ];
 
-fn list(global: &Global, directory: &Path, dead: bool) -> Outcome {
-    let contents = look(directory)?;
+fn list(global: &GlobalOptions, directory: &Path, dead: bool) -> CommandResult {
+    let contents = read_contents(directory)?;
     let waiting = contents.waiting.iter().filter(|_| !dead).map(saved_row);
     let rows: Vec<Row> = waiting.chain(contents.dead_letters.iter().map(letter_row)).collect();
     Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
@@ -187,52 +187,52 @@ fn saved_row(saved: &SavedJob) -> Row {
 
 fn letter_row(letter: &DeadLetter) -> Row {
     let (id, job) = (letter.id(), &letter.job);
-    let (saved, died) = (letter.saved_at.to_string(), letter.died_at.to_string());
+    let (saved, dead) = (letter.saved_at.to_string(), letter.died_at.to_string());
     let reason = match letter.maybe_done {
         true => format!("{} (may have been accepted)", letter.reason),
         false => letter.reason.clone(),
     };
     let message = &letter.message;
-    let cells = [&id, "DEAD", &job.task_id, &job.node_group, &job.kind, &saved, &reason, &died, message];
+    let cells = [&id, "DEAD", &job.task_id, &job.node_group, &job.kind, &saved, &reason, &dead, message];
     Row {
         cells: cells.map(str::to_owned).to_vec(),
         json: json!({
             "id": id, "state": "DEAD", "task_id": job.task_id, "node_group": job.node_group, "kind": job.kind,
-            "saved_time": saved, "died_time": died, "reason": letter.reason, "message": message,
+            "saved_time": saved, "died_time": dead, "reason": letter.reason, "message": message,
             "maybe_done": letter.maybe_done,
         }),
         id,
     }
 }
 
-async fn replay(global: &Global, directory: &Path, timeout: Millis) -> Outcome {
+async fn replay(global: &GlobalOptions, directory: &Path, timeout: Millis) -> CommandResult {
     let (before, client) = open(global, directory)?;
     // A timeout is reported below, as jobs that are still waiting.
     let _ = tokio::time::timeout(Duration::from(timeout), client.fail_store_drained()).await;
     let stats = client.fail_store_stats().unwrap_or_default();
-    let died = stats.dead_letters.saturating_sub(before.dead_letters.len());
+    let dead = stats.dead_letters.saturating_sub(before.dead_letters.len());
     // Derive this from the remaining jobs, because the counter of sent jobs lags slightly behind their
     // removal from the store.
-    let sent = before.waiting.len().saturating_sub(stats.waiting_jobs + died);
-    say(format_args!("{sent} sent, {} waiting, {died} rejected", stats.waiting_jobs));
+    let sent = before.waiting.len().saturating_sub(stats.waiting_jobs + dead);
+    print_stderr(format_args!("{sent} sent, {} waiting, {dead} rejected", stats.waiting_jobs));
     if stats.waiting_jobs > 0 {
         let (waiting, shown) = (stats.waiting_jobs, directory.display());
-        let again = global.next(format_args!("fail-store replay {shown}"));
-        return Err(Failure::GoesOn(format!(
+        let again = global.suggested_command(format_args!("fail-store replay {shown}"));
+        return Err(Failure::StillPending(format!(
             "{waiting} jobs are still waiting in {shown}\n  Run `{again}` to continue"
         )));
     }
-    match died {
+    match dead {
         0 => Ok(()),
         _ => Err(Failure::Conflict(format!(
-            "{died} jobs were rejected; see `raftsman fail-store list {} --dead`",
+            "{dead} jobs were rejected; see `raftsman fail-store list {} --dead`",
             directory.display()
         ))),
     }
 }
 
-impl Letters {
-    async fn chosen(&self, client: &JobClient) -> Result<Vec<DeadLetter>, Failure> {
+impl DeadLetterSelector {
+    async fn selected(&self, client: &JobClient) -> Result<Vec<DeadLetter>, Failure> {
         let letters = client.dead_letters().await?;
         if self.all {
             return Ok(letters);
@@ -246,19 +246,19 @@ impl Letters {
         self.ids.iter().map(find).collect()
     }
 
-    async fn discard(self, global: &Global) -> Outcome {
+    async fn discard(self, global: &GlobalOptions) -> CommandResult {
         let (_, client) = open(global, &self.directory)?;
-        let letters = self.chosen(&client).await?;
+        let letters = self.selected(&client).await?;
         for letter in &letters {
             client.discard(letter).await?;
         }
-        say(format_args!("{} discarded", letters.len()));
+        print_stderr(format_args!("{} discarded", letters.len()));
         Ok(())
     }
 
-    async fn resend(self, global: &Global, maybe_done: bool) -> Outcome {
+    async fn resend(self, global: &GlobalOptions, maybe_done: bool) -> CommandResult {
         let (_, client) = open(global, &self.directory)?;
-        let letters = self.chosen(&client).await?;
+        let letters = self.selected(&client).await?;
         if let Some(letter) = letters.iter().find(|letter| letter.maybe_done && !maybe_done) {
             let (id, task_id) = (letter.id(), &letter.job.task_id);
             return Err(Failure::Conflict(format!(
@@ -269,7 +269,7 @@ impl Letters {
         for letter in &letters {
             client.resend(letter).await?;
         }
-        say(format_args!(
+        print_stderr(format_args!(
             "{} requeued; `raftsman fail-store replay` or the JobClient will send them",
             letters.len()
         ));

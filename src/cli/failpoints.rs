@@ -6,23 +6,23 @@ use std::process;
 use fail::FailScenario;
 use serde_json::json;
 
-use super::failure::Outcome;
-use super::output::say;
-use crate::failpoint::PLACES;
+use super::failure::CommandResult;
+use super::output::print_stderr;
+use crate::failpoint::FAILPOINTS;
 
 /// Enables failpoints from the environment. From then on, a panic in any task aborts the process.
 pub(super) fn arm() -> FailScenario<'static> {
     std::panic::set_hook(Box::new(|panic| {
-        say(format!("PANIC {panic}"));
+        print_stderr(format!("PANIC {panic}"));
         process::abort();
     }));
     FailScenario::setup()
 }
 
-pub(super) fn list() -> Outcome {
+pub(super) fn list() -> CommandResult {
     let mut out = io::stdout().lock();
-    for (name, place) in PLACES {
-        writeln!(out, "{}", json!({ "name": name, "place": place }))?;
+    for (name, location) in FAILPOINTS {
+        writeln!(out, "{}", json!({ "name": name, "place": location }))?;
     }
     Ok(())
 }

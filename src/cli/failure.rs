@@ -22,7 +22,7 @@ pub(super) enum Failure {
     /// 3: the object does not exist.
     NotFound(String),
     /// 4: the command stopped waiting, but the operation continues. The text explains how to resume waiting.
-    GoesOn(String),
+    StillPending(String),
     /// 6: the object is not in the required state.
     Conflict(String),
     /// 7: the job did not succeed. Its result has already been printed.
@@ -37,7 +37,7 @@ pub(super) enum Failure {
 }
 
 /// The result of running a command.
-pub(super) type Outcome = Result<(), Failure>;
+pub(super) type CommandResult = Result<(), Failure>;
 
 impl Failure {
     pub(super) fn usage(field: &'static str, problem: impl Into<String>) -> Failure {
@@ -58,7 +58,7 @@ impl Failure {
             Failure::Cluster(ClientError::Unsuccessful { .. }) | Failure::Unsuccessful => 7,
             Failure::Cluster(error) => error.reason().map_or(1, Reason::exit_code),
             Failure::NotFound(_) => 3,
-            Failure::GoesOn(_) => 4,
+            Failure::StillPending(_) => 4,
             Failure::Conflict(_) => 6,
             #[cfg(feature = "server")]
             Failure::Unhealthy => 8,
@@ -72,9 +72,9 @@ impl Failure {
     pub(super) fn message(&self) -> String {
         match self {
             Failure::Failed(error) => format!("error: {}\n", with_causes(error)),
-            Failure::Usage(wrong) => fields("error: invalid arguments", wrong),
-            Failure::Cluster(error) => cluster(error),
-            Failure::NotFound(text) | Failure::GoesOn(text) | Failure::Conflict(text) => {
+            Failure::Usage(invalid) => format_field_errors("error: invalid arguments", invalid),
+            Failure::Cluster(error) => format_client_error(error),
+            Failure::NotFound(text) | Failure::StillPending(text) | Failure::Conflict(text) => {
                 format!("error: {text}\n")
             }
             #[cfg(feature = "server")]
@@ -84,31 +84,33 @@ impl Failure {
     }
 }
 
-fn fields(title: &str, wrong: &[FieldError]) -> String {
+fn format_field_errors(title: &str, invalid: &[FieldError]) -> String {
     let mut text = format!("{title}\n");
-    for violation in wrong {
+    for violation in invalid {
         writeln!(text, "  {violation}").expect("writing to a String cannot fail");
     }
     text
 }
 
-fn cluster(error: &ClientError) -> String {
-    let (title, fault) = match error {
-        ClientError::Refused(fault) => ("request rejected", fault),
-        ClientError::NotDone(fault) => ("request not applied", fault),
-        ClientError::Unknown(fault) => ("request outcome unknown", fault),
-        ClientError::Wrong(wrong) => {
-            return fields("error: invalid arguments", std::slice::from_ref(wrong));
+fn format_client_error(error: &ClientError) -> String {
+    let (title, rpc_error) = match error {
+        ClientError::Refused(rpc_error) => ("request rejected", rpc_error),
+        ClientError::NotDone(rpc_error) => ("request not applied", rpc_error),
+        ClientError::Unknown(rpc_error) => ("request outcome unknown", rpc_error),
+        ClientError::Wrong(invalid) => {
+            return format_field_errors("error: invalid arguments", std::slice::from_ref(invalid));
         }
         ClientError::FailStore(_) | ClientError::Unsuccessful { .. } | ClientError::Undecodable { .. } => {
             return format!("error: {error}\n");
         }
     };
-    let mut text = match fault.violations.is_empty() {
-        true => format!("error: {title}: {} [{}]\n", fault.message, fault.reason),
-        false => fields(&format!("error: {title} [{}]", fault.reason), &fault.violations),
+    let mut text = match rpc_error.violations.is_empty() {
+        true => format!("error: {title}: {} [{}]\n", rpc_error.message, rpc_error.reason),
+        false => {
+            format_field_errors(&format!("error: {title} [{}]", rpc_error.reason), &rpc_error.violations)
+        }
     };
-    writeln!(text, "  {}", fault.reason.fix()).expect("writing to a String cannot fail");
+    writeln!(text, "  {}", rpc_error.reason.fix()).expect("writing to a String cannot fail");
     text
 }
 
@@ -121,9 +123,9 @@ impl From<ClientError> for Failure {
 /// Formats an error chain without repeating a cause that the previous error already includes in its message.
 fn with_causes(error: &anyhow::Error) -> String {
     let causes = error.chain().map(ToString::to_string);
-    let told =
-        causes.reduce(|told, cause| if told.ends_with(&cause) { told } else { format!("{told}: {cause}") });
-    told.unwrap_or_default()
+    let text =
+        causes.reduce(|text, cause| if text.ends_with(&cause) { text } else { format!("{text}: {cause}") });
+    text.unwrap_or_default()
 }
 
 impl From<anyhow::Error> for Failure {
@@ -139,22 +141,22 @@ impl From<io::Error> for Failure {
 }
 
 impl From<FieldError> for Failure {
-    fn from(wrong: FieldError) -> Failure {
-        Failure::Usage(vec![wrong])
+    fn from(invalid: FieldError) -> Failure {
+        Failure::Usage(vec![invalid])
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::Fault;
+    use crate::wire::RpcError;
 
-    fn of(reason: Reason) -> Failure {
-        ClientError::Refused(Fault::not_applied(reason, "no")).into()
+    fn rejection(reason: Reason) -> Failure {
+        ClientError::Refused(RpcError::not_applied(reason, "no")).into()
     }
 
     #[test]
-    fn a_cause_that_an_error_tells_itself_is_told_once() {
+    fn cause_included_in_a_message_is_not_repeated() {
         #[derive(Debug, thiserror::Error)]
         #[error("it cannot be read: {0}")]
         struct Unread(#[from] io::Error);
@@ -170,14 +172,14 @@ mod tests {
         let codes = [
             (Failure::from(io), 1),
             (Failure::usage("--every", "is 0"), 2),
-            (of(Reason::InvalidArgument), 2),
-            (of(Reason::JobNotFound), 3),
+            (rejection(Reason::InvalidArgument), 2),
+            (rejection(Reason::JobNotFound), 3),
             (Failure::NotFound("no such run".into()), 3),
-            (of(Reason::NoJobTracker), 4),
-            (of(Reason::NoLeader), 4),
-            (of(Reason::DeadlineExceeded), 4),
-            (Failure::GoesOn("job 42.0 is still running".into()), 4),
-            (of(Reason::JobExists), 6),
+            (rejection(Reason::NoJobTracker), 4),
+            (rejection(Reason::NoLeader), 4),
+            (rejection(Reason::DeadlineExceeded), 4),
+            (Failure::StillPending("job 42.0 is still running".into()), 4),
+            (rejection(Reason::JobExists), 6),
             (Failure::Conflict("it has ended".into()), 6),
             (Failure::Unsuccessful, 7),
             (Failure::SavedLocally, 9),
@@ -189,21 +191,21 @@ mod tests {
     }
 
     #[test]
-    fn no_reason_has_a_code_that_the_documentation_does_not_list() {
+    fn every_reason_has_a_documented_exit_code() {
         for reason in Reason::ALL {
             assert!((1..=8).contains(&reason.exit_code()), "{reason}");
         }
     }
 
     #[test]
-    fn an_error_tells_its_reason_its_fields_and_what_to_do() {
-        let wrong = vec![
+    fn message_includes_reason_fields_and_fix() {
+        let invalid = vec![
             FieldError::new("cron.expression", "has 3 fields; give 5 to 7"),
             FieldError::new("cron.time_zone", "is \"Mars\"; give an IANA zone"),
         ];
-        let refused = Failure::from(ClientError::Refused(Fault::wrong_fields(wrong)));
-        let unknown = Fault::unknown(Reason::OutcomeUnknown, "the leader changed");
-        let text = refused.message()
+        let rejected = Failure::from(ClientError::Refused(RpcError::invalid_fields(invalid)));
+        let unknown = RpcError::unknown(Reason::OutcomeUnknown, "the leader changed");
+        let text = rejected.message()
             + &Failure::from(ClientError::Unknown(unknown)).message()
             + &Failure::usage("--count", "is given without --every").message();
         expect_test::expect![[r#"
@@ -220,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_went_away_is_no_error() {
+    fn broken_pipe_is_recognized() {
         let broken: Failure = io::Error::from(io::ErrorKind::BrokenPipe).into();
         let other: Failure = io::Error::from(io::ErrorKind::NotFound).into();
         assert!(broken.is_broken_pipe() && !other.is_broken_pipe());

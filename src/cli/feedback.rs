@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use clap::{Subcommand, ValueEnum};
 use tokio::sync::Notify;
 
-use super::Global;
-use super::connect::{clients, named};
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::connect::{clients, new_idempotency};
+use super::failure::{CommandResult, Failure};
 use super::interruptible;
-use super::json::{self, Record, Shown, word};
+use super::json::{self, JsonObject, Record, enum_name};
 use super::output::{Column, Row, Shape, column, wide};
 use crate::client::{Feedback, JobClient};
 use crate::tasktracker::shutdown_signal;
@@ -20,7 +20,7 @@ use crate::wire::pb;
 use pb::feedback_selection::Which;
 
 /// The maximum page size that the cluster allows.
-const PAGE: i32 = 1_000;
+const PAGE_SIZE: i32 = 1_000;
 /// The maximum number of runs in one request.
 const SELECTED_MAX: usize = 1_000;
 
@@ -28,11 +28,11 @@ const SELECTED_MAX: usize = 1_000;
 #[derive(Debug, clap::Args)]
 pub(super) struct FeedbackCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// List JobClient groups with their feedback counters
     ///
     /// A nonzero DROPPED or EXPIRED count means that feedback was lost and needs investigation.
@@ -113,22 +113,22 @@ struct Selection {
 }
 
 impl FeedbackCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Groups => interruptible(groups(global)).await,
-            Verb::List { group, state } => interruptible(list(global, group, state)).await,
-            Verb::Listen { group, count } => listen(global, group, count).await,
-            Verb::Retry(selection) | Verb::Drop(selection) if selection.dry_run => {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Groups => interruptible(groups(global)).await,
+            Subcommands::List { group, state } => interruptible(list(global, group, state)).await,
+            Subcommands::Listen { group, count } => listen(global, group, count).await,
+            Subcommands::Retry(selection) | Subcommands::Drop(selection) if selection.dry_run => {
                 let state = if selection.dead { State::Dead } else { State::Pending };
                 interruptible(list(global, selection.group, Some(state))).await
             }
-            Verb::Retry(selection) => interruptible(selection.retry(global)).await,
-            Verb::Drop(selection) => interruptible(selection.drop(global)).await,
+            Subcommands::Retry(selection) => interruptible(selection.retry(global)).await,
+            Subcommands::Drop(selection) => interruptible(selection.drop(global)).await,
         }
     }
 }
 
-async fn groups(global: &Global) -> Outcome {
+async fn groups(global: &GlobalOptions) -> CommandResult {
     let columns = [
         column("GROUP"),
         column("PENDING"),
@@ -142,12 +142,12 @@ async fn groups(global: &Global) -> Outcome {
     ];
     let client = global.connect.client().await?;
     let call = async |via, request| clients(via).list_feedback_groups(request).await;
-    let answer = client.read(pb::ListFeedbackGroupsRequest { consistency: 0 }, call).await?;
-    let rows: Vec<_> = answer.groups.iter().map(group_row).collect();
+    let response = client.read(pb::ListFeedbackGroupsRequest { consistency: 0 }, call).await?;
+    let rows: Vec<_> = response.groups.iter().map(group_row).collect();
     Ok(global.output().print(Shape::Many, &columns, &rows)?)
 }
 
-fn group_row(group: &pb::FeedbackGroup) -> Row<Shown> {
+fn group_row(group: &pb::FeedbackGroup) -> Row<JsonObject> {
     let counts = [
         group.pending,
         group.dead,
@@ -162,7 +162,7 @@ fn group_row(group: &pb::FeedbackGroup) -> Row<Shown> {
     Row {
         id: group.node_group.clone(),
         cells: std::iter::once(group.node_group.clone()).chain(counts).collect(),
-        json: json::shown(group),
+        json: json::to_json(group),
     }
 }
 
@@ -177,15 +177,19 @@ const COLUMNS: [Column; 8] = [
     wide("HANDLER_ERROR"),
 ];
 
-async fn list(global: &Global, node_group: String, state: Option<State>) -> Outcome {
+async fn list(global: &GlobalOptions, node_group: String, state: Option<State>) -> CommandResult {
     let client = global.connect.client().await?;
     let state = match state {
         None => pb::FeedbackState::Unspecified,
         Some(State::Pending) => pb::FeedbackState::Pending,
         Some(State::Dead) => pb::FeedbackState::Dead,
     };
-    let mut request =
-        pb::ListFeedbackRequest { node_group, state: state.into(), page_size: PAGE, ..Default::default() };
+    let mut request = pb::ListFeedbackRequest {
+        node_group,
+        state: state.into(),
+        page_size: PAGE_SIZE,
+        ..Default::default()
+    };
     let mut rows = Vec::new();
     loop {
         let call = async |via, request| clients(via).list_feedback(request).await;
@@ -198,31 +202,31 @@ async fn list(global: &Global, node_group: String, state: Option<State>) -> Outc
     }
 }
 
-fn row(stored: &pb::StoredFeedback) -> Row<Shown> {
+fn row(stored: &pb::StoredFeedback) -> Row<JsonObject> {
     let feedback = stored.feedback.clone().unwrap_or_default();
-    let waits_for = word(stored.state().as_str_name(), "FEEDBACK_STATE_");
+    let waits_for = enum_name(stored.state().as_str_name(), "FEEDBACK_STATE_");
     Row {
         id: feedback.run_id.clone(),
         cells: vec![
             feedback.run_id.clone(),
             feedback.task_id.clone(),
-            word(feedback.state().as_str_name(), "RUN_STATE_").into(),
+            enum_name(feedback.state().as_str_name(), "RUN_STATE_").into(),
             waits_for.into(),
             stored.tries.to_string(),
             json::time(stored.since_time),
             feedback.node_group.clone(),
             stored.handler_error.clone(),
         ],
-        json: json::shown(stored),
+        json: json::to_json(stored),
     }
 }
 
-async fn listen(global: &Global, group: String, count: Option<u64>) -> Outcome {
+async fn listen(global: &GlobalOptions, group: String, count: Option<u64>) -> CommandResult {
     let client: JobClient = interruptible_client(global).await?;
-    let (done, ended) = (Arc::new(Notify::new()), Arc::new(AtomicU64::new(0)));
+    let (done, received) = (Arc::new(Notify::new()), Arc::new(AtomicU64::new(0)));
     let last = Arc::clone(&done);
     let print = move |feedback: Feedback| {
-        let outcome = print_line(&feedback, count, &ended, &last);
+        let outcome = print_line(&feedback, count, &received, &last);
         std::future::ready(outcome)
     };
     // With --count, handle one item at a time so that the count is exact.
@@ -236,7 +240,7 @@ async fn listen(global: &Global, group: String, count: Option<u64>) -> Outcome {
     Ok(listen.stop_when_denied().run_until(until).await?)
 }
 
-async fn interruptible_client(global: &Global) -> Result<JobClient, Failure> {
+async fn interruptible_client(global: &GlobalOptions) -> Result<JobClient, Failure> {
     tokio::select! {
         client = global.connect.client() => client,
         () = shutdown_signal() => Err(Failure::Interrupted),
@@ -247,16 +251,16 @@ async fn interruptible_client(global: &Global) -> Result<JobClient, Failure> {
 fn print_line(
     feedback: &Feedback,
     count: Option<u64>,
-    ended: &AtomicU64,
+    received: &AtomicU64,
     done: &Notify,
 ) -> Result<(), io::Error> {
-    if count.is_some_and(|count| ended.load(Ordering::Relaxed) >= count) {
+    if count.is_some_and(|count| received.load(Ordering::Relaxed) >= count) {
         return Err(io::Error::other("the listener reached its --count limit"));
     }
-    let line = serde_json::to_string(&json::shown(feedback.message()))? + "\n";
+    let line = serde_json::to_string(&json::to_json(feedback.message()))? + "\n";
     let mut out = io::stdout().lock();
     let printed = out.write_all(line.as_bytes()).and_then(|()| out.flush());
-    let all = ended.fetch_add(1, Ordering::Relaxed) + 1;
+    let all = received.fetch_add(1, Ordering::Relaxed) + 1;
     if printed.is_err() || count.is_some_and(|count| all >= count) {
         done.notify_one();
     }
@@ -264,25 +268,25 @@ fn print_line(
 }
 
 impl Selection {
-    async fn retry(self, global: &Global) -> Outcome {
-        let (node_group, selection) = self.read()?;
+    async fn retry(self, global: &GlobalOptions) -> CommandResult {
+        let (node_group, selection) = self.into_request()?;
         let client = global.connect.client().await?;
-        let request = pb::RetryFeedbackRequest { node_group, selection, idempotency: named() };
+        let request = pb::RetryFeedbackRequest { node_group, selection, idempotency: new_idempotency() };
         let call = async |via, request| clients(via).retry_feedback(request).await;
-        let answer = client.call(request, call).await?;
-        moved(global, column("RETRIED"), &answer, answer.moved)
+        let response = client.call(request, call).await?;
+        print_count(global, column("RETRIED"), &response, response.moved)
     }
 
-    async fn drop(self, global: &Global) -> Outcome {
-        let (node_group, selection) = self.read()?;
+    async fn drop(self, global: &GlobalOptions) -> CommandResult {
+        let (node_group, selection) = self.into_request()?;
         let client = global.connect.client().await?;
-        let request = pb::DropFeedbackRequest { node_group, selection, idempotency: named() };
+        let request = pb::DropFeedbackRequest { node_group, selection, idempotency: new_idempotency() };
         let call = async |via, request| clients(via).drop_feedback(request).await;
-        let answer = client.call(request, call).await?;
-        moved(global, column("DROPPED"), &answer, answer.moved)
+        let response = client.call(request, call).await?;
+        print_count(global, column("DROPPED"), &response, response.moved)
     }
 
-    fn read(self) -> Result<(String, Option<pb::FeedbackSelection>), Failure> {
+    fn into_request(self) -> Result<(String, Option<pb::FeedbackSelection>), Failure> {
         if self.runs.len() > SELECTED_MAX {
             return Err(Failure::usage("RUN", format!("has {} runs; the maximum is 1,000", self.runs.len())));
         }
@@ -295,7 +299,7 @@ impl Selection {
     }
 }
 
-fn moved(global: &Global, what: Column, answer: &impl Record, count: u64) -> Outcome {
-    let row = Row { id: count.to_string(), cells: vec![count.to_string()], json: json::shown(answer) };
-    Ok(global.output().print(Shape::One, &[what], &[row])?)
+fn print_count(global: &GlobalOptions, heading: Column, response: &impl Record, count: u64) -> CommandResult {
+    let row = Row { id: count.to_string(), cells: vec![count.to_string()], json: json::to_json(response) };
+    Ok(global.output().print(Shape::One, &[heading], &[row])?)
 }

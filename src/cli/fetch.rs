@@ -9,16 +9,16 @@ use tonic::client::GrpcService;
 use tonic::codegen::Body as _;
 use tonic::codegen::http::Request;
 
-use crate::link::Line;
+use crate::link::GrpcChannel;
 
 /// The maximum response size. No expected response is larger.
 const BYTES_MAX: usize = 64 << 20;
 
 /// Returns the response body of `GET path`, regardless of the status code.
-pub(super) async fn get(line: &mut Line, path: &str) -> anyhow::Result<Vec<u8>> {
-    poll_fn(|context| line.poll_ready(context)).await?;
-    let answer = line.call(Request::get(path).body(Body::empty())?).await?;
-    let (mut body, mut bytes) = (pin!(answer.into_body()), Vec::new());
+pub(super) async fn get(channel: &mut GrpcChannel, path: &str) -> anyhow::Result<Vec<u8>> {
+    poll_fn(|context| channel.poll_ready(context)).await?;
+    let response = channel.call(Request::get(path).body(Body::empty())?).await?;
+    let (mut body, mut bytes) = (pin!(response.into_body()), Vec::new());
     while let Some(frame) = poll_fn(|context| body.as_mut().poll_frame(context)).await {
         if let Ok(data) = frame.map_err(|error| anyhow!("{error}"))?.into_data() {
             bytes.extend_from_slice(&data);

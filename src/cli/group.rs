@@ -2,11 +2,11 @@
 
 use clap::Subcommand;
 
-use super::connect::{named, nodes};
-use super::failure::{Failure, Outcome};
-use super::json::{self, Shown};
-use super::output::{Column, Row, Shape, column, say, warn, wide};
-use super::{Global, hold};
+use super::connect::{new_idempotency, nodes};
+use super::failure::{CommandResult, Failure};
+use super::json::{self, JsonObject};
+use super::output::{Column, Row, Shape, column, print_stderr, warn, wide};
+use super::{GlobalOptions, hold};
 use crate::client::JobClient;
 use crate::domain::nearest_name;
 use crate::wire::pb;
@@ -15,11 +15,11 @@ use crate::wire::pb;
 #[derive(Debug, clap::Args)]
 pub(super) struct GroupCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// List node groups with their TaskTracker counts and queue sizes
     ///
     /// Examples:
@@ -69,11 +69,11 @@ const COLUMNS: [Column; 20] = [
 ];
 
 impl GroupCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Pause(pause) => pause.run(global).await,
-            Verb::Resume(resume) => resume.run(global).await,
-            Verb::List { node_group } => {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Pause(pause) => pause.run(global).await,
+            Subcommands::Resume(resume) => resume.run(global).await,
+            Subcommands::List { node_group } => {
                 let client = global.connect.client().await?;
                 let node_group = node_group.unwrap_or_default();
                 let request = pb::ListNodeGroupsRequest { node_group, consistency: 0 };
@@ -82,12 +82,13 @@ impl GroupCommand {
                 let rows: Vec<_> = found.iter().map(row).collect();
                 Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
             }
-            Verb::Delete { node_group } => {
+            Subcommands::Delete { node_group } => {
                 let client = global.connect.client().await?;
-                let request = pb::DeleteNodeGroupRequest { name: node_group.clone(), idempotency: named() };
+                let request =
+                    pb::DeleteNodeGroupRequest { name: node_group.clone(), idempotency: new_idempotency() };
                 let call = async |via, request| nodes(via).delete_node_group(request).await;
                 client.call(request, call).await?;
-                say(format_args!("deleted node group {node_group}"));
+                print_stderr(format_args!("deleted node group {node_group}"));
                 Ok(())
             }
         }
@@ -115,7 +116,7 @@ pub(super) async fn warn_if_unknown(client: &JobClient, name: &str) {
     }
 }
 
-fn row(group: &pb::NodeGroup) -> Row<Shown> {
+fn row(group: &pb::NodeGroup) -> Row<JsonObject> {
     let counts = group.counts.unwrap_or_default();
     let numbers = [
         u64::from(group.tasktrackers_online),
@@ -141,5 +142,5 @@ fn row(group: &pb::NodeGroup) -> Row<Shown> {
     cells.extend(numbers.iter().map(ToString::to_string));
     let paused = |hold: &pb::Hold| format!("by {}: {}", hold.by, hold.reason);
     cells.push(group.paused.as_ref().map(paused).unwrap_or_default());
-    Row { id: group.name.clone(), cells, json: json::shown(group) }
+    Row { id: group.name.clone(), cells, json: json::to_json(group) }
 }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Command;
 
-use super::failure::{Failure, Outcome};
+use super::failure::{CommandResult, Failure};
 use crate::wire::Reason;
 
 /// An embedded page of the manual.
@@ -64,14 +64,14 @@ pub(super) struct Help {
 }
 
 impl Help {
-    pub(super) fn run(self) -> Outcome {
+    pub(super) fn run(self) -> CommandResult {
         let mut command = super::command();
         command.build();
         if let Some(directory) = self.man {
             std::fs::create_dir_all(&directory)?;
             return Ok(write_man_pages(&command, &directory)?);
         }
-        if let Some(text) = told(&self.words) {
+        if let Some(text) = page_text(&self.words) {
             // The comment that names a generated page's source is only useful in a checkout.
             let lines: Vec<&str> = text.lines().filter(|line| !line.starts_with("<!-- made from")).collect();
             writeln!(io::stdout(), "{}", lines.join("\n").trim_end())?;
@@ -82,8 +82,11 @@ impl Help {
             writeln!(io::stdout())?;
         }
         let Some(found) = find(&mut command, &self.words) else {
-            let problem =
-                format!("{:?} is not a manual page, error reason or command; {}", self.words.join(" "), pages());
+            let problem = format!(
+                "{:?} is not a manual page, error reason or command; {}",
+                self.words.join(" "),
+                pages()
+            );
             return Err(Failure::usage("TOPIC", problem));
         };
         found.print_long_help()?;
@@ -103,7 +106,7 @@ fn pages() -> String {
 }
 
 /// Returns the page with this name, or the section of the errors page for this reason.
-fn told(words: &[String]) -> Option<&'static str> {
+fn page_text(words: &[String]) -> Option<&'static str> {
     let [word] = words else { return None };
     let page = |name: &str| PAGES.iter().find(|page| page.name == name).map(|page| page.text);
     if let Some(text) = page(word) {
@@ -138,9 +141,11 @@ mod tests {
     }
 
     #[test]
-    fn a_word_is_a_page_a_reason_or_a_command() {
-        assert!(told(&words("metrics")).unwrap().starts_with("# Metrics"));
-        assert!(told(&words("no_leader")).unwrap().starts_with("NO_LEADER\n\nThe cluster has no leader"));
+    fn topic_resolves_to_a_page_reason_or_command() {
+        assert!(page_text(&words("metrics")).unwrap().starts_with("# Metrics"));
+        assert!(
+            page_text(&words("no_leader")).unwrap().starts_with("NO_LEADER\n\nThe cluster has no leader")
+        );
         let mut command = super::super::command();
         command.build();
         let mut name = |line| Some(find(&mut command, &words(line))?.get_display_name()?.to_owned());
@@ -151,7 +156,7 @@ mod tests {
     #[test]
     fn every_reason_has_its_section() {
         for reason in Reason::ALL {
-            assert!(told(&[reason.to_string()]).is_some(), "{reason}");
+            assert!(page_text(&[reason.to_string()]).is_some(), "{reason}");
         }
     }
 
@@ -169,20 +174,20 @@ mod tests {
     }
 
     #[test]
-    fn what_the_binary_says_names_no_page_that_it_does_not_have() {
+    fn help_and_openapi_do_not_cite_repository_paths() {
         let mut command = super::super::command();
         command.build();
         let mut found = Vec::new();
-        look(&command, &mut found);
+        collect_checkout_paths(&command, &mut found);
         let served = include_str!("../../docs/openapi.json").lines();
         found.extend(served.filter(|line| line.contains("docs/")).map(str::to_owned));
         assert_eq!(found, [""; 0]);
     }
 
-    fn look(command: &Command, found: &mut Vec<String>) {
+    fn collect_checkout_paths(command: &Command, found: &mut Vec<String>) {
         let help = command.clone().render_long_help().to_string();
-        let of_checkout = |line: &&str| line.contains("docs/") || line.contains("examples/");
-        found.extend(help.lines().filter(of_checkout).map(str::to_owned));
-        command.get_subcommands().for_each(|inner| look(inner, found));
+        let names_checkout_path = |line: &&str| line.contains("docs/") || line.contains("examples/");
+        found.extend(help.lines().filter(names_checkout_path).map(str::to_owned));
+        command.get_subcommands().for_each(|inner| collect_checkout_paths(inner, found));
     }
 }

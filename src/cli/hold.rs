@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use super::Global;
-use super::connect::{named, nodes};
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::connect::{new_idempotency, nodes};
+use super::failure::{CommandResult, Failure};
 use super::group::warn_if_unknown;
 use super::json::{self, Record};
-use super::output::{Row, Shape, column, say};
+use super::output::{Row, Shape, column, print_stderr};
 use crate::client::JobClient;
 use crate::wire::pb;
 
 /// The polling interval of `--wait`.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Stop dispatching a node group's jobs until the group is resumed
 ///
@@ -57,7 +57,7 @@ pub(super) struct Resume {
 #[command(verbatim_doc_comment)]
 pub(super) struct Drain {
     #[command(flatten)]
-    who: Who,
+    selector: TaskTrackerSelector,
     /// Reason for the drain, shown with the TaskTracker
     #[arg(long, default_value = "")]
     reason: String,
@@ -77,7 +77,7 @@ pub(super) struct Drain {
 #[command(verbatim_doc_comment)]
 pub(super) struct Undrain {
     #[command(flatten)]
-    who: Who,
+    selector: TaskTrackerSelector,
 }
 
 /// Set how many jobs a TaskTracker runs at once
@@ -90,9 +90,9 @@ pub(super) struct Undrain {
 ///   raftsman tasktracker concurrency w1 --reset
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
-pub(super) struct Slots {
+pub(super) struct SetConcurrency {
     #[command(flatten)]
-    who: Who,
+    selector: TaskTrackerSelector,
     /// Maximum number of concurrent executions, from 1 to 4096
     #[arg(value_name = "COUNT", required_unless_present = "reset", conflicts_with = "reset")]
     slots: Option<u32>,
@@ -103,7 +103,7 @@ pub(super) struct Slots {
 
 /// The TaskTracker that a command applies to.
 #[derive(Clone, Debug, clap::Args)]
-struct Who {
+struct TaskTrackerSelector {
     /// Identity of the TaskTracker; see `raftsman tasktracker list`
     #[arg(value_name = "IDENTITY")]
     identity: String,
@@ -119,26 +119,27 @@ struct Who {
 }
 
 /// Returns `user@host` for the caller, leaving out any part that is unknown.
-fn by() -> String {
+fn caller_name() -> String {
     let user = std::env::var("USER").unwrap_or_default();
     let host = hostname::get().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
-    let by = match (user.is_empty(), host.is_empty()) {
+    let caller_name = match (user.is_empty(), host.is_empty()) {
         (false, false) => format!("{user}@{host}"),
         _ => user + &host,
     };
-    by.chars().filter(|c| !c.is_control()).take(100).collect()
+    caller_name.chars().filter(|c| !c.is_control()).take(100).collect()
 }
 
 fn print(
-    global: &Global,
-    answer: &impl Record,
+    global: &GlobalOptions,
+    response: &impl Record,
     name: &str,
     outcome: &str,
     hold: Option<&pb::Hold>,
-) -> Outcome {
+) -> CommandResult {
     let hold = hold.cloned().unwrap_or_default();
     let since = json::time(hold.since_time);
-    let json = json::shown(answer).with("name", name).with("outcome", outcome).with("since", since.as_str());
+    let json =
+        json::to_json(response).with("name", name).with("outcome", outcome).with("since", since.as_str());
     let json = json.with("by", hold.by.as_str()).with("reason", hold.reason.as_str());
     let cells = vec![name.into(), outcome.into(), since, hold.by, hold.reason];
     let columns = [column("NAME"), column("OUTCOME"), column("SINCE"), column("BY"), column("REASON")];
@@ -146,58 +147,65 @@ fn print(
 }
 
 impl Pause {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let request = pb::PauseGroupRequest {
             node_group: self.group.clone(),
-            by: by(),
+            by: caller_name(),
             reason: self.reason,
-            idempotency: named(),
+            idempotency: new_idempotency(),
         };
-        let answer = client.call(request, async |via, request| nodes(via).pause_group(request).await).await?;
-        let outcome = if answer.changed { "PAUSED" } else { "ALREADY_PAUSED" };
+        let response =
+            client.call(request, async |via, request| nodes(via).pause_group(request).await).await?;
+        let outcome = if response.changed { "PAUSED" } else { "ALREADY_PAUSED" };
         warn_if_unknown(&client, &self.group).await;
-        print(global, &answer, &self.group, outcome, answer.hold.as_ref())
+        print(global, &response, &self.group, outcome, response.hold.as_ref())
     }
 }
 
 impl Resume {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let request = pb::ResumeGroupRequest { node_group: self.group.clone(), idempotency: named() };
-        let answer =
+        let request =
+            pb::ResumeGroupRequest { node_group: self.group.clone(), idempotency: new_idempotency() };
+        let response =
             client.call(request, async |via, request| nodes(via).resume_group(request).await).await?;
-        let outcome = if answer.changed { "RESUMED" } else { "NOT_PAUSED" };
+        let outcome = if response.changed { "RESUMED" } else { "NOT_PAUSED" };
         warn_if_unknown(&client, &self.group).await;
-        print(global, &answer, &self.group, outcome, None)
+        print(global, &response, &self.group, outcome, None)
     }
 }
 
 impl Drain {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let Who { identity, node_group } = self.who;
+        let TaskTrackerSelector { identity, node_group } = self.selector;
         let request = pb::DrainTaskTrackerRequest {
             identity: identity.clone(),
             node_group,
-            by: by(),
+            by: caller_name(),
             reason: self.reason,
             leave: self.and_leave,
-            idempotency: named(),
+            idempotency: new_idempotency(),
         };
         let call = async |via, request| nodes(via).drain_task_tracker(request).await;
-        let answer = client.call(request, call).await?;
-        let outcome = if answer.changed { "DRAINED" } else { "ALREADY_DRAINED" };
+        let response = client.call(request, call).await?;
+        let outcome = if response.changed { "DRAINED" } else { "ALREADY_DRAINED" };
         if self.wait {
-            until_idle(&client, &identity, &answer.node_group, self.and_leave).await?;
+            wait_until_idle(&client, &identity, &response.node_group, self.and_leave).await?;
         }
-        print(global, &answer, &identity, outcome, answer.hold.as_ref())
+        print(global, &response, &identity, outcome, response.hold.as_ref())
     }
 }
 
 /// Polls until the TaskTracker is offline or, unless it is going to exit, idle.
-async fn until_idle(client: &JobClient, identity: &str, node_group: &str, leaves: bool) -> Outcome {
-    let mut told = None;
+async fn wait_until_idle(
+    client: &JobClient,
+    identity: &str,
+    node_group: &str,
+    will_exit: bool,
+) -> CommandResult {
+    let mut last_reported = None;
     loop {
         let request = pb::ListNodesRequest {
             r#type: pb::NodeType::Tasktracker.into(),
@@ -208,43 +216,46 @@ async fn until_idle(client: &JobClient, identity: &str, node_group: &str, leaves
         let call = async |via, request| nodes(via).list_nodes(request).await;
         let page = client.read(request, call).await.map_err(Failure::from)?;
         let Some(node) = page.nodes.into_iter().next().filter(|node| node.online) else { return Ok(()) };
-        if node.executing == 0 && !leaves {
+        if node.executing == 0 && !will_exit {
             return Ok(());
         }
-        if told.replace(node.executing) != Some(node.executing) {
-            say(format!("waiting for {} running executions on {identity}", node.executing));
+        if last_reported.replace(node.executing) != Some(node.executing) {
+            print_stderr(format!("waiting for {} running executions on {identity}", node.executing));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 impl Undrain {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let Who { identity, node_group } = self.who;
-        let request =
-            pb::UndrainTaskTrackerRequest { identity: identity.clone(), node_group, idempotency: named() };
+        let TaskTrackerSelector { identity, node_group } = self.selector;
+        let request = pb::UndrainTaskTrackerRequest {
+            identity: identity.clone(),
+            node_group,
+            idempotency: new_idempotency(),
+        };
         let call = async |via, request| nodes(via).undrain_task_tracker(request).await;
-        let answer = client.call(request, call).await?;
-        let outcome = if answer.changed { "UNDRAINED" } else { "NOT_DRAINED" };
-        print(global, &answer, &identity, outcome, None)
+        let response = client.call(request, call).await?;
+        let outcome = if response.changed { "UNDRAINED" } else { "NOT_DRAINED" };
+        print(global, &response, &identity, outcome, None)
     }
 }
 
-impl Slots {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+impl SetConcurrency {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let Who { identity, node_group } = self.who;
+        let TaskTrackerSelector { identity, node_group } = self.selector;
         let request = pb::SetSlotsRequest {
             identity: identity.clone(),
             node_group,
             slots: self.slots,
-            idempotency: named(),
+            idempotency: new_idempotency(),
         };
         let call = async |via, request| nodes(via).set_slots(request).await;
-        let answer = client.call(request, call).await?;
-        let outcome = if answer.changed { "SET" } else { "AS_BEFORE" };
-        say(format!("the concurrency of {identity} is {}", answer.slots));
-        print(global, &answer, &identity, outcome, None)
+        let response = client.call(request, call).await?;
+        let outcome = if response.changed { "SET" } else { "AS_BEFORE" };
+        print_stderr(format!("the concurrency of {identity} is {}", response.slots));
+        print(global, &response, &identity, outcome, None)
     }
 }

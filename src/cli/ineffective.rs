@@ -31,7 +31,7 @@ const UNFORMATTED: [&str; 5] = ["completions", "dev", "help", "jobtracker", "tas
 pub(super) fn flags(line: &Invocation<'_>) -> Vec<String> {
     let mut warnings = Warnings { line, found: Vec::new() };
     warnings.global();
-    warnings.of_subcommand();
+    warnings.subcommand();
     warnings.found
 }
 
@@ -70,7 +70,7 @@ impl Warnings<'_> {
         }
     }
 
-    fn of_subcommand(&mut self) {
+    fn subcommand(&mut self) {
         let line = self.line;
         match line.path.as_str() {
             "job submit" => self.submit(),
@@ -121,8 +121,8 @@ impl Warnings<'_> {
     fn tasktracker(&mut self) {
         self.ignored(&["patience"], "on `tasktracker run`, which reconnects without a time limit");
         if self.line.value("runner") == "http" {
-            let of_shell = ["grace", "background", "exit_success", "exit_later", "exit_failed"];
-            self.ignored(&of_shell, "with --runner http");
+            let shell_flags = ["grace", "background", "exit_success", "exit_later", "exit_failed"];
+            self.ignored(&shell_flags, "with --runner http");
         }
         if !self.line.has("http_cert_file") {
             self.ignored(&["http_tls"], "without --http-cert-file");

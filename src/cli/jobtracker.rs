@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use tokio::task::JoinHandle;
 
-use super::failure::{Failure, Outcome};
-use super::logging::{self, Style};
-use super::stop::told_to_stop;
-use crate::jobtracker::config::{Flag, Layers, Loaded, LogFormat, load};
+use super::failure::{CommandResult, Failure};
+use super::logging::{self, LogStyle};
+use super::stop::register_shutdown_signal;
+use crate::jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
 use crate::jobtracker::{JobTracker, NodeError, NodeOptions};
 use crate::process::FileShares;
 use crate::rpc;
@@ -82,13 +82,13 @@ impl Settings {
     ///
     /// # Errors
     /// Reports all invalid settings together.
-    pub(super) fn load(self) -> anyhow::Result<Loaded> {
+    pub(super) fn load(self) -> anyhow::Result<LoadedConfig> {
         let exists = |path: &&str| Path::new(path).exists();
         let file = self.config.clone().or_else(|| Some(FILE_DEFAULT).filter(exists).map(PathBuf::from));
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
-        load(&Layers { file, environment, flags: self.flags() }).context("invalid configuration")
+        load(&ConfigSources { file, environment, flags: self.flags() }).context("invalid configuration")
     }
 
     fn flags(self) -> Vec<Flag> {
@@ -111,24 +111,24 @@ impl Settings {
 }
 
 impl Run {
-    pub(super) async fn run(self) -> Outcome {
+    pub(super) async fn run(self) -> CommandResult {
         let config = self.settings.load()?.config;
         let style = match config.telemetry.log_format {
-            LogFormat::Text => Style::Text,
-            LogFormat::Json => Style::Json,
+            LogFormat::Text => LogStyle::Text,
+            LogFormat::Json => LogStyle::Json,
         };
         logging::start(style, &config.telemetry.log_filter)?;
         let options = config.node_options(&host_name());
         options.open_ports().into_iter().for_each(|why| tracing::warn!("{why}"));
-        let mut stop = told_to_stop().await;
+        let mut stop = register_shutdown_signal().await;
         let node = tokio::select! {
-            node = Running::start(options) => node?,
+            node = RunningNode::start(options) => node?,
             () = &mut stop => return Ok(()),
         };
         tracing::info!(
             name = node.tracker.name(), client = %node.tracker.client_addr(), peer = %node.tracker.peer_addr(), "started"
         );
-        node.until(stop).await
+        node.run_until(stop).await
     }
 }
 
@@ -163,27 +163,27 @@ pub(super) fn host_name() -> String {
 }
 
 /// A running JobTracker and the task that serves its client port.
-pub(super) struct Running {
+pub(super) struct RunningNode {
     pub(super) tracker: JobTracker,
     client_port: JoinHandle<Result<(), tonic::transport::Error>>,
 }
 
-impl Running {
+impl RunningNode {
     /// Starts the JobTracker and serves its client port.
     ///
     /// # Errors
     /// Fails if a port is in use or the data directory is unusable.
-    pub(super) async fn start(options: NodeOptions) -> Result<Running, Failure> {
+    pub(super) async fn start(options: NodeOptions) -> Result<RunningNode, Failure> {
         raise_open_files(options.connections.max as u64);
         let data_dir = options.data_dir.clone();
         let (tracker, port) =
-            JobTracker::start(options).await.map_err(|error| explained(error, &data_dir))?;
+            JobTracker::start(options).await.map_err(|error| with_hint(error, &data_dir))?;
         let client_port = tokio::spawn(rpc::serve(tracker.clone(), port));
-        Ok(Running { tracker, client_port })
+        Ok(RunningNode { tracker, client_port })
     }
 
     /// Runs until `shutdown` completes, then stops gracefully. A second signal ends the process immediately.
-    pub(super) async fn until(mut self, shutdown: impl Future<Output = ()>) -> Outcome {
+    pub(super) async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> CommandResult {
         tokio::select! {
             () = shutdown => {}
             error = self.tracker.raft().repair_timed_out() => {
@@ -210,7 +210,7 @@ impl Running {
 }
 
 /// Converts a startup error into a failure with a hint on how to fix it.
-fn explained(error: NodeError, data_dir: &Path) -> Failure {
+fn with_hint(error: NodeError, data_dir: &Path) -> Failure {
     let hint = match &error {
         NodeError::Listen { error, .. } if error.kind() == std::io::ErrorKind::AddrInUse => {
             "is another JobTracker running? choose other ports with --listen-client and --listen-peer"
@@ -233,18 +233,19 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         settings: Settings,
     }
 
     #[test]
-    fn each_flag_gives_its_setting_and_says_so() {
+    fn each_flag_sets_its_setting_and_is_reported_as_the_source() {
         let line = "jobtracker --node-name n1 --data-dir /d --join a:1,b:2 --advertise a:1 --advertise-client a:3 \
                     --listen-client 127.0.0.1:0 --listen-peer 0.0.0.0:7 --insecure --log-format json --set raft.heartbeat=50ms";
-        let settings =
-            Line::try_parse_from(line.split_whitespace()).unwrap_or_else(|error| panic!("{error}")).settings;
-        let layers = Layers { flags: settings.flags(), ..Layers::default() };
+        let settings = TestCli::try_parse_from(line.split_whitespace())
+            .unwrap_or_else(|error| panic!("{error}"))
+            .settings;
+        let layers = ConfigSources { flags: settings.flags(), ..ConfigSources::default() };
         let loaded = load(&layers).unwrap();
         let changed = loaded.effective().into_iter().filter(|setting| setting.origin != "default");
         let lines: Vec<String> = changed
@@ -265,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_that_is_taken_is_named_with_what_to_do() {
+    async fn port_in_use_error_names_the_address_and_the_fix() {
         let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = taken.local_addr().unwrap().to_string();
         let directory = tempfile::tempdir().unwrap();
@@ -273,7 +274,7 @@ mod tests {
             listen_client: address.clone(),
             ..NodeOptions::on_loopback("n1", directory.path())
         };
-        let failure = Running::start(options).await.err().expect("the port is in use");
+        let failure = RunningNode::start(options).await.err().expect("the port is in use");
         let message = failure.message();
         assert!(message.contains(&format!("cannot listen on {address}")), "{message}");
         assert!(message.contains("--listen-client"), "{message}");

@@ -48,11 +48,11 @@ records! {
 /// A JSON object with its members sorted by name.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(transparent)]
-pub(super) struct Shown(BTreeMap<String, Json>);
+pub(super) struct JsonObject(BTreeMap<String, Json>);
 
-impl Shown {
+impl JsonObject {
     /// Adds or replaces a member.
-    pub(super) fn with(mut self, name: &str, value: impl Into<Json>) -> Shown {
+    pub(super) fn with(mut self, name: &str, value: impl Into<Json>) -> JsonObject {
         self.0.insert(name.into(), value.into());
         self
     }
@@ -62,14 +62,14 @@ impl Shown {
     }
 }
 
-impl From<Shown> for Json {
-    fn from(shown: Shown) -> Json {
-        Object(shown.0.into_iter().collect()).into()
+impl From<JsonObject> for Json {
+    fn from(to_json: JsonObject) -> Json {
+        Object(to_json.0.into_iter().collect()).into()
     }
 }
 
 /// Converts a protocol message to the JSON object that commands print.
-pub(super) fn shown<Printed: Record>(record: &Printed) -> Shown {
+pub(super) fn to_json<Printed: Record>(record: &Printed) -> JsonObject {
     let descriptor = PROTOCOL.get_message_by_name(&format!("raftsman.v1.{}", Printed::NAME));
     let descriptor = descriptor.expect("a test checks that every record has a descriptor");
     let message = DynamicMessage::decode(descriptor, record.encode_to_vec().as_slice());
@@ -86,32 +86,32 @@ pub(super) fn timestamp(at: Option<prost_types::Timestamp>) -> Option<Timestamp>
     at.and_then(|at| read_timestamp(at).ok())
 }
 
-pub(super) fn millis(span: prost_types::Duration) -> Millis {
-    read_duration(span).unwrap_or_default()
+pub(super) fn millis(duration: prost_types::Duration) -> Millis {
+    read_duration(duration).unwrap_or_default()
 }
 
 /// Strips the prefix from a protobuf enum name: `JOB_STATE_SUCCEEDED` becomes `SUCCEEDED`. An unspecified
 /// value becomes an empty string.
-pub(super) fn word<'a>(name: &'a str, prefix: &str) -> &'a str {
-    let word = name.strip_prefix(prefix).unwrap_or(name);
-    if word == "UNSPECIFIED" { "" } else { word }
+pub(super) fn enum_name<'a>(name: &'a str, prefix: &str) -> &'a str {
+    let enum_name = name.strip_prefix(prefix).unwrap_or(name);
+    if enum_name == "UNSPECIFIED" { "" } else { enum_name }
 }
 
 pub(super) fn job_state(state: pb::JobState) -> &'static str {
-    word(state.as_str_name(), "JOB_STATE_")
+    enum_name(state.as_str_name(), "JOB_STATE_")
 }
 
 pub(super) fn run_state(state: pb::RunState) -> &'static str {
-    word(state.as_str_name(), "RUN_STATE_")
+    enum_name(state.as_str_name(), "RUN_STATE_")
 }
 
 /// Formats a job type in lower case, such as `real_time`, which is how LTS job types are written everywhere.
 pub(super) fn job_type(job_type: pb::JobType) -> String {
-    word(job_type.as_str_name(), "JOB_TYPE_").to_lowercase()
+    enum_name(job_type.as_str_name(), "JOB_TYPE_").to_lowercase()
 }
 
 pub(super) fn node_type(node_type: pb::NodeType) -> String {
-    word(node_type.as_str_name(), "NODE_TYPE_").to_lowercase()
+    enum_name(node_type.as_str_name(), "NODE_TYPE_").to_lowercase()
 }
 
 #[cfg(test)]
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_is_shown_with_its_run_and_without_what_is_absent() {
+    fn job_json_includes_its_run_and_omits_absent_fields() {
         let at = Some(crate::wire::timestamp(Timestamp::from_millis(1_933_135_628_009)));
         let cron = pb::CronSchedule { expression: "0 * * * *".into(), time_zone: "UTC".into(), dst: 0 };
         let stored = pb::StoredJob {
@@ -213,17 +213,17 @@ mod tests {
               },
               "state": "DEAD"
             }"#]]
-        .assert_eq(&serde_json::to_string_pretty(&shown(&stored)).unwrap());
+        .assert_eq(&serde_json::to_string_pretty(&to_json(&stored)).unwrap());
     }
 
     /// Builds a message with every field set. In a oneof, the last field wins.
     fn filled(of: &MessageDescriptor) -> DynamicMessage {
         let mut message = DynamicMessage::new(of.clone());
-        of.fields().for_each(|field| message.set_field(&field, something(&field)));
+        of.fields().for_each(|field| message.set_field(&field, sample_value(&field)));
         message
     }
 
-    fn something(field: &FieldDescriptor) -> Value {
+    fn sample_value(field: &FieldDescriptor) -> Value {
         let one = match field.kind() {
             _ if field.is_map() => {
                 return Value::Map([(MapKey::String("x".into()), Value::String("y".into()))].into());
@@ -237,8 +237,8 @@ mod tests {
             Kind::Uint64 => Value::U64(7),
             Kind::String => Value::String("x".into()),
             Kind::Bytes => Value::Bytes("x".into()),
-            Kind::Enum(words) => {
-                Value::EnumNumber(words.values().map(|word| word.number()).max().unwrap_or(0))
+            Kind::Enum(enum_type) => {
+                Value::EnumNumber(enum_type.values().map(|enum_name| enum_name.number()).max().unwrap_or(0))
             }
             Kind::Message(inner) => Value::Message(filled(&inner)),
             kind => panic!("{} is {kind:?}", field.full_name()),
@@ -256,9 +256,9 @@ mod tests {
                 message.set_field(&field, value);
                 message
             };
-            let mut without = with(something(&field));
+            let mut without = with(sample_value(&field));
             without.clear_field(&field);
-            pairs.push((field.name().to_owned(), with(something(&field)), without));
+            pairs.push((field.name().to_owned(), with(sample_value(&field)), without));
             let Kind::Message(inner) = field.kind() else { continue };
             if field.is_map() || inner.package_name() != of.package_name() {
                 continue;
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn each_field_of_each_record_comes_out() {
+    fn every_field_of_every_record_is_printed() {
         let (mut tried, mut missing) = (0, Vec::new());
         for record in RECORDS {
             let descriptor = PROTOCOL.get_message_by_name(&format!("raftsman.v1.{record}")).expect(record);

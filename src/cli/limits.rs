@@ -1,9 +1,9 @@
 //! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
-use super::Global;
-use super::connect::{cluster, named};
-use super::failure::{Failure, Outcome};
-use super::json::{Shown, shown};
+use super::GlobalOptions;
+use super::connect::{cluster, new_idempotency};
+use super::failure::{CommandResult, Failure};
+use super::json::{JsonObject, to_json};
 use super::output::{Row, Shape, column, wide};
 use crate::domain::Millis;
 use crate::wire::pb;
@@ -19,7 +19,7 @@ pub(super) struct LimitsCommand {
 }
 
 impl LimitsCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let get = async |via, request| cluster(via).get_limits(request).await;
         let request = pb::GetLimitsRequest { consistency: pb::Consistency::Linearizable.into() };
@@ -29,7 +29,7 @@ impl LimitsCommand {
             let changes =
                 changes.collect::<Result<_, _>>().map_err(|wrong| Failure::usage("--set", wrong))?;
             let set = async |via, request| cluster(via).set_limits(request).await;
-            let request = pb::SetLimitsRequest { changes, idempotency: named() };
+            let request = pb::SetLimitsRequest { changes, idempotency: new_idempotency() };
             limits = client.call(request, set).await?.limits;
         }
         let columns = [column("LIMIT"), column("VALUE"), column("DEFAULT"), wide("MEANING")];
@@ -38,11 +38,11 @@ impl LimitsCommand {
     }
 }
 
-fn row(limit: &pb::Limit) -> Row<Shown> {
+fn row(limit: &pb::Limit) -> Row<JsonObject> {
     let [value, default] = [limit.value, limit.default_value].map(|value| show(limit.unit(), value));
     Row {
         id: limit.name.clone(),
-        json: shown(limit).with("value", value.as_str()).with("default", default.as_str()),
+        json: to_json(limit).with("value", value.as_str()).with("default", default.as_str()),
         cells: vec![limit.name.clone(), value, default, limit.meaning.clone()],
     }
 }
@@ -70,7 +70,9 @@ fn parse(change: &str, limits: &[pb::Limit]) -> Result<pb::LimitChange, String> 
     let count = || value.parse().map_err(|_| format!("{name} must be a whole number, but got {value:?}"));
     let value = match unit {
         pb::LimitUnit::Milliseconds => value.parse::<Millis>().map(Millis::get)?,
-        pb::LimitUnit::Bytes => bytes(value).ok_or_else(|| format!("expected a size such as 512KiB, but got {value:?}"))?,
+        pb::LimitUnit::Bytes => {
+            bytes(value).ok_or_else(|| format!("expected a size such as 512KiB, but got {value:?}"))?
+        }
         pb::LimitUnit::Count => count()?,
         // The cluster rejects the unknown name and lists the valid ones.
         pb::LimitUnit::Unspecified => 0,
@@ -108,7 +110,8 @@ mod tests {
         ] {
             let parsed = parse(change, &limits).expect(change);
             assert_eq!(parsed.value, value, "{change}");
-            let unit = limits.iter().find(|limit| limit.name == parsed.name).expect("the limit exists").unit();
+            let unit =
+                limits.iter().find(|limit| limit.name == parsed.name).expect("the limit exists").unit();
             assert_eq!(show(unit, value), again);
         }
         for wrong in ["kept", "kept=3", "bytes=1MB", "runs=many", "runs=-1"] {

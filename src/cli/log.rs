@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use clap::Subcommand;
 use serde_json::value::RawValue;
 
-use super::Global;
-use super::connect::ANSWER_BYTES_MAX;
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::connect::RESPONSE_BYTES_MAX;
+use super::failure::{CommandResult, Failure};
 use super::json;
 use crate::client::ClientError;
 use crate::wire::pb;
@@ -17,11 +17,11 @@ use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 #[derive(Debug, clap::Args)]
 pub(super) struct LogCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Print the log entries that a JobTracker has applied, one JSON object per line
     ///
     /// Reads from the JobTracker at --addr. Entries that were applied before the export started
@@ -43,7 +43,7 @@ enum Verb {
 
 /// One line of output, which describes one log entry.
 #[derive(serde::Serialize)]
-struct Line {
+struct EntryLine {
     index: u64,
     term: u64,
     at: String,
@@ -58,20 +58,20 @@ struct Command {
 }
 
 impl LogCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Export { from, follow } => export(global, from, follow).await,
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Export { from, follow } => export(global, from, follow).await,
         }
     }
 }
 
-async fn export(global: &Global, from_index: u64, follow: bool) -> Outcome {
-    let client = ClusterServiceClient::new(global.connect.straight().await?);
-    let mut client = client.max_decoding_message_size(ANSWER_BYTES_MAX);
-    let refused = |status: tonic::Status| ClientError::Refused(status.into());
+async fn export(global: &GlobalOptions, from_index: u64, follow: bool) -> CommandResult {
+    let client = ClusterServiceClient::new(global.connect.direct_channel().await?);
+    let mut client = client.max_decoding_message_size(RESPONSE_BYTES_MAX);
+    let rejected = |status: tonic::Status| ClientError::Refused(status.into());
     let records = client.export_log(pb::ExportLogRequest { from_index, follow }).await;
-    let mut records = records.map_err(refused)?.into_inner();
-    while let Some(record) = records.message().await.map_err(refused)? {
+    let mut records = records.map_err(rejected)?.into_inner();
+    while let Some(record) = records.message().await.map_err(rejected)? {
         let mut text = serde_json::to_string(&line(record)?).map_err(anyhow::Error::from)?;
         text.push('\n');
         let mut out = io::stdout().lock();
@@ -81,9 +81,9 @@ async fn export(global: &Global, from_index: u64, follow: bool) -> Outcome {
     Ok(())
 }
 
-fn line(record: pb::ExportLogResponse) -> Result<Line, Failure> {
+fn line(record: pb::ExportLogResponse) -> Result<EntryLine, Failure> {
     let commands: Result<_, _> = record.commands.into_iter().map(command).collect();
-    Ok(Line {
+    Ok(EntryLine {
         index: record.index,
         term: record.term,
         at: json::time(record.at),
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_has_null_for_what_is_not_known() {
+    fn unknown_reply_and_digest_are_null() {
         let command_json = r#"{"tick":{}}"#.to_owned();
         let known = pb::AppliedCommand { command_json, reply_json: r#"{"done":{}}"#.into() };
         let unknown = pb::AppliedCommand { reply_json: String::new(), ..known.clone() };
@@ -112,7 +112,10 @@ mod tests {
         let record = pb::ExportLogResponse { index: 7, term: 2, at, digest, commands: vec![known, unknown] };
         let blank = pb::ExportLogResponse { index: 8, term: 3, ..pb::ExportLogResponse::default() };
         let lines: Vec<String> = [record, blank]
-            .map(|record| serde_json::to_string(&line(record).expect("the record contains valid JSON")).expect("the line is serializable"))
+            .map(|record| {
+                serde_json::to_string(&line(record).expect("the record contains valid JSON"))
+                    .expect("the line is serializable")
+            })
             .into();
         expect_test::expect![[r#"
             {"index":7,"term":2,"at":"1970-01-01T00:00:01.000Z","digest":"00000000000000ff","commands":[{"command":{"tick":{}},"reply":{"done":{}}},{"command":{"tick":{}},"reply":null}]}

@@ -2,8 +2,8 @@
 
 use tonic::Status;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
 use super::json::{self, millis};
 use super::output::{Column, Row, Shape, column};
 use crate::client::ClientError;
@@ -32,19 +32,19 @@ const COLUMNS: [Column; 5] =
     [column("NODE"), column("FILTER"), column("EXPIRES_IN"), column("CONFIGURED"), column("ERROR")];
 
 impl LogLevel {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         // Connect directly, because this command is needed most when the cluster has no leader.
-        let mut monitor = MonitorServiceClient::new(global.connect.straight().await?);
+        let mut monitor = MonitorServiceClient::new(global.connect.direct_channel().await?);
         let node = self.node.unwrap_or_default();
         let filter = if self.reset { Some(String::new()) } else { self.filter };
         let nodes = match filter {
             Some(filter) => {
                 let request = pb::SetLogLevelRequest { node, filter, keep_for: Some(duration(self.span)) };
-                monitor.set_log_level(request).await.map_err(refused)?.into_inner().nodes
+                monitor.set_log_level(request).await.map_err(rejected)?.into_inner().nodes
             }
             None => {
                 let request = pb::GetLogLevelRequest { node };
-                monitor.get_log_level(request).await.map_err(refused)?.into_inner().nodes
+                monitor.get_log_level(request).await.map_err(rejected)?.into_inner().nodes
             }
         };
         let rows: Vec<Row<_>> = nodes.iter().map(row).collect();
@@ -56,14 +56,14 @@ impl LogLevel {
     }
 }
 
-fn refused(status: Status) -> Failure {
+fn rejected(status: Status) -> Failure {
     ClientError::Refused(status.into()).into()
 }
 
-fn row(node: &pb::NodeLogLevel) -> Row<json::Shown> {
+fn row(node: &pb::NodeLogLevel) -> Row<json::JsonObject> {
     // Round up to whole seconds, to show 300s rather than 299.999s.
-    let whole = |stays| Millis::from_secs(millis(stays).get().div_ceil(1000)).to_string();
-    let stays = node.stays.map(whole).unwrap_or_default();
-    let cells = [&node.node, &node.filter, &stays, &node.configured_filter, &node.problem];
-    Row { id: node.node.clone(), cells: cells.map(String::clone).to_vec(), json: json::shown(node) }
+    let rounded = |remaining| Millis::from_secs(millis(remaining).get().div_ceil(1000)).to_string();
+    let remaining = node.stays.map(rounded).unwrap_or_default();
+    let cells = [&node.node, &node.filter, &remaining, &node.configured_filter, &node.problem];
+    Row { id: node.node.clone(), cells: cells.map(String::clone).to_vec(), json: json::to_json(node) }
 }

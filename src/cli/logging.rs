@@ -13,7 +13,7 @@ use crate::process::LogFilter;
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(super) enum Style {
+pub(super) enum LogStyle {
     /// Human-readable text
     #[default]
     Text,
@@ -25,7 +25,7 @@ pub(super) enum Style {
 ///
 /// # Errors
 /// Fails if the filter is invalid.
-pub(super) fn start(style: Style, filter: &str) -> anyhow::Result<()> {
+pub(super) fn start(style: LogStyle, filter: &str) -> anyhow::Result<()> {
     let configured = std::env::var("RAFTSMAN_LOG").unwrap_or_else(|_| filter.to_owned());
     let filter = EnvFilter::try_new(&configured).map_err(|error| {
         anyhow::anyhow!(
@@ -35,19 +35,19 @@ pub(super) fn start(style: Style, filter: &str) -> anyhow::Result<()> {
     })?;
     let log = tracing_subscriber::fmt().with_writer(|| RedactedStderr).with_env_filter(filter);
     let (started, filter) = match style {
-        Style::Text => {
-            let log = log.with_target(false).with_ansi(colours()).with_filter_reloading();
-            let filter = changeable(configured, log.reload_handle());
+        LogStyle::Text => {
+            let log = log.with_target(false).with_ansi(use_color()).with_filter_reloading();
+            let filter = reloadable_filter(configured, log.reload_handle());
             (log.try_init(), filter)
         }
-        Style::Json => {
+        LogStyle::Json => {
             let log = log.json().with_filter_reloading();
-            let filter = changeable(configured, log.reload_handle());
+            let filter = reloadable_filter(configured, log.reload_handle());
             (log.try_init(), filter)
         }
     };
     started.map_err(|error| anyhow::anyhow!("logging is already initialized: {error}"))?;
-    filter.keep();
+    filter.install();
     Ok(())
 }
 
@@ -65,7 +65,7 @@ impl Write for RedactedStderr {
     }
 }
 
-fn changeable<S: 'static>(
+fn reloadable_filter<S: 'static>(
     configured: String,
     handle: reload::Handle<EnvFilter, S>,
 ) -> std::sync::Arc<LogFilter> {
@@ -73,8 +73,8 @@ fn changeable<S: 'static>(
 }
 
 /// Returns whether to use colors: only if stderr is a terminal and `NO_COLOR` is not set.
-fn colours() -> bool {
+fn use_color() -> bool {
     use std::io::IsTerminal as _;
-    let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    !refused && std::io::stderr().is_terminal()
+    let is_disabled = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+    !is_disabled && std::io::stderr().is_terminal()
 }

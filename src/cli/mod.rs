@@ -78,14 +78,14 @@ use std::time::Duration;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::domain::redact_tokens;
-use connect::Connect;
-use failure::{Failure, Outcome};
+use connect::ConnectOptions;
+use failure::{CommandResult, Failure};
 use output::{Format, Output};
 
 /// How long running tasks may delay the exit.
-const TASKS_END_WITHIN: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-const ABOUT_EXIT_CODES: &str = "Exit codes:
+const EXIT_CODES_HELP: &str = "Exit codes:
   0    success
   1    the operation failed
   2    invalid arguments
@@ -101,19 +101,19 @@ const ABOUT_EXIT_CODES: &str = "Exit codes:
 /// The top-level command. Its help summary is the package description.
 #[derive(Debug, Parser)]
 #[command(name = "raftsman", version, about, long_about = None, infer_subcommands = true, disable_help_subcommand = true)]
-#[command(after_long_help = ABOUT_EXIT_CODES)]
+#[command(after_long_help = EXIT_CODES_HELP)]
 pub struct Cli {
     #[command(flatten)]
-    global: Global,
+    global: GlobalOptions,
     #[command(subcommand)]
     command: Command,
 }
 
 /// The flags that every command accepts.
 #[derive(Clone, Debug, clap::Args)]
-struct Global {
+struct GlobalOptions {
     #[command(flatten)]
-    connect: Connect,
+    connect: ConnectOptions,
     /// Output format
     #[arg(
         short,
@@ -199,25 +199,25 @@ impl Command {
     }
 }
 
-impl Global {
+impl GlobalOptions {
     fn output(&self) -> Output {
         Output { format: self.output, headers: !self.no_headers }
     }
 
     /// Formats a follow-up command to suggest, with `--addr` if it is needed to reach the same cluster.
-    fn next(&self, words: impl std::fmt::Display) -> String {
-        format!("raftsman {words}{}", self.connect.as_flag())
+    fn suggested_command(&self, words: impl std::fmt::Display) -> String {
+        format!("raftsman {words}{}", self.connect.addr_flag())
     }
 }
 
 /// Runs the command in this process's arguments and returns its exit code.
 pub fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
-    if let Some(code) = crate::tasktracker::keep_if_told() {
+    if let Some(code) = crate::tasktracker::run_supervisor_if_requested() {
         return code;
     }
     #[cfg(target_os = "linux")]
-    if let Some(code) = first_process::look_after_the_others() {
+    if let Some(code) = first_process::run_if_pid_1() {
         return code;
     }
     let cli = match arguments::parse() {
@@ -229,20 +229,20 @@ pub fn main() -> ExitCode {
         crate::process::private::tighten_umask();
     }
     #[cfg(feature = "failpoints")]
-    let _until_the_end = failpoints::arm();
+    let _failpoints = failpoints::arm();
     #[cfg(feature = "planted-bugs")]
-    planted::tell();
+    planted::print_notice();
     let runtime = match crate::process::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
-            let _unheard = writeln!(io::stderr(), "error: {error}");
+            let _closed = writeln!(io::stderr(), "error: {error}");
             return ExitCode::from(2);
         }
     };
     let outcome = runtime.block_on(run(cli));
     // The last task that drops a JobTracker's databases closes them. This must finish before the process
     // exits, because RocksDB's exit handlers destroy state that closing needs, and the process would abort.
-    runtime.shutdown_timeout(TASKS_END_WITHIN);
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_broken_pipe() => ExitCode::SUCCESS,
@@ -261,7 +261,7 @@ pub fn command() -> clap::Command {
     Cli::command()
 }
 
-async fn run(cli: Cli) -> Outcome {
+async fn run(cli: Cli) -> CommandResult {
     let global = cli.global;
     match cli.command {
         // These commands handle signals themselves.
@@ -305,7 +305,7 @@ async fn run(cli: Cli) -> Outcome {
     }
 }
 
-async fn interruptible(running: impl Future<Output = Outcome>) -> Outcome {
+async fn interruptible(running: impl Future<Output = CommandResult>) -> CommandResult {
     tokio::select! {
         // Poll the command first, so that one with its own Ctrl-C handler can print its message.
         biased;
@@ -314,7 +314,7 @@ async fn interruptible(running: impl Future<Output = Outcome>) -> Outcome {
     }
 }
 
-fn completions(shell: clap_complete::Shell) -> Outcome {
+fn completions(shell: clap_complete::Shell) -> CommandResult {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "raftsman", &mut script);
     Ok(io::stdout().write_all(&script)?)
@@ -325,12 +325,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_holds_together() {
+    fn command_definition_is_consistent() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn verbs_have_their_aliases_and_short_forms() {
+    fn aliases_and_abbreviations_parse() {
         let lines = [
             "raftsman jobs ls",
             "raftsman job describe 42.0",
@@ -380,30 +380,30 @@ mod tests {
     }
 
     /// Calls `visit` for each flag that takes a value, with the path of its subcommand.
-    fn each_flag(command: &clap::Command, path: &[String], look: &mut impl FnMut(&[String], &clap::Arg)) {
+    fn each_flag(command: &clap::Command, path: &[String], visit: &mut impl FnMut(&[String], &clap::Arg)) {
         for arg in
             command.get_arguments().filter(|arg| arg.get_long().is_some() && arg.get_action().takes_values())
         {
-            look(path, arg);
+            visit(path, arg);
         }
-        for verb in command.get_subcommands() {
-            each_flag(verb, &[path, &[verb.get_name().to_owned()]].concat(), look);
+        for subcommand in command.get_subcommands() {
+            each_flag(subcommand, &[path, &[subcommand.get_name().to_owned()]].concat(), visit);
         }
     }
 
     /// Returns whether a subcommand rejects this value of a flag. Errors about other missing arguments do not
     /// count.
-    fn refuses(path: &[String], arg: &clap::Arg, value: &str) -> bool {
+    fn rejects(path: &[String], arg: &clap::Arg, value: &str) -> bool {
         let flag = format!("--{}={value}", arg.get_long().expect("the argument has a long name"));
         let line = ["raftsman".to_owned()].into_iter().chain(path.iter().cloned()).chain([flag]);
-        let refused = command().try_get_matches_from(line).err();
+        let rejected = command().try_get_matches_from(line).err();
         let kinds = [clap::error::ErrorKind::InvalidValue, clap::error::ErrorKind::ValueValidation];
-        refused.is_some_and(|error| kinds.contains(&error.kind()))
+        rejected.is_some_and(|error| kinds.contains(&error.kind()))
     }
 
     #[test]
-    fn what_the_product_prints_is_taken_back_as_it_is_printed() {
-        let (mut tried, mut refused) = (0, Vec::new());
+    fn enum_values_are_accepted_as_they_are_printed() {
+        let (mut tried, mut rejected) = (0, Vec::new());
         each_flag(&command(), &[], &mut |path, arg| {
             for value in arg
                 .get_possible_values()
@@ -415,19 +415,19 @@ mod tests {
                 // `real_time`.
                 let snake = value.get_name().replace('-', "_");
                 for printed in [snake.to_uppercase(), snake] {
-                    if refuses(path, arg, &printed) {
-                        refused.push(format!("{} {} {printed}", path.join(" "), arg.get_id()));
+                    if rejects(path, arg, &printed) {
+                        rejected.push(format!("{} {} {printed}", path.join(" "), arg.get_id()));
                     }
                 }
             }
         });
         assert!(tried > 60, "only {tried} values were found");
-        assert_eq!(refused, [""; 0]);
+        assert_eq!(rejected, [""; 0]);
     }
 
     #[test]
-    fn every_time_and_every_span_is_read_as_people_write_them() {
-        let (mut tried, mut refused) = (0, Vec::new());
+    fn time_and_duration_flags_accept_common_formats() {
+        let (mut tried, mut rejected) = (0, Vec::new());
         each_flag(&command(), &[], &mut |path, arg| {
             let name =
                 arg.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default();
@@ -437,32 +437,32 @@ mod tests {
                 _ => &[],
             };
             tried += values.len();
-            let wrong = values.iter().filter(|value| refuses(path, arg, value));
-            refused.extend(wrong.map(|value| format!("{} {} {value}", path.join(" "), arg.get_id())));
+            let wrong = values.iter().filter(|value| rejects(path, arg, value));
+            rejected.extend(wrong.map(|value| format!("{} {} {value}", path.join(" "), arg.get_id())));
         });
         assert!(tried > 100, "only {tried} values were tried");
-        assert_eq!(refused, [""; 0]);
+        assert_eq!(rejected, [""; 0]);
     }
 
     #[test]
-    fn every_command_says_what_it_does() {
-        fn silent(command: &clap::Command, path: &str, found: &mut Vec<String>) {
+    fn every_command_and_argument_has_help() {
+        fn find_undocumented(command: &clap::Command, path: &str, found: &mut Vec<String>) {
             let path = format!("{path} {}", command.get_name());
             if command.get_about().is_none() {
                 found.push(path.clone());
             }
-            let mute = command.get_arguments().filter(|arg| arg.get_help().is_none());
-            found.extend(mute.map(|arg| format!("{path} {}", arg.get_id())));
-            command.get_subcommands().for_each(|inner| silent(inner, &path, found));
+            let undocumented = command.get_arguments().filter(|arg| arg.get_help().is_none());
+            found.extend(undocumented.map(|arg| format!("{path} {}", arg.get_id())));
+            command.get_subcommands().for_each(|inner| find_undocumented(inner, &path, found));
         }
         let mut found = Vec::new();
-        silent(&Cli::command(), "", &mut found);
+        find_undocumented(&Cli::command(), "", &mut found);
         // The possible values of the `completions` argument document it.
         assert_eq!(found, [" raftsman completions shell"]);
     }
 
     #[test]
-    fn completions_know_the_nouns() {
+    fn completions_include_subcommands_and_flags() {
         let mut script = Vec::new();
         clap_complete::generate(clap_complete::Shell::Bash, &mut Cli::command(), "raftsman", &mut script);
         let script = String::from_utf8(script).unwrap();

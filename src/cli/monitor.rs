@@ -2,17 +2,17 @@
 
 use clap::{Subcommand, ValueEnum};
 
-use super::Global;
+use super::GlobalOptions;
 use super::connect::monitor;
-use super::failure::{Failure, Outcome};
-use super::json::{self, Shown};
+use super::failure::{CommandResult, Failure};
+use super::json::{self, JsonObject};
 use super::output::{Column, Row, Shape, column};
-use super::span::instant;
+use super::span::parse_timestamp;
 use crate::domain::{Millis, Timestamp};
 use crate::wire::{duration, pb, timestamp};
 
 /// The maximum number of bars in a sparkline.
-const DRAWN_MAX: usize = 60;
+const SPARKLINE_BARS_MAX: usize = 60;
 /// The bars of a sparkline, from zero to the maximum of the series.
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -20,11 +20,11 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 #[derive(Debug, clap::Args)]
 pub(super) struct MonitorCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Show each node group's queue sizes, counters and latency percentiles for the last minute
     ///
     /// Examples:
@@ -89,7 +89,7 @@ struct Series {
         default_value_t,
         value_name = "SCOPE"
     )]
-    of: Of,
+    of: Scope,
     /// Only this node group
     #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
@@ -100,10 +100,10 @@ struct Series {
     #[arg(long, default_value = "3h", value_name = "DURATION", conflicts_with = "from")]
     last: Millis,
     /// Start time, instead of --last
-    #[arg(long, value_name = "TIME", value_parser = instant)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     from: Option<Timestamp>,
     /// End time. Default: now
-    #[arg(long, value_name = "TIME", value_parser = instant)]
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     to: Option<Timestamp>,
     /// Time covered by each point, in whole minutes
     #[arg(long, default_value = "1m", value_name = "DURATION")]
@@ -111,7 +111,7 @@ struct Series {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum Of {
+enum Scope {
     /// Node groups, as counted by the leader
     #[default]
     Group,
@@ -153,25 +153,25 @@ const SLOW_COLUMNS: [Column; 10] = [
 ];
 
 impl MonitorCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Show { node_group } => show(node_group.unwrap_or_default(), global).await,
-            Verb::Series(series) => series.run(global).await,
-            Verb::Slow { last, limit } => slow(last, limit, global).await,
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Show { node_group } => show(node_group.unwrap_or_default(), global).await,
+            Subcommands::Series(series) => series.run(global).await,
+            Subcommands::Slow { last, limit } => slow(last, limit, global).await,
         }
     }
 }
 
-async fn show(node_group: String, global: &Global) -> Outcome {
+async fn show(node_group: String, global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let request = pb::ListGroupStatsRequest { node_group, ..Default::default() };
     let call = async |via, request| monitor(via).list_group_stats(request).await;
-    let told = client.read(request, call).await.map_err(Failure::from)?;
-    let rows: Vec<_> = told.groups.iter().map(group_row).collect();
+    let response = client.read(request, call).await.map_err(Failure::from)?;
+    let rows: Vec<_> = response.groups.iter().map(group_row).collect();
     Ok(global.output().print(Shape::Many, &GROUP_COLUMNS, &rows)?)
 }
 
-fn group_row(group: &pb::GroupStats) -> Row<Shown> {
+fn group_row(group: &pb::GroupStats) -> Row<JsonObject> {
     let span =
         |span: Option<prost_types::Duration>| span.map_or(String::new(), |it| json::millis(it).to_string());
     let pair = |of: &Option<pb::Quantiles>| {
@@ -194,49 +194,49 @@ fn group_row(group: &pb::GroupStats) -> Row<Shown> {
             pair(&group.wait),
             pair(&group.run),
         ],
-        json: json::shown(group),
+        json: json::to_json(group),
     }
 }
 
-async fn slow(last: Millis, limit: usize, global: &Global) -> Outcome {
+async fn slow(last: Millis, limit: usize, global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let request = pb::ListSlowEntriesRequest { last: Some(duration(last)) };
     let call = async |via, request| monitor(via).list_slow_entries(request).await;
-    let told = client.read(request, call).await.map_err(Failure::from)?;
-    let rows: Vec<_> = told.entries.iter().take(limit).map(slow_row).collect();
+    let response = client.read(request, call).await.map_err(Failure::from)?;
+    let rows: Vec<_> = response.entries.iter().take(limit).map(slow_row).collect();
     Ok(global.output().print(Shape::Many, &SLOW_COLUMNS, &rows)?)
 }
 
-fn slow_row(entry: &pb::SlowEntry) -> Row<Shown> {
-    let spans = [entry.took, entry.queue, entry.disk, entry.peers, entry.room, entry.apply, entry.answer];
+fn slow_row(entry: &pb::SlowEntry) -> Row<JsonObject> {
+    let phases = [entry.took, entry.queue, entry.disk, entry.peers, entry.room, entry.apply, entry.answer];
     let longest = match entry.longest.as_str() {
         "room" => "FLUSH".to_owned(),
         "answer" => "RESPOND".to_owned(),
         phase => phase.to_uppercase(),
     };
     let mut cells = vec![json::time(entry.time), entry.commands.to_string(), longest];
-    cells.extend(spans.map(|span| {
+    cells.extend(phases.map(|span| {
         let span = span.unwrap_or_default();
         format!("{:.1}", span.seconds as f64 * 1e3 + f64::from(span.nanos) / 1e6)
     }));
-    Row { id: entry.index.to_string(), cells, json: json::shown(entry) }
+    Row { id: entry.index.to_string(), cells, json: json::to_json(entry) }
 }
 
 impl Series {
-    async fn run(self, global: &Global) -> Outcome {
+    async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let request = self.request();
         let call = async |via, request| monitor(via).query_series(request).await;
-        let told = client.read(request, call).await.map_err(Failure::from)?;
-        let rows: Vec<_> = told.series.iter().map(series_row).collect();
+        let response = client.read(request, call).await.map_err(Failure::from)?;
+        let rows: Vec<_> = response.series.iter().map(series_row).collect();
         Ok(global.output().print(Shape::Many, &SERIES_COLUMNS, &rows)?)
     }
 
     fn request(self) -> pb::QuerySeriesRequest {
         let scope = match self.of {
-            Of::Group => pb::SeriesScope::NodeGroup,
-            Of::Tasktracker => pb::SeriesScope::Tasktracker,
-            Of::Jobtracker => pb::SeriesScope::Jobtracker,
+            Scope::Group => pb::SeriesScope::NodeGroup,
+            Scope::Tasktracker => pb::SeriesScope::Tasktracker,
+            Scope::Jobtracker => pb::SeriesScope::Jobtracker,
         };
         // Without --to, the range ends at the cluster's current time, but its start is computed from the
         // local clock.
@@ -257,7 +257,7 @@ impl Series {
     }
 }
 
-fn series_row(series: &pb::Series) -> Row<Shown> {
+fn series_row(series: &pb::Series) -> Row<JsonObject> {
     let values: Vec<u64> = series.points.iter().map(|point| point.value).collect();
     let sum = if series.unit == "count" { values.iter().sum::<u64>().to_string() } else { String::new() };
     let shown = |value: Option<&u64>| value.map_or(String::new(), u64::to_string);
@@ -269,23 +269,23 @@ fn series_row(series: &pb::Series) -> Row<Shown> {
             sum,
             shown(values.iter().max()),
             shown(values.last()),
-            drawn(&values),
+            sparkline(&values),
         ],
-        json: json::shown(series),
+        json: json::to_json(series),
     }
 }
 
 /// Draws a sparkline with one bar per point. If there are too many points, each bar shows the maximum of
 /// several.
-fn drawn(values: &[u64]) -> String {
+fn sparkline(values: &[u64]) -> String {
     let most = values.iter().max().copied().unwrap_or(0).max(1);
-    let together = values.len().div_ceil(DRAWN_MAX).max(1);
+    let points_per_bar = values.len().div_ceil(SPARKLINE_BARS_MAX).max(1);
     let bar = |values: &[u64]| {
         let value = values.iter().max().copied().unwrap_or(0);
         let height = u128::from(value) * (BARS.len() as u128 - 1) / u128::from(most);
         BARS[usize::try_from(height).unwrap_or(0)]
     };
-    values.chunks(together).map(bar).collect()
+    values.chunks(points_per_bar).map(bar).collect()
 }
 
 #[cfg(test)]
@@ -293,12 +293,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_series_is_drawn_from_nothing_to_its_greatest() {
-        assert_eq!(drawn(&[]), "");
-        assert_eq!(drawn(&[0, 0]), "▁▁");
-        assert_eq!(drawn(&[0, 1, 7, 14]), "▁▁▄█");
-        assert_eq!(drawn(&[u64::MAX, 0]), "█▁");
+    fn sparkline_scales_from_zero_to_the_maximum() {
+        assert_eq!(sparkline(&[]), "");
+        assert_eq!(sparkline(&[0, 0]), "▁▁");
+        assert_eq!(sparkline(&[0, 1, 7, 14]), "▁▁▄█");
+        assert_eq!(sparkline(&[u64::MAX, 0]), "█▁");
         let many: Vec<u64> = (0..600).collect();
-        assert_eq!(drawn(&many).chars().count(), DRAWN_MAX);
+        assert_eq!(sparkline(&many).chars().count(), SPARKLINE_BARS_MAX);
     }
 }

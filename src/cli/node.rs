@@ -2,31 +2,31 @@
 
 use clap::{Subcommand, ValueEnum};
 
-use super::Global;
+use super::GlobalOptions;
 #[cfg(feature = "server")]
 use super::check::Check;
 use super::connect::{monitor, nodes};
-use super::failure::{Failure, Outcome};
-use super::json::{self, Shown};
+use super::failure::{CommandResult, Failure};
+use super::json::{self, JsonObject};
 use super::log_level::LogLevel;
 use super::output::{Column, Format, Row, Shape, column, wide};
 use super::page::{Limit, page_size, wants_more};
-use super::span::{When, between};
+use super::span::{TimeBound, time_range};
 use crate::wire::json::Json;
 use crate::wire::pb;
 
 /// The maximum page size that the cluster allows.
-const PAGE: i32 = 1_000;
+const PAGE_SIZE: i32 = 1_000;
 
 /// Inspect nodes: JobTrackers, TaskTrackers and JobClients that receive feedback
 #[derive(Debug, clap::Args)]
 pub(super) struct NodeCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// List nodes and their connection state
     ///
     /// Examples:
@@ -95,10 +95,10 @@ struct History {
     went: bool,
     /// Only events at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
-    since: Option<When>,
+    since: Option<TimeBound>,
     /// Only events before this time
     #[arg(long, value_name = "TIME")]
-    until: Option<When>,
+    until: Option<TimeBound>,
     #[command(flatten)]
     limit: Limit,
 }
@@ -114,15 +114,15 @@ const HISTORY_COLUMNS: [Column; 7] = [
 ];
 
 impl History {
-    async fn run(self, global: &Global) -> Outcome {
+    async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let limit = self.limit.wanted();
+        let limit = self.limit.rows_to_request();
         let mut request = pb::ListNodeEventsRequest {
             r#type: self.node_type.map_or(pb::NodeType::Unspecified, Into::into).into(),
             node_group: self.node_group.unwrap_or_default(),
             identity: self.identity.unwrap_or_default(),
             online: (self.came || self.went).then_some(self.came),
-            time: between(self.since, self.until)?,
+            time: time_range(self.since, self.until)?,
             page_size: page_size(limit, 0),
             ..Default::default()
         };
@@ -137,13 +137,13 @@ impl History {
             request.page_size = page_size(limit, rows.len());
             request.page_token = page.next_page_token;
         }
-        self.limit.cut(&mut rows);
+        self.limit.truncate(&mut rows);
         Ok(global.output().print(Shape::Many, &HISTORY_COLUMNS, &rows)?)
     }
 }
 
-fn event_row(event: &pb::NodeEvent) -> Row<Shown> {
-    let reason = json::word(event.offline_reason().as_str_name(), "OFFLINE_REASON_");
+fn event_row(event: &pb::NodeEvent) -> Row<JsonObject> {
+    let reason = json::enum_name(event.offline_reason().as_str_name(), "OFFLINE_REASON_");
     Row {
         id: event.identity.clone(),
         cells: vec![
@@ -155,7 +155,7 @@ fn event_row(event: &pb::NodeEvent) -> Row<Shown> {
             reason.to_lowercase(),
             event.id.clone(),
         ],
-        json: json::shown(event),
+        json: json::to_json(event),
     }
 }
 
@@ -206,33 +206,33 @@ const COLUMNS: [Column; 10] = [
 ];
 
 impl NodeCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::List(list) => list.run(global).await,
-            Verb::History(history) => history.run(global).await,
-            Verb::Info { name, node_group } => {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::List(list) => list.run(global).await,
+            Subcommands::History(history) => history.run(global).await,
+            Subcommands::Info { name, node_group } => {
                 info(name.unwrap_or_default(), node_group.unwrap_or_default(), global).await
             }
             #[cfg(feature = "server")]
-            Verb::Check(check) => check.run(global).await,
-            Verb::LogLevel(level) => level.run(global).await,
+            Subcommands::Check(check) => check.run(global).await,
+            Subcommands::LogLevel(level) => level.run(global).await,
         }
     }
 }
 
 impl List {
     /// Restricts the list to TaskTrackers, for `tasktracker list`.
-    pub(super) fn of_tasktrackers(self) -> List {
+    pub(super) fn only_tasktrackers(self) -> List {
         List { node_type: Some(NodeType::Tasktracker), ..self }
     }
 
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let mut request = pb::ListNodesRequest {
             r#type: self.node_type.map_or(pb::NodeType::Unspecified, Into::into).into(),
             node_group: self.node_group.unwrap_or_default(),
             online_only: self.online,
-            page_size: PAGE,
+            page_size: PAGE_SIZE,
             ..Default::default()
         };
         let mut rows = Vec::new();
@@ -251,31 +251,31 @@ impl List {
 
 const INFO_COLUMNS: [Column; 2] = [column("FIELD"), column("VALUE")];
 
-async fn info(identity: String, node_group: String, global: &Global) -> Outcome {
+async fn info(identity: String, node_group: String, global: &GlobalOptions) -> CommandResult {
     let client = global.connect.client().await?;
     let request = pb::GetProcessRequest { identity, node_group };
     let call = async |via, request| monitor(via).get_process(request).await;
-    let told = client.read(request, call).await.map_err(Failure::from)?;
-    let process = told.process.unwrap_or_default();
-    let json = json::shown(&process);
+    let response = client.read(request, call).await.map_err(Failure::from)?;
+    let process = response.process.unwrap_or_default();
+    let json = json::to_json(&process);
     let output = global.output();
     if !matches!(output.format, Format::Table | Format::Wide) {
         let row = Row { id: process.identity.clone(), cells: Vec::new(), json };
         return Ok(output.print(Shape::One, &INFO_COLUMNS, &[row])?);
     }
     // The table omits unknown values, as the JSON does.
-    let line = |(what, value): (&String, &Json)| {
+    let line = |(field, value): (&String, &Json)| {
         let text = match value {
             Json::Plain(serde_json::Value::String(text)) => text.clone(),
             value => value.to_string(),
         };
-        Row { id: what.clone(), cells: vec![what.clone(), text], json: value.clone() }
+        Row { id: field.clone(), cells: vec![field.clone(), text], json: value.clone() }
     };
     let rows: Vec<_> = json.members().map(line).collect();
     Ok(output.print(Shape::Many, &INFO_COLUMNS, &rows)?)
 }
 
-fn row(node: &pb::Node) -> Row<Shown> {
+fn row(node: &pb::Node) -> Row<JsonObject> {
     let is_tasktracker = node.r#type() == pb::NodeType::Tasktracker;
     let executing =
         if is_tasktracker { format!("{}/{}", node.executing, node.capacity) } else { String::new() };
@@ -294,7 +294,7 @@ fn row(node: &pb::Node) -> Row<Shown> {
             kinds,
             node.version.clone(),
         ],
-        json: json::shown(node),
+        json: json::to_json(node),
     }
 }
 

@@ -86,7 +86,7 @@ impl Output {
             Format::Wide => self.table(columns, rows, true),
             Format::Json => json(shape, rows),
             Format::Jsonl => {
-                rows.iter().map(|row| serde_json::to_string(&row.json).expect(WRITABLE) + "\n").collect()
+                rows.iter().map(|row| serde_json::to_string(&row.json).expect(SERIALIZABLE) + "\n").collect()
             }
             Format::Id => rows.iter().map(|row| format!("{}\n", row.id)).collect(),
         }
@@ -108,7 +108,7 @@ impl Output {
 }
 
 /// The reason why serializing a row cannot fail.
-const WRITABLE: &str = "all map keys are strings";
+const SERIALIZABLE: &str = "all map keys are strings";
 
 fn json<Json: Serialize>(shape: Shape, rows: &[Row<Json>]) -> String {
     let all: Vec<&Json> = rows.iter().map(|row| &row.json).collect();
@@ -116,12 +116,12 @@ fn json<Json: Serialize>(shape: Shape, rows: &[Row<Json>]) -> String {
         (Shape::One, [one]) => serde_json::to_string_pretty(one),
         (Shape::One | Shape::Many, _) => serde_json::to_string_pretty(&all),
     };
-    text.expect(WRITABLE) + "\n"
+    text.expect(SERIALIZABLE) + "\n"
 }
 
 /// Prints a line to stdout, for commands that do not print rows.
 #[cfg(feature = "server")]
-pub(super) fn tell(text: impl std::fmt::Display) -> io::Result<()> {
+pub(super) fn print_stdout(text: impl std::fmt::Display) -> io::Result<()> {
     writeln!(io::stdout(), "{text}")
 }
 
@@ -133,14 +133,14 @@ pub(super) fn write_raw(bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Prints a human-readable message to stderr, with tokens redacted.
-pub(super) fn say(text: impl std::fmt::Display) {
+pub(super) fn print_stderr(text: impl std::fmt::Display) {
     // If stderr is closed, there is nowhere to report the error.
-    let _unheard = writeln!(io::stderr(), "{}", redact_tokens(&text.to_string()));
+    let _closed = writeln!(io::stderr(), "{}", redact_tokens(&text.to_string()));
 }
 
 /// Prints a warning to stderr. Warnings never change the exit code.
 pub(super) fn warn(text: impl std::fmt::Display) {
-    say(format_args!("warning: {text}"));
+    print_stderr(format_args!("warning: {text}"));
 }
 
 #[cfg(test)]

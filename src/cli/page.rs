@@ -1,11 +1,11 @@
 //! Pagination for list commands: the `--limit` and `--all` flags, page sizes and the truncation notice.
 
-use super::output::{Row, say};
+use super::output::{Row, print_stderr};
 
 /// The maximum page size that the cluster allows.
 const PAGE_MAX: usize = 1_000;
 /// The number of rows shown without `--limit` or `--all`.
-const SHOWN: usize = 50;
+const LIMIT_DEFAULT: usize = 50;
 
 /// The flags that limit the length of a list.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -26,15 +26,17 @@ impl Limit {
 
     /// Returns the number of rows to request, or 0 for all. Without an explicit limit, one extra row is
     /// requested to detect truncation.
-    pub(super) fn wanted(&self) -> usize {
-        if self.all { 0 } else { self.limit.unwrap_or(SHOWN + 1) }
+    pub(super) fn rows_to_request(&self) -> usize {
+        if self.all { 0 } else { self.limit.unwrap_or(LIMIT_DEFAULT + 1) }
     }
 
     /// Truncates `rows` to the default limit, and prints a notice if it removes any.
-    pub(super) fn cut<Json>(&self, rows: &mut Vec<Row<Json>>) {
-        if !self.all && self.limit.is_none() && rows.len() > SHOWN {
-            rows.truncate(SHOWN);
-            say(format_args!("showing only {SHOWN} rows; use --all or -n COUNT to see more"));
+    pub(super) fn truncate<Json>(&self, rows: &mut Vec<Row<Json>>) {
+        if !self.all && self.limit.is_none() && rows.len() > LIMIT_DEFAULT {
+            rows.truncate(LIMIT_DEFAULT);
+            print_stderr(format_args!(
+                "showing only {LIMIT_DEFAULT} rows; use --all or -n COUNT to see more"
+            ));
         }
     }
 }
@@ -55,24 +57,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_are_asked_for_until_the_limit_or_the_end() {
+    fn pages_are_requested_until_the_limit_or_the_end() {
         assert_eq!((page_size(50, 0), page_size(0, 7), page_size(2_500, 2_000)), (50, 1_000, 500));
         assert!(wants_more(0, 1_000, "more") && wants_more(2_500, 2_000, "more"));
         assert!(!wants_more(50, 50, "more") && !wants_more(0, 1_000, ""));
     }
 
     #[test]
-    fn who_names_no_number_sees_fifty_and_whoever_does_sees_that_many() {
-        let shown = |limit: &Limit, there: usize| {
-            let wanted = if limit.wanted() == 0 { there } else { there.min(limit.wanted()) };
+    fn default_limit_is_fifty_and_an_explicit_limit_overrides_it() {
+        let shown = |limit: &Limit, available: usize| {
+            let requested =
+                if limit.rows_to_request() == 0 { available } else { available.min(limit.rows_to_request()) };
             let row = |_| Row { id: String::new(), cells: Vec::new(), json: serde_json::Value::Null };
-            let mut rows: Vec<Row> = (0..wanted).map(row).collect();
-            limit.cut(&mut rows);
+            let mut rows: Vec<Row> = (0..requested).map(row).collect();
+            limit.truncate(&mut rows);
             rows.len()
         };
         let limit = |limit, all| Limit { limit, all };
-        assert_eq!([50, 51, 70].map(|there| shown(&limit(None, false), there)), [50, 50, 50]);
-        assert_eq!([Some(60), Some(0)].map(|asked| shown(&limit(asked, false), 70)), [60, 70]);
+        assert_eq!([50, 51, 70].map(|available| shown(&limit(None, false), available)), [50, 50, 50]);
+        assert_eq!([Some(60), Some(0)].map(|count| shown(&limit(count, false), 70)), [60, 70]);
         assert_eq!(shown(&limit(None, true), 70), 70);
     }
 }

@@ -4,16 +4,16 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use super::failure::Outcome;
-use super::output::say;
-use crate::planted::{ALL, Planting, chosen};
+use super::failure::CommandResult;
+use super::output::print_stderr;
+use crate::planted::{ALL, BugInfo, chosen};
 
-pub(super) fn list() -> Outcome {
+pub(super) fn list() -> CommandResult {
     let mut out = io::stdout().lock();
-    for Planting { name, promise, lts, lane, checker, breaks, .. } in ALL {
+    for BugInfo { name, guarantee, lts, suite, checker, description, .. } in ALL {
         let lts: Vec<&str> = lts.split_whitespace().collect();
         let line = json!({
-            "name": name, "promise": promise, "lts": lts, "lane": lane.as_str(), "checker": checker, "breaks": breaks,
+            "name": name, "promise": guarantee, "lts": lts, "lane": suite.as_str(), "checker": checker, "breaks": description,
         });
         writeln!(out, "{line}")?;
     }
@@ -21,9 +21,9 @@ pub(super) fn list() -> Outcome {
 }
 
 /// Prints a notice at startup, so that this process cannot be mistaken for a production build.
-pub(super) fn tell() {
+pub(super) fn print_notice() {
     match chosen() {
-        Some(planting) => say(format!("PLANTED BUG {}: {}", planting.name, planting.breaks)),
-        None => say("this build supports planted bugs; none is enabled in this process"),
+        Some(planting) => print_stderr(format!("PLANTED BUG {}: {}", planting.name, planting.description)),
+        None => print_stderr("this build supports planted bugs; none is enabled in this process"),
     }
 }

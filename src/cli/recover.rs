@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use serde_json::json;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
 use super::fencing_floor::FencingFloor;
-use super::output::{Row, Shape, column, say};
+use super::output::{Row, Shape, column, print_stderr};
 use crate::domain::{Clock, SystemClock};
-use crate::jobtracker::backup::{Lost, RecoverError, Recovery};
+use crate::jobtracker::backup::{RecoverError, Recovery, RecoveryImpact};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Recover {
@@ -25,18 +25,18 @@ pub(super) struct Recover {
 }
 
 impl Recover {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let data_dir = self.data_dir.display().to_string();
-        let found = match Recovery::of(&self.data_dir).await {
-            Err(lives @ RecoverError::MajorityLives { .. }) => {
-                return Err(Failure::Conflict(lives.to_string()));
+        let recovery = match Recovery::prepare(&self.data_dir).await {
+            Err(error @ RecoverError::MajorityAvailable { .. }) => {
+                return Err(Failure::Conflict(error.to_string()));
             }
-            found => found.with_context(|| format!("cannot recover from {data_dir}"))?,
+            recovery => recovery.with_context(|| format!("cannot recover from {data_dir}"))?,
         };
-        let lost = found.lost();
-        say(warning(&lost, found.damage()));
+        let lost = recovery.impact();
+        print_stderr(warning(&lost, recovery.damage()));
         let Some(typed) = self.yes else {
-            say(format_args!(
+            print_stderr(format_args!(
                 "nothing was changed; to recover, run: raftsman cluster recover --data-dir \
                  {data_dir} --yes {}",
                 lost.cluster_id
@@ -47,41 +47,44 @@ impl Recover {
             let problem = format!("is {typed:?}, but the node belongs to cluster {}", lost.cluster_id);
             return Err(Failure::usage("--yes", problem));
         }
-        let cluster_id = found
+        let cluster_id = recovery
             .begin(self.floor.at(SystemClock.wall()))
             .await
             .context("the recovery did not complete; run the command again")?;
-        say(format_args!("start {} now, then add other nodes with empty data directories", lost.node));
+        print_stderr(format_args!(
+            "start {} now, then add other nodes with empty data directories",
+            lost.node
+        ));
         print(global, &lost, &cluster_id)
     }
 }
 
-fn warning(lost: &Lost, damage: Option<&str>) -> String {
-    let has = format!(
+fn warning(lost: &RecoveryImpact, damage: Option<&str>) -> String {
+    let summary = format!(
         "{} has the data of cluster {} up to log index {}, written at {}",
         lost.node, lost.cluster_id, lost.last_index, lost.time
     );
     let others = lost.others.join(", ");
-    let has = match damage {
+    let summary = match damage {
         Some(damage) => {
-            format!("{has}. Its files are damaged ({damage}), and any later entries are unreadable")
+            format!("{summary}. Its files are damaged ({damage}), and any later entries are unreadable")
         }
         None if others.is_empty() => {
-            return format!("{has}. It is the only node and can be started without recovery.");
+            return format!("{summary}. It is the only node and can be started without recovery.");
         }
-        None => has,
+        None => summary,
     };
     if others.is_empty() {
-        return format!("{has}.");
+        return format!("{summary}.");
     }
     format!(
-        "{has}. Later changes that only the other nodes acknowledged will be lost, and running \
+        "{summary}. Later changes that only the other nodes acknowledged will be lost, and running \
          jobs may run twice.\nNever start {others} with the old data again: empty the data \
          directories before you reuse those hosts."
     )
 }
 
-fn print(global: &Global, lost: &Lost, cluster_id: &str) -> Outcome {
+fn print(global: &GlobalOptions, lost: &RecoveryImpact, cluster_id: &str) -> CommandResult {
     let cells = vec![
         lost.node.clone(),
         lost.last_index.to_string(),

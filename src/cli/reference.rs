@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::{Command, CommandFactory};
 
-use super::{ABOUT_EXIT_CODES, Cli};
+use super::{Cli, EXIT_CODES_HELP};
 
 fn page() -> String {
     let mut page = String::from(
@@ -23,18 +23,19 @@ fn page() -> String {
          parser could not recover the exact bytes (a 28-digit number, whitespace, invalid UTF-8), `payload_base64` or\n\
          `result_base64` contains them. `--raw` writes only the bytes.\n\n",
     );
-    writeln!(page, "```text\n{ABOUT_EXIT_CODES}\n```").expect("writing to a String cannot fail");
+    writeln!(page, "```text\n{EXIT_CODES_HELP}\n```").expect("writing to a String cannot fail");
     let mut command = Cli::command();
     command.build();
     describe(&mut page, &command, "");
     page
 }
 
-fn describe(page: &mut String, command: &Command, above: &str) {
-    let path = format!("{above} {}", command.get_name()).trim().to_owned();
+fn describe(page: &mut String, command: &Command, parent: &str) {
+    let path = format!("{parent} {}", command.get_name()).trim().to_owned();
     // Global flags are documented once, under the top-level command.
-    let told_above = |arg: &clap::Arg| !above.is_empty() && (arg.is_global_set() || arg.get_id() == "help");
-    let once = command.clone().mut_args(|arg| if told_above(&arg) { arg.hide(true) } else { arg });
+    let is_inherited =
+        |arg: &clap::Arg| !parent.is_empty() && (arg.is_global_set() || arg.get_id() == "help");
+    let once = command.clone().mut_args(|arg| if is_inherited(&arg) { arg.hide(true) } else { arg });
     // A fixed width, so that the page does not depend on a terminal.
     let help = once.term_width(100).render_long_help().to_string();
     let help: String = help.lines().map(|line| format!("{}\n", line.trim_end())).collect();
@@ -46,6 +47,6 @@ fn describe(page: &mut String, command: &Command, above: &str) {
 }
 
 #[test]
-fn the_page_of_the_command_line_is_fresh() {
+fn cli_reference_is_up_to_date() {
     expect_test::expect_file!["../../docs/reference/cli.md"].assert_eq(&page());
 }

@@ -11,14 +11,16 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
 use super::fencing_floor::FencingFloor;
 use super::jobtracker::Settings;
-use super::output::{Column, Format, Row, Shape, column, say, write_raw};
+use super::output::{Column, Format, Row, Shape, column, print_stderr, write_raw};
 use crate::client::ClientError;
 use crate::domain::{Clock, SystemClock};
-use crate::jobtracker::backup::{self, Due, DueCounts, FileError, Missed, Summary, Was};
+use crate::jobtracker::backup::{
+    self, MissedPolicy, OverdueCounts, OverdueItem, SnapshotFileError, SnapshotState, SnapshotSummary,
+};
 use crate::wire::pb;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 
@@ -26,11 +28,11 @@ use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 #[derive(Debug, clap::Args)]
 pub(super) struct SnapshotCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Save all jobs, results, logs, limits and tokens to a file while the cluster runs
     ///
     /// Any JobTracker can serve the snapshot. The file appears only after it is complete and
@@ -104,30 +106,30 @@ enum MissedRuns {
     List,
 }
 
-const FACTS: [Column; 2] = [column("FIELD"), column("VALUE")];
-const DUE: [Column; 4] = [column("ID"), column("NODE_GROUP"), column("DUE"), column("STATE")];
+const SUMMARY_COLUMNS: [Column; 2] = [column("FIELD"), column("VALUE")];
+const DUE_COLUMNS: [Column; 4] = [column("ID"), column("NODE_GROUP"), column("DUE"), column("STATE")];
 
 impl SnapshotCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Save { file, stale } => save(global, &file, stale).await,
-            Verb::Inspect { file } => {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Save { file, stale } => save(global, &file, stale).await,
+            Subcommands::Inspect { file } => {
                 let found = inspect(file.clone()).await?;
                 show(global, &file, &found)
             }
-            Verb::Restore(restore) => restore.run(global).await,
+            Subcommands::Restore(restore) => restore.run(global).await,
         }
     }
 }
 
-async fn save(global: &Global, file: &Path, stale: bool) -> Outcome {
-    let refused = |status: tonic::Status| ClientError::Refused(status.into());
-    let mut client = ClusterServiceClient::new(global.connect.straight().await?);
+async fn save(global: &GlobalOptions, file: &Path, stale: bool) -> CommandResult {
+    let rejected = |status: tonic::Status| ClientError::Refused(status.into());
+    let mut client = ClusterServiceClient::new(global.connect.direct_channel().await?);
     let parts = client.save_snapshot(pb::SaveSnapshotRequest { stale }).await;
-    let mut parts = parts.map_err(refused)?.into_inner();
+    let mut parts = parts.map_err(rejected)?.into_inner();
     let progress = progress("{spinner} {binary_bytes} saved  {binary_bytes_per_sec}");
     if file == Path::new("-") {
-        while let Some(part) = parts.message().await.map_err(refused)? {
+        while let Some(part) = parts.message().await.map_err(rejected)? {
             write_raw(&part.data)?;
             progress.inc(part.data.len() as u64);
         }
@@ -135,9 +137,9 @@ async fn save(global: &Global, file: &Path, stale: bool) -> Outcome {
     }
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     // The temporary file is deleted unless it is persisted under its final name.
-    let unnamed = || NamedTempFile::with_prefix_in(".raftsman-snapshot-", folder);
-    let mut unfinished = unnamed().with_context(|| format!("cannot write {}", file.display()))?;
-    while let Some(part) = parts.message().await.map_err(refused)? {
+    let create_temporary = || NamedTempFile::with_prefix_in(".raftsman-snapshot-", folder);
+    let mut unfinished = create_temporary().with_context(|| format!("cannot write {}", file.display()))?;
+    while let Some(part) = parts.message().await.map_err(rejected)? {
         unfinished.write_all(&part.data)?;
         progress.inc(part.data.len() as u64);
     }
@@ -150,19 +152,21 @@ async fn save(global: &Global, file: &Path, stale: bool) -> Outcome {
 }
 
 /// Verifies the whole file on a blocking thread, so that Ctrl-C still works.
-async fn inspect(file: PathBuf) -> Result<Summary, Failure> {
+async fn inspect(file: PathBuf) -> Result<SnapshotSummary, Failure> {
     read(file, backup::inspect).await
 }
 
 async fn read<T: Send + 'static>(
     path: PathBuf,
-    read: impl FnOnce(File) -> Result<T, FileError> + Send + 'static,
+    read: impl FnOnce(File) -> Result<T, SnapshotFileError> + Send + 'static,
 ) -> Result<T, Failure> {
     let progress = progress("{spinner} verifying the snapshot");
     let named = path.display().to_string();
     let done = tokio::task::spawn_blocking(move || read(File::open(path)?)).await;
     progress.finish_and_clear();
-    Ok(done.context("snapshot verification panicked")?.with_context(|| format!("cannot read the snapshot {named}"))?)
+    Ok(done
+        .context("snapshot verification panicked")?
+        .with_context(|| format!("cannot read the snapshot {named}"))?)
 }
 
 fn progress(template: &str) -> ProgressBar {
@@ -172,7 +176,7 @@ fn progress(template: &str) -> ProgressBar {
     progress
 }
 
-fn show(global: &Global, file: &Path, found: &Summary) -> Outcome {
+fn show(global: &GlobalOptions, file: &Path, found: &SnapshotSummary) -> CommandResult {
     let bytes = std::fs::metadata(file)?.len();
     let (head, content) = (&found.head, &found.content);
     let json = json!({
@@ -216,48 +220,51 @@ fn show(global: &Global, file: &Path, found: &Summary) -> Outcome {
             ("periodic", queue.periodic),
         ];
         let counts = counts.iter().filter(|(_, count)| *count > 0);
-        let counts: Vec<String> = counts.map(|(what, count)| format!("{count} {what}")).collect();
+        let counts: Vec<String> = counts.map(|(label, count)| format!("{count} {label}")).collect();
         (format!("queue {group}"), counts.join(", "))
     }));
-    let row =
-        |(what, is): (String, String)| Row { id: what.clone(), cells: vec![what, is], json: json!(null) };
+    let row = |(label, value): (String, String)| Row {
+        id: label.clone(),
+        cells: vec![label, value],
+        json: json!(null),
+    };
     let rows: Vec<Row> = facts.into_iter().map(row).collect();
-    Ok(global.output().print(Shape::Many, &FACTS, &rows)?)
+    Ok(global.output().print(Shape::Many, &SUMMARY_COLUMNS, &rows)?)
 }
 
 impl Restore {
-    async fn run(self, global: &Global) -> Outcome {
+    async fn run(self, global: &GlobalOptions) -> CommandResult {
         let now = SystemClock.wall();
         let listed = self.missed == MissedRuns::List;
         let (found, counts, due) = read(self.file.clone(), move |file| {
             let mut due = Vec::new();
-            let tell = |one| {
+            let collect = |one| {
                 if listed {
                     due.push(one)
                 }
             };
-            backup::due(file, now, tell).map(|(found, counts)| (found, counts, due))
+            backup::scan_overdue(file, now, collect).map(|(found, counts)| (found, counts, due))
         })
         .await?;
         let missed = match self.missed {
             MissedRuns::List => {
                 let rows: Vec<Row> = due.iter().map(row).collect();
-                return Ok(global.output().print(Shape::Many, &DUE, &rows)?);
+                return Ok(global.output().print(Shape::Many, &DUE_COLUMNS, &rows)?);
             }
-            MissedRuns::Skip => Missed::Skip,
-            MissedRuns::RunOnce => Missed::RunLate,
+            MissedRuns::Skip => MissedPolicy::Skip,
+            MissedRuns::RunOnce => MissedPolicy::RunLate,
         };
         let options = self.settings.load()?.config.node_options(&super::jobtracker::host_name());
         let data_dir = options.data_dir.display().to_string();
-        say(format!(
+        print_stderr(format!(
             "snapshot of cluster {} as of {}: {}",
             found.head.cluster_id,
             found.head.time,
-            fate(&counts, missed)
+            describe_missed(&counts, missed)
         ));
         let tokens = found.content.inventory.tables.get("tokens").map_or(0, |table| table.rows);
         if tokens > 0 {
-            say(format!(
+            print_stderr(format!(
                 "warning: API tokens that were revoked after {} become valid again (the snapshot has {tokens}); \
                  check `raftsman auth list` and revoke them again",
                 found.head.time
@@ -269,19 +276,19 @@ impl Restore {
             let done = backup::restore(&self.file, &found, &options, (self.floor.at(now), missed)).await;
             progress.finish_and_clear();
             restored = done.with_context(|| format!("nothing was restored into {data_dir}"))?.cluster_id;
-            say(format!(
+            print_stderr(format!(
                 "start {} now as a single-node cluster, then add the other nodes with \
                  `raftsman cluster add`, using empty data directories",
                 options.name
             ));
         }
         let jobs = found.content.inventory.tables.get("jobs").map_or(0, |table| table.rows);
-        let of = |was| counts.get(&was).copied().unwrap_or_default();
+        let count_of = |was| counts.get(&was).copied().unwrap_or_default();
         let done = if self.dry_run { "would restore" } else { "restored" };
         let json = json!({
             "cluster_id": restored, "from_cluster_id": found.head.cluster_id, "time": found.head.time.to_string(),
-            "data_dir": data_dir, "dry_run": self.dry_run, "jobs": jobs, "were_executing": of(Was::Executing),
-            "were_ready": of(Was::Ready), "fell_due": of(Was::Waiting), "schedules_missed": of(Was::Scheduled),
+            "data_dir": data_dir, "dry_run": self.dry_run, "jobs": jobs, "were_executing": count_of(SnapshotState::Executing),
+            "were_ready": count_of(SnapshotState::Ready), "fell_due": count_of(SnapshotState::Waiting), "schedules_missed": count_of(SnapshotState::Scheduled),
             "tokens": tokens,
         });
         let cells = vec![done.into(), jobs.to_string(), data_dir, restored.clone()];
@@ -291,38 +298,39 @@ impl Restore {
 }
 
 /// Summarizes the runs that were in flight or have become due, and how the restore handles them.
-fn fate(counts: &DueCounts, missed: Missed) -> String {
+fn describe_missed(counts: &OverdueCounts, missed: MissedPolicy) -> String {
     if counts.is_empty() {
         return "no runs were in flight or have become due since".into();
     }
-    let counted: Vec<String> = counts.iter().map(|(was, count)| format!("{count} {}", word(*was))).collect();
-    let fate = match missed {
-        Missed::Skip => "none of which will run; see --missed",
-        Missed::RunLate => "which will run late",
+    let counted: Vec<String> =
+        counts.iter().map(|(was, count)| format!("{count} {}", state_label(*was))).collect();
+    let handling = match missed {
+        MissedPolicy::Skip => "none of which will run; see --missed",
+        MissedPolicy::RunLate => "which will run late",
     };
-    format!("{}, {fate}", counted.join(", "))
+    format!("{}, {handling}", counted.join(", "))
 }
 
-fn word(was: Was) -> &'static str {
+fn state_label(was: SnapshotState) -> &'static str {
     match was {
-        Was::Executing => "executing",
-        Was::Ready => "ready",
-        Was::Waiting => "now due",
-        Was::Scheduled => "schedules with missed occurrences",
+        SnapshotState::Executing => "executing",
+        SnapshotState::Ready => "ready",
+        SnapshotState::Waiting => "now due",
+        SnapshotState::Scheduled => "schedules with missed occurrences",
     }
 }
 
-fn row(due: &Due) -> Row {
-    let was = match due.was {
-        Was::Executing => "executing",
-        Was::Ready => "ready",
-        Was::Waiting => "waiting",
-        Was::Scheduled => "scheduled",
+fn row(scan_overdue: &OverdueItem) -> Row {
+    let was = match scan_overdue.was {
+        SnapshotState::Executing => "executing",
+        SnapshotState::Ready => "ready",
+        SnapshotState::Waiting => "waiting",
+        SnapshotState::Scheduled => "scheduled",
     };
-    let Due { id, node_group, due, .. } = due;
+    let OverdueItem { id, node_group, scan_overdue, .. } = scan_overdue;
     Row {
         id: id.clone(),
-        cells: vec![id.clone(), node_group.clone(), due.to_string(), was.into()],
-        json: json!({ "id": id, "node_group": node_group, "due": due.to_string(), "was": was }),
+        cells: vec![id.clone(), node_group.clone(), scan_overdue.to_string(), was.into()],
+        json: json!({ "id": id, "node_group": node_group, "due": scan_overdue.to_string(), "was": was }),
     }
 }

@@ -7,8 +7,8 @@ use jiff::civil::DateTime;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use super::failure::Failure;
-use super::output::say;
-use crate::calendar::typed_zone;
+use super::output::print_stderr;
+use crate::calendar::normalize_zone;
 use crate::domain::{Clock, Millis, SystemClock, Timestamp};
 use crate::wire::{pb, timestamp};
 
@@ -39,7 +39,7 @@ impl TypedTime {
     pub(super) fn resolve(self, flag: &'static str, tz: Option<&str>) -> Result<Timestamp, Failure> {
         let zone = match (self, tz) {
             (TypedTime::Civil(_), Some(name)) => {
-                let name = typed_zone(name).map_err(|wrong| Failure::usage("--tz", wrong.problem))?;
+                let name = normalize_zone(name).map_err(|wrong| Failure::usage("--tz", wrong.problem))?;
                 let zone = TimeZoneDatabase::bundled().get(&name);
                 Some(zone.map_err(|error| Failure::usage("--tz", error.to_string()))?)
             }
@@ -53,12 +53,12 @@ impl TypedTime {
             TypedTime::Absolute(at) => return Ok(at),
             TypedTime::Civil(civil) => civil,
         };
-        let (at, place) = match named {
-            Some((zone, name)) => (of_zone(civil, &zone)?.0, name.to_owned()),
-            None => of_zone(civil, &TimeZone::system())
+        let (at, zone_name) = match named {
+            Some((zone, name)) => (to_timestamp(civil, &zone)?.0, name.to_owned()),
+            None => to_timestamp(civil, &TimeZone::system())
                 .map(|(at, name)| (at, format!("the local time zone ({name})")))?,
         };
-        say(format_args!("{civil} has no offset; interpreting it in {place} as {at}"));
+        print_stderr(format_args!("{civil} has no offset; interpreting it in {zone_name} as {at}"));
         Ok(at)
     }
 }
@@ -68,12 +68,12 @@ impl TypedTime {
 ///
 /// # Errors
 /// Returns a message with the expected format.
-pub(super) fn instant(text: &str) -> Result<Timestamp, String> {
+pub(super) fn parse_timestamp(text: &str) -> Result<Timestamp, String> {
     text.parse::<TypedTime>()?.in_zone(None)
 }
 
 /// Converts a wall-clock time in `zone` to a timestamp, and returns it with the zone's name or offset.
-fn of_zone(civil: DateTime, zone: &TimeZone) -> Result<(Timestamp, String), String> {
+fn to_timestamp(civil: DateTime, zone: &TimeZone) -> Result<(Timestamp, String), String> {
     let zoned = civil.to_zoned(zone.clone()).map_err(|error| error.to_string())?;
     let name = zone.iana_name().map_or_else(|| zoned.offset().to_string(), str::to_owned);
     let ms =
@@ -83,34 +83,37 @@ fn of_zone(civil: DateTime, zone: &TimeZone) -> Result<(Timestamp, String), Stri
 
 /// An absolute time such as `2031-04-05T06:07:08Z`, or a duration before now such as `15m`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum When {
+pub(super) enum TimeBound {
     At(Timestamp),
     Ago(Millis),
 }
 
-impl FromStr for When {
+impl FromStr for TimeBound {
     type Err = String;
-    fn from_str(text: &str) -> Result<When, String> {
+    fn from_str(text: &str) -> Result<TimeBound, String> {
         if let Ok(ago) = text.parse() {
-            return Ok(When::Ago(ago));
+            return Ok(TimeBound::Ago(ago));
         }
-        instant(text).map(When::At).map_err(|_| {
+        parse_timestamp(text).map(TimeBound::At).map_err(|_| {
             format!("{text:?} is neither a time such as 2031-04-05T06:07:08Z nor a duration such as 15m")
         })
     }
 }
 
-impl When {
+impl TimeBound {
     fn at(self) -> Timestamp {
         match self {
-            When::At(at) => at,
-            When::Ago(span) => SystemClock.wall() - span,
+            TimeBound::At(at) => at,
+            TimeBound::Ago(ago) => SystemClock.wall() - ago,
         }
     }
 }
 
 /// Builds a time range, or `None` if neither bound is given.
-pub(super) fn between(since: Option<When>, until: Option<When>) -> Result<Option<pb::TimeSpan>, Failure> {
+pub(super) fn time_range(
+    since: Option<TimeBound>,
+    until: Option<TimeBound>,
+) -> Result<Option<pb::TimeSpan>, Failure> {
     if since.is_none() && until.is_none() {
         return Ok(None);
     }
@@ -123,23 +126,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_is_an_instant_or_a_span_back_from_now() {
-        assert_eq!("15m".parse(), Ok(When::Ago(Millis::from_secs(900))));
-        assert!(matches!("2031-04-05T06:07:08Z".parse(), Ok(When::At(_))));
-        assert!(matches!("2031-04-05 06:07".parse(), Ok(When::At(_))));
-        assert!("yesterday".parse::<When>().unwrap_err().contains("nor a duration such as 15m"));
+    fn time_bound_is_absolute_or_a_duration_before_now() {
+        assert_eq!("15m".parse(), Ok(TimeBound::Ago(Millis::from_secs(900))));
+        assert!(matches!("2031-04-05T06:07:08Z".parse(), Ok(TimeBound::At(_))));
+        assert!(matches!("2031-04-05 06:07".parse(), Ok(TimeBound::At(_))));
+        assert!("yesterday".parse::<TimeBound>().unwrap_err().contains("nor a duration such as 15m"));
     }
 
     #[test]
-    fn a_time_without_an_offset_is_what_the_clocks_here_show() {
+    fn time_without_an_offset_is_wall_clock_time() {
         let shanghai = TimeZone::get("Asia/Shanghai").expect("the zone is bundled");
         for text in ["2031-04-05T06:07", "2031-04-05 06:07:00"] {
-            let (at, name) = of_zone(text.parse().expect("a civil time"), &shanghai).expect("the time exists in the zone");
+            let (at, name) = to_timestamp(text.parse().expect("a civil time"), &shanghai)
+                .expect("the time exists in the zone");
             assert_eq!((at.to_string(), name.as_str()), ("2031-04-04T22:07:00.000Z".into(), "Asia/Shanghai"));
         }
-        assert!(instant("2031-04-05").is_ok() && instant("2031-04-05T06:07:08+08:00").is_ok());
+        assert!(
+            parse_timestamp("2031-04-05").is_ok() && parse_timestamp("2031-04-05T06:07:08+08:00").is_ok()
+        );
         assert_eq!(
-            instant("tomorrow").unwrap_err(),
+            parse_timestamp("tomorrow").unwrap_err(),
             "\"tomorrow\" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or \
              2031-04-05T06:07 in the local time zone"
         );

@@ -11,7 +11,7 @@ use crate::tasktracker::shutdown_signal;
 
 /// Returns a future that completes at the first SIGTERM or Ctrl-C from now on. [`shutdown_signal`] installs
 /// its handlers only when it is first polled; until then, a signal kills the process.
-pub(super) async fn told_to_stop() -> Pin<Box<impl Future<Output = ()>>> {
+pub(super) async fn register_shutdown_signal() -> Pin<Box<impl Future<Output = ()>>> {
     let mut signal = Box::pin(maybe_done(shutdown_signal()));
     poll_fn(|context| {
         // `maybe_done` stores an early result and returns it on the next poll.

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
 
-use super::connect::Connect;
-use super::failure::{Failure, Outcome};
+use super::connect::ConnectOptions;
+use super::failure::{CommandResult, Failure};
 use super::level::Level;
-use super::logging::{self, Style};
-use super::stop::told_to_stop;
-use super::{Global, hold, node};
+use super::logging::{self, LogStyle};
+use super::stop::register_shutdown_signal;
+use super::{GlobalOptions, hold, node};
 use crate::domain::{FieldError, Millis};
 use crate::tasktracker;
 use crate::tasktracker::{
@@ -23,11 +23,11 @@ use crate::tls::Mode;
 #[derive(Debug, clap::Args)]
 pub(super) struct TaskTrackerCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     Run(Box<Run>),
     /// List TaskTrackers; the same as `raftsman node list --type tasktracker`
     ///
@@ -38,7 +38,7 @@ enum Verb {
     Drain(hold::Drain),
     Undrain(hold::Undrain),
     #[command(name = "concurrency", alias = "slots")]
-    Slots(hold::Slots),
+    Slots(hold::SetConcurrency),
 }
 
 /// Run a TaskTracker that executes jobs as shell commands or HTTP requests
@@ -149,7 +149,7 @@ struct Run {
     log: String,
     /// Log format
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
-    log_format: Style,
+    log_format: LogStyle,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -181,19 +181,19 @@ enum Background {
 }
 
 impl TaskTrackerCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Run(run) => run.run(global).await,
-            Verb::List(list) => super::interruptible(list.of_tasktrackers().run(global)).await,
-            Verb::Drain(drain) => super::interruptible(drain.run(global)).await,
-            Verb::Undrain(undrain) => super::interruptible(undrain.run(global)).await,
-            Verb::Slots(slots) => super::interruptible(slots.run(global)).await,
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Run(run) => run.run(global).await,
+            Subcommands::List(list) => super::interruptible(list.only_tasktrackers().run(global)).await,
+            Subcommands::Drain(drain) => super::interruptible(drain.run(global)).await,
+            Subcommands::Undrain(undrain) => super::interruptible(undrain.run(global)).await,
+            Subcommands::Slots(slots) => super::interruptible(slots.run(global)).await,
         }
     }
 }
 
 impl Run {
-    async fn run(self, global: &Global) -> Outcome {
+    async fn run(self, global: &GlobalOptions) -> CommandResult {
         logging::start(self.log_format, &self.log)?;
         let mut builder = TaskTracker::builder(&self.node_group)
             .addresses(&global.connect.addr)
@@ -216,9 +216,9 @@ impl Run {
         if let Some(data_dir) = &self.data_dir {
             builder = builder.data_dir(data_dir);
         }
-        let stop = told_to_stop().await;
+        let stop = register_shutdown_signal().await;
         let builder = match self.runner {
-            Runner::Shell => self.register(builder, self.shell()?.kept()),
+            Runner::Shell => self.register(builder, self.shell()?.supervised()),
             Runner::Http => self.register(builder, self.http(global.connect.ca_file.as_deref())?),
         }?;
         builder.run_until(stop).await.context("the TaskTracker stopped").map_err(Failure::from)
@@ -226,7 +226,7 @@ impl Run {
 
     /// Returns the options for connecting to JobTrackers. `--ca-file` may be meant only for an https `--url`,
     /// and in that case it must not make TLS mandatory for JobTrackers.
-    fn connect(&self, global: &Global) -> Connect {
+    fn connect(&self, global: &GlobalOptions) -> ConnectOptions {
         let mut connect = global.connect.clone();
         let maybe_for_url = self.url.as_deref().is_some_and(is_https)
             && connect.ca_file.is_some()
@@ -291,7 +291,8 @@ impl Run {
         if self.command.is_some() || self.script_from_payload {
             return Err(Failure::usage("--command", "requires --runner shell; the http runner uses --url"));
         }
-        let url = self.url.as_deref().ok_or_else(|| Failure::usage("--url", "is required with --runner http"))?;
+        let url =
+            self.url.as_deref().ok_or_else(|| Failure::usage("--url", "is required with --runner http"))?;
         Ok(match (&self.url_ca_file, ca_file) {
             (Some(own), _) if is_https(url) => HttpRunner::with_ca_file(url, own)
                 .map_err(|invalid| FieldError { field: "url_ca_file".into(), ..invalid })?,
@@ -312,15 +313,15 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
-        global: Global,
+        global: GlobalOptions,
         #[command(flatten)]
         run: Run,
     }
 
-    fn line(line: &str) -> Line {
-        Line::try_parse_from(format!("run -g trade {line}").split(' '))
+    fn line(line: &str) -> TestCli {
+        TestCli::try_parse_from(format!("run -g trade {line}").split(' '))
             .unwrap_or_else(|error| panic!("{error}"))
     }
 
@@ -329,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn authorities_that_may_be_for_the_url_alone_ask_no_tls_of_jobtrackers() {
+    fn ca_file_for_an_https_url_does_not_require_tls_to_jobtrackers() {
         let tls = |flags: &str| {
             let line = line(&format!("{flags} --ca-file x.pem"));
             line.run.connect(&line.global).tls
@@ -343,11 +344,11 @@ mod tests {
     }
 
     #[test]
-    fn each_runner_asks_for_what_it_needs_and_refuses_what_it_does_not() {
+    fn each_runner_validates_its_flags() {
         assert!(run("--runner shell --command cat").shell().is_ok());
         assert!(run("--runner shell --script-from-payload").shell().is_ok());
         assert!(run("--runner http --url http://127.0.0.1:1/x").http(None).is_ok());
-        let told = [
+        let actual = [
             run("--runner shell").shell().unwrap_err().message(),
             run("--runner shell --url http://x:1/").shell().unwrap_err().message(),
             run("--runner http").http(None).unwrap_err().message(),
@@ -366,15 +367,15 @@ mod tests {
             error: invalid arguments
               url: "ftp://x" is not a URL such as http://127.0.0.1:8080/jobs
         "#]]
-        .assert_eq(&told.concat());
+        .assert_eq(&actual.concat());
     }
 
     #[test]
-    fn thresholds_have_ltss_units() {
+    fn thresholds_use_lts_units() {
         let thresholds =
             run("--runner shell --command cat --cpu-max 90 --memory-max 80.5 --load-max 2").thresholds();
-        let told = (thresholds.cpu_percent, thresholds.memory_percent, thresholds.load_per_cpu);
-        assert_eq!(told, (Some(90.0), Some(80.5), Some(2.0)));
+        let actual = (thresholds.cpu_percent, thresholds.memory_percent, thresholds.load_per_cpu);
+        assert_eq!(actual, (Some(90.0), Some(80.5), Some(2.0)));
     }
 
     #[test]

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use serde_json::json;
 
-use super::Global;
-use super::failure::{Failure, Outcome};
+use super::GlobalOptions;
+use super::failure::{CommandResult, Failure};
 use super::output::{Row, Shape, column};
-use crate::tls::authority::{self, Pair};
+use crate::tls::authority::{self, CertificatePaths};
 
 /// The base name of the CA's files.
 const CA: &str = "ca";
@@ -18,25 +18,25 @@ const CA: &str = "ca";
 #[derive(Debug, clap::Args)]
 pub(super) struct TlsCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     /// Manage the cluster's certificate authority (CA)
     Ca {
         #[command(subcommand)]
-        verb: CaVerb,
+        subcommand: CaSubcommands,
     },
     /// Manage host certificates
     Cert {
         #[command(subcommand)]
-        verb: CertVerb,
+        subcommand: CertSubcommands,
     },
 }
 
 #[derive(Debug, Subcommand)]
-enum CaVerb {
+enum CaSubcommands {
     /// Create a CA certificate (ca.pem) and its private key (ca-key.pem)
     ///
     /// Create one CA per cluster and copy ca.pem to every host. Keep ca-key.pem only where you
@@ -56,7 +56,7 @@ enum CaVerb {
 }
 
 #[derive(Debug, Subcommand)]
-enum CertVerb {
+enum CertSubcommands {
     /// Issue a host certificate (NAME.pem) and its private key (NAME-key.pem)
     ///
     /// List every name and address by which the host is reached. Names may start with `*.`. A
@@ -80,25 +80,25 @@ enum CertVerb {
 }
 
 impl TlsCommand {
-    pub(super) fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Ca { verb: CaVerb::Create { directory, days } } => {
-                let made = Pair::named(&directory, CA);
-                authority::create(&made, days)?;
-                print(global, &made)
+    pub(super) fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Ca { subcommand: CaSubcommands::Create { directory, days } } => {
+                let files = CertificatePaths::named(&directory, CA);
+                authority::create(&files, days)?;
+                print(global, &files)
             }
-            Verb::Cert { verb: CertVerb::Create { names, directory, days } } => {
+            Subcommands::Cert { subcommand: CertSubcommands::Create { names, directory, days } } => {
                 let file = names[0].replace('*', "_").replace([':', '/'], "-");
-                let made = Pair::named(&directory, &file);
-                authority::sign(&Pair::named(&directory, CA), &made, &names, days)?;
-                print(global, &made)
+                let files = CertificatePaths::named(&directory, &file);
+                authority::sign(&CertificatePaths::named(&directory, CA), &files, &names, days)?;
+                print(global, &files)
             }
         }
     }
 }
 
-fn print(global: &Global, made: &Pair) -> Outcome {
-    let [cert, key] = [&made.cert, &made.key].map(|path| path.display().to_string());
+fn print(global: &GlobalOptions, files: &CertificatePaths) -> CommandResult {
+    let [cert, key] = [&files.cert, &files.key].map(|path| path.display().to_string());
     let json = json!({ "cert_file": cert, "key_file": key });
     let row = Row { id: cert.clone(), cells: vec![cert, key], json };
     global.output().print(Shape::One, &[column("CERTIFICATE"), column("KEY")], &[row]).map_err(Failure::from)

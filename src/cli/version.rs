@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use super::Global;
-use super::failure::Outcome;
+use super::GlobalOptions;
+use super::failure::CommandResult;
 use super::output::{Row, Shape, column, wide};
 use crate::domain::build_commit;
 
@@ -16,7 +16,7 @@ use crate::domain::build_commit;
 pub(super) struct Version {}
 
 impl Version {
-    pub(super) fn run(self, global: &Global) -> Outcome {
+    pub(super) fn run(self, global: &GlobalOptions) -> CommandResult {
         let (version, commit) = (env!("CARGO_PKG_VERSION"), build_commit());
         let row = Row {
             id: version.into(),

@@ -5,36 +5,36 @@ use crate::wire::pb;
 
 /// The job that a manual action applies to, with an optional expected revision and reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Act {
+pub struct JobAction {
     job: JobRef,
     expected_revision: u64,
     reason: String,
 }
 
-impl Act {
+impl JobAction {
     /// Selects a job, with no revision check and no reason.
-    pub fn on(job: impl Into<JobRef>) -> Act {
-        Act { job: job.into(), expected_revision: 0, reason: String::new() }
+    pub fn on(job: impl Into<JobRef>) -> JobAction {
+        JobAction { job: job.into(), expected_revision: 0, reason: String::new() }
     }
 
     /// Applies the action only if the job is at this revision. Default: 0, which disables the check.
     #[must_use]
-    pub fn of_revision(mut self, revision: u64) -> Act {
+    pub fn expect_revision(mut self, revision: u64) -> JobAction {
         self.expected_revision = revision;
         self
     }
 
     /// Sets the reason that the job log shows: at most 256 printable characters. Default: empty.
     #[must_use]
-    pub fn because(mut self, reason: impl Into<String>) -> Act {
+    pub fn reason(mut self, reason: impl Into<String>) -> JobAction {
         self.reason = reason.into();
         self
     }
 }
 
-impl<T: Into<JobRef>> From<T> for Act {
-    fn from(job: T) -> Act {
-        Act::on(job)
+impl<T: Into<JobRef>> From<T> for JobAction {
+    fn from(job: T) -> JobAction {
+        JobAction::on(job)
     }
 }
 
@@ -45,8 +45,8 @@ impl JobClient {
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
     /// [`JobAction::expect_revision`].
-    pub async fn suspend(&self, act: impl Into<Act>) -> Result<pb::SuspendResponse, ClientError> {
-        let Act { job, expected_revision, reason } = act.into();
+    pub async fn suspend(&self, action: impl Into<JobAction>) -> Result<pb::SuspendResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
         let target = match job {
             JobRef::Id(id) => pb::suspend_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -67,8 +67,8 @@ impl JobClient {
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
     /// [`JobAction::expect_revision`].
-    pub async fn resume(&self, act: impl Into<Act>) -> Result<pb::ResumeResponse, ClientError> {
-        let Act { job, expected_revision, reason } = act.into();
+    pub async fn resume(&self, action: impl Into<JobAction>) -> Result<pb::ResumeResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
         let target = match job {
             JobRef::Id(id) => pb::resume_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -89,8 +89,8 @@ impl JobClient {
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
     /// [`JobAction::expect_revision`].
-    pub async fn trigger(&self, act: impl Into<Act>) -> Result<pb::TriggerResponse, ClientError> {
-        let Act { job, expected_revision, reason } = act.into();
+    pub async fn trigger(&self, action: impl Into<JobAction>) -> Result<pb::TriggerResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
         let target = match job {
             JobRef::Id(id) => pb::trigger_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -111,8 +111,8 @@ impl JobClient {
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
     /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
     /// [`JobAction::expect_revision`].
-    pub async fn delete(&self, act: impl Into<Act>) -> Result<pb::DeleteResponse, ClientError> {
-        let Act { job, expected_revision, reason } = act.into();
+    pub async fn delete(&self, action: impl Into<JobAction>) -> Result<pb::DeleteResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
         let target = match job {
             JobRef::Id(id) => pb::delete_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {

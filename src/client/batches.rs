@@ -8,11 +8,11 @@ use futures_util::future::join_all;
 use prost::Message as _;
 
 use super::ClientError;
-use super::caller::Caller;
-use super::counters::Tally;
-use super::fail_store::{Fate, Keeper};
+use super::caller::RetryingCaller;
+use super::counters::AtomicCounters;
+use super::fail_store::{FailStoreHandle, PendingResult};
 use super::sequences::{Sequences, is_busy, mutate, mutate_unless_busy};
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
 /// The maximum number of jobs in a batch.
@@ -21,44 +21,44 @@ pub(super) const BATCH_JOBS_MAX: usize = 1000;
 pub(super) const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// The cluster's result for one job, and the log position at which it was committed.
-pub(super) type Submitted = Result<(pb::SubmitResult, pb::Committed), ClientError>;
+pub(super) type CommitResult = Result<(pb::SubmitResult, pb::Committed), ClientError>;
 
 /// The result of submitting one job.
 #[derive(Clone, Debug)]
-pub(super) enum Answer {
+pub(super) enum BatchItem {
     Committed(pb::SubmitResult, pb::Committed),
     /// The job is in the FailStore and will be sent later.
-    Saved(Fate),
+    Saved(PendingResult),
 }
 
 /// Sends batches to the cluster and counts their results.
 #[derive(Debug)]
-pub(super) struct Batches {
-    pub(super) caller: Arc<Caller>,
+pub(super) struct BatchSender {
+    pub(super) caller: Arc<RetryingCaller>,
     pub(super) sequences: Arc<Sequences>,
-    pub(super) keeper: Option<Keeper>,
-    pub(super) tally: Arc<Tally>,
+    pub(super) fail_store: Option<FailStoreHandle>,
+    pub(super) counters: Arc<AtomicCounters>,
 }
 
-impl Batches {
+impl BatchSender {
     /// Submits `jobs` as one batch and returns one result per job.
-    pub(super) async fn submit(&self, jobs: Vec<pb::Job>) -> Result<Vec<Answer>, ClientError> {
+    pub(super) async fn submit(&self, jobs: Vec<pb::Job>) -> Result<Vec<BatchItem>, ClientError> {
         let count = jobs.len();
-        let answers = match &self.keeper {
+        let items = match &self.fail_store {
             None => self.send(&jobs, None).await.map_err(|(error, _)| error),
-            Some(keeper) => self.send_or_save(jobs, keeper).await,
+            Some(fail_store) => self.send_or_save(jobs, fail_store).await,
         };
-        self.count(&answers, count);
-        answers
+        self.count(&items, count);
+        items
     }
 
     /// Submits jobs of any node groups and returns one result per job, in order.
     ///
     /// They are sent as one request. If that is rejected with BUSY, each group is retried on its own, so that only the jobs of a
     /// busy group fail. A FailStore saves the rejected jobs instead, and separates the groups when it replays them.
-    pub(super) async fn submit_mixed(&self, jobs: Vec<pb::Job>) -> Vec<Result<Answer, ClientError>> {
+    pub(super) async fn submit_mixed(&self, jobs: Vec<pb::Job>) -> Vec<Result<BatchItem, ClientError>> {
         let count = jobs.len();
-        if self.keeper.is_some() || jobs.windows(2).all(|two| two[0].node_group == two[1].node_group) {
+        if self.fail_store.is_some() || jobs.windows(2).all(|two| two[0].node_group == two[1].node_group) {
             return per_job(self.submit(jobs).await, count);
         }
         let call = |via, idempotency| {
@@ -70,14 +70,14 @@ impl Batches {
         if response.as_ref().is_err_and(is_busy) {
             return self.submit_by_group(jobs).await;
         }
-        let answers = response.and_then(|response| each_answer(response, count));
-        let answers =
-            answers.map(|all| all.into_iter().map(|(result, at)| Answer::Committed(result, at)).collect());
-        self.count(&answers, count);
-        per_job(answers, count)
+        let items = response.and_then(|response| split_response(response, count));
+        let items =
+            items.map(|all| all.into_iter().map(|(result, at)| BatchItem::Committed(result, at)).collect());
+        self.count(&items, count);
+        per_job(items, count)
     }
 
-    async fn submit_by_group(&self, jobs: Vec<pb::Job>) -> Vec<Result<Answer, ClientError>> {
+    async fn submit_by_group(&self, jobs: Vec<pb::Job>) -> Vec<Result<BatchItem, ClientError>> {
         let mut groups: BTreeMap<String, (Vec<usize>, Vec<pb::Job>)> = BTreeMap::new();
         for (index, job) in jobs.into_iter().enumerate() {
             let (indexes, jobs) = groups.entry(job.node_group.clone()).or_default();
@@ -95,19 +95,23 @@ impl Batches {
         by_index.into_values().collect()
     }
 
-    async fn send_or_save(&self, jobs: Vec<pb::Job>, keeper: &Keeper) -> Result<Vec<Answer>, ClientError> {
-        if !keeper.may_send(&jobs).await {
-            return keeper.keep(jobs, None, None).await;
+    async fn send_or_save(
+        &self,
+        jobs: Vec<pb::Job>,
+        fail_store: &FailStoreHandle,
+    ) -> Result<Vec<BatchItem>, ClientError> {
+        if !fail_store.may_send(&jobs).await {
+            return fail_store.save(jobs, None, None).await;
         }
-        match self.send(&jobs, Some(keeper)).await {
-            Err((ClientError::NotDone(fault), _)) if fault.reason.is_retryable() => {
-                keeper.keep(jobs, None, Some(fault)).await
+        match self.send(&jobs, Some(fail_store)).await {
+            Err((ClientError::NotDone(rpc_error), _)) if rpc_error.reason.is_retryable() => {
+                fail_store.save(jobs, None, Some(rpc_error)).await
             }
-            Err((ClientError::Unknown(fault), Some(key))) if fault.reason.is_retryable() => {
-                keeper.keep(jobs, Some(key), Some(fault)).await
+            Err((ClientError::Unknown(rpc_error), Some(key))) if rpc_error.reason.is_retryable() => {
+                fail_store.save(jobs, Some(key), Some(rpc_error)).await
             }
             Err((error, _)) => Err(error),
-            Ok(answers) => Ok(answers),
+            Ok(items) => Ok(items),
         }
     }
 
@@ -115,56 +119,54 @@ impl Batches {
     async fn send(
         &self,
         jobs: &[pb::Job],
-        keeper: Option<&Keeper>,
-    ) -> Result<Vec<Answer>, (ClientError, Option<pb::Idempotency>)> {
-        let patience = keeper.map_or(self.caller.patience, Keeper::save_after);
-        let (answer, key) = mutate(&self.caller, &self.sequences, patience, |via, idempotency| {
+        fail_store: Option<&FailStoreHandle>,
+    ) -> Result<Vec<BatchItem>, (ClientError, Option<pb::Idempotency>)> {
+        let timeout = fail_store.map_or(self.caller.request_timeout, FailStoreHandle::save_after);
+        let (item, key) = mutate(&self.caller, &self.sequences, timeout, |via, idempotency| {
             let request = pb::SubmitRequest { jobs: jobs.to_vec(), idempotency };
             async move { JobServiceClient::new(via).submit(request).await }
         })
         .await;
-        let answers = answer.and_then(|response| each_answer(response, jobs.len()));
-        match answers {
-            Ok(answers) => {
-                Ok(answers.into_iter().map(|(result, at)| Answer::Committed(result, at)).collect())
-            }
+        let items = item.and_then(|response| split_response(response, jobs.len()));
+        match items {
+            Ok(items) => Ok(items.into_iter().map(|(result, at)| BatchItem::Committed(result, at)).collect()),
             Err(error) => Err((error, key)),
         }
     }
 
-    fn count(&self, answers: &Result<Vec<Answer>, ClientError>, jobs: usize) {
-        let Ok(answers) = answers else { return Tally::add(&self.tally.submit_failed, jobs) };
-        let refused = |answer: &&Answer| matches!(answer, Answer::Committed(result, _) if result.outcome() == pb::SubmitOutcome::Refused);
-        let saved = answers.iter().filter(|answer| matches!(answer, Answer::Saved(_))).count();
-        let failed = answers.iter().filter(refused).count();
-        Tally::add(&self.tally.submit_failed, failed);
-        Tally::add(&self.tally.submit_success, jobs - failed - saved);
+    fn count(&self, items: &Result<Vec<BatchItem>, ClientError>, jobs: usize) {
+        let Ok(items) = items else { return AtomicCounters::add(&self.counters.submit_failed, jobs) };
+        let is_rejected = |item: &&BatchItem| matches!(item, BatchItem::Committed(result, _) if result.outcome() == pb::SubmitOutcome::Refused);
+        let saved = items.iter().filter(|item| matches!(item, BatchItem::Saved(_))).count();
+        let failed = items.iter().filter(is_rejected).count();
+        AtomicCounters::add(&self.counters.submit_failed, failed);
+        AtomicCounters::add(&self.counters.submit_success, jobs - failed - saved);
     }
 }
 
 /// The error of a whole batch applies to each of its `count` jobs.
-fn per_job(batch: Result<Vec<Answer>, ClientError>, count: usize) -> Vec<Result<Answer, ClientError>> {
+fn per_job(batch: Result<Vec<BatchItem>, ClientError>, count: usize) -> Vec<Result<BatchItem, ClientError>> {
     match batch {
-        Ok(answers) => answers.into_iter().map(Ok).collect(),
+        Ok(items) => items.into_iter().map(Ok).collect(),
         Err(error) => vec![Err(error); count],
     }
 }
 
 /// Splits the response to a batch into one result per job.
-pub(super) fn each_answer(
+pub(super) fn split_response(
     response: pb::SubmitResponse,
     jobs: usize,
 ) -> Result<Vec<(pb::SubmitResult, pb::Committed)>, ClientError> {
     if response.results.len() != jobs {
         let message = format!("the response has {} results for {jobs} jobs", response.results.len());
-        return Err(ClientError::Unknown(Fault::unknown(Reason::Internal, message)));
+        return Err(ClientError::Unknown(RpcError::unknown(Reason::Internal, message)));
     }
     let committed = response.committed.unwrap_or_default();
     Ok(response.results.into_iter().map(|result| (result, committed)).collect())
 }
 
 /// Splits `jobs` into batches within the size limits, preserving their order.
-pub(super) fn in_batches(jobs: Vec<pb::Job>) -> Vec<Vec<pb::Job>> {
+pub(super) fn split_into_batches(jobs: Vec<pb::Job>) -> Vec<Vec<pb::Job>> {
     let mut batches: Vec<Vec<pb::Job>> = Vec::new();
     let mut bytes = 0;
     for job in jobs {
@@ -187,17 +189,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_are_bounded_in_jobs_and_in_bytes_and_keep_the_order() {
+    fn batches_respect_job_and_byte_limits_and_preserve_order() {
         let job = |n: usize, bytes: usize| pb::Job {
             task_id: n.to_string(),
             payload: vec![0; bytes].into(),
             ..Default::default()
         };
-        let sizes = |jobs: Vec<pb::Job>| in_batches(jobs).iter().map(Vec::len).collect::<Vec<_>>();
+        let sizes = |jobs: Vec<pb::Job>| split_into_batches(jobs).iter().map(Vec::len).collect::<Vec<_>>();
         assert_eq!(sizes((0..2500).map(|n| job(n, 1)).collect()), [1000, 1000, 500]);
         assert_eq!(sizes((0..5).map(|n| job(n, 600 << 10)).collect()), [2, 2, 1]);
         assert_eq!(sizes(Vec::new()), [0; 0]);
-        let order: Vec<String> = in_batches((0..1500).map(|n| job(n, 1)).collect())
+        let order: Vec<String> = split_into_batches((0..1500).map(|n| job(n, 1)).collect())
             .into_iter()
             .flatten()
             .map(|job| job.task_id)

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use tokio_util::task::AbortOnDropHandle;
 
-use super::batches::Batches;
-use super::caller::Caller;
-use super::counters::Tally;
-use super::fail_store::{Keeper, replay};
+use super::batches::BatchSender;
+use super::caller::RetryingCaller;
+use super::counters::AtomicCounters;
+use super::fail_store::{FailStoreHandle, replay};
 use super::limiter::Limiter;
 use super::sequences::Sequences;
 use super::submitter::Submitter;
 use super::{ClientError, FailStoreOptions, Inner, JobClient};
 use crate::domain::{FieldError, Identity};
-use crate::link::{self, Access, Link, identity};
+use crate::link::{self, Access, ClusterConnection, load_identity};
 use crate::wire::Reason;
 
 /// The default time limit of a call, including retries. It is longer than any election.
-const PATIENCE_DEFAULT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
 /// How long `connect` waits for the leader if a follower connects first. That follower may be partitioned,
 /// and would then stall a call.
-const LEADER_WITHIN: Duration = Duration::from_millis(100);
+const LEADER_WAIT: Duration = Duration::from_millis(100);
 
 /// Configures and creates a [`JobClient`].
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ pub struct JobClientBuilder {
     access: Access,
     identity: Option<String>,
     node_group: String,
-    patience: Option<Duration>,
+    request_timeout: Option<Duration>,
     fail_store: Option<FailStoreOptions>,
     submit_limit: Option<(u32, Duration)>,
 }
@@ -65,8 +65,8 @@ impl JobClientBuilder {
     }
 
     /// Sets the time limit of each call, including retries. Default: 30 s.
-    pub fn patience(mut self, patience: Duration) -> JobClientBuilder {
-        self.patience = Some(patience);
+    pub fn request_timeout(mut self, request_timeout: Duration) -> JobClientBuilder {
+        self.request_timeout = Some(request_timeout);
         self
     }
 
@@ -95,25 +95,25 @@ impl JobClientBuilder {
     /// # Errors
     /// If the configuration is invalid, or no JobTracker responds within the request timeout.
     pub async fn connect(self) -> Result<JobClient, ClientError> {
-        let saves = self.fail_store.is_some();
+        let has_fail_store = self.fail_store.is_some();
         let client = self.open()?;
-        if saves {
+        if has_fail_store {
             return Ok(client);
         }
         let caller = &client.0.caller;
         let reached = tokio::select! {
             biased;
             reached = tokio::time::timeout_at(caller.deadline(), caller.link.target()) => reached,
-            fault = caller.link.refused() => {
-                let unreached = fault.reason == Reason::NoJobTracker;
-                return Err(if unreached { ClientError::NotDone(fault) } else { ClientError::Refused(fault) });
+            rpc_error = caller.link.rejection() => {
+                let unreached = rpc_error.reason == Reason::NoJobTracker;
+                return Err(if unreached { ClientError::NotDone(rpc_error) } else { ClientError::Refused(rpc_error) });
             }
         };
-        let first = reached.map_err(|_| ClientError::NotDone(caller.nobody()))?;
+        let first = reached.map_err(|_| ClientError::NotDone(caller.unreachable_error()))?;
         if !first.leads {
             let mut view = caller.link.watch();
             let leads = view.wait_for(|view| view.target.as_ref().is_some_and(|target| target.leads));
-            let _there_may_be_none = tokio::time::timeout(LEADER_WITHIN, leads).await.is_err();
+            let _timed_out = tokio::time::timeout(LEADER_WAIT, leads).await.is_err();
         }
         Ok(client)
     }
@@ -123,31 +123,39 @@ impl JobClientBuilder {
     /// # Errors
     /// If the configuration is invalid.
     pub fn open(self) -> Result<JobClient, ClientError> {
-        let way = link::way(self.addresses.as_deref(), self.access)?;
+        let config = link::connect_config(self.addresses.as_deref(), self.access)?;
         let start_number = fastrand::u64(1..);
         let limiter = limiter(self.submit_limit)?;
         let directory = self.fail_store.as_ref().map(|options| options.directory.clone());
-        let tally = Arc::new(Tally::default());
-        let keeper = self.fail_store.map(|options| Keeper::open(options, Arc::clone(&tally))).transpose()?;
-        let fresh = || Identity::new(format!("client-{start_number:016x}")).expect("a generated identity has 23 printable characters");
+        let counters = Arc::new(AtomicCounters::default());
+        let fail_store = self
+            .fail_store
+            .map(|options| FailStoreHandle::open(options, Arc::clone(&counters)))
+            .transpose()?;
+        let fresh = || {
+            Identity::new(format!("client-{start_number:016x}"))
+                .expect("a generated identity has 23 printable characters")
+        };
         let identity = match (self.identity, directory) {
             (Some(given), _) => Identity::new(given)?,
-            (None, Some(directory)) => identity(&directory, fresh)?,
+            (None, Some(directory)) => load_identity(&directory, fresh)?,
             (None, None) => fresh(),
         };
-        let patience = self.patience.unwrap_or(PATIENCE_DEFAULT);
-        let caller = Arc::new(Caller { link: Link::open(way, start_number), patience });
+        let request_timeout = self.request_timeout.unwrap_or(REQUEST_TIMEOUT_DEFAULT);
+        let caller =
+            Arc::new(RetryingCaller { link: ClusterConnection::open(config, start_number), request_timeout });
         let sequences = Arc::new(Sequences::new(identity.clone()));
         // A saved batch can hold its sequence number for days. Submits get their own session, so that other
         // calls cannot push that number out of the cluster's deduplication window.
-        let own = keeper.is_some().then(|| Arc::new(Sequences::new(identity)));
-        let of_submits = own.unwrap_or_else(|| Arc::clone(&sequences));
-        let replaying = keeper.clone().map(|keeper| {
-            let replaying = replay(keeper, Arc::clone(&caller), Arc::clone(&of_submits));
+        let own = fail_store.is_some().then(|| Arc::new(Sequences::new(identity)));
+        let submit_sequences = own.unwrap_or_else(|| Arc::clone(&sequences));
+        let replaying = fail_store.clone().map(|fail_store| {
+            let replaying = replay(fail_store, Arc::clone(&caller), Arc::clone(&submit_sequences));
             AbortOnDropHandle::new(tokio::spawn(replaying))
         });
-        let (shared, of_submits) = (Arc::clone(&caller), Arc::clone(&of_submits));
-        let batches = Arc::new(Batches { caller: shared, sequences: of_submits, keeper, tally });
+        let (shared, submit_sequences) = (Arc::clone(&caller), Arc::clone(&submit_sequences));
+        let batches =
+            Arc::new(BatchSender { caller: shared, sequences: submit_sequences, fail_store, counters });
         let submitter = Submitter::start(Arc::clone(&batches));
         Ok(JobClient(Arc::new(Inner {
             caller,
@@ -165,7 +173,9 @@ impl JobClientBuilder {
 
 fn limiter(limit: Option<(u32, Duration)>) -> Result<Option<Limiter>, ClientError> {
     match limit {
-        Some((0, _)) => Err(FieldError::new("submit_limit", "is 0; must be at least 1 job per second").into()),
+        Some((0, _)) => {
+            Err(FieldError::new("submit_limit", "is 0; must be at least 1 job per second").into())
+        }
         Some((jobs_per_second, wait_at_most)) => Ok(Some(Limiter::new(jobs_per_second, wait_at_most))),
         None => Ok(None),
     }

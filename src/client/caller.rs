@@ -9,52 +9,52 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Response, Status};
 
 use super::ClientError;
-use crate::link::{Backoff, Line, Link, Target, View};
-use crate::wire::{Certainty, Fault, Reason, is_connection_lost, pb};
+use crate::link::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
+use crate::wire::{Certainty, Reason, RpcError, is_connection_lost, pb};
 
 /// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
-pub type Via = InterceptedService<Line, UntilDeadline>;
+pub type CallChannel = InterceptedService<GrpcChannel, DeadlineInterceptor>;
 
 /// An interceptor that sets each request's gRPC timeout to the time remaining until the deadline.
 #[derive(Clone, Copy, Debug)]
-pub struct UntilDeadline(Instant);
+pub struct DeadlineInterceptor(Instant);
 
-impl Interceptor for UntilDeadline {
+impl Interceptor for DeadlineInterceptor {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         request.set_timeout(self.0.saturating_duration_since(Instant::now()));
         Ok(request)
     }
 }
 
-fn via(target: &Target, deadline: Instant) -> Via {
-    InterceptedService::new(target.channel.clone(), UntilDeadline(deadline))
+fn call_channel(target: &Target, deadline: Instant) -> CallChannel {
+    InterceptedService::new(target.channel.clone(), DeadlineInterceptor(deadline))
 }
 
 /// The JobTracker that a call is sent to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Whom {
+pub(super) enum Route {
     Leader,
     /// The first configured JobTracker that is connected, for reads of its local state.
-    Asked,
+    Configured,
 }
 
-impl Whom {
+impl Route {
     /// Routes a stale read to the configured JobTracker and any other read to the leader.
-    pub(super) fn of(consistency: i32) -> Whom {
-        if consistency == i32::from(pb::Consistency::Stale) { Whom::Asked } else { Whom::Leader }
+    pub(super) fn for_consistency(consistency: i32) -> Route {
+        if consistency == i32::from(pb::Consistency::Stale) { Route::Configured } else { Route::Leader }
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Caller {
-    pub(super) link: Link,
+pub(super) struct RetryingCaller {
+    pub(super) link: ClusterConnection,
     /// The time limit of a call, including retries.
-    pub(super) patience: Duration,
+    pub(super) request_timeout: Duration,
 }
 
-impl Caller {
+impl RetryingCaller {
     pub(super) fn deadline(&self) -> Instant {
-        Instant::now() + self.patience
+        Instant::now() + self.request_timeout
     }
 
     /// Retries `call` at the leader until it succeeds, fails permanently or reaches `deadline`.
@@ -64,48 +64,53 @@ impl Caller {
     pub(super) async fn call<T, Calling>(
         &self,
         deadline: Instant,
-        call: impl FnMut(Via) -> Calling,
+        call: impl FnMut(CallChannel) -> Calling,
     ) -> Result<T, ClientError>
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
-        self.call_for(Whom::Leader, deadline, call).await
+        self.call_for(Route::Leader, deadline, call).await
     }
 
     pub(super) async fn call_for<T, Calling>(
         &self,
-        whom: Whom,
+        route: Route,
         deadline: Instant,
-        call: impl FnMut(Via) -> Calling,
+        call: impl FnMut(CallChannel) -> Calling,
     ) -> Result<T, ClientError>
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
-        self.call_until(whom, deadline, None, call).await
+        self.call_until(route, deadline, None, call).await
     }
 
     /// Like `call_for`, but an error with the reason `gives_up_on` is returned without a retry.
     pub(super) async fn call_until<T, Calling>(
         &self,
-        whom: Whom,
+        route: Route,
         deadline: Instant,
         gives_up_on: Option<Reason>,
-        call: impl FnMut(Via) -> Calling,
+        call: impl FnMut(CallChannel) -> Calling,
     ) -> Result<T, ClientError>
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
-        self.call_unless(whom, deadline, |error| gives_up_on.is_some() && error.reason() == gives_up_on, call)
-            .await
+        self.call_unless(
+            route,
+            deadline,
+            |error| gives_up_on.is_some() && error.reason() == gives_up_on,
+            call,
+        )
+        .await
     }
 
     /// Like `call_for`, but `gives_up` selects retryable errors that are returned without a retry.
     pub(super) async fn call_unless<T, Calling>(
         &self,
-        whom: Whom,
+        route: Route,
         deadline: Instant,
         gives_up: impl Fn(&ClientError) -> bool,
-        mut call: impl FnMut(Via) -> Calling,
+        mut call: impl FnMut(CallChannel) -> Calling,
     ) -> Result<T, ClientError>
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
@@ -113,19 +118,22 @@ impl Caller {
         let mut backoff = Backoff::seeded(fastrand::u64(..));
         let mut maybe_done = false;
         loop {
-            let fault = match timeout_at(deadline, self.target(whom)).await {
-                Ok(target) => match self.attempt(&target, deadline, call(via(&target, deadline))).await {
-                    Ok(answer) => return Ok(answer),
-                    Err(fault) => fault,
-                },
-                Err(_) => self.nobody(),
+            let rpc_error = match timeout_at(deadline, self.target(route)).await {
+                Ok(target) => {
+                    match self.attempt(&target, deadline, call(call_channel(&target, deadline))).await {
+                        Ok(response) => return Ok(response),
+                        Err(rpc_error) => rpc_error,
+                    }
+                }
+                Err(_) => self.unreachable_error(),
             };
-            if !fault.reason.is_retryable() {
-                return Err(refused(fault, maybe_done));
+            if !rpc_error.reason.is_retryable() {
+                return Err(permanent_error(rpc_error, maybe_done));
             }
-            maybe_done |= fault.certainty == Certainty::Unknown;
-            let pause = fault.retry_after.unwrap_or_else(|| backoff.next_delay());
-            let error = if maybe_done { ClientError::Unknown(fault) } else { ClientError::NotDone(fault) };
+            maybe_done |= rpc_error.certainty == Certainty::Unknown;
+            let pause = rpc_error.retry_after.unwrap_or_else(|| backoff.next_delay());
+            let error =
+                if maybe_done { ClientError::Unknown(rpc_error) } else { ClientError::NotDone(rpc_error) };
             if Instant::now() + pause >= deadline || gives_up(&error) {
                 return Err(error);
             }
@@ -133,10 +141,10 @@ impl Caller {
         }
     }
 
-    async fn target(&self, whom: Whom) -> Target {
-        match whom {
-            Whom::Leader => self.link.target().await,
-            Whom::Asked => self.link.asked().await,
+    async fn target(&self, route: Route) -> Target {
+        match route {
+            Route::Leader => self.link.target().await,
+            Route::Configured => self.link.configured_target().await,
         }
     }
 
@@ -144,35 +152,37 @@ impl Caller {
         &self,
         target: &Target,
         deadline: Instant,
-        calling: impl Future<Output = Result<Response<T>, Status>>,
-    ) -> Result<T, Fault> {
-        let answered = tokio::select! {
-            answered = timeout_at(deadline, async { target.hear(calling).await? }) => answered,
+        pending: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, RpcError> {
+        let result = tokio::select! {
+            result = timeout_at(deadline, async { target.monitor(pending).await? }) => result,
             // A follower forwards the call to the current leader, so only a call sent to the leader is
             // abandoned.
-            () = self.another_leads(target), if target.leads => {
+            () = self.leader_changed(target), if target.leads => {
                 // The old leader may only be paused, and may still apply the request.
-                return Err(Fault::unknown(Reason::OutcomeUnknown, "the leader changed"));
+                return Err(RpcError::unknown(Reason::OutcomeUnknown, "the leader changed"));
             }
         };
-        match answered {
+        match result {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => {
                 if is_connection_lost(&status) {
-                    self.link.broken(target);
+                    self.link.report_broken(target);
                 }
                 Err(status.into())
             }
-            Err(_) => {
-                Err(Fault::unknown(Reason::DeadlineExceeded, format!("no response within {:?}", self.patience)))
-            }
+            Err(_) => Err(RpcError::unknown(
+                Reason::DeadlineExceeded,
+                format!("no response within {:?}", self.request_timeout),
+            )),
         }
     }
 
     /// Completes when a leader other than `current` is directly reachable.
-    pub(super) async fn another_leads(&self, asked: &Target) {
-        let other =
-            |view: &View| view.target.as_ref().is_some_and(|target| target.leads && !target.is_same(asked));
+    pub(super) async fn leader_changed(&self, current: &Target) {
+        let other = |view: &ClusterView| {
+            view.target.as_ref().is_some_and(|target| target.leads && !target.is_same(current))
+        };
         // This cannot fail, because `self` owns the connection and therefore the sender.
         let _ = self.link.watch().wait_for(other).await;
     }
@@ -186,21 +196,21 @@ impl Caller {
         }
     }
 
-    pub(super) fn nobody(&self) -> Fault {
+    pub(super) fn unreachable_error(&self) -> RpcError {
         let addresses: Vec<String> = self.link.addresses().iter().map(ToString::to_string).collect();
         let message = format!("no JobTracker is reachable at {}", addresses.join(", "));
-        Fault::not_applied(Reason::NoJobTracker, message)
+        RpcError::not_applied(Reason::NoJobTracker, message)
     }
 }
 
 /// Converts a permanent error. The outcome is unknown if the rejection does not rule out that an earlier
 /// attempt was applied, as when the cluster has purged the sequence number.
-fn refused(fault: Fault, maybe_done: bool) -> ClientError {
-    let maybe_done = maybe_done || fault.certainty == Certainty::Unknown;
-    let says_nothing = matches!(fault.reason, Reason::ClientUnknown | Reason::Internal);
-    if fault.reason == Reason::SequenceForgotten || (says_nothing && maybe_done) {
-        ClientError::Unknown(fault)
+fn permanent_error(rpc_error: RpcError, maybe_done: bool) -> ClientError {
+    let maybe_done = maybe_done || rpc_error.certainty == Certainty::Unknown;
+    let is_inconclusive = matches!(rpc_error.reason, Reason::ClientUnknown | Reason::Internal);
+    if rpc_error.reason == Reason::SequenceForgotten || (is_inconclusive && maybe_done) {
+        ClientError::Unknown(rpc_error)
     } else {
-        ClientError::Refused(fault)
+        ClientError::Refused(rpc_error)
     }
 }

@@ -23,7 +23,7 @@ pub struct ClientCounters {
 
 /// The atomic counters behind [`ClientCounters`].
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(super) struct AtomicCounters {
     pub(super) submit_success: AtomicU64,
     pub(super) submit_failed: AtomicU64,
     pub(super) fail_store: AtomicU64,
@@ -31,7 +31,7 @@ pub(super) struct Tally {
     pub(super) handle_feedback: AtomicU64,
 }
 
-impl Tally {
+impl AtomicCounters {
     pub(super) fn add(counter: &AtomicU64, count: usize) {
         counter.fetch_add(count as u64, Ordering::Relaxed);
     }
@@ -87,11 +87,11 @@ mod tests {
 
     #[test]
     fn the_prometheus_text_has_pinned_names() {
-        let tally = Tally::default();
-        Tally::add(&tally.submit_success, 3);
-        Tally::add(&tally.handle_feedback, 1);
+        let counters = AtomicCounters::default();
+        AtomicCounters::add(&counters.submit_success, 3);
+        AtomicCounters::add(&counters.handle_feedback, 1);
         let stats = FailStoreStats { waiting_jobs: 2, bytes: 70, ..FailStoreStats::default() };
-        let text = prometheus(&tally.read(), Some(&stats));
+        let text = prometheus(&counters.read(), Some(&stats));
         let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(
             samples,

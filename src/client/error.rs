@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use crate::domain::FieldError;
 use crate::link::FailStoreError;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The reason why a JobClient call failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
     /// The cluster rejected the request and applied nothing. Correct the request before you retry.
     #[error("{0}")]
-    Refused(Fault),
+    Refused(RpcError),
     /// The cluster was unavailable or busy, and the request was definitely not applied. Retry later.
-    #[error("{}", not_done(.0))]
-    NotDone(Fault),
+    #[error("{}", format_not_done(.0))]
+    NotDone(RpcError),
     /// The request may or may not have been applied. Read the job's state, or retry with the same task id.
     #[error("request outcome unknown: {0}")]
-    Unknown(Fault),
+    Unknown(RpcError),
     /// An argument or option is invalid. Nothing was sent.
     #[error("{0}")]
     Wrong(#[from] FieldError),
@@ -34,11 +34,11 @@ pub enum ClientError {
 
 /// Formats a `NotDone` error. DEADLINE_EXCEEDED occurs here only for a read or a wait. It gets no prefix,
 /// because the job that was awaited keeps running.
-fn not_done(fault: &Fault) -> String {
-    if fault.reason == Reason::DeadlineExceeded {
-        fault.to_string()
+fn format_not_done(rpc_error: &RpcError) -> String {
+    if rpc_error.reason == Reason::DeadlineExceeded {
+        rpc_error.to_string()
     } else {
-        format!("request not applied: {fault}")
+        format!("request not applied: {rpc_error}")
     }
 }
 
@@ -46,9 +46,9 @@ impl ClientError {
     /// Returns the error reason from docs/reference/errors.md, if the variant has one.
     pub fn reason(&self) -> Option<Reason> {
         match self {
-            ClientError::Refused(fault) | ClientError::NotDone(fault) | ClientError::Unknown(fault) => {
-                Some(fault.reason)
-            }
+            ClientError::Refused(rpc_error)
+            | ClientError::NotDone(rpc_error)
+            | ClientError::Unknown(rpc_error) => Some(rpc_error.reason),
             ClientError::Wrong(_) => Some(Reason::InvalidArgument),
             ClientError::FailStore(_)
             | ClientError::Unsuccessful { .. }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout_at};
 
-use super::batches::Answer;
-use super::fail_store::Fate;
+use super::batches::BatchItem;
+use super::fail_store::PendingResult;
 use super::{ClientError, JobClient};
 use crate::domain::FieldError;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The effect of a successful submit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub enum SubmitOutcome {
 
 /// The effect of a cancel request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum CancelAnswer {
+pub enum CancelResult {
     /// The job is cancelled. No run is executing, and none will be dispatched.
     Cancelled { job_id: String },
     /// A run is executing or waiting for a retry, and was asked to stop. There will be no further attempt or
@@ -86,15 +86,15 @@ pub struct JobHandle {
     log_index: u64,
     replayed: bool,
     /// Receives the cluster's result, if the job was saved in the FailStore.
-    fate: Option<Fate>,
+    pending: Option<PendingResult>,
 }
 
 impl JobHandle {
     /// Returns a handle for an accepted or saved job, and an error for a rejected one.
-    pub(super) fn of(client: &JobClient, answer: Answer) -> Result<JobHandle, ClientError> {
-        match answer {
-            Answer::Committed(result, committed) => JobHandle::of_committed(client, result, committed),
-            Answer::Saved(fate) => Ok(JobHandle {
+    pub(super) fn from_item(client: &JobClient, item: BatchItem) -> Result<JobHandle, ClientError> {
+        match item {
+            BatchItem::Committed(result, committed) => JobHandle::from_committed(client, result, committed),
+            BatchItem::Saved(pending) => Ok(JobHandle {
                 client: client.clone(),
                 job_id: String::new(),
                 outcome: SubmitOutcome::SavedLocally,
@@ -102,12 +102,12 @@ impl JobHandle {
                 unchanged: false,
                 log_index: 0,
                 replayed: false,
-                fate: Some(fate),
+                pending: Some(pending),
             }),
         }
     }
 
-    fn of_committed(
+    fn from_committed(
         client: &JobClient,
         result: pb::SubmitResult,
         committed: pb::Committed,
@@ -117,7 +117,7 @@ impl JobHandle {
             pb::SubmitOutcome::Exists => SubmitOutcome::Exists,
             pb::SubmitOutcome::Replaced => SubmitOutcome::Replaced,
             pb::SubmitOutcome::Refused | pb::SubmitOutcome::Unspecified => {
-                return Err(ClientError::Refused(refusal(result.refusal.unwrap_or_default())));
+                return Err(ClientError::Refused(rejection_error(result.refusal.unwrap_or_default())));
             }
         };
         let client = client.clone();
@@ -130,7 +130,7 @@ impl JobHandle {
             unchanged: result.unchanged,
             log_index,
             replayed,
-            fate: None,
+            pending: None,
         })
     }
 
@@ -140,14 +140,14 @@ impl JobHandle {
     /// # Errors
     /// If the saved job became a dead letter, or the runtime is shutting down.
     pub async fn sent(&self) -> Result<JobHandle, ClientError> {
-        let Some(mut fate) = self.fate.clone() else { return Ok(self.clone()) };
-        let gone = || {
+        let Some(mut pending) = self.pending.clone() else { return Ok(self.clone()) };
+        let shutting_down = || {
             let message = "the client's runtime is shutting down; the submission stays in the FailStore";
-            ClientError::Unknown(Fault::unknown(Reason::ShuttingDown, message))
+            ClientError::Unknown(RpcError::unknown(Reason::ShuttingDown, message))
         };
-        let known = fate.wait_for(Option::is_some).await.map_err(|_| gone())?.clone();
-        let (result, committed) = known.ok_or_else(gone)??;
-        JobHandle::of_committed(&self.client, result, committed)
+        let known = pending.wait_for(Option::is_some).await.map_err(|_| shutting_down())?.clone();
+        let (result, committed) = known.ok_or_else(shutting_down)??;
+        JobHandle::from_committed(&self.client, result, committed)
     }
 
     /// Returns the job id, such as `42.0`. It is empty for a job that was saved in the FailStore; see
@@ -192,12 +192,14 @@ impl JobHandle {
         let job_id = match until {
             None => self.sent().await?.job_id,
             Some(until) => {
-                let late = || {
-                    let message =
-                        format!("the job is saved in the FailStore and was not sent within {:?}", timeout.unwrap_or_default());
-                    ClientError::NotDone(Fault::not_applied(Reason::DeadlineExceeded, message))
+                let timed_out = || {
+                    let message = format!(
+                        "the job is saved in the FailStore and was not sent within {:?}",
+                        timeout.unwrap_or_default()
+                    );
+                    ClientError::NotDone(RpcError::not_applied(Reason::DeadlineExceeded, message))
                 };
-                timeout_at(until, self.sent()).await.map_err(|_| late())??.job_id
+                timeout_at(until, self.sent()).await.map_err(|_| timed_out())??.job_id
             }
         };
         let left = until.map(|until| until.saturating_duration_since(Instant::now()));
@@ -229,26 +231,29 @@ impl JobHandle {
     ///
     /// # Errors
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
-    pub async fn cancel(&self) -> Result<CancelAnswer, ClientError> {
+    pub async fn cancel(&self) -> Result<CancelResult, ClientError> {
         self.client.cancel(&self.sent().await?).await
     }
 }
 
-pub(super) fn refusal(refusal: pb::Refusal) -> Fault {
-    let violation = |wrong: pb::FieldViolation| FieldError::new(wrong.field, wrong.problem);
-    Fault {
-        violations: refusal.violations.into_iter().map(violation).collect(),
-        ..Fault::not_applied(Reason::from_wire(&refusal.reason).unwrap_or(Reason::Internal), refusal.message)
+pub(super) fn rejection_error(rejection: pb::Refusal) -> RpcError {
+    let violation = |invalid: pb::FieldViolation| FieldError::new(invalid.field, invalid.problem);
+    RpcError {
+        violations: rejection.violations.into_iter().map(violation).collect(),
+        ..RpcError::not_applied(
+            Reason::from_wire(&rejection.reason).unwrap_or(Reason::Internal),
+            rejection.message,
+        )
     }
 }
 
-pub(super) fn cancel_answer(response: pb::CancelResponse) -> CancelAnswer {
+pub(super) fn cancel_result(response: pb::CancelResponse) -> CancelResult {
     let finished_as = response.finished_as();
     let (outcome, job_id) = (response.outcome(), response.job_id);
     match outcome {
-        pb::CancelOutcome::Cancelled => CancelAnswer::Cancelled { job_id },
-        pb::CancelOutcome::CancelRequested => CancelAnswer::CancelRequested { job_id },
-        pb::CancelOutcome::AlreadyFinished => CancelAnswer::AlreadyFinished { job_id, finished_as },
-        pb::CancelOutcome::NotFound | pb::CancelOutcome::Unspecified => CancelAnswer::NotFound,
+        pb::CancelOutcome::Cancelled => CancelResult::Cancelled { job_id },
+        pb::CancelOutcome::CancelRequested => CancelResult::CancelRequested { job_id },
+        pb::CancelOutcome::AlreadyFinished => CancelResult::AlreadyFinished { job_id, finished_as },
+        pb::CancelOutcome::NotFound | pb::CancelOutcome::Unspecified => CancelResult::NotFound,
     }
 }

@@ -10,14 +10,14 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::ClientError;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 /// The burst size: after an idle period, one second's worth of jobs may be sent at once.
 const BURST: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Limiter {
-    began: Instant,
+    created_at: Instant,
     bucket: Mutex<Bucket>,
     wait_at_most: Duration,
 }
@@ -52,7 +52,7 @@ impl Limiter {
     /// `jobs_per_second` is at least 1.
     pub(super) fn new(jobs_per_second: u32, wait_at_most: Duration) -> Limiter {
         let bucket = Mutex::new(Bucket { jobs_per_second, paid_until: Duration::ZERO });
-        Limiter { began: Instant::now(), bucket, wait_at_most }
+        Limiter { created_at: Instant::now(), bucket, wait_at_most }
     }
 
     /// Waits until `jobs` may be sent.
@@ -60,7 +60,7 @@ impl Limiter {
     /// # Errors
     /// SUBMIT_LIMITED, with a retry delay, if the wait would be too long.
     pub(super) async fn admit(&self, jobs: usize) -> Result<(), ClientError> {
-        let now = self.began.elapsed() + BURST;
+        let now = self.created_at.elapsed() + BURST;
         let taken = self.bucket.lock().take(now, jobs, self.wait_at_most);
         match taken {
             Ok(wait) if wait.is_zero() => Ok(()),
@@ -68,18 +68,18 @@ impl Limiter {
                 tokio::time::sleep(wait).await;
                 Ok(())
             }
-            Err(wait) => Err(ClientError::NotDone(self.too_fast(wait))),
+            Err(wait) => Err(ClientError::NotDone(self.limit_error(wait))),
         }
     }
 
-    fn too_fast(&self, wait: Duration) -> Fault {
+    fn limit_error(&self, wait: Duration) -> RpcError {
         let limit = self.bucket.lock().jobs_per_second;
         let message = format!(
             "client rate limit of {limit} jobs/s exceeded: the submit would wait {wait:?}, and \
              the maximum wait is {:?}",
             self.wait_at_most
         );
-        Fault::not_applied(Reason::SubmitLimited, message).retry_after(wait)
+        RpcError::not_applied(Reason::SubmitLimited, message).retry_after(wait)
     }
 }
 
@@ -94,11 +94,12 @@ mod tests {
     }
 
     #[test]
-    fn a_second_of_jobs_leaves_at_once_and_then_one_after_another() {
+    fn burst_is_admitted_at_once_and_later_jobs_are_paced() {
         let mut bucket = bucket(10);
         let at = |ms| BURST + MS(ms);
-        let waits: Vec<u128> =
-            (0..13).map(|_| bucket.take(at(0), 1, MS(500)).expect("the wait is within the limit").as_millis()).collect();
+        let waits: Vec<u128> = (0..13)
+            .map(|_| bucket.take(at(0), 1, MS(500)).expect("the wait is within the limit").as_millis())
+            .collect();
         assert_eq!(waits, [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 100, 200]);
         assert_eq!(bucket.take(at(0), 1, MS(100)), Err(MS(300)), "the wait exceeds the limit");
         assert_eq!(bucket.take(at(250), 1, MS(100)), Ok(MS(50)), "a rejected submit uses no tokens");
@@ -107,32 +108,36 @@ mod tests {
     }
 
     #[test]
-    fn over_any_time_no_more_leaves_than_the_limit_and_one_burst() {
+    fn admitted_jobs_never_exceed_the_rate_plus_one_burst() {
         for seed in 0..50 {
             let mut random = fastrand::Rng::with_seed(seed);
             let mut bucket = bucket(500);
-            let (mut now, mut left) = (BURST, 0);
+            let (mut now, mut admitted) = (BURST, 0);
             while now < BURST + MS(10_000) {
                 let jobs = random.usize(1..200);
                 if let Ok(wait) = bucket.take(now, jobs, MS(100)) {
-                    left += jobs;
+                    admitted += jobs;
                     let allowed = 500.0 * ((now + wait).as_secs_f64() + 1e-6) + 200.0;
-                    assert!(left as f64 <= allowed, "seed {seed}: {left} jobs after {:?}", now - BURST);
+                    assert!(
+                        admitted as f64 <= allowed,
+                        "seed {seed}: {admitted} jobs after {:?}",
+                        now - BURST
+                    );
                 }
                 now += MS(random.u64(0..50));
             }
-            assert!(left > 4_000, "seed {seed}: only {left} jobs in ten seconds");
+            assert!(admitted > 4_000, "seed {seed}: only {admitted} jobs in ten seconds");
         }
     }
 
     #[tokio::test]
-    async fn what_is_too_fast_is_refused_with_the_time_to_wait() {
+    async fn submit_above_the_limit_is_rejected_with_a_retry_delay() {
         let limiter = Limiter::new(1, Duration::ZERO);
         limiter.admit(5).await.expect("a batch is admitted whole");
         let error = limiter.admit(1).await.expect_err("the bucket is empty");
         assert_eq!(error.reason(), Some(Reason::SubmitLimited));
         assert!(
-            matches!(&error, ClientError::NotDone(fault) if fault.retry_after > Some(MS(2000))),
+            matches!(&error, ClientError::NotDone(rpc_error) if rpc_error.retry_after > Some(MS(2000))),
             "{error}"
         );
         assert!(error.to_string().contains("rate limit of 1 jobs/s"), "{error}");

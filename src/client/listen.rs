@@ -23,12 +23,12 @@ use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::counters::Tally;
+use super::counters::AtomicCounters;
 use super::{ClientError, JobClient};
 use crate::domain::FieldError;
-use crate::link::{Backoff, Link, MESSAGE_BYTES_MAX, Target};
+use crate::link::{Backoff, ClusterConnection, MESSAGE_BYTES_MAX, Target};
 use crate::planted::{self, Bug};
-use crate::wire::{Fault, Reason, is_connection_lost, pb};
+use crate::wire::{Reason, RpcError, is_connection_lost, pb};
 use pb::job_client_service_client::JobClientServiceClient;
 use pb::listen_request::Message as ToCluster;
 use pb::listen_response::Message as FromCluster;
@@ -44,7 +44,7 @@ const HANDLED_MAX: usize = 16_384;
 /// The capacity of the outgoing queue. Pending acknowledgements cannot outnumber the feedback in flight.
 const QUEUE_MAX: usize = 2 * CONCURRENCY_MAX as usize;
 /// How long to wait for the cluster to end the stream after the client has closed its side.
-const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The result of one finished run.
 #[derive(Clone, Debug, PartialEq)]
@@ -199,13 +199,13 @@ impl Listen {
             return Err(FieldError::new("concurrency", problem).into());
         }
         let drain_timeout = self.drain_timeout;
-        let mut hearing = Hearing::new(self);
+        let mut listener = Listener::new(self);
         tokio::select! {
-            Err(wrong) = hearing.forever() => return Err(wrong),
+            Err(error) = listener.run() => return Err(error),
             () = shutdown => {}
         }
         // Feedback that is not handled in time is redelivered to another listener, or after a restart.
-        let _late = tokio::time::timeout(drain_timeout, hearing.finish()).await;
+        let _timed_out = tokio::time::timeout(drain_timeout, listener.finish()).await;
         Ok(())
     }
 }
@@ -218,19 +218,19 @@ struct Stream {
 }
 
 /// The outcome of one handler call.
-struct Handled {
+struct HandlerOutcome {
     run_id: String,
     attempt: u32,
     outcome: Result<(), String>,
 }
 
-struct Hearing {
+struct Listener {
     listen: Listen,
     stream: Option<Stream>,
-    running: JoinSet<Handled>,
+    running: JoinSet<HandlerOutcome>,
     /// The runs whose handlers are running.
-    in_hand: BTreeSet<String>,
-    handled: Remembered,
+    in_flight: BTreeSet<String>,
+    handled: RecentRuns,
     backoff: Backoff,
     /// Whether a denial has been logged since the last successful connection.
     denial_logged: bool,
@@ -238,12 +238,12 @@ struct Hearing {
 
 /// The ids of the most recently handled runs.
 #[derive(Default)]
-struct Remembered {
+struct RecentRuns {
     runs: BTreeSet<String>,
     order: VecDeque<String>,
 }
 
-impl Remembered {
+impl RecentRuns {
     fn add(&mut self, run_id: String) {
         if self.runs.insert(run_id.clone()) {
             self.order.push_back(run_id);
@@ -256,32 +256,33 @@ impl Remembered {
     }
 }
 
-impl Hearing {
-    fn new(listen: Listen) -> Hearing {
+impl Listener {
+    fn new(listen: Listen) -> Listener {
         let backoff = Backoff::seeded(fastrand::u64(..));
-        let (running, in_hand, handled) = (JoinSet::new(), BTreeSet::new(), Remembered::default());
-        Hearing { listen, stream: None, running, in_hand, handled, backoff, denial_logged: false }
+        let (running, in_flight, handled) = (JoinSet::new(), BTreeSet::new(), RecentRuns::default());
+        Listener { listen, stream: None, running, in_flight, handled, backoff, denial_logged: false }
     }
 
     /// Listens and reconnects until the cluster rejects the listener permanently. Cancel-safe.
-    async fn forever(&mut self) -> Result<(), ClientError> {
+    async fn run(&mut self) -> Result<(), ClientError> {
         loop {
-            match self.once().await {
+            match self.step().await {
                 Ok(()) => {}
                 Err(status) => {
                     let lost = is_connection_lost(&status);
                     if let Some(stream) = self.stream.take().filter(|_| lost) {
-                        self.listen.client.0.caller.link.broken(&stream.target);
+                        self.listen.client.0.caller.link.report_broken(&stream.target);
                     }
-                    let fault = Fault::from(status);
-                    let is_wrong = matches!(fault.reason, Reason::InvalidArgument | Reason::Unsupported);
-                    if is_wrong || is_denial(&fault) && self.listen.stops_when_denied {
-                        return Err(ClientError::Refused(fault));
+                    let rpc_error = RpcError::from(status);
+                    let is_invalid =
+                        matches!(rpc_error.reason, Reason::InvalidArgument | Reason::Unsupported);
+                    if is_invalid || is_denial(&rpc_error) && self.listen.stops_when_denied {
+                        return Err(ClientError::Refused(rpc_error));
                     }
-                    if is_denial(&fault) && !std::mem::replace(&mut self.denial_logged, true) {
-                        tracing::warn!(%fault, "listening for feedback was denied; retrying");
+                    if is_denial(&rpc_error) && !std::mem::replace(&mut self.denial_logged, true) {
+                        tracing::warn!(fault = %rpc_error, "listening for feedback was denied; retrying");
                     }
-                    tracing::debug!(%fault, "the feedback stream ended");
+                    tracing::debug!(fault = %rpc_error, "the feedback stream ended");
                     self.pause().await;
                 }
             }
@@ -295,13 +296,13 @@ impl Hearing {
         loop {
             tokio::select! {
                 () = &mut pause => return,
-                Some(ended) = self.running.join_next() => self.ended(ended.ok()),
+                Some(ended) = self.running.join_next() => self.on_handler_finished(ended.ok()),
             }
         }
     }
 
     /// Opens a stream if none is open. Otherwise handles the next event.
-    async fn once(&mut self) -> Result<(), Status> {
+    async fn step(&mut self) -> Result<(), Status> {
         let Some(stream) = &mut self.stream else {
             self.stream = Some(open(&self.listen).await?);
             return Ok(());
@@ -309,64 +310,66 @@ impl Hearing {
         let target = stream.target.clone();
         let caller = Arc::clone(&self.listen.client.0.caller);
         tokio::select! {
-            told = target.hear(stream.responses.message()) => match told?? {
-                Some(told) => self.hear(told),
+            received = target.monitor(stream.responses.message()) => match received?? {
+                Some(received) => self.on_response(received),
                 None => return Err(Status::unavailable("the JobTracker closed the stream")),
             },
-            Some(ended) = self.running.join_next() => self.ended(ended.ok()),
-            () = caller.another_leads(&target) => self.stream = None,
+            Some(ended) = self.running.join_next() => self.on_handler_finished(ended.ok()),
+            () = caller.leader_changed(&target) => self.stream = None,
         }
         Ok(())
     }
 
-    fn hear(&mut self, told: pb::ListenResponse) {
-        match told.message {
+    fn on_response(&mut self, received: pb::ListenResponse) {
+        match received.message {
             Some(FromCluster::Welcome(welcome)) => {
                 self.backoff.reset();
                 self.denial_logged = false;
                 tracing::debug!(term = welcome.term, group = self.listen.group, "listening for feedback");
             }
-            Some(FromCluster::Feedback(batch)) => batch.feedback.into_iter().for_each(|one| self.take(one)),
+            Some(FromCluster::Feedback(batch)) => {
+                batch.feedback.into_iter().for_each(|one| self.on_feedback(one))
+            }
             None => {}
         }
     }
 
-    fn take(&mut self, told: pb::Feedback) {
-        if self.handled.runs.contains(&told.run_id) {
-            return self.answer(vec![told.run_id], Vec::new());
+    fn on_feedback(&mut self, received: pb::Feedback) {
+        if self.handled.runs.contains(&received.run_id) {
+            return self.report(vec![received.run_id], Vec::new());
         }
-        if !self.in_hand.insert(told.run_id.clone()) {
+        if !self.in_flight.insert(received.run_id.clone()) {
             // This is a redelivery while the handler is still running. That handler's outcome covers it.
             return;
         }
-        let (run_id, attempt) = (told.run_id.clone(), told.attempt);
+        let (run_id, attempt) = (received.run_id.clone(), received.attempt);
         let handler = Arc::clone(&self.listen.handler);
         self.running.spawn(async move {
             // The handler is called inside the future, so that a panic before its first await is caught too.
-            let handling = AssertUnwindSafe(async move { handler(Feedback(told)).await }).catch_unwind();
+            let handling = AssertUnwindSafe(async move { handler(Feedback(received)).await }).catch_unwind();
             let outcome = handling.await.unwrap_or_else(|_| Err("the handler panicked".into()));
-            Handled { run_id, attempt, outcome }
+            HandlerOutcome { run_id, attempt, outcome }
         });
     }
 
     /// Reports the outcome of `first` and of all other handlers that have finished.
-    fn ended(&mut self, first: Option<Handled>) {
+    fn on_handler_finished(&mut self, first: Option<HandlerOutcome>) {
         let more = std::iter::from_fn(|| self.running.try_join_next()).filter_map(Result::ok);
-        let ended: Vec<Handled> = first.into_iter().chain(more).collect();
-        self.in_hand.retain(|run_id| ended.iter().all(|handled| handled.run_id != *run_id));
-        let (heard, failures) = answers(ended);
-        heard.iter().for_each(|run_id| self.handled.add(run_id.clone()));
-        let tally = &self.listen.client.0.batches.tally;
-        Tally::add(&tally.handle_feedback, heard.len());
-        self.answer(heard, failures);
+        let ended: Vec<HandlerOutcome> = first.into_iter().chain(more).collect();
+        self.in_flight.retain(|run_id| ended.iter().all(|handled| handled.run_id != *run_id));
+        let (acknowledged, failures) = split_outcomes(ended);
+        acknowledged.iter().for_each(|run_id| self.handled.add(run_id.clone()));
+        let counters = &self.listen.client.0.batches.counters;
+        AtomicCounters::add(&counters.handle_feedback, acknowledged.len());
+        self.report(acknowledged, failures);
     }
 
     /// Sends acknowledgements and failures. Without a stream they are dropped, and the cluster redelivers the
     /// feedback.
-    fn answer(&mut self, run_ids: Vec<String>, failures: Vec<pb::FeedbackFailure>) {
-        let heard = (!run_ids.is_empty()).then_some(ToCluster::Heard(pb::FeedbackHeard { run_ids }));
+    fn report(&mut self, run_ids: Vec<String>, failures: Vec<pb::FeedbackFailure>) {
+        let acknowledged = (!run_ids.is_empty()).then_some(ToCluster::Heard(pb::FeedbackHeard { run_ids }));
         let failed = (!failures.is_empty()).then_some(ToCluster::Failed(pb::FeedbackFailed { failures }));
-        for message in heard.into_iter().chain(failed) {
+        for message in acknowledged.into_iter().chain(failed) {
             let Some(stream) = &self.stream else { return };
             if stream.queue.try_send(pb::ListenRequest { message: Some(message) }).is_err() {
                 // The stream is stalled or closed. Unacknowledged feedback is redelivered on the next one.
@@ -379,39 +382,39 @@ impl Hearing {
     /// delivered.
     async fn finish(mut self) {
         while let Some(ended) = self.running.join_next().await {
-            self.ended(ended.ok());
+            self.on_handler_finished(ended.ok());
         }
         let Some(Stream { queue, mut responses, .. }) = self.stream.take() else { return };
         drop(queue);
         let until_closed = async { while let Ok(Some(_)) = responses.message().await {} };
-        let _late = tokio::time::timeout(CLOSE_WITHIN, until_closed).await;
+        let _timed_out = tokio::time::timeout(CLOSE_TIMEOUT, until_closed).await;
     }
 }
 
 /// Splits outcomes into acknowledgements and failures. Only a successful handler is acknowledged.
-fn answers(ended: Vec<Handled>) -> (Vec<String>, Vec<pb::FeedbackFailure>) {
-    let (mut heard, mut failures) = (Vec::new(), Vec::new());
-    for Handled { run_id, attempt, outcome } in ended {
+fn split_outcomes(ended: Vec<HandlerOutcome>) -> (Vec<String>, Vec<pb::FeedbackFailure>) {
+    let (mut acknowledged, mut failures) = (Vec::new(), Vec::new());
+    for HandlerOutcome { run_id, attempt, outcome } in ended {
         match outcome {
             Err(error) if !planted::is(Bug::FailedHandlerIsAcknowledged) => {
                 failures.push(pb::FeedbackFailure { run_id, attempt, error });
             }
-            Ok(()) | Err(_) => heard.push(run_id),
+            Ok(()) | Err(_) => acknowledged.push(run_id),
         }
     }
-    (heard, failures)
+    (acknowledged, failures)
 }
 
-fn is_denial(fault: &Fault) -> bool {
-    matches!(fault.reason, Reason::Unauthenticated | Reason::PermissionDenied)
+fn is_denial(rpc_error: &RpcError) -> bool {
+    matches!(rpc_error.reason, Reason::Unauthenticated | Reason::PermissionDenied)
 }
 
 /// Waits until a JobTracker rejects the connection's token.
-async fn denial(link: &Link) -> Fault {
+async fn denial(link: &ClusterConnection) -> RpcError {
     loop {
-        let fault = link.refused().await;
-        if is_denial(&fault) {
-            return fault;
+        let rpc_error = link.rejection().await;
+        if is_denial(&rpc_error) {
+            return rpc_error;
         }
     }
 }
@@ -421,7 +424,7 @@ async fn open(listen: &Listen) -> Result<Stream, Status> {
     let target = tokio::select! {
         biased;
         target = inner.caller.link.target() => target,
-        fault = denial(&inner.caller.link), if listen.stops_when_denied => return Err(fault.into()),
+        rpc_error = denial(&inner.caller.link), if listen.stops_when_denied => return Err(rpc_error.into()),
     };
     let (queue, requests) = mpsc::channel(QUEUE_MAX);
     let hello = pb::ListenHello {
@@ -434,11 +437,11 @@ async fn open(listen: &Listen) -> Result<Stream, Status> {
     queue.try_send(hello).map_err(|_| Status::internal("failed to queue the hello message"))?;
     let mut client =
         JobClientServiceClient::new(target.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    match async { target.hear(client.listen(ReceiverStream::new(requests))).await? }.await {
+    match async { target.monitor(client.listen(ReceiverStream::new(requests))).await? }.await {
         Ok(responses) => Ok(Stream { target, queue, responses: responses.into_inner() }),
         Err(status) => {
             if is_connection_lost(&status) {
-                inner.caller.link.broken(&target);
+                inner.caller.link.report_broken(&target);
             }
             Err(status)
         }
@@ -449,22 +452,22 @@ async fn open(listen: &Listen) -> Result<Stream, Status> {
 pub(super) mod tests {
     use super::*;
 
-    fn handled(run_id: &str, outcome: Result<(), String>) -> Handled {
-        Handled { run_id: run_id.into(), attempt: 3, outcome }
+    fn handled(run_id: &str, outcome: Result<(), String>) -> HandlerOutcome {
+        HandlerOutcome { run_id: run_id.into(), attempt: 3, outcome }
     }
 
     #[test]
-    pub(crate) fn a_handler_that_failed_is_not_acknowledged() {
+    pub(crate) fn failed_handler_is_not_acknowledged() {
         let ended = vec![handled("1.0/0", Ok(())), handled("2.0/0", Err("down".into()))];
-        let (heard, failures) = answers(ended);
-        assert_eq!(heard, ["1.0/0"]);
+        let (acknowledged, failures) = split_outcomes(ended);
+        assert_eq!(acknowledged, ["1.0/0"]);
         let failure = pb::FeedbackFailure { run_id: "2.0/0".into(), attempt: 3, error: "down".into() };
         assert_eq!(failures, [failure]);
     }
 
     #[test]
-    fn as_many_handled_runs_are_remembered_as_are_needed_and_no_more() {
-        let mut handled = Remembered::default();
+    fn recent_runs_are_bounded() {
+        let mut handled = RecentRuns::default();
         (0..HANDLED_MAX + 5).for_each(|n| handled.add(format!("{n}.0/0")));
         handled.add("5.0/0".into());
         assert_eq!((handled.runs.len(), handled.order.len()), (HANDLED_MAX, HANDLED_MAX));

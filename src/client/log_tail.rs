@@ -8,11 +8,11 @@ use tonic::Streaming;
 use super::{ClientError, JobClient};
 use crate::link::{Backoff, MESSAGE_BYTES_MAX, Target};
 use crate::wire::pb::job_service_client::JobServiceClient;
-use crate::wire::{Fault, Reason, is_connection_lost, pb};
+use crate::wire::{Reason, RpcError, is_connection_lost, pb};
 
 /// The stream is reopened after this long without a message. A healthy JobTracker sends one every three
 /// seconds.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Follows the job log. See [`JobClient::tail_logs`].
 #[derive(Debug)]
@@ -50,76 +50,76 @@ impl LogTail {
     pub async fn next(&mut self) -> Result<pb::TailLogsResponse, ClientError> {
         let mut deadline = self.client.0.caller.deadline();
         loop {
-            let fault = match self.heard(deadline).await {
+            let rpc_error = match self.receive(deadline).await {
                 Ok(message) => {
                     self.request.token.clone_from(&message.token);
                     self.backoff.reset();
                     return Ok(message);
                 }
-                Err(fault) => fault,
+                Err(rpc_error) => rpc_error,
             };
             if self.stream.take().is_some() {
                 // The stream worked until now, so reconnecting gets a full request timeout.
                 deadline = self.client.0.caller.deadline();
             }
-            if !fault.reason.is_retryable() {
-                return Err(ClientError::Refused(fault));
+            if !rpc_error.reason.is_retryable() {
+                return Err(ClientError::Refused(rpc_error));
             }
-            let pause = fault.retry_after.unwrap_or_else(|| self.backoff.next_delay());
+            let pause = rpc_error.retry_after.unwrap_or_else(|| self.backoff.next_delay());
             if Instant::now() + pause >= deadline {
-                return Err(ClientError::NotDone(fault));
+                return Err(ClientError::NotDone(rpc_error));
             }
             self.client.0.caller.pause(pause).await;
         }
     }
 
-    async fn heard(&mut self, deadline: Instant) -> Result<pb::TailLogsResponse, Fault> {
+    async fn receive(&mut self, deadline: Instant) -> Result<pb::TailLogsResponse, RpcError> {
         if self.stream.is_none() {
             self.stream = Some(self.open(deadline).await?);
         }
-        let Some((target, stream)) = &mut self.stream else { return Err(silent()) };
+        let Some((target, stream)) = &mut self.stream else { return Err(stream_lost()) };
         let caller = &self.client.0.caller;
-        let heard = tokio::select! {
-            heard = timeout(SILENCE_MAX, async { target.hear(stream.message()).await? }) => heard,
-            () = caller.another_leads(target) => return Err(silent()),
+        let received = tokio::select! {
+            received = timeout(IDLE_TIMEOUT, async { target.monitor(stream.message()).await? }) => received,
+            () = caller.leader_changed(target) => return Err(stream_lost()),
         };
-        match heard {
+        match received {
             Ok(Ok(Some(message))) => Ok(message),
-            Ok(Ok(None)) | Err(_) => Err(silent()),
+            Ok(Ok(None)) | Err(_) => Err(stream_lost()),
             Ok(Err(status)) => {
                 if is_connection_lost(&status) {
-                    caller.link.broken(target);
+                    caller.link.report_broken(target);
                 }
                 Err(status.into())
             }
         }
     }
 
-    async fn open(&self, deadline: Instant) -> Result<(Target, Streaming<pb::TailLogsResponse>), Fault> {
+    async fn open(&self, deadline: Instant) -> Result<(Target, Streaming<pb::TailLogsResponse>), RpcError> {
         let caller = &self.client.0.caller;
         let Ok(target) = timeout_at(deadline, caller.link.target()).await else {
-            return Err(caller.nobody());
+            return Err(caller.unreachable_error());
         };
         let mut jobs =
             JobServiceClient::new(target.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let opening = async { target.hear(jobs.tail_logs(self.request.clone())).await? };
+        let opening = async { target.monitor(jobs.tail_logs(self.request.clone())).await? };
         let opening = tokio::select! {
             opening = timeout_at(deadline, opening) => opening,
-            () = caller.another_leads(&target) => return Err(silent()),
+            () = caller.leader_changed(&target) => return Err(stream_lost()),
         };
         match opening {
             Ok(Ok(stream)) => Ok((target, stream.into_inner())),
             Ok(Err(status)) => {
                 if is_connection_lost(&status) {
-                    caller.link.broken(&target);
+                    caller.link.report_broken(&target);
                 }
                 Err(status.into())
             }
-            Err(_) => Err(silent()),
+            Err(_) => Err(stream_lost()),
         }
     }
 }
 
-fn silent() -> Fault {
-    Fault::not_applied(Reason::NoJobTracker, "lost the job log stream from the JobTracker")
+fn stream_lost() -> RpcError {
+    RpcError::not_applied(Reason::NoJobTracker, "lost the job log stream from the JobTracker")
 }

@@ -41,31 +41,31 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Response, Status};
 
-pub use acts::Act;
+pub use acts::JobAction;
 pub use builder::JobClientBuilder;
 pub use counters::ClientCounters;
 pub use error::ClientError;
 pub use fail_store::{DeadLetter, FailStoreContents, FailStoreOptions, FailStoreStats, SavedJob};
-pub use handle::{CancelAnswer, JobHandle, JobRef, SubmitOutcome};
+pub use handle::{CancelResult, JobHandle, JobRef, SubmitOutcome};
 pub use listen::{Feedback, Listen};
 pub use log_tail::LogTail;
 pub use submit::{Retry, Submit};
-pub use update::{JobUpdate, UpdateAnswer};
+pub use update::{JobUpdate, UpdateResult};
 
-use crate::link::{MESSAGE_BYTES_MAX, View};
-use crate::wire::{Fault, Payload, Reason, duration, pb};
-use batches::{Batches, in_batches};
-use caller::{Caller, Whom};
-pub use caller::{UntilDeadline, Via};
-use counters::Tally;
-use fail_store::Keeper;
+use crate::link::{ClusterView, MESSAGE_BYTES_MAX};
+use crate::wire::{Payload, Reason, RpcError, duration, pb};
+use batches::{BatchSender, split_into_batches};
+pub use caller::{CallChannel, DeadlineInterceptor};
+use caller::{RetryingCaller, Route};
+use counters::AtomicCounters;
+use fail_store::FailStoreHandle;
 use limiter::Limiter;
 use pb::job_service_client::JobServiceClient;
 use sequences::{Sequences, mutate};
 use submitter::Submitter;
 
 /// The maximum duration of one long poll in [`JobClient::wait`].
-const WAIT_SLICE: Duration = Duration::from_secs(20);
+const LONG_POLL_MAX: Duration = Duration::from_secs(20);
 /// A client of a Raftsman cluster. Cloning is cheap, and the connections close when the last clone is
 /// dropped.
 #[derive(Clone, Debug)]
@@ -73,9 +73,9 @@ pub struct JobClient(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    caller: Arc<Caller>,
+    caller: Arc<RetryingCaller>,
     sequences: Arc<Sequences>,
-    batches: Arc<Batches>,
+    batches: Arc<BatchSender>,
     submitter: Submitter,
     limiter: Option<Limiter>,
     /// The task that sends saved jobs. It is aborted when the client is dropped.
@@ -86,7 +86,7 @@ struct Inner {
     task_ids: AtomicU64,
 }
 
-fn jobs(via: Via) -> JobServiceClient<Via> {
+fn jobs(via: CallChannel) -> JobServiceClient<CallChannel> {
     JobServiceClient::new(via).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
@@ -125,7 +125,7 @@ impl JobClient {
 
     /// Prepares a job from a complete specification. Await the returned value to submit the job.
     pub fn submit_job(&self, job: pb::Job) -> Submit {
-        Submit::whole(self.clone(), job)
+        Submit::from_job(self.clone(), job)
     }
 
     /// Submits jobs in batches of up to 1,000, and returns one result per job in the same order.
@@ -133,19 +133,19 @@ impl JobClient {
         &self,
         submits: impl IntoIterator<Item = Submit>,
     ) -> Vec<Result<JobHandle, ClientError>> {
-        let mut right = Vec::new();
-        let wrong: Vec<Option<ClientError>> =
-            submits.into_iter().map(|submit| submit.into_job().map(|job| right.push(*job)).err()).collect();
-        let mut answers = Vec::with_capacity(right.len());
-        for batch in in_batches(right) {
-            answers.extend(self.submit_batch(batch).await);
+        let mut valid = Vec::new();
+        let invalid: Vec<Option<ClientError>> =
+            submits.into_iter().map(|submit| submit.into_job().map(|job| valid.push(*job)).err()).collect();
+        let mut results = Vec::with_capacity(valid.len());
+        for batch in split_into_batches(valid) {
+            results.extend(self.submit_batch(batch).await);
         }
-        let mut answers = answers.into_iter();
-        let mut answer = |wrong: Option<ClientError>| match wrong {
+        let mut results = results.into_iter();
+        let mut outcome = |invalid: Option<ClientError>| match invalid {
             Some(error) => Err(error),
-            None => answers.next().expect("every valid job has a result"),
+            None => results.next().expect("every valid job has a result"),
         };
-        wrong.into_iter().map(&mut answer).collect()
+        invalid.into_iter().map(&mut outcome).collect()
     }
 
     async fn submit_batch(&self, batch: Vec<pb::Job>) -> Vec<Result<JobHandle, ClientError>> {
@@ -154,12 +154,12 @@ impl JobClient {
             return vec![Err(error); count];
         }
         let results = self.0.batches.submit_mixed(batch).await;
-        results.into_iter().map(|result| JobHandle::of(self, result?)).collect()
+        results.into_iter().map(|result| JobHandle::from_item(self, result?)).collect()
     }
 
     async fn submit_one(&self, job: Box<pb::Job>) -> Result<JobHandle, ClientError> {
         self.admit(1).await?;
-        JobHandle::of(self, self.0.submitter.submit(job).await?)
+        JobHandle::from_item(self, self.0.submitter.submit(job).await?)
     }
 
     /// Waits for the submit limiter.
@@ -167,14 +167,14 @@ impl JobClient {
         let Some(limiter) = &self.0.limiter else { return Ok(()) };
         let admitted = limiter.admit(jobs).await;
         if admitted.is_err() {
-            Tally::add(&self.0.batches.tally.submit_failed, jobs);
+            AtomicCounters::add(&self.0.batches.counters.submit_failed, jobs);
         }
         admitted
     }
 
     /// Returns the counters since this client was created.
     pub fn counters(&self) -> ClientCounters {
-        self.0.batches.tally.read()
+        self.0.batches.counters.read()
     }
 
     /// Renders the counters and the FailStore usage in the Prometheus text format, for your own metrics
@@ -185,7 +185,7 @@ impl JobClient {
 
     /// Returns the FailStore usage, or `None` if the client has no FailStore.
     pub fn fail_store_stats(&self) -> Option<FailStoreStats> {
-        self.0.batches.keeper.as_ref().map(Keeper::stats)
+        self.0.batches.fail_store.as_ref().map(FailStoreHandle::stats)
     }
 
     /// Returns the saved jobs that will not be sent, because the cluster rejected them or their outcome is
@@ -194,8 +194,8 @@ impl JobClient {
     /// # Errors
     /// If the FailStore cannot be read.
     pub async fn dead_letters(&self) -> Result<Vec<DeadLetter>, ClientError> {
-        match &self.0.batches.keeper {
-            Some(keeper) => Ok(keeper.dead_letters().await?),
+        match &self.0.batches.fail_store {
+            Some(fail_store) => Ok(fail_store.dead_letters().await?),
             None => Ok(Vec::new()),
         }
     }
@@ -205,8 +205,8 @@ impl JobClient {
     /// # Errors
     /// If the FailStore cannot be written.
     pub async fn discard(&self, letter: &DeadLetter) -> Result<bool, ClientError> {
-        match &self.0.batches.keeper {
-            Some(keeper) => Ok(keeper.discard(letter.clone()).await?),
+        match &self.0.batches.fail_store {
+            Some(fail_store) => Ok(fail_store.discard(letter.clone()).await?),
             None => Ok(false),
         }
     }
@@ -217,16 +217,16 @@ impl JobClient {
     /// # Errors
     /// If the FailStore is full or cannot be written.
     pub async fn resend(&self, letter: &DeadLetter) -> Result<bool, ClientError> {
-        match &self.0.batches.keeper {
-            Some(keeper) => keeper.resend(letter.clone()).await,
+        match &self.0.batches.fail_store {
+            Some(fail_store) => fail_store.resend(letter.clone()).await,
             None => Ok(false),
         }
     }
 
     /// Waits until no job is waiting in the FailStore. Returns immediately if the client has no FailStore.
     pub async fn fail_store_drained(&self) {
-        if let Some(keeper) = &self.0.batches.keeper {
-            keeper.drained().await;
+        if let Some(fail_store) = &self.0.batches.fail_store {
+            fail_store.drained().await;
         }
     }
 
@@ -239,7 +239,7 @@ impl JobClient {
         &self,
         job: impl Into<JobRef>,
         update: JobUpdate,
-    ) -> Result<UpdateAnswer, ClientError> {
+    ) -> Result<UpdateResult, ClientError> {
         let target = match job.into() {
             JobRef::Id(id) => pb::update_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -250,14 +250,14 @@ impl JobClient {
             let request = pb::UpdateRequest { target: Some(target.clone()), idempotency, ..update.request() };
             async move { jobs(via).update(request).await }
         };
-        Ok(update::answer(self.mutate(call).await?))
+        Ok(update::update_result(self.mutate(call).await?))
     }
 
     /// Cancels a job, and returns the effect that the request had.
     ///
     /// # Errors
     /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
-    pub async fn cancel(&self, job: impl Into<JobRef>) -> Result<CancelAnswer, ClientError> {
+    pub async fn cancel(&self, job: impl Into<JobRef>) -> Result<CancelResult, ClientError> {
         let target = match job.into() {
             JobRef::Id(id) => pb::cancel_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -269,7 +269,7 @@ impl JobClient {
                 pb::CancelRequest { target: Some(target.clone()), idempotency, reason: String::new() };
             async move { jobs(via).cancel(request).await }
         };
-        Ok(handle::cancel_answer(self.mutate(call).await?))
+        Ok(handle::cancel_result(self.mutate(call).await?))
     }
 
     /// Terminates an executing run. Its TaskTracker asks it to stop and kills it after a grace period. The
@@ -334,8 +334,8 @@ impl JobClient {
     /// # Errors
     /// [`ClientError::Refused`] with JOB_NOT_FOUND if the job does not exist.
     pub async fn get_job(&self, request: pb::GetJobRequest) -> Result<pb::GetJobResponse, ClientError> {
-        let whom = Whom::of(request.consistency);
-        self.read_from(whom, request, async |via, request| jobs(via).get_job(request).await).await
+        let route = Route::for_consistency(request.consistency);
+        self.read_from(route, request, async |via, request| jobs(via).get_job(request).await).await
     }
 
     /// Returns one page of jobs.
@@ -343,8 +343,8 @@ impl JobClient {
     /// # Errors
     /// If the cluster is unavailable or the page token is invalid.
     pub async fn list_jobs(&self, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ClientError> {
-        let whom = Whom::of(request.consistency);
-        self.read_from(whom, request, async |via, request| jobs(via).list_jobs(request).await).await
+        let route = Route::for_consistency(request.consistency);
+        self.read_from(route, request, async |via, request| jobs(via).list_jobs(request).await).await
     }
 
     /// Returns one page of a job's run history.
@@ -352,8 +352,8 @@ impl JobClient {
     /// # Errors
     /// If the cluster is unavailable or the page token is invalid.
     pub async fn list_runs(&self, request: pb::ListRunsRequest) -> Result<pb::ListRunsResponse, ClientError> {
-        let whom = Whom::of(request.consistency);
-        self.read_from(whom, request, async |via, request| jobs(via).list_runs(request).await).await
+        let route = Route::for_consistency(request.consistency);
+        self.read_from(route, request, async |via, request| jobs(via).list_runs(request).await).await
     }
 
     /// Returns the queue sizes of a node group. An empty `node_group` selects all groups.
@@ -373,8 +373,8 @@ impl JobClient {
         &self,
         request: pb::SearchLogsRequest,
     ) -> Result<pb::SearchLogsResponse, ClientError> {
-        let whom = Whom::of(request.consistency);
-        self.read_from(whom, request, async |via, request| jobs(via).search_logs(request).await).await
+        let route = Route::for_consistency(request.consistency);
+        self.read_from(route, request, async |via, request| jobs(via).search_logs(request).await).await
     }
 
     /// Returns one page of a job's log.
@@ -382,8 +382,8 @@ impl JobClient {
     /// # Errors
     /// If the cluster is unavailable or the page token is invalid.
     pub async fn logs(&self, request: pb::GetLogsRequest) -> Result<pb::GetLogsResponse, ClientError> {
-        let whom = Whom::of(request.consistency);
-        self.read_from(whom, request, async |via, request| jobs(via).get_logs(request).await).await
+        let route = Route::for_consistency(request.consistency);
+        self.read_from(route, request, async |via, request| jobs(via).get_logs(request).await).await
     }
 
     /// Waits until a job (`42.0`) or a run (`42.0/3`) reaches a final state. A `timeout` of `None` waits
@@ -397,19 +397,21 @@ impl JobClient {
             true => pb::wait_request::Target::RunId(id.into()),
             false => pb::wait_request::Target::JobId(id.into()),
         };
-        let longest = WAIT_SLICE.min(self.0.caller.patience / 2);
+        let longest = LONG_POLL_MAX.min(self.0.caller.request_timeout / 2);
         loop {
-            let left = until.map_or(longest, |until| until.saturating_duration_since(Instant::now()));
-            let slice = Some(duration(left.min(longest).into()));
+            let remaining = until.map_or(longest, |until| until.saturating_duration_since(Instant::now()));
+            let slice = Some(duration(remaining.min(longest).into()));
             let request = pb::WaitRequest { target: Some(target.clone()), timeout: slice };
-            let answer = self.read(request, async |via, request| jobs(via).wait(request).await).await?;
-            if answer.done {
-                return Ok(answer);
+            let outcome = self.read(request, async |via, request| jobs(via).wait(request).await).await?;
+            if outcome.done {
+                return Ok(outcome);
             }
-            if left.is_zero() {
-                let message =
-                    format!("{id} did not finish within {:?} and is still active", timeout.unwrap_or_default());
-                return Err(ClientError::NotDone(Fault::not_applied(Reason::DeadlineExceeded, message)));
+            if remaining.is_zero() {
+                let message = format!(
+                    "{id} did not finish within {:?} and is still active",
+                    timeout.unwrap_or_default()
+                );
+                return Err(ClientError::NotDone(RpcError::not_applied(Reason::DeadlineExceeded, message)));
             }
         }
     }
@@ -422,21 +424,21 @@ impl JobClient {
     pub async fn read<Q: Clone, T>(
         &self,
         request: Q,
-        call: impl AsyncFn(Via, Q) -> Result<Response<T>, Status>,
+        call: impl AsyncFn(CallChannel, Q) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
-        self.read_from(Whom::Leader, request, call).await
+        self.read_from(Route::Leader, request, call).await
     }
 
     async fn read_from<Q: Clone, T>(
         &self,
-        whom: Whom,
+        route: Route,
         request: Q,
-        call: impl AsyncFn(Via, Q) -> Result<Response<T>, Status>,
+        call: impl AsyncFn(CallChannel, Q) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
         let caller = &self.0.caller;
-        let answer = caller.call_for(whom, caller.deadline(), |via| call(via, request.clone())).await;
-        answer.map_err(|error| match error {
-            ClientError::Unknown(fault) => ClientError::NotDone(fault),
+        let outcome = caller.call_for(route, caller.deadline(), |via| call(via, request.clone())).await;
+        outcome.map_err(|error| match error {
+            ClientError::Unknown(rpc_error) => ClientError::NotDone(rpc_error),
             other => other,
         })
     }
@@ -450,26 +452,26 @@ impl JobClient {
     pub async fn call<Q: Clone, T>(
         &self,
         request: Q,
-        call: impl AsyncFn(Via, Q) -> Result<Response<T>, Status>,
+        call: impl AsyncFn(CallChannel, Q) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
         let caller = &self.0.caller;
         caller.call(caller.deadline(), |via| call(via, request.clone())).await
     }
 
     /// Returns the client's current view of the leader and of its connection.
-    pub fn view(&self) -> View {
+    pub fn view(&self) -> ClusterView {
         self.0.caller.link.watch().borrow().clone()
     }
 
     async fn mutate<T, Calling>(
         &self,
-        call: impl Fn(Via, Option<pb::Idempotency>) -> Calling,
+        call: impl Fn(CallChannel, Option<pb::Idempotency>) -> Calling,
     ) -> Result<T, ClientError>
     where
         Calling: Future<Output = Result<Response<T>, Status>>,
     {
         let caller = &self.0.caller;
-        mutate(caller, &self.0.sequences, caller.patience, call).await.0
+        mutate(caller, &self.0.sequences, caller.request_timeout, call).await.0
     }
 
     fn default_node_group(&self) -> String {
@@ -477,7 +479,7 @@ impl JobClient {
     }
 
     /// Generates a unique task id. The ids sort in creation order, which minimizes the cluster's disk writes.
-    fn fresh_task_id(&self) -> String {
+    fn generate_task_id(&self) -> String {
         let number = self.0.task_ids.fetch_add(1, Ordering::Relaxed);
         format!("{:016x}-{number:06x}", self.0.start_number)
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tonic::{Response, Status};
 
 use super::ClientError;
-use super::caller::{Caller, Via, Whom};
+use super::caller::{CallChannel, RetryingCaller, Route};
 use crate::domain::Identity;
 use crate::link::Backoff;
 use crate::wire::{Reason, pb};
@@ -18,7 +18,7 @@ use pb::job_service_client::JobServiceClient;
 
 /// The maximum number of calls in flight, even if the cluster's window is larger. Further calls would only
 /// queue at the server.
-const UNDER_WAY_MAX: u32 = 64;
+const IN_FLIGHT_MAX: u32 = 64;
 /// How many times one call may open a new client session.
 const REOPENS_MAX: u32 = 2;
 
@@ -42,7 +42,7 @@ struct Session {
 pub(super) struct Ticket {
     session: Arc<Session>,
     sequence: u64,
-    _room: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Sequences {
@@ -54,22 +54,26 @@ impl Sequences {
         Sequences { identity, session: tokio::sync::Mutex::new(None) }
     }
 
-    pub(super) async fn take(&self, caller: &Caller, deadline: Instant) -> Result<Ticket, ClientError> {
+    pub(super) async fn take(
+        &self,
+        caller: &RetryingCaller,
+        deadline: Instant,
+    ) -> Result<Ticket, ClientError> {
         let session = self.session(caller, deadline).await?;
-        let room = Arc::clone(&session.window).acquire_owned().await.expect("the window is never closed");
+        let permits = Arc::clone(&session.window).acquire_owned().await.expect("the window is never closed");
         let sequence = session.last.fetch_add(1, Ordering::Relaxed) + 1;
-        Ok(Ticket { session, sequence, _room: room })
+        Ok(Ticket { session, sequence, _permit: permits })
     }
 
     /// Discards a session that the cluster no longer has, so that the next call opens a new one.
-    pub(super) async fn forget(&self, client_id: &str) {
+    pub(super) async fn discard_session(&self, client_id: &str) {
         let mut session = self.session.lock().await;
         if session.as_ref().is_some_and(|session| session.client_id == client_id) {
             *session = None;
         }
     }
 
-    async fn session(&self, caller: &Caller, deadline: Instant) -> Result<Arc<Session>, ClientError> {
+    async fn session(&self, caller: &RetryingCaller, deadline: Instant) -> Result<Arc<Session>, ClientError> {
         let mut session = self.session.lock().await;
         if let Some(session) = &*session {
             return Ok(Arc::clone(session));
@@ -85,11 +89,12 @@ impl Sequences {
         // An extra session is harmless, and the caller's request has not been sent yet, so the outcome is not
         // unknown.
         let opened = caller.call(deadline, open).await.map_err(|error| match error {
-            ClientError::Unknown(fault) => ClientError::NotDone(fault),
+            ClientError::Unknown(rpc_error) => ClientError::NotDone(rpc_error),
             other => other,
         })?;
-        let room = usize::try_from(opened.window.clamp(1, UNDER_WAY_MAX)).expect("the window is clamped to 64");
-        let (client_id, window) = (opened.client_id, Arc::new(Semaphore::new(room)));
+        let permits =
+            usize::try_from(opened.window.clamp(1, IN_FLIGHT_MAX)).expect("the window is clamped to 64");
+        let (client_id, window) = (opened.client_id, Arc::new(Semaphore::new(permits)));
         let opened = Arc::new(Session { client_id, window, last: AtomicU64::new(0) });
         Ok(Arc::clone(session.insert(opened)))
     }
@@ -112,21 +117,21 @@ impl Ticket {
 /// Otherwise it would block other calls, and they could push its sequence number out of the cluster's
 /// deduplication window.
 pub(super) async fn mutate<T, Calling>(
-    caller: &Caller,
+    caller: &RetryingCaller,
     sequences: &Sequences,
-    patience: Duration,
-    call: impl Fn(Via, Option<pb::Idempotency>) -> Calling,
+    timeout: Duration,
+    call: impl Fn(CallChannel, Option<pb::Idempotency>) -> Calling,
 ) -> (Result<T, ClientError>, Option<pb::Idempotency>)
 where
     Calling: Future<Output = Result<Response<T>, Status>>,
 {
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     let mut backoff = Backoff::seeded(fastrand::u64(..));
     loop {
         let (result, key) = mutate_unless_busy(caller, sequences, deadline, &call).await;
         let pause = match &result {
-            Err(ClientError::NotDone(fault)) if fault.reason == Reason::Busy => {
-                fault.retry_after.unwrap_or_else(|| backoff.next_delay())
+            Err(ClientError::NotDone(rpc_error)) if rpc_error.reason == Reason::Busy => {
+                rpc_error.retry_after.unwrap_or_else(|| backoff.next_delay())
             }
             _ => return (result, key),
         };
@@ -139,15 +144,15 @@ where
 
 /// Whether the cluster rejected a call with BUSY and definitely did not apply it.
 pub(super) fn is_busy(error: &ClientError) -> bool {
-    matches!(error, ClientError::NotDone(fault) if fault.reason == Reason::Busy)
+    matches!(error, ClientError::NotDone(rpc_error) if rpc_error.reason == Reason::Busy)
 }
 
 /// Like [`mutate`], but returns at once if the error [`is_busy`].
 pub(super) async fn mutate_unless_busy<T, Calling>(
-    caller: &Caller,
+    caller: &RetryingCaller,
     sequences: &Sequences,
     deadline: Instant,
-    call: impl Fn(Via, Option<pb::Idempotency>) -> Calling,
+    call: impl Fn(CallChannel, Option<pb::Idempotency>) -> Calling,
 ) -> (Result<T, ClientError>, Option<pb::Idempotency>)
 where
     Calling: Future<Output = Result<Response<T>, Status>>,
@@ -159,16 +164,16 @@ where
             Err(error) => return (Err(error), None),
         };
         let key = ticket.idempotency();
-        let answer =
-            caller.call_unless(Whom::Leader, deadline, is_busy, |via| call(via, Some(key.clone()))).await;
-        match answer {
-            Err(ClientError::Refused(fault))
-                if fault.reason == Reason::ClientUnknown && reopens < REOPENS_MAX =>
+        let result =
+            caller.call_unless(Route::Leader, deadline, is_busy, |via| call(via, Some(key.clone()))).await;
+        match result {
+            Err(ClientError::Refused(rpc_error))
+                if rpc_error.reason == Reason::ClientUnknown && reopens < REOPENS_MAX =>
             {
                 reopens += 1;
-                sequences.forget(&key.client_id).await;
+                sequences.discard_session(&key.client_id).await;
             }
-            answer => return (answer, Some(key)),
+            result => return (result, Some(key)),
         }
     }
 }

@@ -45,38 +45,40 @@ pub struct Submit {
     client: JobClient,
     /// Boxed, because every builder method moves `self`.
     job: Box<pb::Job>,
-    wrong: Option<FieldError>,
+    invalid: Option<FieldError>,
 }
 
 impl Submit {
     pub(super) fn typed<P: Payload>(client: JobClient, payload: &P) -> Submit {
         let json = serde_json::to_vec(payload);
-        let wrong =
-            json.as_ref().err().map(|error| FieldError::new("payload", format!("cannot be encoded as JSON: {error}")));
+        let invalid = json
+            .as_ref()
+            .err()
+            .map(|error| FieldError::new("payload", format!("cannot be encoded as JSON: {error}")));
         let submit = Submit::raw(client, P::KIND.into(), json.unwrap_or_default().into());
-        Submit { wrong, ..submit.content_type(JSON) }
+        Submit { invalid, ..submit.content_type(JSON) }
     }
 
     pub(super) fn raw(client: JobClient, kind: String, payload: Bytes) -> Submit {
         let job = pb::Job { kind, payload, node_group: client.default_node_group(), ..Default::default() };
-        Submit { client, job: Box::new(job), wrong: None }
+        Submit { client, job: Box::new(job), invalid: None }
     }
 
-    pub(super) fn whole(client: JobClient, job: pb::Job) -> Submit {
+    pub(super) fn from_job(client: JobClient, job: pb::Job) -> Submit {
         let mut job = Box::new(job);
         if job.node_group.is_empty() {
             job.node_group = client.default_node_group();
         }
-        Submit { client, job, wrong: None }
+        Submit { client, job, invalid: None }
     }
 
     /// Returns the job to send, with a generated task id if none was set.
     pub(super) fn into_job(mut self) -> Result<Box<pb::Job>, ClientError> {
-        if let Some(wrong) = self.wrong {
-            return Err(wrong.into());
+        if let Some(invalid) = self.invalid {
+            return Err(invalid.into());
         }
         if self.job.task_id.is_empty() {
-            self.job.task_id = self.client.fresh_task_id();
+            self.job.task_id = self.client.generate_task_id();
         }
         Ok(self.job)
     }
@@ -185,8 +187,8 @@ impl Submit {
     }
 
     /// Sets how late an occurrence may become due before it counts as a misfire.
-    pub fn misfire_after(mut self, late: Duration) -> Submit {
-        self.job.misfire_after = Some(duration(late.into()));
+    pub fn misfire_after(mut self, threshold: Duration) -> Submit {
+        self.job.misfire_after = Some(duration(threshold.into()));
         self
     }
 

@@ -13,53 +13,57 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::ClientError;
-use super::batches::{Answer, BATCH_BYTES_MAX, BATCH_JOBS_MAX, Batches};
-use crate::wire::{Fault, Reason, pb};
+use super::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX, BatchItem, BatchSender};
+use crate::wire::{Reason, RpcError, pb};
 
 /// Batches in flight per node group: enough to hide the round trip, and few enough that batches grow under
 /// load.
-const UNDER_WAY_MAX: usize = 4;
+const IN_FLIGHT_MAX: usize = 4;
 /// The queue capacity per node group. When the queue is full, callers wait (backpressure).
 const WAITING_MAX: usize = 4096;
 
 /// The result of submitting one job.
-type Answered = Result<Answer, ClientError>;
+type JobResult = Result<BatchItem, ClientError>;
 
 #[derive(Debug)]
-struct Waiting {
+struct QueuedSubmit {
     job: Box<pb::Job>,
-    answer: oneshot::Sender<Answered>,
+    reply: oneshot::Sender<JobResult>,
     /// Keeps the group's queue open until the response has arrived.
-    queue: mpsc::Sender<Waiting>,
+    queue: mpsc::Sender<QueuedSubmit>,
 }
 
 /// The queue of each node group. An entry is removed after its last submit has completed.
-type Queues = Mutex<BTreeMap<String, mpsc::WeakSender<Waiting>>>;
+type Queues = Mutex<BTreeMap<String, mpsc::WeakSender<QueuedSubmit>>>;
 
 /// Collects concurrent submits into batches, with one task for each node group that has submits.
 #[derive(Debug)]
 pub(super) struct Submitter {
     queues: Arc<Queues>,
-    batches: Arc<Batches>,
+    batches: Arc<BatchSender>,
     runtime: Handle,
 }
 
 impl Submitter {
-    pub(super) fn start(batches: Arc<Batches>) -> Submitter {
+    pub(super) fn start(batches: Arc<BatchSender>) -> Submitter {
         Submitter { queues: Arc::default(), batches, runtime: Handle::current() }
     }
 
-    pub(super) async fn submit(&self, job: Box<pb::Job>) -> Answered {
-        let (answer, answered) = oneshot::channel();
-        let gone =
-            || ClientError::Unknown(Fault::unknown(Reason::ShuttingDown, "the client's runtime is shutting down"));
+    pub(super) async fn submit(&self, job: Box<pb::Job>) -> JobResult {
+        let (reply, response) = oneshot::channel();
+        let shutting_down = || {
+            ClientError::Unknown(RpcError::unknown(
+                Reason::ShuttingDown,
+                "the client's runtime is shutting down",
+            ))
+        };
         let queue = self.queue(&job.node_group);
-        queue.send(Waiting { job, answer, queue: queue.clone() }).await.map_err(|_| gone())?;
-        answered.await.map_err(|_| gone())?
+        queue.send(QueuedSubmit { job, reply, queue: queue.clone() }).await.map_err(|_| shutting_down())?;
+        response.await.map_err(|_| shutting_down())?
     }
 
     /// Returns the group's queue, and starts one if there is none.
-    fn queue(&self, group: &str) -> mpsc::Sender<Waiting> {
+    fn queue(&self, group: &str) -> mpsc::Sender<QueuedSubmit> {
         let mut queues = self.queues.lock();
         if let Some(queue) = queues.get(group).and_then(mpsc::WeakSender::upgrade) {
             return queue;
@@ -69,7 +73,7 @@ impl Submitter {
         let (group, queues, batches) =
             (group.to_owned(), Arc::clone(&self.queues), Arc::clone(&self.batches));
         self.runtime.spawn(async move {
-            gather(waiting, batches).await;
+            run_queue(waiting, batches).await;
             let mut queues = queues.lock();
             // A later submit may have replaced the entry already.
             if queues.get(&group).is_some_and(|queue| queue.strong_count() == 0) {
@@ -80,21 +84,21 @@ impl Submitter {
     }
 }
 
-async fn gather(mut waiting: mpsc::Receiver<Waiting>, batches: Arc<Batches>) {
-    let under_way = Arc::new(Semaphore::new(UNDER_WAY_MAX));
+async fn run_queue(mut waiting: mpsc::Receiver<QueuedSubmit>, batches: Arc<BatchSender>) {
+    let in_flight = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
     while let Some(first) = waiting.recv().await {
-        let room = Arc::clone(&under_way).acquire_owned().await.expect("the semaphore is never closed");
+        let permit = Arc::clone(&in_flight).acquire_owned().await.expect("the semaphore is never closed");
         let batch = batch(first, &mut waiting);
         let batches = Arc::clone(&batches);
         tokio::spawn(async move {
             send(batch, &batches).await;
-            drop(room);
+            drop(permit);
         });
     }
 }
 
 /// Takes the queued submits, up to the limits of a batch.
-fn batch(first: Waiting, waiting: &mut mpsc::Receiver<Waiting>) -> Vec<Waiting> {
+fn batch(first: QueuedSubmit, waiting: &mut mpsc::Receiver<QueuedSubmit>) -> Vec<QueuedSubmit> {
     let mut bytes = first.job.encoded_len();
     let mut batch = vec![first];
     while batch.len() < BATCH_JOBS_MAX && bytes < BATCH_BYTES_MAX {
@@ -105,13 +109,13 @@ fn batch(first: Waiting, waiting: &mut mpsc::Receiver<Waiting>) -> Vec<Waiting> 
     batch
 }
 
-async fn send(batch: Vec<Waiting>, batches: &Batches) {
-    let (jobs, answers): (Vec<pb::Job>, Vec<_>) =
-        batch.into_iter().map(|one| (*one.job, (one.answer, one.queue))).unzip();
+async fn send(batch: Vec<QueuedSubmit>, batches: &BatchSender) {
+    let (jobs, replies): (Vec<pb::Job>, Vec<_>) =
+        batch.into_iter().map(|one| (*one.job, (one.reply, one.queue))).unzip();
     let submitted = batches.submit(jobs).await;
-    for (index, (answer, _queue)) in answers.into_iter().enumerate() {
+    for (index, (reply, _queue)) in replies.into_iter().enumerate() {
         let one = submitted.as_ref().map_err(Clone::clone).map(|all| all[index].clone());
         // The caller may have stopped waiting.
-        let _ = answer.send(one);
+        let _ = reply.send(one);
     }
 }

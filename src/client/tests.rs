@@ -8,7 +8,7 @@ use tonic::Request;
 use tonic::transport::Server;
 
 use super::*;
-use crate::link::View;
+use crate::link::ClusterView;
 use crate::link::tests::{FakeLeadership, FakeServer};
 use crate::wire::JSON;
 use pb::job_service_server::{JobService, JobServiceServer};
@@ -16,19 +16,19 @@ use pb::leadership_service_server::LeadershipServiceServer;
 
 /// A fault that the fake injects into the next submit.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Whim {
+pub(super) enum InjectedFault {
     /// Rejects the submit with BUSY.
     Busy,
     /// Rejects the submit with BUSY and a retry delay longer than any request timeout.
     BusyForHours,
     /// Like `BusyForHours`, but responds only after the test releases it.
-    BusyWhenTold,
+    BusyWhenReleased,
     /// Applies the submit and reports an unknown outcome.
-    LoseAnswer,
+    LoseResponse,
     /// Applies the submit and never responds.
     Hang,
     /// Rejects the submit because the client session has expired.
-    ForgetClient,
+    ExpireSession,
 }
 
 #[derive(Debug, Default)]
@@ -36,19 +36,19 @@ pub(super) struct Cluster {
     pub(super) clients: u64,
     /// The identities that opened a session, in order.
     pub(super) identities: Vec<String>,
-    answers: BTreeMap<(String, u64), (Vec<pb::Job>, pb::SubmitResponse)>,
+    responses: BTreeMap<(String, u64), (Vec<pb::Job>, pb::SubmitResponse)>,
     pub(super) jobs: Vec<pb::Job>,
     pub(super) submits: u64,
-    pub(super) whims: VecDeque<Whim>,
+    pub(super) faults: VecDeque<InjectedFault>,
     /// The cluster has no leader and rejects every submit.
-    pub(super) away: bool,
+    pub(super) leaderless: bool,
     /// Requests with a job of this node group get BUSY.
     pub(super) full_group: Option<String>,
     /// The sessions up to this one have expired.
     pub(super) expired: u64,
     ended: pb::WaitResponse,
     /// Releases the response of [`InjectedFault::BusyWhenReleased`].
-    told: Arc<tokio::sync::Notify>,
+    release: Arc<tokio::sync::Notify>,
 }
 
 impl Cluster {
@@ -56,26 +56,26 @@ impl Cluster {
     /// response.
     fn submit(&mut self, request: pb::SubmitRequest) -> pb::SubmitResponse {
         let by = request.idempotency.expect("the client always sends an idempotency key");
-        if let Some((jobs, answer)) = self.answers.get(&(by.client_id.clone(), by.sequence)) {
+        if let Some((jobs, response)) = self.responses.get(&(by.client_id.clone(), by.sequence)) {
             assert_eq!(*jobs, request.jobs, "a sequence number must always carry the same request");
-            let mut again = answer.clone();
+            let mut again = response.clone();
             again.committed.as_mut().expect("the stored response was committed").replayed = true;
             return again;
         }
         let results = request.jobs.iter().map(|job| self.take(job)).collect();
         let committed = Some(pb::Committed { log_index: self.submits, term: 1, replayed: false });
-        let answer = pb::SubmitResponse { results, committed };
-        self.answers.insert((by.client_id, by.sequence), (request.jobs, answer.clone()));
-        answer
+        let response = pb::SubmitResponse { results, committed };
+        self.responses.insert((by.client_id, by.sequence), (request.jobs, response.clone()));
+        response
     }
 
     fn take(&mut self, job: &pb::Job) -> pb::SubmitResult {
         if job.kind == "bad" {
             let violations = vec![pb::FieldViolation { field: "kind".into(), problem: "is bad".into() }];
-            let refusal =
+            let rejection =
                 pb::Refusal { reason: "INVALID_ARGUMENT".into(), message: "kind: is bad".into(), violations };
             let outcome = pb::SubmitOutcome::Refused.into();
-            return pb::SubmitResult { outcome, refusal: Some(refusal), ..Default::default() };
+            return pb::SubmitResult { outcome, refusal: Some(rejection), ..Default::default() };
         }
         self.jobs.push(job.clone());
         let (outcome, job_id) = (pb::SubmitOutcome::Accepted.into(), format!("{}.0", self.jobs.len()));
@@ -103,43 +103,50 @@ impl JobService for FakeJobs {
         &self,
         request: Request<pb::SubmitRequest>,
     ) -> Result<Response<pb::SubmitResponse>, Status> {
-        let (whim, answer) = {
+        let (injected, response) = {
             let mut cluster = self.0.lock();
             cluster.submits += 1;
-            if cluster.away {
-                return Err(Fault::not_applied(Reason::NoLeader, "no leader").into());
+            if cluster.leaderless {
+                return Err(RpcError::not_applied(Reason::NoLeader, "no leader").into());
             }
             if request.get_ref().jobs.iter().any(|job| Some(&job.node_group) == cluster.full_group.as_ref()) {
-                return Err(Fault::not_applied(Reason::Busy, "the node group is full").into());
+                return Err(RpcError::not_applied(Reason::Busy, "the node group is full").into());
             }
             let of = request.get_ref().idempotency.as_ref().map(|by| by.client_id.clone());
             if (1..=cluster.expired).any(|client| of == Some(format!("{client}.0"))) {
-                return Err(Fault::not_applied(Reason::ClientUnknown, "unknown client").into());
+                return Err(RpcError::not_applied(Reason::ClientUnknown, "unknown client").into());
             }
-            let whim = cluster.whims.pop_front();
-            let refused = matches!(
-                whim,
-                Some(Whim::Busy | Whim::BusyForHours | Whim::BusyWhenTold | Whim::ForgetClient)
+            let injected = cluster.faults.pop_front();
+            let rejected = matches!(
+                injected,
+                Some(
+                    InjectedFault::Busy
+                        | InjectedFault::BusyForHours
+                        | InjectedFault::BusyWhenReleased
+                        | InjectedFault::ExpireSession
+                )
             );
-            (whim, (!refused).then(|| cluster.submit(request.into_inner())))
+            (injected, (!rejected).then(|| cluster.submit(request.into_inner())))
         };
-        if whim == Some(Whim::BusyWhenTold) {
-            let told = Arc::clone(&self.0.lock().told);
-            told.notified().await;
+        if injected == Some(InjectedFault::BusyWhenReleased) {
+            let release = Arc::clone(&self.0.lock().release);
+            release.notified().await;
         }
-        match whim {
-            None => Ok(Response::new(answer.expect("the submit was applied"))),
-            Some(Whim::Busy) => Err(Fault::not_applied(Reason::Busy, "overloaded").into()),
-            Some(Whim::BusyForHours | Whim::BusyWhenTold) => {
-                Err(Fault::not_applied(Reason::Busy, "overloaded")
+        match injected {
+            None => Ok(Response::new(response.expect("the submit was applied"))),
+            Some(InjectedFault::Busy) => Err(RpcError::not_applied(Reason::Busy, "overloaded").into()),
+            Some(InjectedFault::BusyForHours | InjectedFault::BusyWhenReleased) => {
+                Err(RpcError::not_applied(Reason::Busy, "overloaded")
                     .retry_after(Duration::from_secs(7200))
                     .into())
             }
-            Some(Whim::LoseAnswer) => {
-                Err(Fault::unknown(Reason::OutcomeUnknown, "the leader changed").into())
+            Some(InjectedFault::LoseResponse) => {
+                Err(RpcError::unknown(Reason::OutcomeUnknown, "the leader changed").into())
             }
-            Some(Whim::ForgetClient) => Err(Fault::not_applied(Reason::ClientUnknown, "unknown client").into()),
-            Some(Whim::Hang) => std::future::pending().await,
+            Some(InjectedFault::ExpireSession) => {
+                Err(RpcError::not_applied(Reason::ClientUnknown, "unknown client").into())
+            }
+            Some(InjectedFault::Hang) => std::future::pending().await,
         }
     }
 
@@ -172,7 +179,7 @@ impl JobService for FakeJobs {
     }
 
     async fn get_job(&self, _: Request<pb::GetJobRequest>) -> Result<Response<pb::GetJobResponse>, Status> {
-        Err(Fault::not_applied(Reason::JobNotFound, "job 9.0 does not exist").into())
+        Err(RpcError::not_applied(Reason::JobNotFound, "job 9.0 does not exist").into())
     }
 
     async fn submit_job(
@@ -290,13 +297,13 @@ impl FakeNode {
 }
 
 /// Starts a one-node cluster that injects `faults`, and connects a client to it.
-async fn one_leader(whims: &[Whim]) -> (FakeNode, FakeJobs, JobClient) {
+async fn one_leader(faults: &[InjectedFault]) -> (FakeNode, FakeJobs, JobClient) {
     let jobs = FakeJobs::default();
-    jobs.0.lock().whims.extend(whims);
+    jobs.0.lock().faults.extend(faults);
     let node = FakeNode::start(&jobs).await;
-    node.leadership.says(node.server.address, 1);
+    node.leadership.announce(node.server.address, 1);
     let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
-    (node, jobs, client.patience(Duration::from_secs(5)).connect().await.expect("the client connects"))
+    (node, jobs, client.request_timeout(Duration::from_secs(5)).connect().await.expect("the client connects"))
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -308,7 +315,7 @@ impl Payload for Order {
 }
 
 #[tokio::test]
-async fn submits_that_come_together_travel_together_and_each_has_its_own_answer() {
+async fn concurrent_submits_are_batched_and_get_their_own_results() {
     let (_node, jobs, client) = one_leader(&[]).await;
     let submits = (0..500).map(|id| {
         let submit = client.submit(Order { id }).task_id(format!("t{id}"));
@@ -330,8 +337,9 @@ async fn submits_that_come_together_travel_together_and_each_has_its_own_answer(
 }
 
 #[tokio::test]
-async fn a_submit_whose_answer_is_lost_is_repeated_with_the_same_sequence_and_done_once() {
-    let (_node, jobs, client) = one_leader(&[Whim::Busy, Whim::LoseAnswer, Whim::LoseAnswer]).await;
+async fn submit_with_a_lost_response_is_retried_and_applied_once() {
+    let (_node, jobs, client) =
+        one_leader(&[InjectedFault::Busy, InjectedFault::LoseResponse, InjectedFault::LoseResponse]).await;
     let job = client.submit_raw("k", "payload").await.expect("a retry succeeds");
     assert_eq!((job.id(), job.replayed(), job.outcome()), ("1.0", true, SubmitOutcome::Accepted));
     let cluster = jobs.0.lock();
@@ -340,78 +348,79 @@ async fn a_submit_whose_answer_is_lost_is_repeated_with_the_same_sequence_and_do
 }
 
 #[tokio::test]
-async fn the_first_call_does_not_go_to_a_follower_that_answered_before_the_leader() {
+async fn connect_waits_for_the_leader_when_a_follower_responds_first() {
     let jobs = FakeJobs::default();
     let (follower, leader) = (FakeNode::start(&jobs).await, FakeNode::start(&jobs).await);
-    leader.leadership.says(leader.server.address, 1);
-    follower.leadership.says(leader.server.address, 1);
+    leader.leadership.announce(leader.server.address, 1);
+    follower.leadership.announce(leader.server.address, 1);
     let mut at_the_leader = 0;
     // On a busy host the leader may connect too late, but not in every round.
     for _ in 0..5 {
-        let client = JobClient::connect(follower.server.address.to_string()).await.expect("the client connects");
+        let client =
+            JobClient::connect(follower.server.address.to_string()).await.expect("the client connects");
         at_the_leader += usize::from(client.0.caller.link.target().await.leads);
     }
     assert!(at_the_leader > 0);
 }
 
 #[tokio::test]
-async fn a_call_to_a_leader_that_hangs_or_dies_goes_on_at_the_next_one() {
+async fn call_fails_over_when_the_leader_hangs_or_dies() {
     let jobs = FakeJobs::default();
-    jobs.0.lock().whims.push_back(Whim::Hang);
+    jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let (n1, n2) = (FakeNode::start(&jobs).await, FakeNode::start(&jobs).await);
-    n1.leadership.says(n1.server.address, 1);
-    n2.leadership.says(n1.server.address, 1);
+    n1.leadership.announce(n1.server.address, 1);
+    n2.leadership.announce(n1.server.address, 1);
     let addresses = format!("{},{}", n1.server.address, n2.server.address);
     let client = JobClient::connect(addresses).await.expect("the client connects");
     let mut view = client.0.caller.link.watch();
-    let at_the_leader = |view: &View| view.target.as_ref().is_some_and(|target| target.leads);
+    let at_the_leader = |view: &ClusterView| view.target.as_ref().is_some_and(|target| target.leads);
     view.wait_for(at_the_leader).await.expect("the client is alive");
     let submitting = tokio::spawn(client.submit_raw("k", "1").node_group("g").into_future());
     while jobs.0.lock().submits == 0 {
         tokio::task::yield_now().await;
     }
-    n2.leadership.says(n2.server.address, 2);
+    n2.leadership.announce(n2.server.address, 2);
     let job = submitting.await.expect("no panic").expect("the new leader responds");
     assert!(job.replayed(), "the hung leader had applied the submit");
-    n1.leadership.says(n1.server.address, 3);
-    n2.leadership.says(n1.server.address, 3);
+    n1.leadership.announce(n1.server.address, 3);
+    n2.leadership.announce(n1.server.address, 3);
     drop(n1);
-    n2.leadership.says(n2.server.address, 4);
+    n2.leadership.announce(n2.server.address, 4);
     client.submit_raw("k", "2").node_group("g").await.expect("the submit survives the leader's death");
     assert_eq!(jobs.0.lock().jobs.len(), 2);
 }
 
 #[tokio::test]
-async fn a_stale_read_is_answered_by_who_was_asked_and_any_other_by_the_leader() {
+async fn stale_read_uses_the_configured_node_and_other_reads_use_the_leader() {
     let (follower, leader) = (FakeJobs::default(), FakeJobs::default());
     (follower.0.lock().submits, leader.0.lock().submits) = (1, 2);
     let (n1, n2) = (FakeNode::start(&follower).await, FakeNode::start(&leader).await);
-    n1.leadership.says(n2.server.address, 1);
-    n2.leadership.says(n2.server.address, 1);
+    n1.leadership.announce(n2.server.address, 1);
+    n2.leadership.announce(n2.server.address, 1);
     let client = JobClient::connect(n1.server.address.to_string()).await.expect("the client connects");
     let mut view = client.0.caller.link.watch();
-    let at_the_leader = |view: &View| view.target.as_ref().is_some_and(|target| target.leads);
+    let at_the_leader = |view: &ClusterView| view.target.as_ref().is_some_and(|target| target.leads);
     view.wait_for(at_the_leader).await.expect("the client is alive");
     for (consistency, who) in [(pb::Consistency::Stale, 1), (pb::Consistency::Linearizable, 2)] {
         let request = pb::ListJobsRequest { consistency: consistency.into(), ..Default::default() };
-        let answer = client.list_jobs(request).await.expect("the read succeeds");
-        assert_eq!(answer.read.map(|read| read.read_index), Some(who), "{consistency:?}");
+        let response = client.list_jobs(request).await.expect("the read succeeds");
+        assert_eq!(response.read.map(|read| read.read_index), Some(who), "{consistency:?}");
     }
 }
 
 #[tokio::test]
-async fn an_error_says_whether_it_may_have_been_done() {
-    let (_node, jobs, client) = one_leader(&[Whim::BusyForHours]).await;
+async fn error_shows_whether_the_request_may_have_been_applied() {
+    let (_node, jobs, client) = one_leader(&[InjectedFault::BusyForHours]).await;
     let error = client.submit_raw("k", "1").await.expect_err("the retry delay exceeds the timeout");
-    assert!(matches!(&error, ClientError::NotDone(fault) if fault.reason == Reason::Busy), "{error}");
-    jobs.0.lock().whims.extend([Whim::LoseAnswer, Whim::BusyForHours]);
+    assert!(matches!(&error, ClientError::NotDone(rpc_error) if rpc_error.reason == Reason::Busy), "{error}");
+    jobs.0.lock().faults.extend([InjectedFault::LoseResponse, InjectedFault::BusyForHours]);
     let error = client.submit_raw("k", "1").await.expect_err("the outcome is unknown");
     assert!(error.is_unknown() && error.reason() == Some(Reason::Busy), "{error}");
     assert_eq!(jobs.0.lock().jobs.len(), 1, "the submit was in fact applied");
-    let refused = client.submit_raw("bad", "1").await.expect_err("the job is rejected");
+    let rejected = client.submit_raw("bad", "1").await.expect_err("the job is rejected");
     assert!(
-        matches!(&refused, ClientError::Refused(fault) if fault.violations[0].field == "kind"),
-        "{refused}"
+        matches!(&rejected, ClientError::Refused(rpc_error) if rpc_error.violations[0].field == "kind"),
+        "{rejected}"
     );
     let missing = client.get("9.0").await.expect_err("the job does not exist");
     assert_eq!(missing.to_string(), "job 9.0 does not exist (JOB_NOT_FOUND)");
@@ -420,65 +429,65 @@ async fn an_error_says_whether_it_may_have_been_done() {
 /// A follower relays the leader's response, so the client keeps waiting for it even when the leader becomes
 /// reachable.
 #[tokio::test]
-async fn a_refusal_through_a_follower_is_as_definite_as_the_leaders_own() {
+async fn rejection_relayed_by_a_follower_is_definite() {
     let jobs = FakeJobs::default();
-    jobs.0.lock().whims.push_back(Whim::BusyWhenTold);
+    jobs.0.lock().faults.push_back(InjectedFault::BusyWhenReleased);
     let (leader, follower) = (FakeNode::start(&jobs).await, FakeNode::start(&jobs).await);
     let client = JobClient::connect(follower.server.address.to_string()).await.expect("the client connects");
     let submitting = tokio::spawn(client.submit_raw("k", "1").node_group("g").into_future());
     while jobs.0.lock().submits == 0 {
         tokio::task::yield_now().await;
     }
-    follower.leadership.says(leader.server.address, 1);
-    leader.leadership.says(leader.server.address, 1);
-    let at_the_leader = |view: &View| view.target.as_ref().is_some_and(|target| target.leads);
+    follower.leadership.announce(leader.server.address, 1);
+    leader.leadership.announce(leader.server.address, 1);
+    let at_the_leader = |view: &ClusterView| view.target.as_ref().is_some_and(|target| target.leads);
     client.0.caller.link.watch().wait_for(at_the_leader).await.expect("the client is alive");
-    jobs.0.lock().whims.push_back(Whim::BusyForHours);
-    jobs.0.lock().told.notify_one();
+    jobs.0.lock().faults.push_back(InjectedFault::BusyForHours);
+    jobs.0.lock().release.notify_one();
     let error = submitting.await.expect("no panic").expect_err("too busy");
-    assert!(matches!(&error, ClientError::NotDone(fault) if fault.reason == Reason::Busy), "{error}");
+    assert!(matches!(&error, ClientError::NotDone(rpc_error) if rpc_error.reason == Reason::Busy), "{error}");
 }
 
 #[tokio::test]
-async fn nobody_at_the_address_is_a_definite_error_that_names_it() {
+async fn unreachable_address_is_a_definite_error_that_names_it() {
     // The socket is bound but not listening, so the port is reserved and connections to it fail.
     let silent = tokio::net::TcpSocket::new_v4().expect("a socket");
     silent.bind("127.0.0.1:0".parse().expect("an address")).expect("a free port");
-    let gone = silent.local_addr().expect("the socket is bound").to_string();
-    let patience = Duration::from_millis(100);
+    let unreachable = silent.local_addr().expect("the socket is bound").to_string();
+    let timeout = Duration::from_millis(100);
     let error = JobClient::builder()
-        .addresses(&gone)
-        .patience(patience)
+        .addresses(&unreachable)
+        .request_timeout(timeout)
         .connect()
         .await
         .expect_err("nothing is listening");
     assert_eq!(
         error.to_string(),
-        format!("request not applied: no JobTracker is reachable at {gone} (NO_JOBTRACKER)")
+        format!("request not applied: no JobTracker is reachable at {unreachable} (NO_JOBTRACKER)")
     );
-    let client = JobClient::builder().addresses(&gone).patience(patience).open().unwrap();
+    let client = JobClient::builder().addresses(&unreachable).request_timeout(timeout).open().unwrap();
     assert!(matches!(client.submit_raw("k", "1").await, Err(ClientError::NotDone(_))));
 }
 
 #[tokio::test]
-async fn a_client_session_that_was_forgotten_is_opened_anew() {
-    let (_node, jobs, client) = one_leader(&[Whim::ForgetClient]).await;
+async fn expired_client_session_is_reopened() {
+    let (_node, jobs, client) = one_leader(&[InjectedFault::ExpireSession]).await;
     client.submit_raw("k", "1").await.expect("the second session is known");
     assert_eq!(jobs.0.lock().clients, 2);
 }
 
 #[tokio::test]
-async fn a_batch_answers_each_job_in_order() {
+async fn batch_returns_one_result_per_job_in_order() {
     let (_node, jobs, client) = one_leader(&[]).await;
     let submits = (0..2500).map(|n| client.submit_raw(if n == 1700 { "bad" } else { "k" }, "1"));
-    let answers = client.submit_all(submits).await;
-    let wrong: Vec<usize> = (0..2500).filter(|n| answers[*n].is_err()).collect();
-    assert_eq!((wrong, jobs.0.lock().submits), (vec![1700], 3));
+    let results = client.submit_all(submits).await;
+    let failed: Vec<usize> = (0..2500).filter(|n| results[*n].is_err()).collect();
+    assert_eq!((failed, jobs.0.lock().submits), (vec![1700], 3));
     assert!(client.submit_all([]).await.is_empty());
 }
 
 #[tokio::test]
-async fn a_result_is_waited_for_and_decoded_and_a_failure_says_why() {
+async fn result_is_awaited_and_decoded_and_failures_are_reported() {
     let (_node, jobs, client) = one_leader(&[]).await;
     let ends = |state: pb::JobState, result: &'static str, error: &str| {
         let attempts = vec![pb::Attempt::default(); 3];
@@ -503,21 +512,21 @@ async fn a_result_is_waited_for_and_decoded_and_a_failure_says_why() {
 }
 
 #[tokio::test]
-async fn a_cancel_answers_exactly() {
+async fn cancel_returns_its_outcome() {
     let (_node, _jobs, client) = one_leader(&[]).await;
-    let answer = client.cancel(JobRef::task("trade", "t1")).await.expect("the cancel succeeds");
+    let response = client.cancel(JobRef::task("trade", "t1")).await.expect("the cancel succeeds");
     let finished_as = pb::JobState::Dead;
-    assert_eq!(answer, CancelAnswer::AlreadyFinished { job_id: "trade:t1".into(), finished_as });
+    assert_eq!(response, CancelResult::AlreadyFinished { job_id: "trade:t1".into(), finished_as });
 }
 
 #[tokio::test]
-async fn an_update_names_what_it_changes_and_is_answered_exactly() {
+async fn update_sends_its_field_mask_and_returns_its_outcome() {
     let (_node, _jobs, client) = one_leader(&[]).await;
     let update = JobUpdate::new().priority(1).clear_params().expect_revision(3);
-    let answer = client.update("1.0", update).await.expect("the update gets a response");
+    let response = client.update("1.0", update).await.expect("the update gets a response");
     assert_eq!(
-        answer,
-        UpdateAnswer::RevisionConflict { job_id: "priority,params".into(), current: 4 },
+        response,
+        UpdateResult::RevisionConflict { job_id: "priority,params".into(), current: 4 },
         "the fake returns the update mask as the job id"
     );
 }

@@ -24,7 +24,7 @@ pub struct JobUpdate {
 
 /// The result of an update. Only `Updated` means that the job changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum UpdateAnswer {
+pub enum UpdateResult {
     /// The job was updated and now has this revision.
     Updated { job_id: String, revision: u64 },
     /// The job is at revision `current` instead of the expected one. LTS returned DELETE_OR_RUNNING.
@@ -160,15 +160,15 @@ impl JobUpdate {
     }
 }
 
-pub(super) fn answer(response: pb::UpdateResponse) -> UpdateAnswer {
+pub(super) fn update_result(response: pb::UpdateResponse) -> UpdateResult {
     let (outcome, finished_as) = (response.outcome(), response.finished_as());
     let (job_id, revision) = (response.job_id, response.revision);
     match outcome {
-        pb::UpdateOutcome::Updated => UpdateAnswer::Updated { job_id, revision },
-        pb::UpdateOutcome::RevisionConflict => UpdateAnswer::RevisionConflict { job_id, current: revision },
-        pb::UpdateOutcome::AlreadyFinished => UpdateAnswer::AlreadyFinished { job_id, finished_as },
-        pb::UpdateOutcome::KeyTaken => UpdateAnswer::KeyTaken { holder_job_id: response.holder_job_id },
-        pb::UpdateOutcome::NotFound | pb::UpdateOutcome::Unspecified => UpdateAnswer::NotFound,
+        pb::UpdateOutcome::Updated => UpdateResult::Updated { job_id, revision },
+        pb::UpdateOutcome::RevisionConflict => UpdateResult::RevisionConflict { job_id, current: revision },
+        pb::UpdateOutcome::AlreadyFinished => UpdateResult::AlreadyFinished { job_id, finished_as },
+        pb::UpdateOutcome::KeyTaken => UpdateResult::KeyTaken { holder_job_id: response.holder_job_id },
+        pb::UpdateOutcome::NotFound | pb::UpdateOutcome::Unspecified => UpdateResult::NotFound,
     }
 }
 
@@ -179,14 +179,16 @@ mod tests {
 
     /// Losing the count would make the job repeat indefinitely.
     #[test]
-    fn what_was_set_of_a_schedule_stays_whatever_is_set_after_it() {
+    fn schedule_setters_keep_previously_set_fields() {
         let count = |job: &mut pb::Job| {
             let first_time = Some(timestamp(Timestamp::from_millis(5_000)));
             let repeat = pb::RepeatSchedule { count: Some(3), first_time, interval: None };
             job.schedule = Some(Schedule::Repeat(repeat));
         };
         let update = JobUpdate::new().field("repeat.count", count).every(Duration::from_secs(60));
-        let Some(Schedule::Repeat(repeat)) = update.job.schedule else { panic!("expected a repeat schedule") };
+        let Some(Schedule::Repeat(repeat)) = update.job.schedule else {
+            panic!("expected a repeat schedule")
+        };
         assert_eq!((repeat.count, repeat.first_time.is_some()), (Some(3), true));
         assert_eq!(repeat.interval, Some(duration(Millis::from_secs(60))));
 

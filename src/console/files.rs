@@ -15,14 +15,14 @@ use sha2::{Digest as _, Sha256};
 
 const PAGE: &str = "index.html";
 /// The placeholder prefix of the asset URLs in the page.
-const FILES: &str = "/console/VERSION";
+const ASSET_PREFIX: &str = "/console/VERSION";
 /// The maximum number of path segments in a console URL.
 const DEPTH_MAX: usize = 4;
 /// The Content Security Policy. It blocks other origins, and all inline scripts except the import map, whose
 /// digest is appended.
-const POLICY: &str = "default-src 'none'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; \
+const CSP: &str = "default-src 'none'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; \
     form-action 'none'; frame-ancestors 'none'; script-src 'self'";
-const INLINE: (&str, &str) = ("<script type=\"importmap\">", "</script>");
+const IMPORT_MAP_TAGS: (&str, &str) = ("<script type=\"importmap\">", "</script>");
 
 macro_rules! files {
     ($($path:literal)*) => {
@@ -49,7 +49,7 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
 
 /// One file, ready to be served.
 #[derive(Clone, Debug)]
-pub(super) struct Sent {
+pub(super) struct Asset {
     pub(super) media_type: &'static str,
     pub(super) plain: Bytes,
     pub(super) gzip: Bytes,
@@ -58,7 +58,7 @@ pub(super) struct Sent {
 /// The HTML page and its Content Security Policy.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
-    pub(super) sent: Sent,
+    pub(super) asset: Asset,
     pub(super) policy: HeaderValue,
 }
 
@@ -66,7 +66,7 @@ pub(super) struct Page {
 pub(super) enum Files {
     BuiltIn {
         version: String,
-        files: BTreeMap<&'static str, Sent>,
+        files: BTreeMap<&'static str, Asset>,
     },
     /// The files are read from this directory for each request.
     OnDisk(PathBuf),
@@ -80,7 +80,7 @@ impl Files {
             digest.update(bytes);
         }
         let version: String = digest.finalize().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-        let files = BUILT_IN.iter().map(|(path, bytes)| (*path, Sent::new(path, Cow::Borrowed(*bytes))));
+        let files = BUILT_IN.iter().map(|(path, bytes)| (*path, Asset::new(path, Cow::Borrowed(*bytes))));
         Files::BuiltIn { version, files: files.collect() }
     }
 
@@ -89,7 +89,7 @@ impl Files {
     }
 
     /// Whether the files stay the same for the lifetime of the process.
-    pub(super) fn stay(&self) -> bool {
+    pub(super) fn are_immutable(&self) -> bool {
         matches!(self, Files::BuiltIn { .. })
     }
 
@@ -102,8 +102,8 @@ impl Files {
 
     /// Renders the page for a URL path. Asset URLs are relative to that path, so a proxy can add any prefix
     /// without configuration.
-    pub(super) fn page(&self, at: &str) -> Page {
-        let root = match at.matches('/').count() {
+    pub(super) fn page(&self, url_path: &str) -> Page {
+        let root = match url_path.matches('/').count() {
             ..=1 => "./".to_owned(),
             depth @ 2..=DEPTH_MAX => "../".repeat(depth - 1),
             _ => "/".to_owned(),
@@ -112,21 +112,21 @@ impl Files {
         Page::new(&html, &format!("{root}console/{}", self.version()))
     }
 
-    pub(super) fn find(&self, path: &str) -> Option<Sent> {
+    pub(super) fn find(&self, path: &str) -> Option<Asset> {
         match self {
             Files::BuiltIn { files, .. } => files.get(path).cloned(),
             Files::OnDisk(folder) => {
-                let within = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
-                let bytes = within.then(|| std::fs::read(folder.join(path)).ok()).flatten()?;
-                Some(Sent::new(path, Cow::Owned(bytes)))
+                let is_inside = Path::new(path).components().all(|part| matches!(part, Component::Normal(_)));
+                let bytes = is_inside.then(|| std::fs::read(folder.join(path)).ok()).flatten()?;
+                Some(Asset::new(path, Cow::Owned(bytes)))
             }
         }
     }
 }
 
-impl Sent {
-    fn new(path: &str, bytes: Cow<'static, [u8]>) -> Sent {
-        let media_type = match path.rsplit_once('.').map(|(_, ending)| ending) {
+impl Asset {
+    fn new(path: &str, bytes: Cow<'static, [u8]>) -> Asset {
+        let media_type = match path.rsplit_once('.').map(|(_, extension)| extension) {
             Some("html") => "text/html; charset=utf-8",
             Some("js") => "text/javascript; charset=utf-8",
             Some("css") => "text/css; charset=utf-8",
@@ -140,18 +140,18 @@ impl Sent {
             Cow::Borrowed(bytes) => Bytes::from_static(bytes),
             Cow::Owned(bytes) => bytes.into(),
         };
-        Sent { media_type, plain, gzip }
+        Asset { media_type, plain, gzip }
     }
 }
 
 impl Page {
     fn new(html: &[u8], files: &str) -> Page {
-        let html = String::from_utf8_lossy(html).replace(FILES, files);
-        let (start, end) = INLINE;
+        let html = String::from_utf8_lossy(html).replace(ASSET_PREFIX, files);
+        let (start, end) = IMPORT_MAP_TAGS;
         let inline =
             html.split_once(start).and_then(|(_, rest)| rest.split_once(end)).map_or("", |(map, _)| map);
-        let policy = format!("{POLICY} 'sha256-{}'", BASE64_STANDARD.encode(Sha256::digest(inline)));
+        let policy = format!("{CSP} 'sha256-{}'", BASE64_STANDARD.encode(Sha256::digest(inline)));
         let policy = policy.parse().expect("the policy is a valid header value");
-        Page { sent: Sent::new(PAGE, Cow::Owned(html.into_bytes())), policy }
+        Page { asset: Asset::new(PAGE, Cow::Owned(html.into_bytes())), policy }
     }
 }

@@ -8,35 +8,36 @@ use sha2::{Digest as _, Sha256};
 use super::files::BUILT_IN;
 use super::{
     ACCEPT, ACCEPT_ENCODING, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, ETAG, FILES, Files,
-    HeaderMap, HeaderValue, IF_NONE_MATCH, Request, StatusCode, file, is_for_page, page,
+    HeaderMap, HeaderValue, IF_NONE_MATCH, Request, StatusCode, file, is_browser_navigation, page,
 };
 
 fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/console"))
 }
 
-fn found(folder: &Path, into: &mut Vec<String>) {
+fn collect_files(folder: &Path, into: &mut Vec<String>) {
     for entry in std::fs::read_dir(folder).expect("the checkout can be read") {
         let path = entry.expect("the checkout can be read").path();
         match path.is_dir() {
-            true => found(&path, into),
-            false => into.push(path.strip_prefix(root()).expect("the path is under the root").display().to_string()),
+            true => collect_files(&path, into),
+            false => into
+                .push(path.strip_prefix(root()).expect("the path is under the root").display().to_string()),
         }
     }
 }
 
 #[test]
 fn every_file_of_the_console_is_in_the_binary() {
-    let mut there = Vec::new();
-    found(root(), &mut there);
-    there.sort();
+    let mut on_disk = Vec::new();
+    collect_files(root(), &mut on_disk);
+    on_disk.sort();
     let mut listed: Vec<_> = BUILT_IN.iter().map(|(path, _)| (*path).to_owned()).collect();
     listed.sort();
-    assert_eq!(listed, there);
+    assert_eq!(listed, on_disk);
 }
 
 #[test]
-fn what_was_taken_from_npm_is_as_it_was_there() {
+fn vendored_files_match_their_recorded_digests() {
     let file = |name: &str| BUILT_IN.iter().find(|(path, _)| *path == name).expect("the file is embedded").1;
     let table = String::from_utf8_lossy(file("vendor/README.md"));
     for (path, bytes) in
@@ -50,10 +51,10 @@ fn what_was_taken_from_npm_is_as_it_was_there() {
 }
 
 #[test]
-fn the_page_and_all_that_it_loads_first_have_less_than_100_kb() {
+fn initial_page_load_is_under_100_kb() {
     let files = Files::built_in();
     let page = files.page("/");
-    let html = String::from_utf8_lossy(&page.sent.plain).into_owned();
+    let html = String::from_utf8_lossy(&page.asset.plain).into_owned();
     let named: std::collections::BTreeSet<&str> = html
         .split('"')
         .filter_map(|text| text.strip_prefix("./console/")?.split_once('/'))
@@ -62,23 +63,23 @@ fn the_page_and_all_that_it_loads_first_have_less_than_100_kb() {
     assert!(named.len() > 10, "{named:?}");
     let gzip = |path: &str| files.find(path).unwrap_or_else(|| panic!("{path}")).gzip.len();
     let size: usize = named.iter().map(|path| gzip(path)).sum();
-    assert!(size + page.sent.gzip.len() < 100_000, "{size} bytes");
+    assert!(size + page.asset.gzip.len() < 100_000, "{size} bytes");
 }
 
 #[test]
-fn the_page_finds_its_files_from_where_it_is() {
+fn asset_urls_are_relative_to_the_page() {
     let files = Files::built_in();
     for (at, root) in [("/", "./"), ("/jobs", "./"), ("/jobs/42.0", "../"), ("/a/b/c/d/e/f", "/")] {
-        let html = String::from_utf8_lossy(&files.page(at).sent.plain).into_owned();
+        let html = String::from_utf8_lossy(&files.page(at).asset.plain).into_owned();
         assert!(html.contains(&format!("\"{root}console/{}/app/main.js\"", files.version())), "{at}: {html}");
     }
 }
 
 #[test]
-fn a_browser_gets_the_page_wherever_nothing_else_is() {
+fn browser_gets_the_page_on_unmatched_paths() {
     let is_for = |method: &str, path: &str, accept: &str| {
         let request = Request::builder().method(method).uri(path).header(ACCEPT, accept);
-        is_for_page(&request.body(Body::empty()).expect("the request is valid"))
+        is_browser_navigation(&request.body(Body::empty()).expect("the request is valid"))
     };
     assert!(is_for("GET", "/", "*/*"));
     assert!(is_for("GET", "/jobs/42.0", "text/html,application/xhtml+xml"));
@@ -87,7 +88,7 @@ fn a_browser_gets_the_page_wherever_nothing_else_is() {
 }
 
 #[test]
-fn the_page_runs_no_script_but_its_own() {
+fn csp_allows_only_the_consoles_own_scripts() {
     let response = page("/", &HeaderMap::new());
     let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().expect("the header is ASCII");
     assert!(policy.contains("script-src 'self' 'sha256-") && !policy.contains("unsafe"), "{policy}");
@@ -95,17 +96,17 @@ fn the_page_runs_no_script_but_its_own() {
 }
 
 #[tokio::test]
-async fn a_browser_that_has_a_file_keeps_it() {
-    let ask = |version: &str, headers: HeaderMap| {
+async fn versioned_assets_are_cached() {
+    let fetch = |version: &str, headers: HeaderMap| {
         file(axum::extract::Path((version.to_owned(), "style.css".into())), headers)
     };
-    let first = ask(FILES.version(), HeaderMap::new()).await;
-    assert!(first.headers()[CACHE_CONTROL].to_str().is_ok_and(|keep| keep.contains("immutable")));
+    let first = fetch(FILES.version(), HeaderMap::new()).await;
+    assert!(first.headers()[CACHE_CONTROL].to_str().is_ok_and(|value| value.contains("immutable")));
     let again = HeaderMap::from_iter([(IF_NONE_MATCH, first.headers()[ETAG].clone())]);
-    assert_eq!(ask(FILES.version(), again).await.status(), StatusCode::NOT_MODIFIED);
-    let of_another_release = ask("0123", HeaderMap::new()).await;
+    assert_eq!(fetch(FILES.version(), again).await.status(), StatusCode::NOT_MODIFIED);
+    let of_another_release = fetch("0123", HeaderMap::new()).await;
     assert_eq!(of_another_release.headers()[CACHE_CONTROL], "no-store");
-    let packed =
-        ask("0123", HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("gzip, br"))])).await;
-    assert_eq!(packed.headers()[CONTENT_ENCODING], "gzip");
+    let compressed =
+        fetch("0123", HeaderMap::from_iter([(ACCEPT_ENCODING, HeaderValue::from_static("gzip, br"))])).await;
+    assert_eq!(compressed.headers()[CONTENT_ENCODING], "gzip");
 }

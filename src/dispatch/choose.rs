@@ -6,17 +6,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::accepts_kind;
 use super::roster::Roster;
-use super::takes;
 use crate::domain::{Kind, NodeGroup, SessionId};
 
 /// The number of ready runs of each kind for which no `Dispatch` has been proposed yet.
-pub type Ready = BTreeMap<Kind, usize>;
+pub type ReadyCounts = BTreeMap<Kind, usize>;
 
 /// Assigns the ready runs of a node group to its TaskTrackers and reserves the slots.
-pub(super) fn deal(roster: &mut Roster, group: &NodeGroup, mut ready: Ready) -> Vec<(SessionId, u32)> {
+pub(super) fn assign(
+    roster: &mut Roster,
+    group: &NodeGroup,
+    mut ready: ReadyCounts,
+) -> Vec<(SessionId, u32)> {
     let mut left: usize = ready.values().sum();
-    let mut wants: BTreeMap<SessionId, u32> = BTreeMap::new();
+    let mut assigned: BTreeMap<SessionId, u32> = BTreeMap::new();
     let mut order: Vec<_> = roster
         .of_group(group)
         .filter(|(_, tracker)| tracker.free() > 0)
@@ -29,28 +33,28 @@ pub(super) fn deal(roster: &mut Roster, group: &NodeGroup, mut ready: Ready) -> 
         let chunk = u32::try_from(left.div_ceil(order.len())).unwrap_or(u32::MAX);
         let before = left;
         for (_, session, free, kinds) in &mut order {
-            let want = take(&mut ready, kinds, chunk.min(*free));
-            *free -= want;
-            left -= want as usize;
-            *wants.entry(*session).or_default() += want;
+            let runs = take(&mut ready, kinds, chunk.min(*free));
+            *free -= runs;
+            left -= runs as usize;
+            *assigned.entry(*session).or_default() += runs;
         }
         order.retain(|(_, _, free, _)| *free > 0);
         if left == before {
             break;
         }
     }
-    wants.retain(|_, want| *want > 0);
-    let mut deal: Vec<_> = wants.into_iter().collect();
-    deal.sort_unstable_by_key(|(session, want)| (std::cmp::Reverse(*want), *session));
-    deal.iter().for_each(|(session, want)| roster.ask(*session, *want));
-    deal
+    assigned.retain(|_, runs| *runs > 0);
+    let mut assignments: Vec<_> = assigned.into_iter().collect();
+    assignments.sort_unstable_by_key(|(session, runs)| (std::cmp::Reverse(*runs), *session));
+    assignments.iter().for_each(|(session, runs)| roster.reserve(*session, *runs));
+    assignments
 }
 
 /// Takes up to `limit` ready runs of the accepted kinds and returns their number.
-fn take(ready: &mut Ready, kinds: &BTreeSet<Kind>, most: u32) -> u32 {
+fn take(ready: &mut ReadyCounts, kinds: &BTreeSet<Kind>, limit: u32) -> u32 {
     let mut taken = 0;
-    for (_, count) in ready.iter_mut().filter(|(kind, _)| takes(kinds, kind)) {
-        let some = u32::try_from(*count).unwrap_or(u32::MAX).min(most - taken);
+    for (_, count) in ready.iter_mut().filter(|(kind, _)| accepts_kind(kinds, kind)) {
+        let some = u32::try_from(*count).unwrap_or(u32::MAX).min(limit - taken);
         *count -= some as usize;
         taken += some;
     }
@@ -62,7 +66,7 @@ mod tests {
     use std::time::Instant;
 
     use super::*;
-    use crate::dispatch::Attached;
+    use crate::dispatch::Attachment;
 
     fn group() -> NodeGroup {
         NodeGroup::new("trade").unwrap()
@@ -76,7 +80,7 @@ mod tests {
         let mut roster = Roster::default();
         for (session, capacity, kinds) in trackers {
             let kinds = kinds.iter().map(|name| kind(name)).collect();
-            let attached = Attached { stream: 1, node_group: group(), kinds, capacity: *capacity };
+            let attached = Attachment { stream: 1, node_group: group(), kinds, capacity: *capacity };
             #[expect(clippy::disallowed_methods, reason = "the test needs only an arbitrary starting time")]
             roster.attach(Instant::now(), SessionId::from_u64(*session), attached, 0);
         }
@@ -85,13 +89,13 @@ mod tests {
 
     fn check(roster: &mut Roster, ready: &[(&str, usize)], expected: &[(u64, u32)]) {
         let ready = ready.iter().map(|(name, count)| (kind(name), *count)).collect();
-        let deal = deal(roster, &group(), ready);
-        let expected: Vec<_> = expected.iter().map(|(id, want)| (SessionId::from_u64(*id), *want)).collect();
-        assert_eq!(deal, expected);
+        let assignments = assign(roster, &group(), ready);
+        let expected: Vec<_> = expected.iter().map(|(id, runs)| (SessionId::from_u64(*id), *runs)).collect();
+        assert_eq!(assignments, expected);
     }
 
     #[test]
-    fn a_burst_is_spread_over_all() {
+    fn burst_is_spread_over_all_trackers() {
         check(
             &mut roster(&[(1, 64, &[]), (2, 64, &[]), (3, 64, &[])]),
             &[("a", 10)],
@@ -100,12 +104,12 @@ mod tests {
     }
 
     #[test]
-    fn what_one_cannot_take_goes_to_the_others() {
+    fn excess_of_a_full_tracker_goes_to_the_others() {
         check(&mut roster(&[(1, 1, &[]), (2, 64, &[])]), &[("a", 10)], &[(2, 9), (1, 1)]);
     }
 
     #[test]
-    fn single_runs_go_round() {
+    fn single_runs_are_assigned_round_robin() {
         let mut roster = roster(&[(1, 64, &[]), (2, 64, &[])]);
         check(&mut roster, &[("a", 1)], &[(1, 1)]);
         check(&mut roster, &[("a", 1)], &[(2, 1)]);
@@ -113,12 +117,12 @@ mod tests {
     }
 
     #[test]
-    fn nobody_gets_a_kind_that_it_does_not_take() {
+    fn tracker_gets_only_the_kinds_it_accepts() {
         check(&mut roster(&[(1, 64, &["a"]), (2, 64, &["b"])]), &[("b", 5), ("c", 7)], &[(2, 5)]);
     }
 
     #[test]
-    fn slots_that_were_asked_for_are_not_free() {
+    fn reserved_slots_are_not_free() {
         let mut roster = roster(&[(1, 4, &[])]);
         check(&mut roster, &[("a", 3)], &[(1, 3)]);
         check(&mut roster, &[("a", 3)], &[(1, 1)]);

@@ -9,7 +9,7 @@ use crate::planted::{self, Bug};
 
 /// The connection details from a TaskTracker's hello message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Attached {
+pub struct Attachment {
     /// Identifies the session's current stream, so that the failure of an older stream does not detach the
     /// session.
     pub stream: u64,
@@ -22,10 +22,10 @@ pub struct Attached {
 #[derive(Debug)]
 pub(super) struct Tracker {
     pub(super) node_group: NodeGroup,
-    attached: Option<Attached>,
+    attached: Option<Attachment>,
     accepting: bool,
     /// The session returned pushes and gets no new ones until this time.
-    rests_until: Option<Instant>,
+    backoff_until: Option<Instant>,
     /// The number of executions according to the tables.
     executing: usize,
     /// The concurrency according to the tables. Until they are consulted, it is the value from the hello
@@ -34,21 +34,21 @@ pub(super) struct Tracker {
     /// The number of executions whose end has been proposed.
     freeing: usize,
     /// The slots reserved by proposals in flight.
-    asked: u32,
+    reserved: u32,
     /// A sequence number of the last dispatch, for least-recently-used selection.
     pub(super) last_used: u64,
-    heard: Instant,
+    last_seen: Instant,
 }
 
 impl Tracker {
     /// The number of free slots.
     pub(super) fn free(&self) -> u32 {
-        let takes_work = self.accepting && self.rests_until.is_none();
+        let takes_work = self.accepting && self.backoff_until.is_none();
         if !takes_work || self.attached.is_none() {
             return 0;
         }
         let executing = self.executing.saturating_sub(self.freeing);
-        let taken = u32::try_from(executing).unwrap_or(u32::MAX).saturating_add(self.asked);
+        let taken = u32::try_from(executing).unwrap_or(u32::MAX).saturating_add(self.reserved);
         self.slots.saturating_sub(taken)
     }
 
@@ -62,9 +62,9 @@ pub struct Roster {
     trackers: BTreeMap<SessionId, Tracker>,
     groups: BTreeMap<NodeGroup, BTreeSet<SessionId>>,
     /// When each session last sent a message, the longest silence first.
-    heard: BTreeSet<(Instant, SessionId)>,
+    mark_seen: BTreeSet<(Instant, SessionId)>,
     /// When the backoff of each session ends.
-    resting: BTreeSet<(Instant, SessionId)>,
+    backoffs: BTreeSet<(Instant, SessionId)>,
     uses: u64,
 }
 
@@ -75,7 +75,7 @@ impl Roster {
 
     /// The time since the session's last message. A new leader counts from the time it took over.
     pub fn silence(&self, now: Instant, session: SessionId) -> Option<Duration> {
-        self.trackers.get(&session).map(|tracker| now.saturating_duration_since(tracker.heard))
+        self.trackers.get(&session).map(|tracker| now.saturating_duration_since(tracker.last_seen))
     }
 
     /// The total free slots of the group's TaskTrackers.
@@ -84,8 +84,8 @@ impl Roster {
     }
 
     /// The slots of the group that are reserved by proposals in flight.
-    pub fn asked(&self, group: &NodeGroup) -> u32 {
-        self.of_group(group).map(|(_, tracker)| tracker.asked).sum()
+    pub fn reserved(&self, group: &NodeGroup) -> u32 {
+        self.of_group(group).map(|(_, tracker)| tracker.reserved).sum()
     }
 
     /// Returns the group's TaskTrackers that have free slots, with the number of slots and the accepted
@@ -111,8 +111,8 @@ impl Roster {
     }
 
     /// The slots of the session that are reserved by proposals in flight.
-    pub fn asked_of(&self, session: SessionId) -> u32 {
-        self.trackers.get(&session).map_or(0, |tracker| tracker.asked)
+    pub fn reserved_of(&self, session: SessionId) -> u32 {
+        self.trackers.get(&session).map_or(0, |tracker| tracker.reserved)
     }
 
     /// The sessions of a group.
@@ -125,27 +125,33 @@ impl Roster {
         sessions.filter_map(|session| self.trackers.get(session).map(|tracker| (*session, tracker)))
     }
 
-    pub(super) fn attach(&mut self, now: Instant, session: SessionId, attached: Attached, executing: usize) {
-        let (asked, freeing, last_used) = self
+    pub(super) fn attach(
+        &mut self,
+        now: Instant,
+        session: SessionId,
+        attached: Attachment,
+        executing: usize,
+    ) {
+        let (reserved, freeing, last_used) = self
             .trackers
             .get(&session)
-            .map_or((0, 0, 0), |known| (known.asked, known.freeing, known.last_used));
+            .map_or((0, 0, 0), |known| (known.reserved, known.freeing, known.last_used));
         self.groups.entry(attached.node_group.clone()).or_default().insert(session);
-        self.forget_times(session);
-        self.heard.insert((now, session));
+        self.remove_timers(session);
+        self.mark_seen.insert((now, session));
         let (node_group, slots) = (attached.node_group.clone(), attached.capacity);
-        let (attached, accepting, rests_until) = (Some(attached), true, None);
+        let (attached, accepting, backoff_until) = (Some(attached), true, None);
         let tracker = Tracker {
             node_group,
             attached,
             accepting,
-            rests_until,
+            backoff_until,
             executing,
             slots,
             freeing,
-            asked,
+            reserved,
             last_used,
-            heard: now,
+            last_seen: now,
         };
         self.trackers.insert(session, tracker);
     }
@@ -158,39 +164,39 @@ impl Roster {
         }
     }
 
-    pub(super) fn know(&mut self, now: Instant, session: SessionId, node_group: NodeGroup) {
+    pub(super) fn add_recovered(&mut self, now: Instant, session: SessionId, node_group: NodeGroup) {
         if self.trackers.contains_key(&session) {
             return;
         }
-        self.heard.insert((now, session));
+        self.mark_seen.insert((now, session));
         self.groups.entry(node_group.clone()).or_default().insert(session);
-        let (attached, accepting, executing, asked) = (None, false, 0, 0);
-        let (freeing, last_used, rests_until, slots) = (0, 0, None, 0);
+        let (attached, accepting, executing, reserved) = (None, false, 0, 0);
+        let (freeing, last_used, backoff_until, slots) = (0, 0, None, 0);
         let tracker = Tracker {
             node_group,
             attached,
             accepting,
-            rests_until,
+            backoff_until,
             executing,
             slots,
             freeing,
-            asked,
+            reserved,
             last_used,
-            heard: now,
+            last_seen: now,
         };
         self.trackers.insert(session, tracker);
     }
 
-    fn forget_times(&mut self, session: SessionId) {
+    fn remove_timers(&mut self, session: SessionId) {
         let Some(tracker) = self.trackers.get(&session) else { return };
-        self.heard.remove(&(tracker.heard, session));
-        if let Some(until) = tracker.rests_until {
-            self.resting.remove(&(until, session));
+        self.mark_seen.remove(&(tracker.last_seen, session));
+        if let Some(until) = tracker.backoff_until {
+            self.backoffs.remove(&(until, session));
         }
     }
 
-    pub(super) fn forget(&mut self, session: SessionId) {
-        self.forget_times(session);
+    pub(super) fn remove(&mut self, session: SessionId) {
+        self.remove_timers(session);
         let Some(tracker) = self.trackers.remove(&session) else { return };
         if let Some(sessions) = self.groups.get_mut(&tracker.node_group) {
             sessions.remove(&session);
@@ -200,17 +206,17 @@ impl Roster {
         }
     }
 
-    pub(super) fn heard(&mut self, now: Instant, session: SessionId) {
-        if let Some(tracker) = self.trackers.get_mut(&session).filter(|tracker| tracker.heard < now) {
-            self.heard.remove(&(tracker.heard, session));
-            self.heard.insert((now, session));
-            tracker.heard = now;
+    pub(super) fn mark_seen(&mut self, now: Instant, session: SessionId) {
+        if let Some(tracker) = self.trackers.get_mut(&session).filter(|tracker| tracker.last_seen < now) {
+            self.mark_seen.remove(&(tracker.last_seen, session));
+            self.mark_seen.insert((now, session));
+            tracker.last_seen = now;
         }
     }
 
     pub(super) fn accept(&mut self, session: SessionId, accepting: bool) {
         if accepting {
-            self.rest(session, None);
+            self.set_backoff(session, None);
         }
         if let Some(tracker) = self.trackers.get_mut(&session) {
             tracker.accepting = accepting;
@@ -218,33 +224,33 @@ impl Roster {
     }
 
     /// Withholds new runs from the session until the given time. `None` ends the backoff.
-    pub(super) fn rest(&mut self, session: SessionId, until: Option<Instant>) {
+    pub(super) fn set_backoff(&mut self, session: SessionId, until: Option<Instant>) {
         let Some(tracker) = self.trackers.get_mut(&session) else { return };
-        if let Some(old) = std::mem::replace(&mut tracker.rests_until, until) {
-            self.resting.remove(&(old, session));
+        if let Some(old) = std::mem::replace(&mut tracker.backoff_until, until) {
+            self.backoffs.remove(&(old, session));
         }
-        self.resting.extend(until.map(|until| (until, session)));
+        self.backoffs.extend(until.map(|until| (until, session)));
     }
 
     /// Ends the backoffs that have expired and returns the node groups of those sessions.
-    pub(super) fn rested(&mut self, now: Instant) -> BTreeSet<NodeGroup> {
+    pub(super) fn end_expired_backoffs(&mut self, now: Instant) -> BTreeSet<NodeGroup> {
         let mut groups = BTreeSet::new();
-        while let Some((_, session)) = self.resting.first().copied().filter(|(until, _)| *until <= now) {
-            self.rest(session, None);
+        while let Some((_, session)) = self.backoffs.first().copied().filter(|(until, _)| *until <= now) {
+            self.set_backoff(session, None);
             groups.extend(self.trackers.get(&session).map(|tracker| tracker.node_group.clone()));
         }
         groups
     }
 
-    pub(super) fn earliest_rested(&self) -> Option<Instant> {
-        self.resting.first().map(|(until, _)| *until)
+    pub(super) fn next_backoff_end(&self) -> Option<Instant> {
+        self.backoffs.first().map(|(until, _)| *until)
     }
 
     /// Records that a `Dispatch` that reserved `reserved` slots started `started` executions.
-    pub(super) fn started(&mut self, session: SessionId, asked: u32, got: usize) {
+    pub(super) fn started(&mut self, session: SessionId, reserved: u32, started: usize) {
         if let Some(tracker) = self.trackers.get_mut(&session) {
-            tracker.asked = tracker.asked.saturating_sub(asked);
-            tracker.executing += got;
+            tracker.reserved = tracker.reserved.saturating_sub(reserved);
+            tracker.executing += started;
         }
     }
 
@@ -254,44 +260,48 @@ impl Roster {
         }
     }
 
-    pub(super) fn concluded(&mut self, session: SessionId, count: usize) {
+    pub(super) fn free_finished(&mut self, session: SessionId, count: usize) {
         if let Some(tracker) = self.trackers.get_mut(&session) {
             tracker.freeing = tracker.freeing.saturating_sub(count);
         }
     }
 
     /// Restarts the silence timer of every session.
-    pub(super) fn thawed(&mut self, now: Instant) {
-        self.trackers.values_mut().for_each(|tracker| tracker.heard = now);
-        self.heard = self.trackers.keys().map(|session| (now, *session)).collect();
+    pub(super) fn restart_silence_timers(&mut self, now: Instant) {
+        self.trackers.values_mut().for_each(|tracker| tracker.last_seen = now);
+        self.mark_seen = self.trackers.keys().map(|session| (now, *session)).collect();
     }
 
-    pub(super) fn counted(&mut self, session: SessionId, executing: usize, slots: u32) {
+    pub(super) fn sync(&mut self, session: SessionId, executing: usize, slots: u32) {
         if let Some(tracker) = self.trackers.get_mut(&session) {
             (tracker.executing, tracker.slots) = (executing, slots);
         }
     }
 
     /// Reserves slots for a `Dispatch` that is about to be proposed.
-    pub(super) fn ask(&mut self, session: SessionId, want: u32) {
+    pub(super) fn reserve(&mut self, session: SessionId, slots: u32) {
         self.uses += 1;
         if let Some(tracker) = self.trackers.get_mut(&session) {
-            tracker.asked += want;
+            tracker.reserved += slots;
             tracker.last_used = self.uses;
         }
     }
 
     /// Returns the sessions that have sent nothing for at least `limit`.
-    pub(super) fn silent_since(&self, now: Instant, limit: Duration) -> Vec<SessionId> {
+    pub(super) fn silent_sessions(&self, now: Instant, limit: Duration) -> Vec<SessionId> {
         if planted::is(Bug::BrokenStreamIsDeath) {
             let broken = |tracker: &Tracker| tracker.accepting && tracker.attached.is_none();
             return self.trackers.iter().filter(|(_, it)| broken(it)).map(|(session, _)| *session).collect();
         }
-        let silent = |heard: Instant| now.saturating_duration_since(heard) >= limit;
-        self.heard.iter().take_while(|(heard, _)| silent(*heard)).map(|(_, session)| *session).collect()
+        let silent = |last_seen: Instant| now.saturating_duration_since(last_seen) >= limit;
+        self.mark_seen
+            .iter()
+            .take_while(|(last_seen, _)| silent(*last_seen))
+            .map(|(_, session)| *session)
+            .collect()
     }
 
-    pub(super) fn earliest_heard(&self) -> Option<Instant> {
-        self.heard.first().map(|(heard, _)| *heard)
+    pub(super) fn earliest_last_seen(&self) -> Option<Instant> {
+        self.mark_seen.first().map(|(last_seen, _)| *last_seen)
     }
 }

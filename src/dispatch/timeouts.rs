@@ -10,7 +10,7 @@ use crate::planted::{self, Bug};
 
 /// The action to take for an execution that should have finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Overdue {
+pub enum OverdueAction {
     Terminate { session: SessionId, execution: ExecutionId, run: RunId },
     Reclaim { execution: ExecutionId },
 }
@@ -21,16 +21,16 @@ struct Watched {
     run: RunId,
     at: Instant,
     grace: Duration,
-    asked: bool,
+    stop_requested: bool,
 }
 
 #[derive(Debug, Default)]
-pub struct Timeouts {
+pub struct RunTimeouts {
     watched: BTreeMap<ExecutionId, Watched>,
     by_time: BTreeSet<(Instant, ExecutionId)>,
 }
 
-impl Timeouts {
+impl RunTimeouts {
     /// Starts timers for the pushes that have a run timeout. The TaskTracker gets a grace period before the
     /// leader intervenes.
     pub fn watch(&mut self, now: Instant, grace: Duration, session: SessionId, pushes: &[Push]) {
@@ -38,37 +38,41 @@ impl Timeouts {
             let Some(timeout) = push.spec.run_timeout else { continue };
             let left = if planted::is(Bug::TimeoutFromCreation) { Duration::ZERO } else { timeout.into() };
             let at = now + left + grace;
-            let watched = Watched { session, run: push.run, at, grace, asked: false };
+            let watched = Watched { session, run: push.run, at, grace, stop_requested: false };
             self.by_time.insert((at, push.execution));
             self.watched.insert(push.execution, watched);
         }
     }
 
-    pub fn forget(&mut self, execution: ExecutionId) {
+    pub fn unwatch(&mut self, execution: ExecutionId) {
         if let Some(watched) = self.watched.remove(&execution) {
             self.by_time.remove(&(watched.at, execution));
         }
     }
 
-    pub fn next(&self) -> Option<Instant> {
+    pub fn next_deadline(&self) -> Option<Instant> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
     /// Returns the executions that are overdue now. Each is first terminated, and reclaimed after two more
     /// grace periods.
-    pub fn overdue(&mut self, now: Instant) -> Vec<Overdue> {
+    pub fn overdue(&mut self, now: Instant) -> Vec<OverdueAction> {
         let mut overdue = Vec::new();
         while let Some((at, execution)) = self.by_time.first().copied().filter(|(at, _)| *at <= now) {
             self.by_time.remove(&(at, execution));
             let Some(watched) = self.watched.get_mut(&execution) else { continue };
-            if watched.asked {
+            if watched.stop_requested {
                 self.watched.remove(&execution);
-                overdue.push(Overdue::Reclaim { execution });
+                overdue.push(OverdueAction::Reclaim { execution });
             } else {
-                watched.asked = true;
+                watched.stop_requested = true;
                 watched.at = now + 2 * watched.grace;
                 self.by_time.insert((watched.at, execution));
-                overdue.push(Overdue::Terminate { session: watched.session, execution, run: watched.run });
+                overdue.push(OverdueAction::Terminate {
+                    session: watched.session,
+                    execution,
+                    run: watched.run,
+                });
             }
         }
         overdue

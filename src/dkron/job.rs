@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde_json::{Deserializer, Map, Value};
 
-use crate::import::snake;
+use crate::import::snake_case;
 
 /// Fields that Dkron computes, or that duplicate another field. They are not reported as unknown.
 const COMPUTED: [&str; 7] =
@@ -39,13 +39,13 @@ pub struct Job {
     pub(super) last_runs: [String; 2],
     pub(super) processors: Vec<String>,
     /// The names of unknown fields that have a non-empty value.
-    pub(super) others: Vec<String>,
+    pub(super) unknown_fields: Vec<String>,
     /// One message for each invalid field.
-    pub(super) wrong: Vec<String>,
+    pub(super) errors: Vec<String>,
 }
 
 /// A file's name and its jobs.
-pub type JobsOfFile = (Arc<str>, Vec<Job>);
+pub type FileJobs = (Arc<str>, Vec<Job>);
 
 /// Parses the jobs in a file.
 ///
@@ -61,7 +61,7 @@ pub fn read(text: &str) -> Result<Vec<Job>, String> {
         };
         for value in values {
             match value {
-                Value::Object(object) if object.keys().any(|key| snake(key) == "name") => {
+                Value::Object(object) if object.keys().any(|key| snake_case(key) == "name") => {
                     jobs.push(Job::read(object))
                 }
                 _ => {
@@ -79,9 +79,9 @@ pub fn read(text: &str) -> Result<Vec<Job>, String> {
 impl Job {
     fn read(object: Map<String, Value>) -> Job {
         // Also accept the field names of Dkron's Go structs, such as `ExecutorConfig` and `DisplayName`.
-        let key = |key: String| snake(&key).replace("display_name", "displayname");
+        let key = |key: String| snake_case(&key).replace("display_name", "displayname");
         let object = object.into_iter().map(|(name, value)| (key(name), value)).collect();
-        let mut fields = Fields { object, wrong: Vec::new() };
+        let mut fields = FieldReader { object, errors: Vec::new() };
         let mut job = Job {
             name: fields.text("name"),
             schedule: fields.text("schedule"),
@@ -90,9 +90,9 @@ impl Job {
             ephemeral: fields.flag("ephemeral"),
             concurrency: fields.text("concurrency").trim().to_ascii_lowercase(),
             executor: fields.text("executor").trim().to_owned(),
-            executor_config: fields.texts("executor_config"),
-            tags: fields.texts("tags"),
-            metadata: fields.texts("metadata"),
+            executor_config: fields.string_map("executor_config"),
+            tags: fields.string_map("tags"),
+            metadata: fields.string_map("metadata"),
             retries: fields.count("retries"),
             parent_job: fields.text("parent_job"),
             dependent_jobs: fields.names("dependent_jobs"),
@@ -106,30 +106,31 @@ impl Job {
             processors: fields.names("processors"),
             ..Job::default()
         };
-        let says_something = |(name, value): &(&String, &Value)| {
+        let is_unknown_with_value = |(name, value): &(&String, &Value)| {
             let is_empty = matches!(value, Value::Null | Value::Bool(false))
                 || value.as_str().is_some_and(str::is_empty)
                 || value.as_array().is_some_and(Vec::is_empty)
                 || value.as_object().is_some_and(Map::is_empty);
             !is_empty && !COMPUTED.contains(&name.as_str())
         };
-        job.others = fields.object.iter().filter(says_something).map(|(name, _)| name.clone()).collect();
-        job.wrong = fields.wrong;
+        job.unknown_fields =
+            fields.object.iter().filter(is_unknown_with_value).map(|(name, _)| name.clone()).collect();
+        job.errors = fields.errors;
         job
     }
 }
 
 /// Removes fields from an object as they are read, so that only unknown fields remain.
-struct Fields {
+struct FieldReader {
     object: Map<String, Value>,
-    wrong: Vec<String>,
+    errors: Vec<String>,
 }
 
-impl Fields {
+impl FieldReader {
     fn text(&mut self, name: &str) -> String {
         let value = self.object.remove(name).unwrap_or_default();
         text(&value).unwrap_or_else(|| {
-            self.wrong.push(format!("{name} is {value}; expected a string"));
+            self.errors.push(format!("{name} is {value}; expected a string"));
             String::new()
         })
     }
@@ -139,7 +140,7 @@ impl Fields {
             "true" | "1" | "yes" => true,
             "false" | "0" | "no" | "" => false,
             other => {
-                self.wrong.push(format!("{name} is {other:?}; expected true or false"));
+                self.errors.push(format!("{name} is {other:?}; expected true or false"));
                 false
             }
         }
@@ -152,12 +153,12 @@ impl Fields {
             return 0;
         }
         digits.parse().unwrap_or_else(|_| {
-            self.wrong.push(format!("{name} is {text:?}, which is not a whole number"));
+            self.errors.push(format!("{name} is {text:?}, which is not a whole number"));
             0
         })
     }
 
-    fn texts(&mut self, name: &str) -> BTreeMap<String, String> {
+    fn string_map(&mut self, name: &str) -> BTreeMap<String, String> {
         match self.object.remove(name) {
             Some(Value::Object(object)) => {
                 let texts = object.into_iter().map(|(name, value)| {
@@ -168,7 +169,7 @@ impl Fields {
             }
             None | Some(Value::Null) => BTreeMap::new(),
             Some(other) => {
-                self.wrong.push(format!("{name} is {other}; expected an object"));
+                self.errors.push(format!("{name} is {other}; expected an object"));
                 BTreeMap::new()
             }
         }

@@ -11,5 +11,5 @@ mod script;
 #[cfg(test)]
 mod tests;
 
-pub use job::{Job, JobsOfFile, read};
+pub use job::{FileJobs, Job, read};
 pub use plan::{Options, needs_zone, plan};

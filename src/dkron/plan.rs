@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use super::job::{Job, JobsOfFile};
-use super::schedule::{self, When};
+use super::job::{FileJobs, Job};
+use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
 use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
-use crate::import::{Carried, Entry, Fate, Grid, Note, Plan, Reason, Zone, cron};
+use crate::import::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, RepeatGrid, cron};
 use crate::wire::{JSON, duration, pb};
 
 /// The import settings that a Dkron export does not contain.
@@ -21,9 +21,9 @@ pub struct Options {
     /// The job kind for generated scripts.
     pub kind: String,
     /// Whether to import jobs that ran on several nodes at once. Each run then uses one TaskTracker.
-    pub one_node: bool,
+    pub check_single_node: bool,
     /// The time zone of the Dkron servers, for schedules that specify none, and the DST rule.
-    pub zone: Zone,
+    pub zone: CronZone,
     pub retry_delay: Millis,
 }
 
@@ -33,18 +33,18 @@ impl Default for Options {
             node_group: "default".into(),
             group_tag: None,
             kind: "sh".into(),
-            one_node: false,
-            zone: Zone { name: None, dst: DstRule::SkipFirst },
+            check_single_node: false,
+            zone: CronZone { name: None, dst: DstRule::SkipFirst },
             retry_delay: Millis::from_secs(1),
         }
     }
 }
 
 /// Returns whether any schedule depends on the time zone of the Dkron servers.
-pub fn needs_zone(files: &[JobsOfFile]) -> bool {
+pub fn needs_zone(files: &[FileJobs]) -> bool {
     let needs = |job: &Job| match schedule::read(&job.schedule, &job.name) {
-        Ok(When::Cron { zone, is_descriptor, .. }) => {
-            job.parent_job.is_empty() && own_zone(job, zone, is_descriptor).is_none()
+        Ok(DkronSchedule::Cron { zone, is_descriptor, .. }) => {
+            job.parent_job.is_empty() && explicit_zone(job, zone, is_descriptor).is_none()
         }
         Ok(_) | Err(_) => false,
     };
@@ -53,28 +53,28 @@ pub fn needs_zone(files: &[JobsOfFile]) -> bool {
 
 /// Returns the time zone that a schedule or its job specifies, or `None` for the server's zone, which Go
 /// calls `Local`.
-fn own_zone(job: &Job, of_schedule: Option<String>, is_descriptor: bool) -> Option<String> {
-    let of_job = Some(job.timezone.clone()).filter(|zone| !zone.is_empty() && !is_descriptor);
-    of_schedule.or(of_job).filter(|zone| !zone.eq_ignore_ascii_case("Local"))
+fn explicit_zone(job: &Job, schedule_zone: Option<String>, is_descriptor: bool) -> Option<String> {
+    let job_zone = Some(job.timezone.clone()).filter(|zone| !zone.is_empty() && !is_descriptor);
+    schedule_zone.or(job_zone).filter(|zone| !zone.eq_ignore_ascii_case("Local"))
 }
 
 /// Plans the import of all jobs as of `now`.
-pub fn plan(files: &[JobsOfFile], options: &Options, now: Timestamp) -> Plan {
-    let of_file = |(file, jobs): &JobsOfFile| {
+pub fn plan(files: &[FileJobs], options: &Options, now: Timestamp) -> Plan {
+    let file_entries = |(file, jobs): &FileJobs| {
         let entries = jobs.iter().zip(1..).map(|(job, row)| entry(file, row, job, options, now));
         entries.collect::<Vec<_>>()
     };
-    Plan::without_doubles(files.iter().flat_map(of_file).collect())
+    Plan::deduplicated(files.iter().flat_map(file_entries).collect())
 }
 
 fn entry(file: &Arc<str>, row: usize, job: &Job, options: &Options, now: Timestamp) -> Entry {
     let mut notes = Vec::new();
     let node_group = node_group(job, options);
-    let fate = match carry(job, &node_group, options, now, &mut notes) {
-        Ok(carried) => Fate::Carry(Box::new(carried)),
+    let disposition = match convert(job, &node_group, options, now, &mut notes) {
+        Ok(imported) => Disposition::Import(Box::new(imported)),
         Err(note) => {
             notes.clear();
-            Fate::Left(note)
+            Disposition::Skipped(note)
         }
     };
     Entry {
@@ -84,7 +84,7 @@ fn entry(file: &Arc<str>, row: usize, job: &Job, options: &Options, now: Timesta
         task_id: job.name.clone(),
         node_group,
         job_id: job.name.clone(),
-        fate,
+        disposition,
         notes,
     }
 }
@@ -95,25 +95,25 @@ fn node_group(job: &Job, options: &Options) -> String {
     value.unwrap_or(&options.node_group).to_owned()
 }
 
-fn carry(
+fn convert(
     job: &Job,
     node_group: &str,
     options: &Options,
     now: Timestamp,
     notes: &mut Vec<Note>,
-) -> Result<Carried, Note> {
-    if !job.wrong.is_empty() {
-        return Err(Note::new(Reason::RowUnreadable, job.wrong.join("; ")));
+) -> Result<ImportedJob, Note> {
+    if !job.errors.is_empty() {
+        return Err(Note::new(Reason::RowUnreadable, job.errors.join("; ")));
     }
     let (schedule, grid) = schedule(job, options, now, notes)?;
-    one_node(job, options, notes)?;
-    let work = work(job, options, notes)?;
+    check_single_node(job, options, notes)?;
+    let work = workload(job, options, notes)?;
     let starts_later = note_differences(job, now, notes)?;
     let texts = [("displayname", &job.displayname), ("owner", &job.owner)];
     let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
     let params = texts.map(|(name, text)| (name.to_owned(), text.clone())).chain(job.metadata.clone());
     let backoff = Backoff::Fixed(options.retry_delay);
-    let carried = pb::Job {
+    let imported = pb::Job {
         task_id: job.name.clone(),
         node_group: node_group.to_owned(),
         kind: work.kind,
@@ -129,15 +129,15 @@ fn carry(
     };
     let content =
         format!("{:?}", (&job.name, &job.schedule, &job.timezone, &job.executor, &job.executor_config));
-    let carried = Carried::checked(carried, "dkron", &content, now)?;
-    Ok(Carried { suspended: job.disabled || starts_later, grid, ..carried })
+    let imported = ImportedJob::validated(imported, "dkron", &content, now)?;
+    Ok(ImportedJob { suspended: job.disabled || starts_later, grid, ..imported })
 }
 
 /// Returns how late an `@after` job may start. If the grace period is zero or exceeds the maximum start
 /// deadline, the job is treated like `@at`.
 fn grace_period(job: &Job) -> Option<Millis> {
     match schedule::read(&job.schedule, &job.name) {
-        Ok(When::After(_, grace)) if (1..=limits::SPAN_MS_MAX).contains(&grace.get()) => Some(grace),
+        Ok(DkronSchedule::After(_, grace)) if (1..=limits::SPAN_MS_MAX).contains(&grace.get()) => Some(grace),
         _ => None,
     }
 }
@@ -147,48 +147,53 @@ fn schedule(
     options: &Options,
     now: Timestamp,
     notes: &mut Vec<Note>,
-) -> Result<(Schedule, Option<Grid>), Note> {
+) -> Result<(Schedule, Option<RepeatGrid>), Note> {
     if !job.parent_job.is_empty() {
-        let told =
-            format!("parent_job {}: this job ran after each success of its parent; submit it from the \
-             parent job instead", job.parent_job);
-        return Err(Note::new(Reason::NoCounterpart, told));
+        let message = format!(
+            "parent_job {}: this job ran after each success of its parent; submit it from the \
+             parent job instead",
+            job.parent_job
+        );
+        return Err(Note::new(Reason::NoCounterpart, message));
     }
-    match schedule::read(&job.schedule, &job.name).map_err(|wrong| Note::new(Reason::CronInvalid, wrong))? {
-        When::Manually => {
-            let told = "schedule @manually: this job ran only manually or through the API; submit it when \
+    match schedule::read(&job.schedule, &job.name).map_err(|error| Note::new(Reason::CronInvalid, error))? {
+        DkronSchedule::Manually => {
+            let message = "schedule @manually: this job ran only manually or through the API; submit it when \
              it should run";
-            Err(Note::new(Reason::NoCounterpart, told))
+            Err(Note::new(Reason::NoCounterpart, message))
         }
-        When::At(at) if at <= now => {
+        DkronSchedule::At(at) if at <= now => {
             Err(Note::new(Reason::CronNoFuture, format!("the job was scheduled to run once, at {at}")))
         }
-        When::At(at) => Ok((Schedule::TriggerTime(at), None)),
-        When::After(at, grace) => {
+        DkronSchedule::At(at) => Ok((Schedule::TriggerTime(at), None)),
+        DkronSchedule::After(at, grace) => {
             let has_run = job.last_runs.iter().any(|run| run.parse().is_ok_and(|run: Timestamp| run >= at));
             if has_run || at + grace <= now {
-                return Err(Note::new(Reason::CronNoFuture, format!("the job was scheduled to run once, at {at}")));
+                return Err(Note::new(
+                    Reason::CronNoFuture,
+                    format!("the job was scheduled to run once, at {at}"),
+                ));
             }
             if at < now {
                 notes.push(Note::new(Reason::OverdueRunsNow, format!("was due at {at}")));
             }
             Ok((Schedule::TriggerTime(at), None))
         }
-        When::Every(interval) => {
+        DkronSchedule::Every(interval) => {
             if !job.next.is_empty()
                 && job.next.parse::<Timestamp>().is_err()
                 && !job.next.starts_with("0001-")
             {
-                let told =
+                let message =
                     format!("next {:?} is not an RFC 3339 time: the interval counts from now", job.next);
-                notes.push(Note::new(Reason::NotCarried, told));
+                notes.push(Note::new(Reason::NotCarried, message));
             }
-            let grid = Grid { origin: job.next.parse().unwrap_or(now), interval };
+            let grid = RepeatGrid { origin: job.next.parse().unwrap_or(now), interval };
             let first = Some(grid.next_after(now));
             Ok((Schedule::Repeat(RepeatSchedule { interval, count: None, first }), Some(grid)))
         }
-        When::Cron { expression, zone, is_descriptor } => {
-            let name = own_zone(job, zone, is_descriptor).or_else(|| options.zone.name.clone());
+        DkronSchedule::Cron { expression, zone, is_descriptor } => {
+            let name = explicit_zone(job, zone, is_descriptor).or_else(|| options.zone.name.clone());
             if job.schedule.contains('~') || schedule::has_oversized_step(&job.schedule) {
                 notes.push(Note::new(
                     Reason::CronAsItRan,
@@ -197,8 +202,8 @@ fn schedule(
             }
             // Dkron runs an hourly schedule in every hour, including both passes of the hour that repeats in
             // autumn.
-            let dst = if schedule::is_each_hour(&expression) { DstRule::Auto } else { options.zone.dst };
-            let cron = cron(expression, &Zone { name, dst }, now)?;
+            let dst = if schedule::fires_every_hour(&expression) { DstRule::Auto } else { options.zone.dst };
+            let cron = cron(expression, &CronZone { name, dst }, now)?;
             Ok((Schedule::Cron(cron), None))
         }
     }
@@ -206,64 +211,66 @@ fn schedule(
 
 /// Checks that the job can run on a single TaskTracker. Unless a tag has a node count, Dkron runs a job on
 /// all matching nodes.
-fn one_node(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<(), Note> {
+fn check_single_node(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<(), Note> {
     let counts = job.tags.values().filter_map(|value| Some(value.split_once(':')?.1.parse().unwrap_or(0)));
     let tags: Vec<String> = job.tags.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let tags = if tags.is_empty() { "no tags".to_owned() } else { format!("tags {}", tags.join(" ")) };
-    match (counts.min(), options.one_node) {
+    match (counts.min(), options.check_single_node) {
         (Some(1), _) => {}
         (Some(0), _) => {
             return Err(Note::new(Reason::NoCounterpart, format!("{tags}: the job ran on no node")));
         }
         (_, true) => {
-            let told = format!("{tags}: the job ran on several nodes at once; each run now uses one TaskTracker");
-            notes.push(Note::new(Reason::NotCarried, told));
+            let message =
+                format!("{tags}: the job ran on several nodes at once; each run now uses one TaskTracker");
+            notes.push(Note::new(Reason::NotCarried, message));
             return Ok(());
         }
         (_, false) => {
-            let told = format!(
+            let message = format!(
                 "{tags}: the job ran on all matching nodes at once; pass --one-node to run it \
                  on one TaskTracker"
             );
-            return Err(Note::new(Reason::NoCounterpart, told));
+            return Err(Note::new(Reason::NoCounterpart, message));
         }
     }
     let is_other = |name: &&String| Some(*name) != options.group_tag.as_ref();
     if job.tags.keys().any(|name| is_other(&name)) {
-        let told = format!("{tags}: any TaskTracker in the node group can run the job");
-        notes.push(Note::new(Reason::NotCarried, told));
+        let message = format!("{tags}: any TaskTracker in the node group can run the job");
+        notes.push(Note::new(Reason::NotCarried, message));
     }
     Ok(())
 }
 
 /// The kind, payload and timeout that replace a Dkron executor.
-struct Work {
+struct Workload {
     kind: String,
     payload: String,
     content_type: &'static str,
     timeout: Option<Millis>,
 }
 
-fn work(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Work, Note> {
-    let impossible = |problem| Note::new(Reason::NoCounterpart, problem);
+fn workload(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Workload, Note> {
+    let unsupported = |problem| Note::new(Reason::NoCounterpart, problem);
     let script = match job.executor.to_ascii_lowercase().as_str() {
-        "shell" => script::shell(&job.executor_config, &job.name).map_err(impossible)?,
-        "http" => script::http(&job.executor_config).map_err(impossible)?,
+        "shell" => script::shell(&job.executor_config, &job.name).map_err(unsupported)?,
+        "http" => script::http(&job.executor_config).map_err(unsupported)?,
         "" => return Err(Note::new(Reason::RowUnreadable, "executor is missing")),
         _ => {
             let other = &job.executor;
-            let told = format!(
+            let message = format!(
                 "executor {other}: a TaskTracker must handle kind {other}; the payload is \
                  executor_config"
             );
-            notes.push(Note::new(Reason::NotCarried, told));
-            let payload = serde_json::to_string(&job.executor_config).expect("a map of strings is serializable");
-            return Ok(Work { kind: other.into(), payload, content_type: JSON, timeout: None });
+            notes.push(Note::new(Reason::NotCarried, message));
+            let payload =
+                serde_json::to_string(&job.executor_config).expect("a map of strings is serializable");
+            return Ok(Workload { kind: other.into(), payload, content_type: JSON, timeout: None });
         }
     };
-    let Script { text, timeout, lost } = script;
-    notes.extend(lost.into_iter().map(|lost| Note::new(Reason::NotCarried, lost)));
-    Ok(Work { kind: options.kind.clone(), payload: text, content_type: "text/plain", timeout })
+    let Script { text, timeout, unsupported } = script;
+    notes.extend(unsupported.into_iter().map(|unsupported| Note::new(Reason::NotCarried, unsupported)));
+    Ok(Workload { kind: options.kind.clone(), payload: text, content_type: "text/plain", timeout })
 }
 
 /// Adds a note for each setting that is not imported. Returns whether the job's start time is in the future,
@@ -274,9 +281,9 @@ fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<
         text => text
             .parse::<Timestamp>()
             .map(Some)
-            .map_err(|wrong| Note::new(Reason::RowUnreadable, format!("{name}: {wrong}"))),
+            .map_err(|error| Note::new(Reason::RowUnreadable, format!("{name}: {error}"))),
     };
-    let mut note = |told: String| notes.push(Note::new(Reason::NotCarried, told));
+    let mut note = |message: String| notes.push(Note::new(Reason::NotCarried, message));
     let starts_later = time("starts_at", &job.starts_at)?.is_some_and(|at| at > now);
     if starts_later {
         note(format!("starts_at {}: the job is suspended; resume it at that time", job.starts_at));
@@ -298,7 +305,10 @@ fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<
         ));
     }
     if !job.owner_email.is_empty() {
-        note(format!("owner_email {}: alarms are configured for the whole cluster, not per job", job.owner_email));
+        note(format!(
+            "owner_email {}: alarms are configured for the whole cluster, not per job",
+            job.owner_email
+        ));
     }
     if !job.processors.is_empty() {
         note(format!(
@@ -306,8 +316,8 @@ fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<
             job.processors.join(", ")
         ));
     }
-    if !job.others.is_empty() {
-        note(format!("unknown fields: {}", job.others.join(", ")));
+    if !job.unknown_fields.is_empty() {
+        note(format!("unknown fields: {}", job.unknown_fields.join(", ")));
     }
     Ok(starts_later)
 }

@@ -5,7 +5,7 @@ use crate::domain::{Millis, Timestamp};
 
 /// A parsed Dkron schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum When {
+pub(super) enum DkronSchedule {
     Manually,
     At(Timestamp),
     /// Once at this time, or late within the grace period.
@@ -45,34 +45,38 @@ const HASHED: [(u64, u64); 6] = [(60, 0), (60, 0), (24, 0), (28, 1), (12, 1), (7
 ///
 /// # Errors
 /// Returns a message that describes why the schedule is invalid.
-pub(super) fn read(schedule: &str, job: &str) -> Result<When, String> {
+pub(super) fn read(schedule: &str, job: &str) -> Result<DkronSchedule, String> {
     let (zone, schedule) = split_zone(schedule.trim());
     let (word, argument) = schedule.split_once(char::is_whitespace).unwrap_or((schedule, ""));
     let (word, argument) = (word.to_ascii_lowercase(), argument.trim());
     let time =
-        |text: &str| text.trim().parse::<Timestamp>().map_err(|wrong| format!("{word} {text}: {wrong}"));
+        |text: &str| text.trim().parse::<Timestamp>().map_err(|invalid| format!("{word} {text}: {invalid}"));
     if let Some((_, expression)) = DESCRIPTORS.iter().find(|(name, _)| *name == word && argument.is_empty()) {
-        return Ok(When::Cron { expression: (*expression).into(), zone, is_descriptor: true });
+        return Ok(DkronSchedule::Cron { expression: (*expression).into(), zone, is_descriptor: true });
     }
     match word.as_str() {
-        "@manually" => Ok(When::Manually),
-        "@at" => time(argument).map(When::At),
+        "@manually" => Ok(DkronSchedule::Manually),
+        "@at" => time(argument).map(DkronSchedule::At),
         "@after" => {
             let (at, grace) = argument
                 .split_once('<')
                 .ok_or_else(|| format!("{schedule:?} has no grace period such as <PT2H"))?;
-            Ok(When::After(time(at)?, grace_period(grace.trim())?))
+            Ok(DkronSchedule::After(time(at)?, grace_period(grace.trim())?))
         }
         "@every" => {
-            let span: Millis = argument.parse()?;
+            let duration: Millis = argument.parse()?;
             // Dkron rounds down to whole seconds, with a minimum of one.
-            Ok(When::Every(Millis::from_secs((span.get() / 1000).max(1))))
+            Ok(DkronSchedule::Every(Millis::from_secs((duration.get() / 1000).max(1))))
         }
         _ if word.starts_with('@') => Err(format!(
             "{schedule:?} is not a Dkron schedule; expected six fields, a descriptor such as \
              @daily, @every, @at or @after"
         )),
-        _ => Ok(When::Cron { expression: fields(schedule, job)?, zone, is_descriptor: false }),
+        _ => Ok(DkronSchedule::Cron {
+            expression: translate_fields(schedule, job)?,
+            zone,
+            is_descriptor: false,
+        }),
     }
 }
 
@@ -87,12 +91,12 @@ fn split_zone(schedule: &str) -> (Option<String>, &str) {
 
 /// An ISO 8601 duration, with a month as 30 days and a year as 365.
 fn grace_period(text: &str) -> Result<Millis, String> {
-    let wrong = || format!("{text:?} is not an ISO 8601 duration such as PT2H");
-    let span: jiff::Span = text.parse().map_err(|_| wrong())?;
-    let days = 365 * i64::from(span.get_years()) + 30 * i64::from(span.get_months());
-    let rest = span.years(0).months(0).to_duration(jiff::SpanRelativeTo::days_are_24_hours());
-    let ms = i128::from(days) * 86_400_000 + rest.map_err(|_| wrong())?.as_millis();
-    u64::try_from(ms).map(Millis::new).map_err(|_| wrong())
+    let invalid = || format!("{text:?} is not an ISO 8601 duration such as PT2H");
+    let duration: jiff::Span = text.parse().map_err(|_| invalid())?;
+    let days = 365 * i64::from(duration.get_years()) + 30 * i64::from(duration.get_months());
+    let rest = duration.years(0).months(0).to_duration(jiff::SpanRelativeTo::days_are_24_hours());
+    let ms = i128::from(days) * 86_400_000 + rest.map_err(|_| invalid())?.as_millis();
+    u64::try_from(ms).map(Millis::new).map_err(|_| invalid())
 }
 
 /// Whether a step is so large that only the first value of its range ever matched, as in `*/90` for the seconds.
@@ -117,9 +121,9 @@ fn without_oversized_steps(field: &str, (first, last): (u64, u64)) -> String {
 
 /// Translates six Dkron fields into a Raftsman expression. If the seconds field is 0, the result uses crontab
 /// syntax, so that the day-of-month and day-of-week fields keep their meaning.
-fn fields(expression: &str, job: &str) -> Result<String, String> {
+fn translate_fields(expression: &str, job: &str) -> Result<String, String> {
     let hash: u64 = job.chars().map(|c| u64::from(u32::from(c))).sum();
-    let fields: Vec<String> = expression
+    let translate_fields: Vec<String> = expression
         .split_whitespace()
         .zip(HASHED)
         .map(|(field, (values, first))| field.replace('~', &(hash % values + first).to_string()))
@@ -129,29 +133,30 @@ fn fields(expression: &str, job: &str) -> Result<String, String> {
     if expression.split_whitespace().count() != HASHED.len() {
         return Err(format!("{expression:?} does not have the 6 fields that Dkron requires"));
     }
-    let mut fields: Vec<String> =
-        fields.into_iter().map(|field| if field == "?" { "*".into() } else { field }).collect();
+    let mut translate_fields: Vec<String> =
+        translate_fields.into_iter().map(|field| if field == "?" { "*".into() } else { field }).collect();
     // Dkron treats `*/1` as `*`, so only the other day field restricts the days. A larger step is a
     // restriction of its own.
     for (at, all) in [(DAY, "1-31/"), (WEEKDAY, "0-6/")] {
-        fields[at] = if fields[at] == "*/1" { "*".into() } else { fields[at].replace("*/", all) };
+        translate_fields[at] =
+            if translate_fields[at] == "*/1" { "*".into() } else { translate_fields[at].replace("*/", all) };
     }
-    if fields[0].parse::<u8>().ok() == Some(0) {
-        return Ok(fields[1..].join(" "));
+    if translate_fields[0].parse::<u8>().ok() == Some(0) {
+        return Ok(translate_fields[1..].join(" "));
     }
-    let weekday = weekdays(&fields[WEEKDAY])?;
-    let (day, weekday) = match (fields[DAY].as_str(), weekday.as_str()) {
+    let weekday = weekdays(&translate_fields[WEEKDAY])?;
+    let (day, weekday) = match (translate_fields[DAY].as_str(), weekday.as_str()) {
         (day, "*") => (day, "?"),
         ("*", weekday) => ("?", weekday),
         (day, weekday) => (day, weekday),
     };
-    let field = |at: usize| fields[at].as_str();
+    let field = |at: usize| translate_fields[at].as_str();
     Ok([field(0), field(1), field(2), day, field(4), weekday].join(" "))
 }
 
 /// Returns whether a translated expression fires in every hour. In both syntaxes, the hour is the fourth
 /// field from the end.
-pub(super) fn is_each_hour(expression: &str) -> bool {
+pub(super) fn fires_every_hour(expression: &str) -> bool {
     expression.rsplit(' ').nth(3) == Some("*")
 }
 
@@ -191,7 +196,7 @@ mod tests {
 
     fn cron(schedule: &str) -> String {
         match read(schedule, "job1") {
-            Ok(When::Cron { expression, zone, .. }) => {
+            Ok(DkronSchedule::Cron { expression, zone, .. }) => {
                 zone.map_or(expression.clone(), |zone| format!("{expression} in {zone}"))
             }
             other => format!("{other:?}"),
@@ -199,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_become_a_crontab_or_have_names_for_weekdays() {
+    fn fields_translate_to_crontab_or_named_weekdays() {
         for (schedule, expression) in [
             ("0 30 2 * * *", "30 2 * * *"),
             ("0 */10 9-17 * * 1-5", "*/10 9-17 * * 1-5"),
@@ -222,7 +227,7 @@ mod tests {
 
     /// The character codes of `job1` add up to 364.
     #[test]
-    fn a_value_of_its_own_is_the_one_that_dkron_took() {
+    fn hashed_values_match_dkron() {
         for (schedule, expression) in [
             ("0 ~ * * * *", "4 * * * *"),
             ("0 ~/15 ~ * * *", "4/15 4 * * *"),
@@ -234,14 +239,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_cron_is_known_and_the_rest_is_told() {
-        assert_eq!(read("@every 1h30m10s", "a"), Ok(When::Every(Millis::from_secs(5410))));
-        assert_eq!(read("@every 100ms", "a"), Ok(When::Every(Millis::from_secs(1))));
-        assert_eq!(read("@manually", "a"), Ok(When::Manually));
+    fn descriptors_are_parsed_and_invalid_schedules_rejected() {
+        assert_eq!(read("@every 1h30m10s", "a"), Ok(DkronSchedule::Every(Millis::from_secs(5410))));
+        assert_eq!(read("@every 100ms", "a"), Ok(DkronSchedule::Every(Millis::from_secs(1))));
+        assert_eq!(read("@manually", "a"), Ok(DkronSchedule::Manually));
         let at = "2031-01-02T03:04:05+08:00";
-        assert_eq!(read(&format!("@at {at}"), "a"), Ok(When::At("2031-01-01T19:04:05Z".parse().unwrap())));
-        for wrong in ["", "* * * * *", "@reboot", "@every soon", "@at noon", "5 0 0 * * 9"] {
-            assert!(read(wrong, "a").is_err(), "{wrong}");
+        assert_eq!(
+            read(&format!("@at {at}"), "a"),
+            Ok(DkronSchedule::At("2031-01-01T19:04:05Z".parse().unwrap()))
+        );
+        for invalid in ["", "* * * * *", "@reboot", "@every soon", "@at noon", "5 0 0 * * 9"] {
+            assert!(read(invalid, "a").is_err(), "{invalid}");
         }
     }
 }

@@ -16,12 +16,12 @@ pub(super) struct Script {
     pub(super) text: String,
     pub(super) timeout: Option<Millis>,
     /// Settings that have no equivalent in Raftsman.
-    pub(super) lost: Vec<String>,
+    pub(super) unsupported: Vec<String>,
 }
 
 /// Dkron's default HTTP timeout, in seconds.
 const HTTP_TIMEOUT: &str = "30";
-const SHELL_KNOWS: [&str; 7] = ["command", "shell", "env", "cwd", "timeout", "payload", "mem_limit"];
+const SHELL_SETTINGS: [&str; 7] = ["command", "shell", "env", "cwd", "timeout", "payload", "mem_limit"];
 
 /// Translates the `shell` executor.
 ///
@@ -43,29 +43,32 @@ pub(super) fn shell(config: &Config, job: &str) -> Result<Script, String> {
     if !get("cwd").is_empty() {
         lines.push(format!("cd {} || exit 1", quoted(get("cwd"))));
     }
-    let mut lost: Vec<String> = config
+    let mut unsupported: Vec<String> = config
         .iter()
-        .filter(|(name, value)| !value.is_empty() && !SHELL_KNOWS.contains(&name.as_str()))
+        .filter(|(name, value)| !value.is_empty() && !SHELL_SETTINGS.contains(&name.as_str()))
         .map(|(name, _)| format!("executor_config.{name}"))
         .collect();
     if !get("mem_limit").is_empty() {
-        lost.push(format!("executor_config.mem_limit {}: limit the TaskTracker instead", get("mem_limit")));
+        unsupported
+            .push(format!("executor_config.mem_limit {}: limit the TaskTracker instead", get("mem_limit")));
     }
     if is_true(get("shell")) {
         lines.push(get("command").to_owned());
     } else {
         let (words, ignored) =
-            words(get("command")).ok_or("executor_config.command has an unclosed quote")?;
+            split_command(get("command")).ok_or("executor_config.command has an unclosed quote")?;
         if words.is_empty() {
             return Err("executor_config.command is missing".into());
         }
         lines.push(format!("exec {}", words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" ")));
         if !ignored.is_empty() {
-            lost.push(format!("{ignored:?} in the command is dropped; Dkron also ignored it because `shell` is \
-             not set"));
+            unsupported.push(format!(
+                "{ignored:?} in the command is dropped; Dkron also ignored it because `shell` is \
+             not set"
+            ));
         }
     }
-    Ok(Script { text: lines.join("\n") + "\n", timeout: timeout(get("timeout"))?, lost })
+    Ok(Script { text: lines.join("\n") + "\n", timeout: timeout(get("timeout"))?, unsupported })
 }
 
 /// Parses a timeout. An empty value or 0 means no limit.
@@ -73,8 +76,8 @@ fn timeout(text: &str) -> Result<Option<Millis>, String> {
     if matches!(text, "" | "0") {
         return Ok(None);
     }
-    let span = text.parse::<Millis>().map_err(|wrong| format!("executor_config.timeout: {wrong}"))?;
-    Ok(Some(span).filter(|span| *span > Millis::ZERO))
+    let duration = text.parse::<Millis>().map_err(|error| format!("executor_config.timeout: {error}"))?;
+    Ok(Some(duration).filter(|duration| *duration > Millis::ZERO))
 }
 
 /// Accepts the same values as Go's `ParseBool`.
@@ -84,8 +87,8 @@ fn is_true(text: &str) -> bool {
 
 /// Splits a command into arguments as Dkron does without a shell. Also returns the part that Dkron ignored,
 /// which starts at the first shell operator. Returns `None` if a quote is unclosed.
-fn words(command: &str) -> Option<(Vec<String>, &str)> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+fn split_command(command: &str) -> Option<(Vec<String>, &str)> {
+    let (mut split_command, mut word, mut quote) = (Vec::new(), None::<String>, None);
     let mut chars = command.char_indices();
     while let Some((at, c)) = chars.next() {
         match (c, quote) {
@@ -112,18 +115,18 @@ fn words(command: &str) -> Option<(Vec<String>, &str)> {
                 quote = Some(c);
                 word.get_or_insert_default();
             }
-            (c, None) if c.is_whitespace() => words.extend(word.take()),
+            (c, None) if c.is_whitespace() => split_command.extend(word.take()),
             (';' | '&' | '|' | '<' | '>', None) => {
                 // The 2 in `2>&1` is not an argument.
                 let is_word = |word: &String| c != '>' || !word.starts_with(|c: char| c.is_ascii_digit());
-                words.extend(word.take().filter(is_word));
-                return Some((words, &command[at..]));
+                split_command.extend(word.take().filter(is_word));
+                return Some((split_command, &command[at..]));
             }
             (c, None) => word.get_or_insert_default().push(c),
         }
     }
-    words.extend(word);
-    quote.is_none().then_some((words, ""))
+    split_command.extend(word);
+    quote.is_none().then_some((split_command, ""))
 }
 
 /// Translates the `http` executor into a curl command.
@@ -185,16 +188,18 @@ pub(super) fn http(config: &Config) -> Result<Script, String> {
         if !codes.iter().all(|code| code.bytes().all(|c| c.is_ascii_digit())) {
             return Err(format!("executor_config.expectCode {codes:?} is not a list of numbers"));
         }
-        let told = "echo \"the service answered $code\" >&2; exit 1";
-        lines.push(format!("case \"$code\" in {}) ;; *) {told} ;; esac", codes.join("|")));
+        let contents = "echo \"the service answered $code\" >&2; exit 1";
+        lines.push(format!("case \"$code\" in {}) ;; *) {contents} ;; esac", codes.join("|")));
     }
     if let Some(pattern) = get("expectBody") {
         // Go's regular expressions and `grep -E` interpret these constructs differently.
         if ["\\", "(?", "*?", "+?", "??", "\n"].iter().any(|other| pattern.contains(other)) {
-            return Err(format!("executor_config.expectBody {pattern:?}: grep would interpret this pattern differently"));
+            return Err(format!(
+                "executor_config.expectBody {pattern:?}: grep would interpret this pattern differently"
+            ));
         }
-        let told = "echo 'the answer is not the expected one' >&2; exit 1;";
-        lines.push(format!("grep -Eq -e {} \"$answer\" || {{ {told} }}", quoted(pattern)));
+        let contents = "echo 'the answer is not the expected one' >&2; exit 1;";
+        lines.push(format!("grep -Eq -e {} \"$answer\" || {{ {contents} }}", quoted(pattern)));
     }
     Ok(Script { text: lines.join("\n") + "\n", ..Script::default() })
 }
@@ -208,55 +213,55 @@ mod tests {
     }
 
     #[test]
-    fn a_command_without_a_shell_has_its_words_as_they_are() {
-        let (all, ignored) = words(r#"echo $HOME "a b" 'c\d' e\ f """#).expect("the input is valid");
+    fn command_without_a_shell_is_split_without_expansion() {
+        let (all, ignored) = split_command(r#"echo $HOME "a b" 'c\d' e\ f """#).expect("the input is valid");
         assert_eq!(
             (all.as_slice(), ignored),
             (&["echo", "$HOME", "a b", r"c\d", "e f", ""].map(String::from)[..], "")
         );
-        assert_eq!(words("ps aux | wc"), Some((vec!["ps".into(), "aux".into()], "| wc")));
-        assert_eq!(words("backup.sh 2>&1"), Some((vec!["backup.sh".into()], ">&1")));
-        let kept = ["`date +%F`", "$(a; b)", "c"].map(String::from).to_vec();
-        assert_eq!(words("`date +%F` $(a; b) c"), Some((kept, "")));
+        assert_eq!(split_command("ps aux | wc"), Some((vec!["ps".into(), "aux".into()], "| wc")));
+        assert_eq!(split_command("backup.sh 2>&1"), Some((vec!["backup.sh".into()], ">&1")));
+        let expected = ["`date +%F`", "$(a; b)", "c"].map(String::from).to_vec();
+        assert_eq!(split_command("`date +%F` $(a; b) c"), Some((expected, "")));
         let script =
             shell(&config(&[("command", "ps aux | wc"), ("cwd", "/opt")]), "j").expect("the input is valid");
         assert!(script.text.ends_with("\ncd '/opt' || exit 1\nexec 'ps' 'aux'\n"), "{}", script.text);
-        assert_eq!(script.lost.len(), 1);
+        assert_eq!(script.unsupported.len(), 1);
         assert!(shell(&config(&[("command", "echo it's")]), "j").is_err());
     }
 
     #[test]
-    fn a_shell_gets_the_command_and_its_surroundings() {
-        let told = [
+    fn shell_command_gets_its_environment_and_timeout() {
+        let contents = [
             ("command", "a | b"),
             ("shell", "true"),
             ("env", "K=v w,L='"),
             ("timeout", "1h30m"),
             ("mem_limit", "1GB"),
         ];
-        let script = shell(&config(&told), "j").expect("the input is valid");
+        let script = shell(&config(&contents), "j").expect("the input is valid");
         assert_eq!(
             script.text,
             "#!/bin/sh\nexport ENV_JOB_NAME='j'\nexport K='v w'\nexport L=''\\'''\na | b\n"
         );
-        assert_eq!((script.timeout, script.lost.len()), (Some(Millis::from_secs(5400)), 1));
+        assert_eq!((script.timeout, script.unsupported.len()), (Some(Millis::from_secs(5400)), 1));
         let timeout = |text| shell(&config(&[("command", "a"), ("timeout", text)]), "j").map(|it| it.timeout);
         assert_eq!([timeout("0"), timeout("0s"), timeout("")], [Ok(None), Ok(None), Ok(None)]);
-        assert!(timeout("soon").is_err_and(|wrong| wrong.starts_with("executor_config.timeout: ")));
+        assert!(timeout("soon").is_err_and(|error| error.starts_with("executor_config.timeout: ")));
         assert!(shell(&config(&[("command", "a"), ("env", "a.b=c")]), "j").is_err());
         assert!(shell(&config(&[("command", "a"), ("payload", "aGk=")]), "j").is_err());
     }
 
     #[test]
-    fn a_call_is_made_by_curl_and_its_answer_looked_at() {
-        let told = [
+    fn http_executor_becomes_curl_with_response_checks() {
+        let contents = [
             ("method", "POST"),
             ("url", "http://a/?b=[c]"),
             ("headers", r#"["A: b"]"#),
             ("body", "@x"),
             ("expectCode", "200, 206"),
         ];
-        let script = http(&config(&told)).expect("the input is valid").text;
+        let script = http(&config(&contents)).expect("the input is valid").text;
         let calls = r#"-m '30' -H 'A: b' -H 'Content-Type:' --data-raw '@x' 'http://a/?b=[c]') || exit 1"#;
         assert!(script.contains(calls) && script.contains("in 200|206) ;;"), "{script}");
         for (method, body, call) in [
@@ -266,8 +271,8 @@ mod tests {
             ("POST", "", "-m '30' -H 'Content-Type:' --data-raw '' 'u')"),
             ("PUT", "x", "-m '30' -X 'PUT' -H 'Content-Type:' --data-raw 'x' 'u')"),
         ] {
-            let told = [("method", method), ("url", "u"), ("body", body), ("timeout", "soon")];
-            let script = http(&config(&told)).expect("the input is valid").text;
+            let contents = [("method", method), ("url", "u"), ("body", body), ("timeout", "soon")];
+            let script = http(&config(&contents)).expect("the input is valid").text;
             assert!(script.contains(call), "{method} {body:?}: {script}");
         }
         let pattern = |pattern| http(&config(&[("method", "GET"), ("url", "u"), ("expectBody", pattern)]));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Job, Options, needs_zone, plan, read};
 use crate::domain::Timestamp;
-use crate::import::{Entry, Fate, told};
+use crate::import::{Disposition, Entry, format_plan};
 use crate::wire::pb;
 
 /// 2026-12-24T00:00:00Z.
@@ -27,21 +27,21 @@ fn sample() -> Vec<(Arc<str>, Vec<Job>)> {
 }
 
 fn job(entries: &[Entry], name: &str) -> pb::Job {
-    match entries.iter().find(|entry| entry.task_id == name).map(|entry| &entry.fate) {
-        Some(Fate::Carry(carried)) => carried.job.clone(),
+    match entries.iter().find(|entry| entry.task_id == name).map(|entry| &entry.disposition) {
+        Some(Disposition::Import(carried)) => carried.job.clone(),
         other => panic!("{name}: {other:?}"),
     }
 }
 
 #[test]
-fn every_job_of_the_sample_has_the_fate_that_it_always_had() {
+fn sample_plan_matches_the_golden_file() {
     let plan = plan(&sample(), &options(), NOW);
-    expect_test::expect_file!["testdata/sample.txt"].assert_eq(&told(&plan));
+    expect_test::expect_file!["testdata/sample.txt"].assert_eq(&format_plan(&plan));
 }
 
 #[test]
-fn a_job_that_ran_on_all_nodes_comes_when_one_is_enough() {
-    let plan = plan(&sample(), &Options { one_node: true, ..options() }, NOW);
+fn one_node_imports_a_job_that_ran_on_all_nodes() {
+    let plan = plan(&sample(), &Options { check_single_node: true, ..options() }, NOW);
     assert_eq!(
         job(&plan.entries, "every_node").payload,
         "#!/bin/sh\nexport ENV_JOB_NAME='every_node'\nexec 'uptime'\n"
@@ -49,7 +49,7 @@ fn a_job_that_ran_on_all_nodes_comes_when_one_is_enough() {
 }
 
 #[test]
-fn a_schedule_has_its_own_zone_or_that_of_the_job_or_that_of_the_servers() {
+fn time_zone_comes_from_the_schedule_then_the_job_then_the_server() {
     let with = |schedule: &str, zone: &str| {
         let text = format!(
             r#"{{"name":"a","schedule":"{schedule}","timezone":"{zone}","executor":"shell","executor_config":{{"command":"a"}},
@@ -65,12 +65,16 @@ fn a_schedule_has_its_own_zone_or_that_of_the_job_or_that_of_the_servers() {
     assert_eq!(with("TZ=Asia/Tokyo 0 0 8 * * *", "Asia/Seoul"), ("Asia/Tokyo".into(), false));
     assert_eq!(with("0 0 8 * * *", "Asia/Seoul"), ("Asia/Seoul".into(), false));
     assert_eq!(with("0 0 8 * * *", ""), ("Europe/Berlin".into(), true));
-    assert_eq!(with("@daily", "Asia/Seoul"), ("Europe/Berlin".into(), true), "descriptors use the server's zone, as in Dkron");
+    assert_eq!(
+        with("@daily", "Asia/Seoul"),
+        ("Europe/Berlin".into(), true),
+        "descriptors use the server's zone, as in Dkron"
+    );
 }
 
 /// Dkron's cron runs in both passes of the hour that repeats in autumn.
 #[test]
-fn what_runs_each_hour_runs_in_the_hour_that_comes_twice() {
+fn hourly_schedule_runs_in_the_repeated_dst_hour() {
     let text = |schedule: &str| {
         let job = r#""name":"a","executor":"shell","executor_config":{"command":"a"},"tags":{"b":"c:1"}"#;
         format!(r#"{{{job},"schedule":"{schedule}"}}"#)
@@ -89,10 +93,10 @@ fn what_runs_each_hour_runs_in_the_hour_that_comes_twice() {
 }
 
 #[test]
-fn jobs_come_one_by_one_too_and_what_is_no_answer_says_so() {
+fn single_jobs_are_accepted_and_other_documents_rejected() {
     let both = read("{\"name\":\"a\"}\n[{\"name\":\"b\"}]").expect("both documents contain jobs");
     assert_eq!(both.len(), 2);
-    for wrong in ["[1]", "{\"error\":\"not found\"}", "<html>"] {
-        assert!(read(wrong).is_err(), "{wrong}");
+    for invalid in ["[1]", "{\"error\":\"not found\"}", "<html>"] {
+        assert!(read(invalid).is_err(), "{invalid}");
     }
 }

@@ -120,7 +120,10 @@ impl Scope {
     pub fn check(&self) -> Result<(), FieldError> {
         for (field, count) in [("node_groups", self.groups.len()), ("kinds", self.kinds.len())] {
             if count > SCOPE_MAX {
-                return Err(FieldError::new(field, format!("has {count} entries; at most {SCOPE_MAX} are allowed")));
+                return Err(FieldError::new(
+                    field,
+                    format!("has {count} entries; at most {SCOPE_MAX} are allowed"),
+                ));
             }
         }
         Ok(())
@@ -132,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_each_role_may_do_is_pinned() {
+    fn rights_of_each_role_are_pinned() {
         let rights = [Right::See, Right::Submit, Right::Work, Right::Operate, Right::Administer];
         let line = |role: Role| {
             let has: Vec<_> =

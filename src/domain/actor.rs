@@ -10,7 +10,7 @@ use super::{Role, TokenId};
 /// The caller that requested a change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Actor {
-    pub who: Who,
+    pub who: Principal,
     /// The caller's address without the port, or empty if it has none. It is stored as text because replicas
     /// hash it.
     pub from: String,
@@ -18,7 +18,7 @@ pub struct Actor {
 
 /// The authenticated identity of a caller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Who {
+pub enum Principal {
     /// The caller was not authenticated.
     Anybody,
     /// A caller that can read a JobTracker's data directory.
@@ -36,19 +36,19 @@ impl Actor {
     /// Returns the approximate size of this value in the Raft log.
     pub fn bytes(&self) -> usize {
         let who = match &self.who {
-            Who::Anybody | Who::Owner => 0,
-            Who::Token { id, name, .. } => id.as_str().len() + name.len(),
+            Principal::Anybody | Principal::Owner => 0,
+            Principal::Token { id, name, .. } => id.as_str().len() + name.len(),
         };
         who + self.from.len()
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Who::Anybody => f.write_str("anybody"),
-            Who::Owner => f.write_str("owner"),
-            Who::Token { name, .. } => f.write_str(name),
+            Principal::Anybody => f.write_str("anybody"),
+            Principal::Owner => f.write_str("owner"),
+            Principal::Token { name, .. } => f.write_str(name),
         }
     }
 }

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_read_back_from_their_names_and_numbers_and_sort_by_them() {
+    fn rules_round_trip_through_names_and_numbers_and_sort_by_number() {
         for rule in AlarmRule::ALL {
             assert_eq!(rule.as_str().parse(), Ok(*rule));
             assert_eq!(AlarmRule::from_number(rule.number()), Some(*rule));

@@ -75,12 +75,12 @@ pub struct ParseIdError {
 impl FromStr for Position {
     type Err = ParseIdError;
     fn from_str(text: &str) -> Result<Position, ParseIdError> {
-        let wrong = || ParseIdError { text: text.to_owned(), example: "42.0" };
-        let (index, ordinal) = text.split_once('.').ok_or_else(wrong)?;
-        let index: u64 = index.parse().map_err(|_| wrong())?;
-        let ordinal: u32 = ordinal.parse().map_err(|_| wrong())?;
+        let invalid = || ParseIdError { text: text.to_owned(), example: "42.0" };
+        let (index, ordinal) = text.split_once('.').ok_or_else(invalid)?;
+        let index: u64 = index.parse().map_err(|_| invalid())?;
+        let ordinal: u32 = ordinal.parse().map_err(|_| invalid())?;
         let fits = index < 1 << (64 - ORDINAL_BITS) && ordinal <= Position::ORDINAL_MAX;
-        fits.then(|| Position::new(index, ordinal)).ok_or_else(wrong)
+        fits.then(|| Position::new(index, ordinal)).ok_or_else(invalid)
     }
 }
 
@@ -182,9 +182,9 @@ impl fmt::Debug for RunId {
 impl FromStr for RunId {
     type Err = ParseIdError;
     fn from_str(text: &str) -> Result<RunId, ParseIdError> {
-        let wrong = || ParseIdError { text: text.to_owned(), example: "42.0/3" };
-        let (job, number) = text.split_once('/').ok_or_else(wrong)?;
-        Ok(RunId { job: job.parse().map_err(|_| wrong())?, number: number.parse().map_err(|_| wrong())? })
+        let invalid = || ParseIdError { text: text.to_owned(), example: "42.0/3" };
+        let (job, number) = text.split_once('/').ok_or_else(invalid)?;
+        Ok(RunId { job: job.parse().map_err(|_| invalid())?, number: number.parse().map_err(|_| invalid())? })
     }
 }
 
@@ -193,7 +193,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn positions_are_ordered_like_the_log_and_read_back() {
+    fn positions_are_ordered_like_the_log_and_round_trip() {
         let (early, late, next) = (Position::new(41, 999_999), Position::new(42, 0), Position::new(42, 1));
         assert!(early < late && late < next);
         assert!(early.as_u64() < late.as_u64());
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_id_is_named_in_the_error() {
+    fn parse_error_quotes_the_invalid_id() {
         for text in ["", "42", "42.", ".1", "-1.0", "42.1048576", "99999999999999.0", "42.0\n"] {
             let error = text.parse::<JobId>().expect_err("the id must be rejected").to_string();
             assert_eq!(error, format!("{text:?} is not an id such as 42.0"));

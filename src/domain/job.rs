@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::extension::JobExtension;
-use super::names::ANY_BYTES;
+use super::names::DEFAULT_CONTENT_TYPE;
 use super::{
     ContentType, FieldError, Kind, Millis, MisfirePolicy, NodeGroup, RetryPolicy, Schedule, SecretParams,
     TaskId, Timestamp,
@@ -127,7 +127,7 @@ impl Hash for JobSpec {
         (self.priority, &self.schedule, &self.retry, self.run_timeout, self.start_deadline).hash(state);
         (self.rely_on_previous_cycle, &self.misfire, self.misfire_after, self.on_conflict).hash(state);
         (&self.submit_node_group, self.need_feedback, &self.trace).hash(state);
-        if self.has_grown() {
+        if self.uses_level_4_fields() {
             (&self.secret_params, &self.submitted_by).hash(state);
         }
         self.extension.hash(state);
@@ -141,7 +141,8 @@ impl JobSpec {
             task_id,
             node_group,
             kind,
-            content_type: ContentType::new(ANY_BYTES).expect("the default content type is a valid name"),
+            content_type: ContentType::new(DEFAULT_CONTENT_TYPE)
+                .expect("the default content type is a valid name"),
             payload: Bytes::new(),
             params: BTreeMap::new(),
             priority: PRIORITY_DEFAULT,
@@ -163,7 +164,7 @@ impl JobSpec {
     }
 
     /// Returns whether the job sets a field that feature level 4 added.
-    pub fn has_grown(&self) -> bool {
+    pub fn uses_level_4_fields(&self) -> bool {
         !self.secret_params.is_empty() || !self.submitted_by.is_empty()
     }
 
@@ -191,10 +192,10 @@ impl JobSpec {
     /// # Errors
     /// Returns one error for each invalid field, with the field's name in the API.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
-        let mut wrong = Vec::new();
-        let mut at_most = |field: &'static str, is: usize, max: usize, unit: &str| {
-            if is > max {
-                wrong.push(FieldError::new(field, format!("has {is} {unit}; at most {max} are allowed")));
+        let mut errors = Vec::new();
+        let mut at_most = |field: &'static str, value: usize, max: usize, unit: &str| {
+            if value > max {
+                errors.push(FieldError::new(field, format!("has {value} {unit}; at most {max} are allowed")));
             }
         };
         at_most("payload", self.payload.len(), limits::PAYLOAD_BYTES_MAX, "bytes");
@@ -210,36 +211,37 @@ impl JobSpec {
         if let Schedule::Cron(cron) = &self.schedule {
             at_most("cron.expression", cron.expression.len(), limits::EXPRESSION_BYTES_MAX, "bytes");
         }
-        let mut span = |field: &'static str, is: Option<Millis>, min: u64| {
-            if let Some(is) = is.filter(|is| !(min..=limits::SPAN_MS_MAX).contains(&is.get())) {
-                wrong.push(FieldError::new(
+        let mut check_duration = |field: &'static str, value: Option<Millis>, min: u64| {
+            if let Some(value) = value.filter(|value| !(min..=limits::SPAN_MS_MAX).contains(&value.get())) {
+                errors.push(FieldError::new(
                     field,
-                    format!("is {is}; between {} and ten years", Millis::new(min)),
+                    format!("is {value}; between {} and ten years", Millis::new(min)),
                 ));
             }
         };
-        span("run_timeout", self.run_timeout, 1);
-        span("start_deadline", self.start_deadline, 1);
-        span("misfire_after", Some(self.misfire_after), 0);
+        check_duration("run_timeout", self.run_timeout, 1);
+        check_duration("start_deadline", self.start_deadline, 1);
+        check_duration("misfire_after", Some(self.misfire_after), 0);
         if let Schedule::Repeat(repeat) = &self.schedule {
-            span("repeat.interval", Some(repeat.interval), 1);
+            check_duration("repeat.interval", Some(repeat.interval), 1);
             if repeat.count == Some(0) {
-                wrong.push(FieldError::new("repeat.count", "is 0; at least 1, or unlimited"));
+                errors.push(FieldError::new("repeat.count", "is 0; at least 1, or unlimited"));
             }
         }
         if let MisfirePolicy::CatchUp(n) = self.misfire
             && !(1..=limits::CATCH_UP_MAX).contains(&n)
         {
-            wrong.push(FieldError::new("misfire.catch_up", format!("is {n}; 1 to {}", limits::CATCH_UP_MAX)));
+            errors
+                .push(FieldError::new("misfire.catch_up", format!("is {n}; 1 to {}", limits::CATCH_UP_MAX)));
         }
         if self.need_feedback && self.submit_node_group.is_none() {
             let problem = "is missing; need_feedback wants the group of JobClients that shall hear";
-            wrong.push(FieldError::new("submit_node_group", problem));
+            errors.push(FieldError::new("submit_node_group", problem));
         }
         if let Err(violations) = self.retry.check() {
-            wrong.extend(violations.into_iter().map(|violation| violation.under("retry")));
+            errors.extend(violations.into_iter().map(|violation| violation.under("retry")));
         }
-        if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 }
 
@@ -265,13 +267,13 @@ mod tests {
     }
 
     #[test]
-    fn a_job_with_defaults_is_right() {
+    fn job_with_defaults_is_valid() {
         assert_eq!(job().check(), Ok(()));
         assert_eq!(job().job_type(), JobType::RealTime);
     }
 
     #[test]
-    fn each_field_that_is_wrong_is_named_with_what_would_be_right() {
+    fn each_invalid_field_is_reported_with_its_valid_range() {
         let mut job = job();
         job.payload = Bytes::from(vec![0; (2 << 20) + 1]);
         job.run_timeout = Some(Millis::ZERO);
@@ -280,7 +282,7 @@ mod tests {
         job.misfire = MisfirePolicy::CatchUp(0);
         job.retry.retries_max = 1_000_000;
         job.need_feedback = true;
-        let wrong: Vec<String> =
+        let errors: Vec<String> =
             job.check().expect_err("the job is invalid").iter().map(ToString::to_string).collect();
         expect_test::expect![[r#"
             payload: has 2097153 bytes; at most 1048576 are allowed
@@ -290,6 +292,6 @@ mod tests {
             misfire.catch_up: is 0; 1 to 1000
             submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear
             retry.retries_max: is 1000000; at most 10000"#]]
-        .assert_eq(&wrong.join("\n"));
+        .assert_eq(&errors.join("\n"));
     }
 }

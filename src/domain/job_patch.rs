@@ -143,16 +143,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_named_stays_as_it_is() {
+    fn unset_fields_are_unchanged() {
         let hourly = "0 0 * * * ?".to_owned();
         let schedule = SchedulePatch::Cron { expression: Some(hourly.clone()), time_zone: None, dst: None };
         let patch = JobPatch { schedule: Some(schedule), retries_max: Some(3), ..JobPatch::default() };
-        let mut wanted = cron();
-        wanted.retry.retries_max = 3;
-        if let Schedule::Cron(cron) = &mut wanted.schedule {
+        let mut expected = cron();
+        expected.retry.retries_max = 3;
+        if let Schedule::Cron(cron) = &mut expected.schedule {
             cron.expression = hourly;
         }
-        assert_eq!(patch.applied_to(&cron()), Ok(wanted));
+        assert_eq!(patch.applied_to(&cron()), Ok(expected));
         assert_eq!(JobPatch::default().applied_to(&cron()), Ok(cron()));
     }
 
@@ -165,15 +165,19 @@ mod tests {
     }
 
     #[test]
-    fn another_type_is_refused_and_so_is_what_could_not_be_submitted() {
+    fn type_change_and_invalid_result_are_rejected() {
         let at = Some(SchedulePatch::TriggerTime(Timestamp::ZERO));
         let patch = JobPatch { schedule: at, ..JobPatch::default() };
         assert_eq!(patch.applied_to(&cron()), Err(PatchError::TypeDiffers));
         let patch = JobPatch { run_timeout: Some(Some(Millis::ZERO)), ..JobPatch::default() };
-        let Err(PatchError::Wrong(wrong)) = patch.applied_to(&cron()) else { panic!("a timeout of 0 ms must be rejected") };
-        assert_eq!(wrong[0].field, "run_timeout");
+        let Err(PatchError::Wrong(errors)) = patch.applied_to(&cron()) else {
+            panic!("a timeout of 0 ms must be rejected")
+        };
+        assert_eq!(errors[0].field, "run_timeout");
         let patch = JobPatch { need_feedback: Some(true), ..JobPatch::default() };
-        let Err(PatchError::Wrong(wrong)) = patch.applied_to(&cron()) else { panic!("feedback needs a group") };
-        assert_eq!(wrong[0].field, "submit_node_group");
+        let Err(PatchError::Wrong(errors)) = patch.applied_to(&cron()) else {
+            panic!("feedback needs a group")
+        };
+        assert_eq!(errors[0].field, "submit_node_group");
     }
 }

@@ -25,7 +25,7 @@ mod time;
 
 pub use access::{Right, Role, Scope};
 pub use action::{Action, Outcome};
-pub use actor::{Actor, Who};
+pub use actor::{Actor, Principal};
 pub use alarm::{AlarmRule, AlarmSeverity};
 pub use biz_log::{BizLogLevel, BizLogLine};
 pub use build_commit::{CommitSources, build_commit};

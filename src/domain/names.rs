@@ -43,16 +43,16 @@ fn check(field: &'static str, text: &str, chars_max: usize) -> Result<(), FieldE
 
 /// The default content type. Most jobs use it and it is slightly too long to be stored inline, so it is kept
 /// as a static string.
-pub(super) const ANY_BYTES: &str = "application/octet-stream";
+pub(super) const DEFAULT_CONTENT_TYPE: &str = "application/octet-stream";
 
-fn small(text: &str) -> SmolStr {
-    if text == ANY_BYTES { SmolStr::new_static(ANY_BYTES) } else { SmolStr::new(text) }
+fn to_smol_str(text: &str) -> SmolStr {
+    if text == DEFAULT_CONTENT_TYPE { SmolStr::new_static(DEFAULT_CONTENT_TYPE) } else { SmolStr::new(text) }
 }
 
 /// Deserializes a stored name without validation, because the name was validated before it was stored.
-struct Text;
+struct NameVisitor;
 
-impl Visitor<'_> for Text {
+impl Visitor<'_> for NameVisitor {
     type Value = SmolStr;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -60,7 +60,7 @@ impl Visitor<'_> for Text {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<SmolStr, E> {
-        Ok(small(text))
+        Ok(to_smol_str(text))
     }
 }
 
@@ -77,7 +77,7 @@ macro_rules! name {
             /// # Errors
             /// Fails if `text` is empty, too long or contains a control character. The error names the field.
             pub fn new(text: impl AsRef<str>) -> Result<$name, FieldError> {
-                check($field, text.as_ref(), $chars_max).map(|()| $name(small(text.as_ref())))
+                check($field, text.as_ref(), $chars_max).map(|()| $name(to_smol_str(text.as_ref())))
             }
             pub fn as_str(&self) -> &str {
                 &self.0
@@ -100,7 +100,7 @@ macro_rules! name {
         }
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<$name, D::Error> {
-                deserializer.deserialize_str(Text).map($name)
+                deserializer.deserialize_str(NameVisitor).map($name)
             }
         }
         impl std::str::FromStr for $name {

@@ -48,8 +48,8 @@ impl RetryPolicy {
                 let doublings = retry.saturating_sub(1).min(32);
                 let full = initial.get().saturating_mul(1 << doublings).min(max.get());
                 let jitter = u128::from(full) * u128::from(jitter_percent) / 100;
-                let off = u128::from(spread(run, retry)) * jitter / u128::from(u64::MAX);
-                Millis::new(full - u64::try_from(off).expect("jitter does not exceed the delay"))
+                let reduction = u128::from(jitter_hash(run, retry)) * jitter / u128::from(u64::MAX);
+                Millis::new(full - u64::try_from(reduction).expect("jitter does not exceed the delay"))
             }
         }
     }
@@ -57,37 +57,37 @@ impl RetryPolicy {
     /// # Errors
     /// Returns one error for each field that is out of range.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         if self.retries_max > RETRIES_MAX {
-            wrong.push(FieldError::new(
+            errors.push(FieldError::new(
                 "retries_max",
                 format!("is {}; at most {RETRIES_MAX}", self.retries_max),
             ));
         }
         match self.backoff {
             Backoff::Fixed(delay) if delay > DELAY_MAX => {
-                wrong.push(FieldError::new("delay", format!("is {delay}; at most {DELAY_MAX}")));
+                errors.push(FieldError::new("delay", format!("is {delay}; at most {DELAY_MAX}")));
             }
             Backoff::Exponential { initial, max, .. } if initial > max || max > DELAY_MAX => {
-                wrong.push(FieldError::new(
+                errors.push(FieldError::new(
                     "max",
                     format!("is {max}; between initial ({initial}) and {DELAY_MAX}"),
                 ));
             }
             Backoff::Exponential { initial, .. } if initial.is_zero() => {
-                wrong.push(FieldError::new("initial", "is 0; at least 1ms"));
+                errors.push(FieldError::new("initial", "is 0; at least 1ms"));
             }
             Backoff::Exponential { jitter_percent, .. } if jitter_percent > 100 => {
-                wrong.push(FieldError::new("jitter_percent", format!("is {jitter_percent}; 0 to 100")));
+                errors.push(FieldError::new("jitter_percent", format!("is {jitter_percent}; 0 to 100")));
             }
             Backoff::Fixed(_) | Backoff::Exponential { .. } => {}
         }
-        if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 }
 
 /// Hashes the run id and retry number with splitmix64's finalizer (Steele, Lea and Flood, 2014).
-fn spread(run: RunId, retry: u32) -> u64 {
+fn jitter_hash(run: RunId, retry: u32) -> u64 {
     let mut x =
         run.job.as_u64() ^ run.number.rotate_left(40) ^ u64::from(retry).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     x = (x ^ (x >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_is_ltss_thirty_seconds() {
+    fn default_delay_is_thirty_seconds() {
         assert_eq!(RetryPolicy::default().delay(run(0), 7), Millis::from_secs(30));
     }
 
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_is_a_function_of_the_ids_and_spreads_them() {
+    fn jitter_is_deterministic_and_spreads_delays() {
         let backoff =
             Backoff::Exponential { initial: Millis::new(1000), max: Millis::new(1000), jitter_percent: 50 };
         let policy = RetryPolicy { retries_max: 9, backoff };
@@ -132,13 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_out_of_bounds_is_named() {
+    fn out_of_range_fields_are_reported() {
         let backoff =
             Backoff::Exponential { initial: Millis::new(5), max: Millis::new(1), jitter_percent: 0 };
-        let wrong = RetryPolicy { retries_max: 10_001, backoff }.check().expect_err("two fields are invalid");
-        let wrong: Vec<String> = wrong.iter().map(ToString::to_string).collect();
+        let errors =
+            RetryPolicy { retries_max: 10_001, backoff }.check().expect_err("two fields are invalid");
+        let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(
-            wrong,
+            errors,
             ["retries_max: is 10001; at most 10000", "max: is 1ms; between initial (5ms) and 2592000s"]
         );
     }

@@ -35,8 +35,8 @@ impl Timestamp {
     }
 
     /// Returns whether `duration` can be added without exceeding [`Timestamp::MAX`].
-    pub const fn has_after(self, span: Millis) -> bool {
-        Timestamp::MAX.0.saturating_sub(self.0) >= span.0
+    pub const fn can_add(self, duration: Millis) -> bool {
+        Timestamp::MAX.0.saturating_sub(self.0) >= duration.0
     }
 
     /// The time from `earlier` to `self`, zero if `earlier` is later.
@@ -74,28 +74,28 @@ impl From<u64> for Timestamp {
 
 impl Add<Millis> for Timestamp {
     type Output = Timestamp;
-    fn add(self, span: Millis) -> Timestamp {
-        Timestamp::from_millis(self.0.saturating_add(span.0))
+    fn add(self, duration: Millis) -> Timestamp {
+        Timestamp::from_millis(self.0.saturating_add(duration.0))
     }
 }
 
 impl Sub<Millis> for Timestamp {
     type Output = Timestamp;
-    fn sub(self, span: Millis) -> Timestamp {
-        Timestamp(self.0.saturating_sub(span.0))
+    fn sub(self, duration: Millis) -> Timestamp {
+        Timestamp(self.0.saturating_sub(duration.0))
     }
 }
 
 impl From<Millis> for Duration {
-    fn from(span: Millis) -> Duration {
-        Duration::from_millis(span.0)
+    fn from(duration: Millis) -> Duration {
+        Duration::from_millis(duration.0)
     }
 }
 
 impl From<Duration> for Millis {
     /// Rounds down to whole milliseconds; saturates after half a billion years.
-    fn from(span: Duration) -> Millis {
-        Millis(u64::try_from(span.as_millis()).unwrap_or(u64::MAX))
+    fn from(duration: Duration) -> Millis {
+        Millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
     }
 }
 
@@ -103,8 +103,8 @@ impl fmt::Display for Timestamp {
     /// RFC 3339 in UTC with milliseconds: `2031-04-05T06:07:08.009Z`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = i64::try_from(self.0).expect("Timestamp::MAX fits in an i64");
-        let instant = jiff::Timestamp::from_millisecond(ms).expect("Timestamp::MAX is within jiff's range");
-        write!(f, "{instant:.3}")
+        let time = jiff::Timestamp::from_millisecond(ms).expect("Timestamp::MAX is within jiff's range");
+        write!(f, "{time:.3}")
     }
 }
 
@@ -112,10 +112,10 @@ impl FromStr for Timestamp {
     type Err = String;
     /// Parses RFC 3339 with any offset.
     fn from_str(text: &str) -> Result<Timestamp, String> {
-        let instant: jiff::Timestamp = text
+        let time: jiff::Timestamp = text
             .parse()
             .map_err(|_| format!("{text:?} is not an RFC 3339 time such as 2031-04-05T06:07:08Z"))?;
-        u64::try_from(instant.as_millisecond())
+        u64::try_from(time.as_millisecond())
             .map(Timestamp::from_millis)
             .map_err(|_| format!("{text:?} is before 1970"))
     }
@@ -137,23 +137,23 @@ impl FromStr for Millis {
     /// Parses durations such as `250ms`, `1.5s`, `90 s`, `5 min`, `1h30m`, `7d` or `2w`. Each unit may appear
     /// once, largest first.
     fn from_str(text: &str) -> Result<Millis, String> {
-        let wrong = || format!("{text:?} is not a duration such as 250ms, 10s, 5m, 2h or 7d");
+        let invalid = || format!("{text:?} is not a duration such as 250ms, 10s, 5m, 2h or 7d");
         if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(format!("{text:?} has no unit: write {text}s, {text}m or {text}h"));
         }
-        let (mut rest, mut sum, mut above) = (text, Millis::ZERO, u64::MAX);
+        let (mut rest, mut sum, mut previous_unit_ms) = (text, Millis::ZERO, u64::MAX);
         loop {
-            let unit_at = rest.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(wrong)?;
+            let unit_at = rest.find(|c: char| c.is_ascii_alphabetic()).ok_or_else(invalid)?;
             let (number, unit) = rest.split_at(unit_at);
             let after = unit.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(unit.len());
             let (unit, after) = unit.split_at(after);
-            let unit_ms = unit_ms(unit).filter(|ms| *ms < above).ok_or_else(wrong)?;
-            let part = so_many(number.trim_matches(' '), unit_ms).ok_or_else(wrong)?;
+            let unit_ms = unit_ms(unit).filter(|ms| *ms < previous_unit_ms).ok_or_else(invalid)?;
+            let part = decimal_to_ms(number.trim_matches(' '), unit_ms).ok_or_else(invalid)?;
             sum = Millis(sum.0.saturating_add(part));
             if after.is_empty() {
                 return Ok(sum);
             }
-            (rest, above) = (after, unit_ms);
+            (rest, previous_unit_ms) = (after, unit_ms);
         }
     }
 }
@@ -172,7 +172,7 @@ fn unit_ms(unit: &str) -> Option<u64> {
 }
 
 /// Converts a decimal number of units, such as `1.5`, to whole milliseconds without floating-point rounding.
-fn so_many(number: &str, unit_ms: u64) -> Option<u64> {
+fn decimal_to_ms(number: &str, unit_ms: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
     if !digits(whole) || !digits(fraction) || fraction.len() > 12 {
@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_prints_as_rfc_3339_and_reads_back() {
+    fn timestamp_round_trips_through_rfc_3339() {
         let t = Timestamp::from_millis(1_933_135_628_009);
         assert_eq!(t.to_string(), "2031-04-05T06:07:08.009Z");
         assert_eq!(t.to_string().parse(), Ok(t));
@@ -226,27 +226,27 @@ mod tests {
     }
 
     #[test]
-    fn the_last_instant_can_be_printed() {
+    fn maximum_timestamp_can_be_formatted() {
         assert_eq!(Timestamp::from_millis(u64::MAX).to_string(), "9999-12-30T22:00:00.000Z");
         assert_eq!(Timestamp::MAX + Millis::new(1), Timestamp::MAX);
     }
 
     #[test]
     #[cfg(feature = "sdk")]
-    fn a_time_that_is_read_from_bytes_is_never_beyond_the_last_one() {
+    fn deserialized_timestamp_is_clamped() {
         let read: Timestamp = serde_json::from_str("18446744073709551615").unwrap();
         assert_eq!(read, Timestamp::MAX);
         assert_eq!(serde_json::to_string(&read).unwrap(), "253402207200000");
     }
 
     #[test]
-    fn spans_print_in_the_shortest_unit_that_is_exact() {
+    fn durations_are_formatted_exactly() {
         let printed: Vec<String> = [250, 1500, 90_000, 0].map(|ms| Millis::new(ms).to_string()).to_vec();
         assert_eq!(printed, ["250ms", "1.5s", "90s", "0ms"]);
     }
 
     #[test]
-    fn a_span_reads_back_and_what_is_none_is_refused() {
+    fn durations_round_trip_and_invalid_ones_are_rejected() {
         for ms in [0, 1, 250, 1500, 90_000, 86_400_000, 493_354_367_913_600_000, u64::MAX] {
             assert_eq!(Millis::new(ms).to_string().parse(), Ok(Millis::new(ms)));
         }
@@ -264,7 +264,7 @@ mod tests {
         ] {
             assert_eq!(text.parse(), Ok(Millis::new(ms)), "{text}");
         }
-        let wrong = [
+        let invalid = [
             "",
             "s",
             "-1s",
@@ -280,7 +280,7 @@ mod tests {
             "1 0s",
             "5 ",
         ];
-        for text in wrong {
+        for text in invalid {
             assert!(text.parse::<Millis>().is_err(), "{text:?}");
         }
         assert_eq!("10".parse::<Millis>().unwrap_err(), "\"10\" has no unit: write 10s, 10m or 10h");

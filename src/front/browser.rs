@@ -12,7 +12,7 @@ use std::fmt;
 use axum::http::header::{ACCEPT_LANGUAGE, HOST, ORIGIN};
 use axum::http::{HeaderMap, Method, Uri};
 
-use super::hosts::{Authority, Hosts};
+use super::hosts::{AllowedHosts, Authority};
 
 const SITE: &str = "sec-fetch-site";
 const MODE: &str = "sec-fetch-mode";
@@ -20,64 +20,70 @@ const DESTINATION: &str = "sec-fetch-dest";
 
 /// The access that a request has, based on its origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rights {
+pub(crate) enum OriginAccess {
     /// The request comes from a client other than a browser, or from a same-origin page.
-    Change,
+    ReadWrite,
     /// The request must not change anything. Another site may have made the browser send it, but cannot read
     /// the response.
-    Look,
+    ReadOnly,
 }
 
 /// The reason why a browser's request is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum OriginError {
     /// The `Host` header is not an allowed name for this server.
     Host { name: String, setting: &'static str },
     /// The request comes from a page of another origin, or the browser did not specify the origin.
-    Foreign(String),
+    CrossOrigin(String),
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for OriginError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refused::Host { name, setting } => {
-                write!(f, "host name {name:?} is not allowed for browser requests; to allow it, add it \
-                 to {setting}")
+            OriginError::Host { name, setting } => {
+                write!(
+                    f,
+                    "host name {name:?} is not allowed for browser requests; to allow it, add it \
+                 to {setting}"
+                )
             }
-            Refused::Foreign(from) => write!(f, "cross-origin browser requests are not allowed on this port ({from})"),
+            OriginError::CrossOrigin(from) => {
+                write!(f, "cross-origin browser requests are not allowed on this port ({from})")
+            }
         }
     }
 }
 
-pub(super) fn rights(
+pub(super) fn check_origin(
     method: &Method,
     uri: &Uri,
     headers: &HeaderMap,
-    hosts: &Hosts,
-) -> Result<Rights, Refused> {
+    hosts: &AllowedHosts,
+) -> Result<OriginAccess, OriginError> {
     if !is_browser(headers) {
-        return Ok(Rights::Change);
+        return Ok(OriginAccess::ReadWrite);
     }
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
-    let called = text(HOST.as_str()).or_else(|| uri.authority().map(|authority| authority.as_str()));
-    let called = called.unwrap_or_default();
-    let here = Authority::parse(called).filter(|here| hosts.know(here.host));
-    let here = here.ok_or_else(|| Refused::Host { name: called.to_owned(), setting: hosts.setting() })?;
-    let looks = [Method::GET, Method::HEAD].contains(method);
+    let host = text(HOST.as_str()).or_else(|| uri.authority().map(|authority| authority.as_str()));
+    let host = host.unwrap_or_default();
+    let target = Authority::parse(host).filter(|target| hosts.allows(target.host));
+    let target =
+        target.ok_or_else(|| OriginError::Host { name: host.to_owned(), setting: hosts.setting() })?;
+    let is_read = [Method::GET, Method::HEAD].contains(method);
     match (text(ORIGIN.as_str()), text(SITE)) {
-        (Some(origin), _) if is_own(origin, here, hosts) => Ok(Rights::Change),
-        (Some(origin), _) => Err(Refused::Foreign(format!("Origin: {origin}"))),
+        (Some(origin), _) if is_allowed_origin(origin, target, hosts) => Ok(OriginAccess::ReadWrite),
+        (Some(origin), _) => Err(OriginError::CrossOrigin(format!("Origin: {origin}"))),
         // The request is same-origin, or the user typed the URL or used a bookmark.
-        (None, Some("same-origin" | "none")) => Ok(Rights::Change),
+        (None, Some("same-origin" | "none")) => Ok(OriginAccess::ReadWrite),
         // The user followed a link. The linking page cannot read the response.
         (None, Some(_))
-            if looks && text(MODE) == Some("navigate") && text(DESTINATION) == Some("document") =>
+            if is_read && text(MODE) == Some("navigate") && text(DESTINATION) == Some("document") =>
         {
-            Ok(Rights::Look)
+            Ok(OriginAccess::ReadOnly)
         }
-        (None, Some(site)) => Err(Refused::Foreign(format!("Sec-Fetch-Site: {site}"))),
-        (None, None) if looks => Ok(Rights::Look),
-        (None, None) => Err(Refused::Foreign("no Origin header".into())),
+        (None, Some(site)) => Err(OriginError::CrossOrigin(format!("Sec-Fetch-Site: {site}"))),
+        (None, None) if is_read => Ok(OriginAccess::ReadOnly),
+        (None, None) => Err(OriginError::CrossOrigin("no Origin header".into())),
     }
 }
 
@@ -88,7 +94,7 @@ fn is_browser(headers: &HeaderMap) -> bool {
     has(ORIGIN.as_str()) || has(SITE) || (has(ACCEPT_LANGUAGE.as_str()) && !has(MODE))
 }
 
-fn is_own(origin: &str, here: Authority<'_>, hosts: &Hosts) -> bool {
+fn is_allowed_origin(origin: &str, target: Authority<'_>, hosts: &AllowedHosts) -> bool {
     let (port, authority) = match origin.split_once("://") {
         Some(("http", authority)) => (80, authority),
         Some(("https", authority)) => (443, authority),
@@ -96,9 +102,9 @@ fn is_own(origin: &str, here: Authority<'_>, hosts: &Hosts) -> bool {
         Some(_) | None => return false,
     };
     let Some(from) = Authority::parse(authority) else { return false };
-    let same =
-        from.host.eq_ignore_ascii_case(here.host) && from.port.unwrap_or(port) == here.port.unwrap_or(port);
-    same || hosts.were_told(from.host)
+    let same = from.host.eq_ignore_ascii_case(target.host)
+        && from.port.unwrap_or(port) == target.port.unwrap_or(port);
+    same || hosts.is_configured(from.host)
 }
 
 #[cfg(test)]

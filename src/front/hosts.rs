@@ -9,39 +9,39 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// The host names that are allowed in addition to IP addresses and `localhost`.
 #[derive(Clone, Debug)]
-pub(crate) struct Hosts {
+pub(crate) struct AllowedHosts {
     /// The server's own names.
     own: BTreeSet<String>,
     /// The names that the operator configured. Pages from these hosts may also reach the server under another
     /// name, as happens behind a proxy.
-    told: BTreeSet<String>,
+    configured: BTreeSet<String>,
     setting: &'static str,
 }
 
-impl Hosts {
+impl AllowedHosts {
     /// Creates the allowlist. Each name may include a port. `setting` is the setting that adds names, for
     /// error messages.
     pub(crate) fn new<'a>(
         own: impl IntoIterator<Item = &'a str>,
-        told: impl IntoIterator<Item = &'a str>,
+        configured: impl IntoIterator<Item = &'a str>,
         setting: &'static str,
-    ) -> Hosts {
+    ) -> AllowedHosts {
         let name = |text: &'a str| Authority::parse(text).map(|parsed| parsed.host.to_ascii_lowercase());
-        let (own, told) = (own.into_iter().filter_map(name), told.into_iter().filter_map(name));
-        Hosts { own: own.collect(), told: told.collect(), setting }
+        let (own, configured) = (own.into_iter().filter_map(name), configured.into_iter().filter_map(name));
+        AllowedHosts { own: own.collect(), configured: configured.collect(), setting }
     }
 
-    pub(super) fn know(&self, host: &str) -> bool {
+    pub(super) fn allows(&self, host: &str) -> bool {
         let host = host.to_ascii_lowercase();
         is_address(&host)
             || host == "localhost"
             || host.ends_with(".localhost")
             || self.own.contains(&host)
-            || self.told.contains(&host)
+            || self.configured.contains(&host)
     }
 
-    pub(super) fn were_told(&self, host: &str) -> bool {
-        self.told.contains(&host.to_ascii_lowercase())
+    pub(super) fn is_configured(&self, host: &str) -> bool {
+        self.configured.contains(&host.to_ascii_lowercase())
     }
 
     pub(super) fn setting(&self) -> &'static str {
@@ -50,8 +50,8 @@ impl Hosts {
 }
 
 fn is_address(host: &str) -> bool {
-    let six = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    host.parse::<Ipv4Addr>().is_ok() || six.is_some_and(|six| six.parse::<Ipv6Addr>().is_ok())
+    let ipv6 = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    host.parse::<Ipv4Addr>().is_ok() || ipv6.is_some_and(|ipv6| ipv6.parse::<Ipv6Addr>().is_ok())
 }
 
 /// The `host:port` of a request or an origin.
@@ -84,8 +84,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_localhost_and_told_names_are_known_and_no_others() {
-        let hosts = Hosts::new(["n1", "N1.example.org:5870", "[::1]:5870"], ["jobs.example.org"], "x");
+    fn only_addresses_localhost_and_listed_names_are_allowed() {
+        let hosts = AllowedHosts::new(["n1", "N1.example.org:5870", "[::1]:5870"], ["jobs.example.org"], "x");
         for known in [
             "127.0.0.1",
             "10.0.0.5",
@@ -97,14 +97,14 @@ mod tests {
             "n1.example.org",
             "jobs.example.org",
         ] {
-            assert!(hosts.know(known), "{known}");
+            assert!(hosts.allows(known), "{known}");
         }
         for unknown in
             ["evil.example", "n2", "127.0.0.1.evil.example", "localhost.evil.example", "example.org", "1"]
         {
-            assert!(!hosts.know(unknown), "{unknown}");
+            assert!(!hosts.allows(unknown), "{unknown}");
         }
-        assert!(hosts.were_told("Jobs.Example.org") && !hosts.were_told("n1"));
+        assert!(hosts.is_configured("Jobs.Example.org") && !hosts.is_configured("n1"));
     }
 
     #[test]

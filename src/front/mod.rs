@@ -19,24 +19,24 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 
 pub(crate) use body::run_with_body_timeout;
-pub(crate) use browser::Rights;
-pub(crate) use hosts::Hosts;
+pub(crate) use browser::OriginAccess;
+pub(crate) use hosts::AllowedHosts;
 
 /// Puts all current routes of `router`, including its fallback, behind the origin check. Handlers receive the
 /// request's [`OriginAccess`] as an extension.
-pub(crate) fn guarded(router: Router, hosts: Hosts) -> Router {
+pub(crate) fn guarded(router: Router, hosts: AllowedHosts) -> Router {
     router.layer(from_fn_with_state(Arc::new(hosts), guard))
 }
 
-async fn guard(State(hosts): State<Arc<Hosts>>, mut request: Request, next: Next) -> Response {
-    match browser::rights(request.method(), request.uri(), request.headers(), &hosts) {
-        Ok(rights) => {
-            request.extensions_mut().insert(rights);
+async fn guard(State(hosts): State<Arc<AllowedHosts>>, mut request: Request, next: Next) -> Response {
+    match browser::check_origin(request.method(), request.uri(), request.headers(), &hosts) {
+        Ok(access) => {
+            request.extensions_mut().insert(access);
             next.run(request).await
         }
-        Err(refused) => {
-            tracing::debug!(path = request.uri().path(), %refused, "rejected a browser request");
-            forbidden(&refused.to_string())
+        Err(rejection) => {
+            tracing::debug!(path = request.uri().path(), refused = %rejection, "rejected a browser request");
+            forbidden(&rejection.to_string())
         }
     }
 }
@@ -50,30 +50,32 @@ pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
     })
 }
 
-fn forbidden(why: &str) -> Response {
-    (StatusCode::FORBIDDEN, format!("rejected: {why}\n")).into_response()
+fn forbidden(reason: &str) -> Response {
+    (StatusCode::FORBIDDEN, format!("rejected: {reason}\n")).into_response()
 }
 
 /// The response to a read-only request that tried to change something.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OnlyLook;
+pub(crate) struct ReadOnlyRejection;
 
-impl IntoResponse for OnlyLook {
+impl IntoResponse for ReadOnlyRejection {
     fn into_response(self) -> Response {
-        forbidden("this GET request changes state, and any web page could have made the browser send it; \
-         use POST or curl")
+        forbidden(
+            "this GET request changes state, and any web page could have made the browser send it; \
+         use POST or curl",
+        )
     }
 }
 
-impl Rights {
+impl OriginAccess {
     /// Checks for write access. A GET handler that changes state must call this first.
     ///
     /// # Errors
     /// Returns the rejection response if the request is read-only.
-    pub(crate) fn to_change(self) -> Result<(), OnlyLook> {
+    pub(crate) fn require_write(self) -> Result<(), ReadOnlyRejection> {
         match self {
-            Rights::Change => Ok(()),
-            Rights::Look => Err(OnlyLook),
+            OriginAccess::ReadWrite => Ok(()),
+            OriginAccess::ReadOnly => Err(ReadOnlyRejection),
         }
     }
 }

@@ -49,7 +49,7 @@ pub fn targets() -> Vec<Target> {
     {
         add("job", reads!(crate::wire::fuzz::job));
         add("result", reads!(crate::wire::fuzz::result));
-        add("words", reads!(crate::wire::fuzz::words));
+        add("words", reads!(crate::wire::fuzz::ids_and_times));
         add("fail_store", reads!(crate::link::fuzz::fail_store));
     }
     #[cfg(feature = "node")]

@@ -18,14 +18,14 @@ use super::{Target, targets};
 /// The default number of mutated inputs per target.
 const MUTATIONS: u32 = 150;
 /// The memory allowed per byte of input.
-const MEMORY_FACTOR: u64 = 64;
+const MEMORY_PER_INPUT_BYTE: u64 = 64;
 /// The memory allowed per byte of stored rows, which covers indexes, a second state machine and the invariant
 /// checks of both. Rows are counted separately because a job of a few bytes can have `LIVE_RUNS_MAX` runs
 /// after a clock jump.
-const MEMORY_OF_ROWS: u64 = 8;
+const MEMORY_PER_ROW_BYTE: u64 = 8;
 /// The memory allowed regardless of the input. Serde preallocates up to 1 MiB for a claimed length, and the
 /// snapshot receiver and clap's commands have fixed costs.
-const MEMORY_OWN: u64 = 2 << 20;
+const MEMORY_BASELINE: u64 = 2 << 20;
 
 fn corpus(target: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("jepsen-style-tests/fuzz/corpus").join(target)
@@ -41,30 +41,32 @@ fn seeds(target: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 /// Runs `target` on `data` and describes the failure, if there is one.
-fn problem(target: Target, data: &[u8]) -> Option<String> {
+fn find_failure(target: Target, data: &[u8]) -> Option<String> {
     let mut caught = Ok(0);
     let memory =
         allocation_counter::measure(|| caught = catch_unwind(AssertUnwindSafe(|| (target.run)(data))));
     let rows = match caught {
         Ok(rows) => rows,
         Err(panic) => {
-            let said = panic.downcast_ref::<String>().cloned();
-            let said = said.or_else(|| panic.downcast_ref::<&str>().map(|said| (*said).to_owned()));
-            return Some(said.unwrap_or_default());
+            let message = panic.downcast_ref::<String>().cloned();
+            let message =
+                message.or_else(|| panic.downcast_ref::<&str>().map(|message| (*message).to_owned()));
+            return Some(message.unwrap_or_default());
         }
     };
-    let (input, took) = (data.len(), memory.bytes_max);
-    let most = MEMORY_OWN + MEMORY_FACTOR * input as u64 + MEMORY_OF_ROWS * rows as u64;
-    (took > most).then(|| format!("used {took} bytes of memory for {input} bytes of input and {rows} bytes of rows"))
+    let (input, used) = (data.len(), memory.bytes_max);
+    let allowed = MEMORY_BASELINE + MEMORY_PER_INPUT_BYTE * input as u64 + MEMORY_PER_ROW_BYTE * rows as u64;
+    (used > allowed)
+        .then(|| format!("used {used} bytes of memory for {input} bytes of input and {rows} bytes of rows"))
 }
 
 #[test]
-fn every_input_of_the_corpora_is_taken() {
+fn corpus_inputs_pass() {
     for target in targets() {
         let seeds = seeds(target.name);
         assert!(!seeds.is_empty(), "{} has no corpus", target.name);
         for (path, data) in seeds {
-            if let Some(problem) = problem(target, &data) {
+            if let Some(problem) = find_failure(target, &data) {
                 panic!("{}: {path}: {problem}", target.name);
             }
         }
@@ -72,7 +74,7 @@ fn every_input_of_the_corpora_is_taken() {
 }
 
 #[test]
-fn mutated_inputs_are_taken_too() {
+fn mutated_inputs_pass() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seed = number("RAFTSMAN_SEED").unwrap_or_else(|| u64::from(std::process::id()));
     let times = number("RAFTSMAN_SEEDS").map_or(1, |seeds| u32::try_from(seeds.max(1)).unwrap_or(u32::MAX));
@@ -84,7 +86,7 @@ fn mutated_inputs_are_taken_too() {
             Config { cases: MUTATIONS.saturating_mul(times), failure_persistence: None, ..Config::default() };
         let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
         let inputs = mutated(seeds(target.name).into_iter().map(|(_, data)| data).collect());
-        let outcome = runner.run(&inputs, |data| match problem(target, &data) {
+        let outcome = runner.run(&inputs, |data| match find_failure(target, &data) {
             Some(problem) => Err(TestCaseError::fail(problem)),
             None => Ok(()),
         });
@@ -134,27 +136,27 @@ fn mutated(corpus: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
 fn apply(mut data: Vec<u8>, edit: Edit) -> Vec<u8> {
     let at = |index: &Index, data: &[u8]| index.index(data.len() + 1);
     match edit {
-        Edit::Set(place, byte) => {
-            let place = at(&place, &data);
-            data.get_mut(place).into_iter().for_each(|old| *old = byte);
+        Edit::Set(offset, byte) => {
+            let offset = at(&offset, &data);
+            data.get_mut(offset).into_iter().for_each(|old| *old = byte);
         }
-        Edit::Flip(place, bits) => {
-            let place = at(&place, &data);
-            data.get_mut(place).into_iter().for_each(|old| *old ^= bits);
+        Edit::Flip(offset, bits) => {
+            let offset = at(&offset, &data);
+            data.get_mut(offset).into_iter().for_each(|old| *old ^= bits);
         }
-        Edit::Insert(place, bytes) => {
-            let place = at(&place, &data);
-            data.splice(place..place, bytes);
+        Edit::Insert(offset, bytes) => {
+            let offset = at(&offset, &data);
+            data.splice(offset..offset, bytes);
         }
-        Edit::Remove(place, length) => {
-            let place = at(&place, &data);
-            let end = (place + length).min(data.len());
-            data.drain(place..end);
+        Edit::Remove(offset, length) => {
+            let offset = at(&offset, &data);
+            let end = (offset + length).min(data.len());
+            data.drain(offset..end);
         }
-        Edit::Splice(place, other) => {
-            let place = at(&place, &data);
-            data.truncate(place);
-            data.extend_from_slice(&other[place.min(other.len())..]);
+        Edit::Splice(offset, other) => {
+            let offset = at(&offset, &data);
+            data.truncate(offset);
+            data.extend_from_slice(&other[offset.min(other.len())..]);
         }
     }
     data

@@ -9,18 +9,18 @@ use serde_json::{Value, json};
 use super::preconditions::Unmet;
 use crate::domain::Millis;
 use crate::wire::json::write;
-use crate::wire::{Certainty, ERROR_DOMAIN, Fault, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE, Reason};
+use crate::wire::{Certainty, ERROR_DOMAIN, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE, Reason, RpcError};
 
 const JSON: &str = "application/json";
 
-pub(super) fn message(answer: &DynamicMessage) -> Response {
-    let text = serde_json::to_string(&write(answer)).expect("all keys are strings") + "\n";
+pub(super) fn message(reply: &DynamicMessage) -> Response {
+    let text = serde_json::to_string(&write(reply)).expect("all keys are strings") + "\n";
     ([(CONTENT_TYPE, JSON)], text).into_response()
 }
 
 /// Builds the response for an unmet precondition: the message with an additional `error` field.
-pub(super) fn unmet(answer: &DynamicMessage, unmet: &Unmet) -> Response {
-    let mut body = write(answer);
+pub(super) fn unmet(reply: &DynamicMessage, unmet: &Unmet) -> Response {
+    let mut body = write(reply);
     let details = vec![error_info(&unmet.reason, "false")];
     body.add("error", error(unmet.status, unmet.code, &unmet.message, &details));
     let text = serde_json::to_string(&body).expect("all keys are strings") + "\n";
@@ -29,16 +29,16 @@ pub(super) fn unmet(answer: &DynamicMessage, unmet: &Unmet) -> Response {
 
 /// The HTTP response for a call that was rejected or failed.
 #[derive(Debug)]
-pub(super) struct Failure(Response);
+pub(super) struct ErrorResponse(Response);
 
-impl IntoResponse for Failure {
+impl IntoResponse for ErrorResponse {
     fn into_response(self) -> Response {
         self.0
     }
 }
 
-pub(super) fn failure(fault: &Fault) -> Failure {
-    failure_as(status(fault.reason), fault)
+pub(super) fn error_response(rpc_error: &RpcError) -> ErrorResponse {
+    error_response_with_status(status(rpc_error.reason), rpc_error)
 }
 
 pub(super) fn status(reason: Reason) -> StatusCode {
@@ -46,37 +46,39 @@ pub(super) fn status(reason: Reason) -> StatusCode {
 }
 
 /// Builds an error response with an HTTP status that is more specific than that of its reason.
-pub(super) fn failure_as(status: StatusCode, fault: &Fault) -> Failure {
-    let mut body = told(fault);
+pub(super) fn error_response_with_status(status: StatusCode, rpc_error: &RpcError) -> ErrorResponse {
+    let mut body = error_json(rpc_error);
     body["error"]["code"] = status.as_u16().into();
     let mut response = (status, [(CONTENT_TYPE, JSON)], format!("{body}\n")).into_response();
     let headers = response.headers_mut();
-    if let Some(delay) = fault.retry_after {
-        headers.insert(RETRY_AFTER, delay.as_millis().div_ceil(1000).to_string().parse().expect("a number is a valid header value"));
+    if let Some(delay) = rpc_error.retry_after {
+        headers.insert(
+            RETRY_AFTER,
+            delay.as_millis().div_ceil(1000).to_string().parse().expect("a number is a valid header value"),
+        );
     }
-    if fault.certainty == Certainty::NotApplied {
+    if rpc_error.certainty == Certainty::NotApplied {
         headers.insert(HeaderName::from_static(OUTCOME_TRAILER), HeaderValue::from_static(NOT_APPLIED));
     }
-    Failure(response)
+    ErrorResponse(response)
 }
 
 /// Renders an error in gRPC's rich error model, with the field names of its protos.
-pub(super) fn told(fault: &Fault) -> Value {
-    let reason = fault.reason;
+pub(super) fn error_json(rpc_error: &RpcError) -> Value {
+    let reason = rpc_error.reason;
     let mut details = vec![error_info(reason.as_str(), &reason.is_retryable().to_string())];
-    if !fault.violations.is_empty() {
-        let violation =
-            |wrong: &crate::domain::FieldError| json!({ "field": wrong.field, "description": wrong.problem });
-        let violations: Vec<Value> = fault.violations.iter().map(violation).collect();
+    if !rpc_error.violations.is_empty() {
+        let violation = |invalid: &crate::domain::FieldError| json!({ "field": invalid.field, "description": invalid.problem });
+        let violations: Vec<Value> = rpc_error.violations.iter().map(violation).collect();
         details.push(
             json!({ "@type": "type.googleapis.com/google.rpc.BadRequest", "field_violations": violations }),
         );
     }
-    if let Some(delay) = fault.retry_after {
+    if let Some(delay) = rpc_error.retry_after {
         let delay = Millis::from(delay).to_string();
         details.push(json!({ "@type": "type.googleapis.com/google.rpc.RetryInfo", "retry_delay": delay }));
     }
-    json!({ "error": error(status(reason), reason.code(), &fault.message, &details) })
+    json!({ "error": error(status(reason), reason.code(), &rpc_error.message, &details) })
 }
 
 fn error(status: StatusCode, code: tonic::Code, message: &str, details: &[Value]) -> Value {
@@ -109,18 +111,18 @@ mod tests {
     use crate::domain::FieldError;
 
     #[test]
-    fn every_reason_is_an_answer() {
+    fn every_reason_maps_to_an_error_status() {
         for reason in Reason::ALL {
-            let response = failure(&Fault::not_applied(*reason, "x")).into_response();
+            let response = error_response(&RpcError::not_applied(*reason, "x")).into_response();
             assert_eq!(response.status().as_u16(), reason.http_status());
             assert!(response.status().is_client_error() || response.status().is_server_error(), "{reason}");
         }
     }
 
     #[test]
-    fn a_refusal_names_its_reason_and_what_is_wrong() {
-        let fault = Fault::wrong_fields(vec![FieldError::new("task_id", "is empty")]);
-        let told = serde_json::to_string_pretty(&told(&fault)).expect("the error serializes");
+    fn error_body_has_reason_and_field_violations() {
+        let rpc_error = RpcError::invalid_fields(vec![FieldError::new("task_id", "is empty")]);
+        let rendered = serde_json::to_string_pretty(&error_json(&rpc_error)).expect("the error serializes");
         expect_test::expect![[r#"
             {
               "error": {
@@ -148,13 +150,14 @@ mod tests {
                 "status": "INVALID_ARGUMENT"
               }
             }"#]]
-        .assert_eq(&told);
+        .assert_eq(&rendered);
     }
 
     #[test]
-    fn who_is_to_come_again_is_told_when() {
-        let busy = Fault::not_applied(Reason::Busy, "x").retry_after(std::time::Duration::from_millis(250));
-        let response = failure(&busy).into_response();
+    fn retry_delay_sets_the_retry_after_header() {
+        let busy =
+            RpcError::not_applied(Reason::Busy, "x").retry_after(std::time::Duration::from_millis(250));
+        let response = error_response(&busy).into_response();
         assert_eq!(response.headers()[RETRY_AFTER], "1");
     }
 }

@@ -14,7 +14,7 @@ use tonic::codec::{DecodeBuf, Decoder};
 use tonic::codegen::Service as _;
 use tonic::{Code, Status, Streaming};
 
-use crate::wire::Fault;
+use crate::wire::RpcError;
 
 /// The W3C trace context headers.
 static TRACE_CONTEXT: [HeaderName; 2] =
@@ -22,15 +22,15 @@ static TRACE_CONTEXT: [HeaderName; 2] =
 
 /// The gRPC services of the client port.
 #[derive(Clone, Debug)]
-pub(super) struct Calls(pub(super) Router);
+pub(super) struct GrpcServices(pub(super) Router);
 
-impl Calls {
+impl GrpcServices {
     /// Makes a call and returns its responses. The caller's identity and trace context are taken from `head`.
     pub(super) async fn call(
         mut self,
         call: &MethodDescriptor,
         head: Parts,
-        frame: impl Future<Output = Result<Bytes, Fault>> + Send + 'static,
+        frame: impl Future<Output = Result<Bytes, RpcError>> + Send + 'static,
     ) -> Result<Streaming<DynamicMessage>, Status> {
         let mut request = Request::new(Body::from_stream(stream::once(frame.map_err(Status::from))));
         let path = format!("/{}/{}", call.parent_service().full_name(), call.name());
@@ -49,15 +49,15 @@ impl Calls {
             return Err(status);
         }
         // A response needs no size limit here: it is in memory already.
-        Ok(Streaming::new_response(Described(call.output()), body, head.status, None, Some(usize::MAX)))
+        Ok(Streaming::new_response(DynamicDecoder(call.output()), body, head.status, None, Some(usize::MAX)))
     }
 }
 
 /// Decodes messages by their descriptor.
 #[derive(Debug)]
-struct Described(MessageDescriptor);
+struct DynamicDecoder(MessageDescriptor);
 
-impl Decoder for Described {
+impl Decoder for DynamicDecoder {
     type Item = DynamicMessage;
     type Error = Status;
 

@@ -23,66 +23,69 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 
-use answers::{Failure, failure, failure_as};
-use call::Calls;
+use answers::{ErrorResponse, error_response, error_response_with_status};
+use call::GrpcServices;
 use preconditions::Handling;
-use requests::Unread;
-use rules::{Found, RULES};
+use requests::PendingRequest;
+use rules::{RULES, RouteMatch};
 
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 /// Returns the `/v1` routes. `calls` is the router of the port's gRPC services.
 pub(crate) fn routes(calls: Router) -> Router {
-    Router::new().route("/v1/{*path}", any(answer)).with_state(Calls(calls))
+    Router::new().route("/v1/{*path}", any(handle)).with_state(GrpcServices(calls))
 }
 
 /// Returns the routes of the API documentation.
-pub(crate) fn pages() -> Router {
+pub(crate) fn docs_routes() -> Router {
     page::routes()
 }
 
 /// Builds an error response, for middleware that runs before the routes.
-pub(crate) fn refused(fault: &Fault) -> Response {
-    failure(fault).into_response()
+pub(crate) fn rejection_response(rpc_error: &RpcError) -> Response {
+    error_response(rpc_error).into_response()
 }
 
 /// The response to a request whose body did not arrive in time.
-pub(crate) fn timed_out(fault: &Fault) -> Response {
-    failure_as(StatusCode::REQUEST_TIMEOUT, fault).into_response()
+pub(crate) fn timed_out(rpc_error: &RpcError) -> Response {
+    error_response_with_status(StatusCode::REQUEST_TIMEOUT, rpc_error).into_response()
 }
 
-async fn answer(State(calls): State<Calls>, request: Request) -> Response {
-    let mut response = asked(calls, request).await.unwrap_or_else(IntoResponse::into_response);
+async fn handle(State(calls): State<GrpcServices>, request: Request) -> Response {
+    let mut response = transcode(calls, request).await.unwrap_or_else(IntoResponse::into_response);
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 
-async fn asked(calls: Calls, request: Request) -> Result<Response, Failure> {
+async fn transcode(calls: GrpcServices, request: Request) -> Result<Response, ErrorResponse> {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
     let (rule, values) = match RULES.find(&head.method, path) {
-        Found::Rule(rule, values) => (rule, values),
-        Found::OtherMethods(allowed) => {
+        RouteMatch::Rule(rule, values) => (rule, values),
+        RouteMatch::OtherMethods(allowed) => {
             let text = format!("{path} does not support this method; use {allowed}");
-            let mut response = failure(&Fault::not_applied(Reason::MethodNotAllowed, text)).into_response();
-            response.headers_mut().insert(ALLOW, allowed.parse().expect("method names are valid header values"));
+            let mut response =
+                error_response(&RpcError::not_applied(Reason::MethodNotAllowed, text)).into_response();
+            response
+                .headers_mut()
+                .insert(ALLOW, allowed.parse().expect("method names are valid header values"));
             return Ok(response);
         }
-        Found::Nothing => {
+        RouteMatch::NoMatch => {
             let text = format!("no route matches {path}; /docs lists all routes");
-            return Err(failure(&Fault::not_applied(Reason::PathUnknown, text)));
+            return Err(error_response(&RpcError::not_applied(Reason::PathUnknown, text)));
         }
     };
     let handling = Handling::of(&head.headers);
     let failed = |status: tonic::Status| handling.failure(&status.into());
     let query = head.uri.query().unwrap_or_default().to_owned();
-    let frame = Unread { rule, values, query, headers: head.headers.clone() }.frame(body);
-    let mut answers = calls.call(&rule.call, head, frame).await.map_err(failed)?;
+    let frame = PendingRequest { rule, values, query, headers: head.headers.clone() }.into_frame(body);
+    let mut replies = calls.call(&rule.call, head, frame).await.map_err(failed)?;
     if rule.call.is_server_streaming() {
-        return Ok(events::response(answers));
+        return Ok(events::response(replies));
     }
-    let missing = || failure(&Fault::unknown(Reason::Internal, "the call returned no response"));
-    Ok(handling.response(&answers.message().await.map_err(failed)?.ok_or_else(missing)?))
+    let missing = || error_response(&RpcError::unknown(Reason::Internal, "the call returned no response"));
+    Ok(handling.response(&replies.message().await.map_err(failed)?.ok_or_else(missing)?))
 }

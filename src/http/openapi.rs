@@ -9,19 +9,24 @@ use prost_reflect::{
 };
 use serde_json::{Value, json};
 
-use super::events::PLACES;
+use super::events::RESUME_FIELDS;
 use super::preconditions::REVISION_FIELD;
-use super::rules::{Part, RULES, Rule, rules_of};
-use crate::wire::json::{BASE64, PROTOCOL, is_id, word};
+use super::rules::{RULES, Rule, Segment, rules_of};
+use crate::wire::json::{BASE64, PROTOCOL, enum_name, is_id};
 
 const JOB_ID: &str = "^[0-9]+\\.[0-9]+$";
 /// These parameters are mutually exclusive.
-const EITHER: [&str; 2] = ["filter.job_id", "filter.run_id"];
+const EXCLUSIVE_PARAMETERS: [&str; 2] = ["filter.job_id", "filter.run_id"];
 
 /// Returns the leading comment of an element of a proto file.
 fn comment(file: &FileDescriptor, path: &[i32]) -> String {
-    let locations =
-        file.file_descriptor_proto().source_code_info.as_ref().expect("the descriptors include source info").location.iter();
+    let locations = file
+        .file_descriptor_proto()
+        .source_code_info
+        .as_ref()
+        .expect("the descriptors include source info")
+        .location
+        .iter();
     let text =
         locations.filter(|location| location.path == path).find_map(|at| at.leading_comments.as_deref());
     text.unwrap_or_default().lines().map(str::trim).collect::<Vec<_>>().join(" ").trim().to_owned()
@@ -29,7 +34,7 @@ fn comment(file: &FileDescriptor, path: &[i32]) -> String {
 
 fn document() -> Value {
     let (mut paths, mut named) = (BTreeMap::<String, BTreeMap<String, Value>>::new(), BTreeSet::new());
-    let mut types = Types::default();
+    let mut types = Schemas::default();
     for rule in &RULES.0 {
         let (path, in_path) = template(rule);
         let id = operation_id(rule);
@@ -81,8 +86,8 @@ fn template(rule: &Rule) -> (String, Vec<(String, String)>) {
     for part in &rule.path {
         path.push('/');
         match part {
-            Part::Word(word) => path += word,
-            Part::Value(field) => {
+            Segment::Literal(value_name) => path += value_name,
+            Segment::Variable(field) => {
                 let name = match field.rsplit('.').next().expect("a field has a name") {
                     "run_id" if names.iter().any(|(_, other)| other == field) => "number",
                     "run_id" => "job_id",
@@ -101,10 +106,10 @@ fn operation_id(rule: &Rule) -> String {
     let first = &rules_of(&rule.call)[0];
     let by = |rule: &Rule| {
         let named = rule.path.iter().find_map(|part| match part {
-            Part::Value(field) if field.starts_with("task.") => Some("Task"),
-            Part::Value(field) if field.ends_with("run_id") => Some("Run"),
-            Part::Value(field) if field.ends_with("job_id") => Some("Job"),
-            Part::Value(_) | Part::Word(_) => None,
+            Segment::Variable(field) if field.starts_with("task.") => Some("Task"),
+            Segment::Variable(field) if field.ends_with("run_id") => Some("Run"),
+            Segment::Variable(field) if field.ends_with("job_id") => Some("Job"),
+            Segment::Variable(_) | Segment::Literal(_) => None,
         });
         named.unwrap_or_default()
     };
@@ -119,24 +124,26 @@ fn operation_id(rule: &Rule) -> String {
     id
 }
 
-fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Types) -> Value {
+fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Schemas) -> Value {
     let call = &rule.call;
-    let about = comment(&call.parent_file(), call.path());
-    let summary = about.split_inclusive(". ").next().unwrap_or_default().trim().trim_end_matches('.');
+    let description = comment(&call.parent_file(), call.path());
+    let summary = description.split_inclusive(". ").next().unwrap_or_default().trim().trim_end_matches('.');
     let mut parameters: Vec<Value> =
         in_path.iter().map(|(name, field)| path_parameter(call, name, field, types)).collect();
     let input = call.input();
     // Fields in the path, and the other fields of their oneofs, appear neither in the query nor in the body.
-    let taken: Vec<FieldDescriptor> = in_path
+    let path_fields: Vec<FieldDescriptor> = in_path
         .iter()
         .filter_map(|(_, field)| input.get_field_by_name(field.split('.').next().unwrap_or_default()))
         .collect();
-    let is_beside = |field: &FieldDescriptor| {
-        let mut others =
-            taken.iter().filter(|taken| *taken != field).filter_map(FieldDescriptor::containing_oneof);
+    let conflicts_with_path = |field: &FieldDescriptor| {
+        let mut others = path_fields
+            .iter()
+            .filter(|path_fields| *path_fields != field)
+            .filter_map(FieldDescriptor::containing_oneof);
         field.containing_oneof().is_some_and(|of| others.any(|other| other == of))
     };
-    let free: Vec<FieldDescriptor> = input.fields().filter(|field| !is_beside(field)).collect();
+    let free: Vec<FieldDescriptor> = input.fields().filter(|field| !conflicts_with_path(field)).collect();
     if input.get_field_by_name("idempotency").is_some() {
         parameters.push(json!({
             "name": "Idempotency-Key", "in": "header", "schema": { "type": "string", "minLength": 1, "maxLength": 64 },
@@ -156,17 +163,18 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
             "description": "`handling=strict` returns 404 or 409 instead of 200 if the operation could not take effect.",
         }));
     }
-    let goes_on = PLACES.iter().any(|place| input.get_field_by_name(place.of_request).is_some());
-    if call.is_server_streaming() && goes_on {
+    let is_resumable =
+        RESUME_FIELDS.iter().any(|fields| input.get_field_by_name(fields.request_field).is_some());
+    if call.is_server_streaming() && is_resumable {
         parameters.push(json!({
             "name": "Last-Event-ID", "in": "header", "schema": { "type": "string" },
             "description": "The id of the last event received. The stream resumes after it.",
         }));
     }
     let mut operation = json!({
-        "operationId": id, "tags": [call.parent_service().name()], "summary": summary, "description": about,
+        "operationId": id, "tags": [call.parent_service().name()], "summary": summary, "description": description,
         "responses": {
-            "200": { "description": comment(&call.output().parent_file(), call.output().path()), "content": answer(call, types) },
+            "200": { "description": comment(&call.output().parent_file(), call.output().path()), "content": response_content(call, types) },
             "default": {
                 "description": "The call was rejected or failed.",
                 "content": { "application/json": { "schema": { "$ref": "#/components/schemas/Error" } } },
@@ -177,19 +185,21 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
         None => {
             for field in free.iter().filter(|field| field.name() != "idempotency") {
                 let is_in_path = |name: &str| {
-                    let excludes = |path: &str| EITHER.contains(&path) && EITHER.contains(&name);
+                    let excludes = |path: &str| {
+                        EXCLUSIVE_PARAMETERS.contains(&path) && EXCLUSIVE_PARAMETERS.contains(&name)
+                    };
                     in_path.iter().any(|(_, path)| path == name || excludes(path))
                 };
                 query(field, field.name(), &is_in_path, &mut parameters, types);
             }
         }
         Some("*") => {
-            let schema = types.object(free.iter().filter(|field| !taken.contains(field)));
+            let schema = types.object(free.iter().filter(|field| !path_fields.contains(field)));
             operation["requestBody"] = json!({ "content": { "application/json": { "schema": schema } } });
         }
         Some(field) => {
             let field = input.get_field_by_name(field).expect("a rule names a field");
-            let schema = types.one(&field, &field.kind());
+            let schema = types.value_schema(&field, &field.kind());
             operation["requestBody"] =
                 json!({ "required": true, "content": { "application/json": { "schema": schema } } });
         }
@@ -200,16 +210,16 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Ty
     operation
 }
 
-fn answer(call: &MethodDescriptor, types: &mut Types) -> Value {
+fn response_content(call: &MethodDescriptor, types: &mut Schemas) -> Value {
     let schema = types.message(&call.output());
     if !call.is_server_streaming() {
         return json!({ "application/json": { "schema": schema } });
     }
-    let told = format!("Server-Sent Events; the data of each is a {}.", call.output().name());
-    json!({ "text/event-stream": { "schema": { "type": "string", "description": told } } })
+    let documented = format!("Server-Sent Events; the data of each is a {}.", call.output().name());
+    json!({ "text/event-stream": { "schema": { "type": "string", "description": documented } } })
 }
 
-fn path_parameter(call: &MethodDescriptor, name: &str, path: &str, types: &mut Types) -> Value {
+fn path_parameter(call: &MethodDescriptor, name: &str, path: &str, types: &mut Schemas) -> Value {
     let (mut message, mut names) = (call.input(), path.split('.').peekable());
     let field = loop {
         let name = names.next().expect("a path ends with a field");
@@ -220,16 +230,17 @@ fn path_parameter(call: &MethodDescriptor, name: &str, path: &str, types: &mut T
             _ => break field,
         }
     };
-    let (schema, about) = match name {
-        "number" => {
-            (json!({ "type": "string", "pattern": "^[0-9]+$" }), "The number of the run within its job, starting at 0.".to_owned())
-        }
+    let (schema, description) = match name {
+        "number" => (
+            json!({ "type": "string", "pattern": "^[0-9]+$" }),
+            "The number of the run within its job, starting at 0.".to_owned(),
+        ),
         "job_id" if field.name() == "run_id" => {
             (json!({ "type": "string", "pattern": JOB_ID }), "The id of the run's job.".to_owned())
         }
-        _ => (types.one(&field, &field.kind()), types.about(&field)),
+        _ => (types.value_schema(&field, &field.kind()), types.description(&field)),
     };
-    json!({ "name": name, "in": "path", "required": true, "schema": schema, "description": about })
+    json!({ "name": name, "in": "path", "required": true, "schema": schema, "description": description })
 }
 
 /// Adds the query parameters for a field. Each field of a nested message is its own parameter, such as
@@ -239,7 +250,7 @@ fn query(
     name: &str,
     is_in_path: &dyn Fn(&str) -> bool,
     parameters: &mut Vec<Value>,
-    types: &mut Types,
+    types: &mut Schemas,
 ) {
     if is_in_path(name) {
         return;
@@ -253,21 +264,22 @@ fn query(
         return;
     }
     let schema = types.field(field);
-    parameters
-        .push(json!({ "name": name, "in": "query", "schema": schema, "description": types.about(field) }));
+    parameters.push(
+        json!({ "name": name, "in": "query", "schema": schema, "description": types.description(field) }),
+    );
 }
 
 /// The schemas of the messages and enums that have been referenced.
 #[derive(Default)]
-struct Types(BTreeMap<String, Value>);
+struct Schemas(BTreeMap<String, Value>);
 
-impl Types {
-    fn about(&self, field: &FieldDescriptor) -> String {
+impl Schemas {
+    fn description(&self, field: &FieldDescriptor) -> String {
         comment(&field.parent_file(), field.path())
     }
 
     fn all(mut self) -> BTreeMap<String, Value> {
-        self.0.insert("Error".into(), error());
+        self.0.insert("Error".into(), error_schema());
         self.0
     }
 
@@ -283,20 +295,20 @@ impl Types {
         json!({ "$ref": format!("#/components/schemas/{name}") })
     }
 
-    fn words(&mut self, words: &EnumDescriptor) -> Value {
-        let name = words.name().to_owned();
-        let file = words.parent_file();
-        let told: Vec<(String, String)> = words
+    fn enum_schema(&mut self, enum_type: &EnumDescriptor) -> Value {
+        let name = enum_type.name().to_owned();
+        let file = enum_type.parent_file();
+        let documented: Vec<(String, String)> = enum_type
             .values()
             .filter(|value| value.number() != 0)
-            .map(|value| (word(words, value.number()), comment(&file, value.path())))
+            .map(|value| (enum_name(enum_type, value.number()), comment(&file, value.path())))
             .collect();
-        let mut about = comment(&file, words.path());
-        for (word, meaning) in &told {
-            about += &format!("\n- `{word}`: {meaning}");
+        let mut description = comment(&file, enum_type.path());
+        for (value_name, meaning) in &documented {
+            description += &format!("\n- `{value_name}`: {meaning}");
         }
-        let known: Vec<&String> = told.iter().map(|(word, _)| word).collect();
-        self.0.insert(name.clone(), json!({ "type": "string", "enum": known, "description": about }));
+        let known: Vec<&String> = documented.iter().map(|(value_name, _)| value_name).collect();
+        self.0.insert(name.clone(), json!({ "type": "string", "enum": known, "description": description }));
         json!({ "$ref": format!("#/components/schemas/{name}") })
     }
 
@@ -304,14 +316,17 @@ impl Types {
         let mut properties = serde_json::Map::new();
         for field in fields {
             let mut schema = self.field(field);
-            schema["description"] = self.about(field).into();
+            schema["description"] = self.description(field).into();
             properties.insert(field.name().into(), schema);
             if matches!(field.kind(), Kind::Bytes) {
                 let name = format!("{}{BASE64}", field.name());
-                let about =
-                    format!("The exact bytes of `{}`, if that field cannot represent them. Takes \
-                     precedence.", field.name());
-                let schema = json!({ "type": "string", "contentEncoding": "base64", "description": about });
+                let description = format!(
+                    "The exact bytes of `{}`, if that field cannot represent them. Takes \
+                     precedence.",
+                    field.name()
+                );
+                let schema =
+                    json!({ "type": "string", "contentEncoding": "base64", "description": description });
                 properties.insert(name, schema);
             }
         }
@@ -322,13 +337,13 @@ impl Types {
         if field.is_map() {
             let Kind::Message(entry) = field.kind() else { unreachable!("a map field has an entry message") };
             let of = entry.map_entry_value_field();
-            return json!({ "type": "object", "additionalProperties": self.one(&of, &of.kind()) });
+            return json!({ "type": "object", "additionalProperties": self.value_schema(&of, &of.kind()) });
         }
-        let one = self.one(field, &field.kind());
+        let one = self.value_schema(field, &field.kind());
         if field.is_list() { json!({ "type": "array", "items": one }) } else { one }
     }
 
-    fn one(&mut self, field: &FieldDescriptor, kind: &Kind) -> Value {
+    fn value_schema(&mut self, field: &FieldDescriptor, kind: &Kind) -> Value {
         match kind {
             Kind::Uint64 if is_id(field) => json!({ "type": "string", "pattern": "^[0-9]+$" }),
             Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => json!({ "type": "integer", "format": "int32" }),
@@ -344,7 +359,7 @@ impl Types {
             },
             // Any JSON.
             Kind::Bytes => json!({}),
-            Kind::Enum(words) => self.words(words),
+            Kind::Enum(enum_type) => self.enum_schema(enum_type),
             Kind::Message(message) => match message.full_name() {
                 "google.protobuf.Timestamp" => json!({ "type": "string", "format": "date-time" }),
                 "google.protobuf.Duration" => {
@@ -359,7 +374,7 @@ impl Types {
     }
 }
 
-fn error() -> Value {
+fn error_schema() -> Value {
     let text = || json!({ "type": "string" });
     json!({
         "type": "object",

@@ -8,11 +8,11 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _};
 
-use super::answers::{self, Failure, failure_as};
+use super::answers::{self, ErrorResponse, error_response_with_status};
 use super::rules::Rule;
 use crate::domain::FieldError;
-use crate::wire::json::word;
-use crate::wire::{Fault, Reason};
+use crate::wire::json::enum_name;
+use crate::wire::{Reason, RpcError};
 
 pub(super) const REVISION_FIELD: &str = "expected_revision";
 const STRICT: &str = "handling=strict";
@@ -21,12 +21,15 @@ const STRICT: &str = "handling=strict";
 ///
 /// # Errors
 /// If the header is not one revision, or the call cannot check a revision. Ignoring it would run the call unconditionally.
-pub(super) fn expected_revision(rule: &Rule, headers: &HeaderMap) -> Result<Option<(String, String)>, Fault> {
+pub(super) fn expected_revision(
+    rule: &Rule,
+    headers: &HeaderMap,
+) -> Result<Option<(String, String)>, RpcError> {
     let tags: Vec<&str> = headers.get_all(IF_MATCH).iter().map(|tag| tag.to_str().unwrap_or("?")).collect();
     if tags.is_empty() || tags == ["*"] || rule.method == Method::GET {
         return Ok(None);
     }
-    let invalid = |problem: String| Fault::wrong_fields(vec![FieldError::new("If-Match", problem)]);
+    let invalid = |problem: String| RpcError::invalid_fields(vec![FieldError::new("If-Match", problem)]);
     if rule.call.input().get_field_by_name(REVISION_FIELD).is_none() {
         return Err(invalid(format!("is not supported by this call; use `Prefer: {STRICT}` instead")));
     }
@@ -55,8 +58,8 @@ impl Handling {
         Handling { has_if_match: headers.contains_key(IF_MATCH), prefers_strict }
     }
 
-    pub(super) fn failure(self, fault: &Fault) -> Failure {
-        failure_as(self.status(fault.reason), fault)
+    pub(super) fn failure(self, rpc_error: &RpcError) -> ErrorResponse {
+        error_response_with_status(self.status(rpc_error.reason), rpc_error)
     }
 
     pub(super) fn response(self, message: &DynamicMessage) -> Response {
@@ -66,7 +69,10 @@ impl Handling {
             None => answers::message(message),
         };
         if let Some(revision) = revision(message).filter(|_| response.status().is_success()) {
-            response.headers_mut().insert(ETAG, format!("\"{revision}\"").parse().expect("a quoted number is a valid header value"));
+            response.headers_mut().insert(
+                ETAG,
+                format!("\"{revision}\"").parse().expect("a quoted number is a valid header value"),
+            );
         }
         if self.prefers_strict {
             response.headers_mut().insert("preference-applied", HeaderValue::from_static(STRICT));
@@ -104,15 +110,19 @@ impl Handling {
             ("TerminateResponse" | "RetryResponse", "NOT_FOUND") => {
                 known(Reason::RunNotFound, "the run does not exist or has expired; check its id".into())
             }
-            (_, "NOT_FOUND") => known(Reason::JobNotFound, "the job does not exist or has expired; check its id".into()),
+            (_, "NOT_FOUND") => {
+                known(Reason::JobNotFound, "the job does not exist or has expired; check its id".into())
+            }
             (_, "REVISION_CONFLICT") => {
                 let revision = revision(message).unwrap_or_default();
                 known(Reason::RevisionConflict, format!("the job is at revision {revision}; read it again"))
             }
-            (_, "KEY_TAKEN") => {
-                known(Reason::JobExists, "an active job has this task id in the target node group; cancel it or choose \
-                 another node group".into())
-            }
+            (_, "KEY_TAKEN") => known(
+                Reason::JobExists,
+                "an active job has this task id in the target node group; cancel it or choose \
+                 another node group"
+                    .into(),
+            ),
             (_, "ALREADY_FINISHED") => conflict("the job or run has already finished"),
             (_, "ENDED") => conflict("the job has no further runs"),
             (_, "CANCEL_REQUESTED") => conflict("the job is being cancelled"),
@@ -137,7 +147,7 @@ pub(super) struct Unmet {
 fn enum_value(message: &DynamicMessage, name: &str) -> Option<String> {
     let field = message.descriptor().get_field_by_name(name)?;
     let Kind::Enum(values) = field.kind() else { return None };
-    Some(word(&values, message.get_field(&field).as_enum_number()?))
+    Some(enum_name(&values, message.get_field(&field).as_enum_number()?))
 }
 
 /// The revision of the job that a response describes.

@@ -10,13 +10,15 @@ use prost_types::FieldMask;
 use serde_json::value::RawValue;
 use tokio::sync::Semaphore;
 
-use super::events::PLACES;
+use super::events::RESUME_FIELDS;
 use super::preconditions;
-use super::rules::{Rule, Values};
+use super::rules::{PathValues, Rule};
 use crate::domain::FieldError;
-use crate::wire::json::{Members, PROTOCOL, named, read_request, read_text_at, request_members};
+use crate::wire::json::{
+    Members, PROTOCOL, present_field_paths, read_request, read_text_at, request_members,
+};
 use crate::wire::limits::{bytes_max, too_many_bytes};
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 /// Enough for the JSON form of a 4 MiB request, which is the limit of a call.
 const BODY_BYTES_MAX: usize = 12 << 20;
@@ -33,18 +35,18 @@ const IDEMPOTENCY_KEY: &str = "idempotency-key";
 const LAST_EVENT_ID: &str = "last-event-id";
 
 /// A request whose body has not been read yet.
-pub(super) struct Unread {
+pub(super) struct PendingRequest {
     pub(super) rule: &'static Rule,
     /// The fields that the path holds.
-    pub(super) values: Values,
+    pub(super) values: PathValues,
     pub(super) query: String,
     pub(super) headers: HeaderMap,
 }
 
-impl Unread {
+impl PendingRequest {
     /// Reads the body and returns the request as one gRPC frame.
-    pub(super) async fn frame(self, body: Body) -> Result<Bytes, Fault> {
-        let body = if self.rule.body.is_some() { whole(&self.headers, body).await? } else { Vec::new() };
+    pub(super) async fn into_frame(self, body: Body) -> Result<Bytes, RpcError> {
+        let body = if self.rule.body.is_some() { read_body(&self.headers, body).await? } else { Vec::new() };
         if body.len() <= INLINE_BYTES_MAX {
             return self.encode(body);
         }
@@ -53,19 +55,19 @@ impl Unread {
             let _permit = permit;
             self.encode(body)
         });
-        parsing.await.map_err(|error| Fault::not_applied(Reason::Internal, error.to_string()))?
+        parsing.await.map_err(|error| RpcError::not_applied(Reason::Internal, error.to_string()))?
     }
 
-    fn encode(self, body: Vec<u8>) -> Result<Bytes, Fault> {
+    fn encode(self, body: Vec<u8>) -> Result<Bytes, RpcError> {
         let mut message = DynamicMessage::new(self.rule.call.input());
         let bytes_max = bytes_max(&self.rule.call);
         let mut lists = Vec::new();
         if let Some(field) = self.rule.body.as_deref().filter(|_| !body.is_empty()) {
-            only_json(&self.headers)?;
-            lists = take_body(&mut message, field, &body, bytes_max)?;
+            require_json(&self.headers)?;
+            lists = apply_body(&mut message, field, &body, bytes_max)?;
         }
         drop(body);
-        self.take_parameters(&mut message)?;
+        self.apply_parameters(&mut message)?;
         let length = lists.len() + message.encoded_len();
         if length > bytes_max {
             return Err(too_many_bytes(bytes_max));
@@ -79,7 +81,7 @@ impl Unread {
         Ok(frame.into())
     }
 
-    fn take_parameters(self, message: &mut DynamicMessage) -> Result<(), Fault> {
+    fn apply_parameters(self, message: &mut DynamicMessage) -> Result<(), RpcError> {
         let query = form_urlencoded::parse(self.query.as_bytes());
         let query = query.map(|(name, value)| (name.into_owned(), value.into_owned()));
         let header = |name: &str, field: &str| {
@@ -88,26 +90,25 @@ impl Unread {
             let text = self.headers.get(name)?.to_str().unwrap_or("?");
             Some((field.to_owned(), text.to_owned()))
         };
-        let goes_on = PLACES.map(|place| header(LAST_EVENT_ID, place.of_request));
+        let resume = RESUME_FIELDS.map(|fields| header(LAST_EVENT_ID, fields.request_field));
         let revision = preconditions::expected_revision(self.rule, &self.headers)?;
-        let headers =
-            [header(IDEMPOTENCY_KEY, "idempotency.request_id"), revision].into_iter().chain(goes_on);
+        let headers = [header(IDEMPOTENCY_KEY, "idempotency.request_id"), revision].into_iter().chain(resume);
         let all = query.chain(headers.flatten()).chain(self.values);
-        let wrong = all.filter_map(|(field, text)| read_text_at(message, &field, &text).err());
-        let wrong: Vec<FieldError> = wrong.take(VIOLATIONS_MAX).collect();
-        if wrong.is_empty() { Ok(()) } else { Err(Fault::wrong_fields(wrong)) }
+        let invalid = all.filter_map(|(field, text)| read_text_at(message, &field, &text).err());
+        let invalid: Vec<FieldError> = invalid.take(VIOLATIONS_MAX).collect();
+        if invalid.is_empty() { Ok(()) } else { Err(RpcError::invalid_fields(invalid)) }
     }
 }
 
 /// Returns the encoded lists, as [`read_request`] does.
-fn take_body(
+fn apply_body(
     message: &mut DynamicMessage,
     field: &str,
     body: &[u8],
     bytes_max: usize,
-) -> Result<Vec<u8>, Fault> {
-    let json: &RawValue = serde_json::from_slice(body).map_err(|wrong| {
-        Fault::wrong_fields(vec![FieldError::new("body", format!("is not valid JSON: {wrong}"))])
+) -> Result<Vec<u8>, RpcError> {
+    let json: &RawValue = serde_json::from_slice(body).map_err(|invalid| {
+        RpcError::invalid_fields(vec![FieldError::new("body", format!("is not valid JSON: {invalid}"))])
     })?;
     let mut members = request_members("body", json)?;
     if field != "*" {
@@ -126,7 +127,7 @@ fn take_body(
 }
 
 /// Lets an update send back the whole response of a GET. `job.spec` is the job; output-only fields are ignored (AIP-203).
-fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), Fault> {
+fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), RpcError> {
     let Some(Ok(job)) = request.get("job").copied().map(|job| request_members("job", job)) else {
         return Ok(());
     };
@@ -134,7 +135,7 @@ fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), Fault> {
     let stored = PROTOCOL.get_message_by_name("raftsman.v1.StoredJob").expect("StoredJob is in the protos");
     if let Some(name) = job.keys().find(|name| stored.get_field_by_name(name).is_none()) {
         let problem = format!("has {name:.64} beside spec; put the fields to change into job.spec");
-        return Err(Fault::wrong_fields(vec![FieldError::new("job", problem)]));
+        return Err(RpcError::invalid_fields(vec![FieldError::new("job", problem)]));
     }
     request.insert("job".into(), spec);
     request.remove("read");
@@ -147,7 +148,7 @@ fn imply_mask(message: &mut DynamicMessage, given: &Members<'_>) {
     let (Some(mask), Some(of)) = (field("update_mask"), field("job")) else { return };
     let Kind::Message(of) = of.kind() else { return };
     if let Some(job) = given.get("job").filter(|_| !message.has_field(&mask)) {
-        let paths = named(&of, job).into_iter().collect();
+        let paths = present_field_paths(&of, job).into_iter().collect();
         let mask = message.get_field_mut(&mask).as_message_mut().expect("update_mask is a message");
         mask.transcode_from(&FieldMask { paths }).expect("the descriptor matches the type");
     }
@@ -155,21 +156,23 @@ fn imply_mask(message: &mut DynamicMessage, given: &Members<'_>) {
 
 /// Requires a JSON content type. Any web page can send other content types to any host without a CORS
 /// preflight.
-fn only_json(headers: &HeaderMap) -> Result<(), Fault> {
+fn require_json(headers: &HeaderMap) -> Result<(), RpcError> {
     let given = headers.get(CONTENT_TYPE).map(|value| value.to_str().unwrap_or("?"));
     let media_type = given.and_then(|given| given.split(';').next()).unwrap_or_default();
     if media_type.trim().eq_ignore_ascii_case("application/json") {
         return Ok(());
     }
-    let text =
-        format!("the body has content type {:?}; send it with content-type: application/json", given.unwrap_or_default());
-    Err(Fault::not_applied(Reason::MediaTypeUnsupported, text))
+    let text = format!(
+        "the body has content type {:?}; send it with content-type: application/json",
+        given.unwrap_or_default()
+    );
+    Err(RpcError::not_applied(Reason::MediaTypeUnsupported, text))
 }
 
-async fn whole(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, Fault> {
+async fn read_body(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, RpcError> {
     let too_large = || {
         let text = format!("the body is larger than {BODY_BYTES_MAX} bytes; send several smaller requests");
-        Fault::not_applied(Reason::RequestTooLarge, text)
+        RpcError::not_applied(Reason::RequestTooLarge, text)
     };
     let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
     let announced: usize = announced.unwrap_or(0);
@@ -180,7 +183,10 @@ async fn whole(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, Fault> {
     let mut pieces = body.into_data_stream();
     while let Some(piece) = pieces.next().await {
         let piece = piece.map_err(|error| {
-            Fault::not_applied(Reason::InvalidArgument, format!("the body ended early ({error}); send the request again"))
+            RpcError::not_applied(
+                Reason::InvalidArgument,
+                format!("the body ended early ({error}); send the request again"),
+            )
         })?;
         if read.len() + piece.len() > BODY_BYTES_MAX {
             return Err(too_large());

@@ -24,7 +24,7 @@ pub(super) static RULES: LazyLock<Rules> = LazyLock::new(|| {
 #[derive(Debug)]
 pub(super) struct Rule {
     pub(super) method: Method,
-    pub(super) path: Vec<Part>,
+    pub(super) path: Vec<Segment>,
     /// The field that the body maps to. `*` is the whole request, and `None` means that there is no body.
     pub(super) body: Option<String>,
     pub(super) call: MethodDescriptor,
@@ -32,57 +32,57 @@ pub(super) struct Rule {
 
 /// One segment of a path template.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Part {
-    Word(String),
+pub(super) enum Segment {
+    Literal(String),
     /// A variable that holds the value of this field, or part of it.
-    Value(String),
+    Variable(String),
 }
 
 #[derive(Debug)]
 pub(super) struct Rules(pub(super) Vec<Rule>);
 
-pub(super) enum Found<'a> {
+pub(super) enum RouteMatch<'a> {
     /// The matching rule, and the field values from the path.
-    Rule(&'a Rule, Values),
+    Rule(&'a Rule, PathValues),
     /// The path matches, but only for the listed methods.
     OtherMethods(String),
-    Nothing,
+    NoMatch,
 }
 
 /// Pairs of a field path and its value.
-pub(super) type Values = Vec<(String, String)>;
+pub(super) type PathValues = Vec<(String, String)>;
 
 impl Rules {
-    pub(super) fn find(&self, method: &Method, path: &str) -> Found<'_> {
+    pub(super) fn find(&self, method: &Method, path: &str) -> RouteMatch<'_> {
         let parts: Vec<&str> = path.split('/').skip(1).collect();
         let matching = self.0.iter().filter_map(|rule| rule.values(&parts).map(|values| (rule, values)));
         let mut others: Vec<&str> = Vec::new();
         for (rule, values) in matching {
             if rule.method == *method {
-                return Found::Rule(rule, values);
+                return RouteMatch::Rule(rule, values);
             }
             others.push(rule.method.as_str());
         }
         others.sort_unstable();
         others.dedup();
-        if others.is_empty() { Found::Nothing } else { Found::OtherMethods(others.join(", ")) }
+        if others.is_empty() { RouteMatch::NoMatch } else { RouteMatch::OtherMethods(others.join(", ")) }
     }
 }
 
 impl Rule {
     /// Extracts the field values from a path. Returns `None` if the path does not match or is not valid
     /// UTF-8.
-    fn values(&self, parts: &[&str]) -> Option<Values> {
+    fn values(&self, parts: &[&str]) -> Option<PathValues> {
         if parts.len() != self.path.len() {
             return None;
         }
-        let mut values = Values::new();
+        let mut values = PathValues::new();
         for (wanted, part) in self.path.iter().zip(parts) {
             match wanted {
-                Part::Word(word) if word == part => {}
-                Part::Word(_) => return None,
-                Part::Value(_) if part.is_empty() => return None,
-                Part::Value(field) => {
+                Segment::Literal(literal) if literal == part => {}
+                Segment::Literal(_) => return None,
+                Segment::Variable(_) if part.is_empty() => return None,
+                Segment::Variable(field) => {
                     let part = percent_decode_str(part).decode_utf8().ok()?;
                     match values.last_mut() {
                         Some((last, value)) if last == field => *value = format!("{value}/{part}"),
@@ -96,20 +96,20 @@ impl Rule {
 }
 
 /// Splits a template such as `/v1/jobs/{run_id=*/runs/*}/logs` into segments.
-fn parts(template: &str) -> Vec<Part> {
+fn parts(template: &str) -> Vec<Segment> {
     let (mut parts, mut rest) = (Vec::new(), template);
     while let Some(next) = rest.strip_prefix('/') {
         if let Some(named) = next.strip_prefix('{') {
             let (named, after) = named.split_once('}').expect("a path variable has a closing brace");
             let (field, shape) = named.split_once('=').unwrap_or((named, "*"));
             parts.extend(shape.split('/').map(|part| match part {
-                "*" => Part::Value(field.into()),
-                word => Part::Word(word.into()),
+                "*" => Segment::Variable(field.into()),
+                literal => Segment::Literal(literal.into()),
             }));
             rest = after;
         } else {
             let end = next.find('/').unwrap_or(next.len());
-            parts.push(Part::Word(next[..end].into()));
+            parts.push(Segment::Literal(next[..end].into()));
             rest = &next[end..];
         }
     }
@@ -126,10 +126,10 @@ pub(super) fn rules_of(call: &MethodDescriptor) -> Vec<Rule> {
     let first = rule.as_message().expect("the option is an HttpRule");
     let more = first.get_field_by_name("additional_bindings").expect("HttpRule has this field");
     let more = more.as_list().unwrap_or_default().iter().filter_map(Value::as_message);
-    std::iter::once(first).chain(more).map(|rule| read(rule, call)).collect()
+    std::iter::once(first).chain(more).map(|rule| parse_rule(rule, call)).collect()
 }
 
-fn read(rule: &DynamicMessage, call: &MethodDescriptor) -> Rule {
+fn parse_rule(rule: &DynamicMessage, call: &MethodDescriptor) -> Rule {
     let text = |name: &str| {
         let value = rule.get_field_by_name(name)?;
         value.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
@@ -150,18 +150,18 @@ mod tests {
 
     fn found(method: Method, path: &str) -> String {
         match RULES.find(&method, path) {
-            Found::Rule(rule, values) => {
+            RouteMatch::Rule(rule, values) => {
                 let values: Vec<String> =
                     values.iter().map(|(field, value)| format!(" {field}={value}")).collect();
                 format!("{}{}", rule.call.name(), values.concat())
             }
-            Found::OtherMethods(allowed) => format!("405 {allowed}"),
-            Found::Nothing => "404".into(),
+            RouteMatch::OtherMethods(allowed) => format!("405 {allowed}"),
+            RouteMatch::NoMatch => "404".into(),
         }
     }
 
     #[test]
-    fn every_call_has_a_path_or_is_a_stream_both_ways() {
+    fn every_call_except_bidirectional_streams_has_a_route() {
         for call in PROTOCOL.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
             // HTTP/1.1 responds only after the whole request, so bidirectional streams have no route.
             // docs/reference/protocol.md describes the calls that TaskTrackers use instead.
@@ -171,7 +171,7 @@ mod tests {
 
     /// Any web page can make a browser send a GET request.
     #[test]
-    fn what_changes_something_is_no_get() {
+    fn mutating_calls_never_use_get() {
         for rule in &RULES.0 {
             let changes = rule.call.input().get_field_by_name("idempotency").is_some();
             assert!(!(changes && rule.method == Method::GET), "{}", rule.call.full_name());
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_means_a_call_with_the_names_in_it() {
+    fn path_maps_to_call_and_field_values() {
         assert_eq!(found(Method::GET, "/v1/jobs"), "ListJobs");
         assert_eq!(found(Method::GET, "/v1/jobs/42.0"), "GetJob job_id=42.0");
         assert_eq!(found(Method::GET, "/v1/jobs/counts"), "CountJobs");
@@ -201,8 +201,8 @@ mod tests {
             );
         }
         assert_eq!(found(Method::PUT, "/v1/jobs/42.0"), "405 DELETE, GET, PATCH");
-        for nothing in ["/v1", "/v1/", "/v1/job", "/v1/jobs/", "/v1/jobs//logs", "/v1/groups/%ff/pause"] {
-            assert_eq!(found(Method::GET, nothing), "404", "{nothing}");
+        for unmatched in ["/v1", "/v1/", "/v1/job", "/v1/jobs/", "/v1/jobs//logs", "/v1/groups/%ff/pause"] {
+            assert_eq!(found(Method::GET, unmatched), "404", "{unmatched}");
         }
     }
 }

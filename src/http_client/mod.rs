@@ -24,7 +24,7 @@ use crate::tls::{provider, roots};
 
 /// Whether a request may go through a proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Proxies {
+pub(crate) enum ProxyPolicy {
     Never,
     /// Follows `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`, except for requests to the local
     /// host.
@@ -35,7 +35,7 @@ pub(crate) enum Proxies {
 ///
 /// # Errors
 /// Fails if the root certificates cannot be read or there are none.
-pub(crate) fn client(url: &Url, trust: &Trust, proxies: Proxies) -> anyhow::Result<ClientBuilder> {
+pub(crate) fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<ClientBuilder> {
     // Plain HTTP needs no root certificates, and must also work on a system that has none.
     let roots = if url.scheme() == "https" { roots(trust)? } else { RootCertStore::empty() };
     let tls = ClientConfig::builder_with_provider(provider())
@@ -50,10 +50,10 @@ pub(crate) fn client(url: &Url, trust: &Trust, proxies: Proxies) -> anyhow::Resu
         .redirect(Policy::none())
         .pool_max_idle_per_host(0)
         .default_headers(headers);
-    Ok(if proxies == Proxies::Never || is_this_machine(url) { client.no_proxy() } else { client })
+    Ok(if proxies == ProxyPolicy::Never || is_localhost(url) { client.no_proxy() } else { client })
 }
 
-fn is_this_machine(url: &Url) -> bool {
+fn is_localhost(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     match host.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(address) => address.to_canonical().is_loopback(),

@@ -26,7 +26,8 @@ pub(crate) fn testdata(name: &str) -> PathBuf {
 pub(crate) fn https_service() -> (SocketAddr, JoinHandle<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("the listener is bound");
-    let certificate = CertificateDer::from_pem_file(testdata("localhost.pem")).expect("the test certificate exists");
+    let certificate =
+        CertificateDer::from_pem_file(testdata("localhost.pem")).expect("the test certificate exists");
     let key = PrivateKeyDer::from_pem_file(testdata("localhost.key.pem")).expect("the test key exists");
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -38,10 +39,10 @@ pub(crate) fn https_service() -> (SocketAddr, JoinHandle<bool>) {
         let (socket, _) = listener.accept().expect("a client connects");
         let session = ServerConnection::new(Arc::new(config)).expect("the configuration is valid");
         let mut stream = StreamOwned::new(session, socket);
-        let (mut asked, mut buffer) = (Vec::new(), [0; 4096]);
-        while !asked.windows(4).any(|end| end == b"\r\n\r\n") {
+        let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
+        while !request.windows(4).any(|end| end == b"\r\n\r\n") {
             match stream.read(&mut buffer) {
-                Ok(read @ 1..) => asked.extend_from_slice(&buffer[..read]),
+                Ok(read @ 1..) => request.extend_from_slice(&buffer[..read]),
                 Ok(0) | Err(_) => return false,
             }
         }

@@ -11,14 +11,14 @@ fn url(text: &str) -> Url {
 }
 
 #[test]
-fn this_machine_is_told_by_its_names_and_addresses() {
+fn localhost_is_recognized_by_name_and_address() {
     let here =
         ["http://127.0.0.1/", "http://127.9.9.9:80/", "https://[::1]:1/", "http://[::ffff:127.0.0.1]/"];
     for here in here.into_iter().chain(["http://localhost:8080/x", "http://a.localhost/"]) {
-        assert!(is_this_machine(&url(here)), "{here}");
+        assert!(is_localhost(&url(here)), "{here}");
     }
     for elsewhere in ["http://example.com/", "http://localhost.example.com/", "http://192.0.2.1/"] {
-        assert!(!is_this_machine(&url(elsewhere)), "{elsewhere}");
+        assert!(!is_localhost(&url(elsewhere)), "{elsewhere}");
     }
 }
 
@@ -27,33 +27,37 @@ fn this_machine_is_told_by_its_names_and_addresses() {
 async fn each_call_has_a_connection_of_its_own() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = url(&format!("http://{}/", listener.local_addr().unwrap()));
-    let client = client(&url, &Trust::System, Proxies::Environment).unwrap().build().unwrap();
+    let client = client(&url, &Trust::System, ProxyPolicy::Environment).unwrap().build().unwrap();
     for _ in 0..2 {
         let served = async {
             let (mut socket, _) = listener.accept().await.unwrap();
-            let mut asked = Vec::new();
-            while !asked.ends_with(b"\r\n\r\n") {
-                socket.read_buf(&mut asked).await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                socket.read_buf(&mut request).await.unwrap();
             }
             socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await.unwrap();
-            (socket, String::from_utf8(asked).unwrap())
+            (socket, String::from_utf8(request).unwrap())
         };
-        let ((_open, asked), answer) = tokio::join!(served, client.get(url.clone()).send());
-        assert_eq!(answer.unwrap().text().await.unwrap(), "ok");
-        assert!(asked.contains("connection: close"), "{asked}");
+        let ((_open, request), response) = tokio::join!(served, client.get(url.clone()).send());
+        assert_eq!(response.unwrap().text().await.unwrap(), "ok");
+        assert!(request.contains("connection: close"), "{request}");
     }
 }
 
 #[tokio::test]
 async fn an_https_service_is_called_if_its_certificate_is_trusted() {
     // Trusting the CA works. Trusting the server's own certificate does not, because it is not a CA.
-    for (file, taken) in [(ca_file(), true), (testdata("localhost.pem"), false)] {
+    for (file, accepted) in [(ca_file(), true), (testdata("localhost.pem"), false)] {
         let trust = Trust::File(file);
         let (address, served) = https_service();
         let url = url(&format!("https://localhost:{}/", address.port()));
-        let client = client(&url, &trust, Proxies::Environment).unwrap().build().unwrap();
-        assert_eq!(client.get(url).send().await.is_ok(), taken, "{trust:?}");
-        assert_eq!(tokio::task::spawn_blocking(|| served.join().unwrap()).await.unwrap(), taken, "{trust:?}");
+        let client = client(&url, &trust, ProxyPolicy::Environment).unwrap().build().unwrap();
+        assert_eq!(client.get(url).send().await.is_ok(), accepted, "{trust:?}");
+        assert_eq!(
+            tokio::task::spawn_blocking(|| served.join().unwrap()).await.unwrap(),
+            accepted,
+            "{trust:?}"
+        );
     }
 }
 
@@ -61,7 +65,7 @@ async fn an_https_service_is_called_if_its_certificate_is_trusted() {
 fn a_file_without_certificates_is_named() {
     let of = |name: &str| {
         let trust = Trust::File(testdata(name));
-        format!("{:#}", client(&url("https://localhost/"), &trust, Proxies::Never).unwrap_err())
+        format!("{:#}", client(&url("https://localhost/"), &trust, ProxyPolicy::Never).unwrap_err())
     };
     let none = of("localhost.key.pem");
     assert!(none.contains("localhost.key.pem: the file contains no PEM certificate"), "{none}");

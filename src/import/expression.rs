@@ -1,13 +1,13 @@
 //! Converts another scheduler's cron expression into a Raftsman `CronSchedule`.
 
-use super::quartz::as_it_ran;
+use super::quartz::effective_expression;
 use super::reason::{Note, Reason};
-use crate::calendar::{PreparedCron, typed};
+use crate::calendar::{PreparedCron, normalize_schedule};
 use crate::domain::{CronSchedule, DstRule, FieldError, Timestamp};
 
 /// The time zone and DST rule with which the old scheduler evaluated its expressions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Zone {
+pub struct CronZone {
     /// The zone name. `None` means UTC.
     pub name: Option<String>,
     pub dst: DstRule,
@@ -21,16 +21,16 @@ pub struct Zone {
 /// either.
 pub fn quartz(
     written: &str,
-    zone: &Zone,
+    zone: &CronZone,
     now: Timestamp,
-    otherwise: Reason,
+    rewrite_reason: Reason,
     notes: &mut Vec<Note>,
 ) -> Result<CronSchedule, Note> {
-    let expression = as_it_ran(written);
+    let expression = effective_expression(written);
     if expression != written {
-        notes.push(Note::new(otherwise, format!("{written:?} ran as {expression:?}")));
+        notes.push(Note::new(rewrite_reason, format!("{written:?} ran as {expression:?}")));
     }
-    six_fields(&expression)?;
+    check_field_count(&expression)?;
     cron(expression, zone, now)
 }
 
@@ -38,7 +38,7 @@ pub fn quartz(
 ///
 /// # Errors
 /// [`Reason::CronNotQuartz`] unless there are six or seven fields.
-pub fn six_fields(expression: &str) -> Result<(), Note> {
+pub fn check_field_count(expression: &str) -> Result<(), Note> {
     match expression.split_whitespace().count() {
         6 | 7 => Ok(()),
         fields => Err(Note::new(Reason::CronNotQuartz, format!("{expression:?} has {fields} fields"))),
@@ -49,15 +49,15 @@ pub fn six_fields(expression: &str) -> Result<(), Note> {
 ///
 /// # Errors
 /// Fails if the expression is invalid or never fires after `now`.
-pub fn cron(expression: String, zone: &Zone, now: Timestamp) -> Result<CronSchedule, Note> {
+pub fn cron(expression: String, zone: &CronZone, now: Timestamp) -> Result<CronSchedule, Note> {
     let time_zone = zone.name.clone().unwrap_or_else(|| "UTC".into());
     let schedule = CronSchedule { expression, time_zone, dst: zone.dst };
-    let invalid = |wrong: Vec<FieldError>| {
-        let wrong: Vec<String> = wrong.iter().map(ToString::to_string).collect();
-        Note::new(Reason::CronInvalid, wrong.join("; "))
+    let invalid = |errors: Vec<FieldError>| {
+        let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        Note::new(Reason::CronInvalid, errors.join("; "))
     };
-    let schedule = typed(&schedule).map_err(invalid)?;
+    let schedule = normalize_schedule(&schedule).map_err(invalid)?;
     let prepared = PreparedCron::new(&schedule).map_err(invalid)?;
-    prepared.check_fires(now).map_err(|wrong| Note::new(Reason::CronNoFuture, wrong.problem))?;
+    prepared.check_fires(now).map_err(|errors| Note::new(Reason::CronNoFuture, errors.problem))?;
     Ok(schedule)
 }

@@ -13,23 +13,23 @@ const GRID_MARGIN: Millis = Millis::from_secs(2);
 
 /// A job that can be submitted.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Carried {
+pub struct ImportedJob {
     pub job: pb::Job,
     /// Whether the job was paused in the old scheduler and must therefore be suspended.
     pub suspended: bool,
     /// The idempotency key, which is the same for this row in any later export.
     pub request_id: String,
-    pub grid: Option<Grid>,
+    pub grid: Option<RepeatGrid>,
 }
 
 /// The scheduled times of a repeat job: `origin` plus multiples of `interval`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Grid {
+pub struct RepeatGrid {
     pub origin: Timestamp,
     pub interval: Millis,
 }
 
-impl Grid {
+impl RepeatGrid {
     /// The first point of the grid that is later than `after`.
     pub fn next_after(self, after: Timestamp) -> Timestamp {
         if self.origin > after {
@@ -40,24 +40,24 @@ impl Grid {
     }
 }
 
-impl Carried {
+impl ImportedJob {
     /// Validates the job and derives its request id from `from` (the scheduler) and `content`. `content` must
     /// cover everything that the submitter specified and nothing that changes as the job runs, so that a
     /// repeated import recognizes the job.
     ///
     /// # Errors
     /// Lists the Raftsman limits that the job violates.
-    pub fn checked(job: pb::Job, from: &str, content: &str, now: Timestamp) -> Result<Carried, Note> {
-        parse_job(job.clone(), now).map_err(|wrong| {
-            let wrong: Vec<String> = wrong.iter().map(ToString::to_string).collect();
-            Note::new(Reason::FieldInvalid, wrong.join("; "))
+    pub fn validated(job: pb::Job, from: &str, content: &str, now: Timestamp) -> Result<ImportedJob, Note> {
+        parse_job(job.clone(), now).map_err(|errors| {
+            let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            Note::new(Reason::FieldInvalid, errors.join("; "))
         })?;
         let request_id = format!("{from}-{:032x}", xxhash_rust::xxh3::xxh3_128(content.as_bytes()));
-        Ok(Carried { job, suspended: false, request_id, grid: None })
+        Ok(ImportedJob { job, suspended: false, request_id, grid: None })
     }
 
     /// Returns the job to submit at `now`. A repeat job starts at the next point of its grid.
-    pub fn at(&self, now: Timestamp) -> pb::Job {
+    pub fn job_at(&self, now: Timestamp) -> pb::Job {
         let mut job = self.job.clone();
         if let (Some(grid), Some(pb::job::Schedule::Repeat(repeat))) = (self.grid, &mut job.schedule) {
             repeat.first_time = Some(crate::wire::timestamp(grid.next_after(now + GRID_MARGIN)));
@@ -68,11 +68,11 @@ impl Carried {
 
 /// The import's decision for one row.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Fate {
-    Carry(Box<Carried>),
+pub enum Disposition {
+    Import(Box<ImportedJob>),
     /// The row is merged into the job of another row.
-    Folded,
-    Left(Note),
+    Merged,
+    Skipped(Note),
 }
 
 /// One row and its disposition.
@@ -86,7 +86,7 @@ pub struct Entry {
     pub node_group: String,
     /// The old scheduler's id of the job.
     pub job_id: String,
-    pub fate: Fate,
+    pub disposition: Disposition,
     /// The ways in which the imported job differs from the original.
     pub notes: Vec<Note>,
 }
@@ -99,12 +99,15 @@ pub struct Plan {
 
 impl Plan {
     /// Builds a plan that imports only the first row with each node group and task id.
-    pub fn without_doubles(mut entries: Vec<Entry>) -> Plan {
+    pub fn deduplicated(mut entries: Vec<Entry>) -> Plan {
         let mut taken = BTreeSet::new();
-        for entry in entries.iter_mut().filter(|entry| matches!(entry.fate, Fate::Carry(_))) {
+        for entry in entries.iter_mut().filter(|entry| matches!(entry.disposition, Disposition::Import(_))) {
             if !taken.insert((entry.node_group.clone(), entry.task_id.clone())) {
-                let told = format!("{:?} in node group {:?} already appears in an earlier row", entry.task_id, entry.node_group);
-                entry.fate = Fate::Left(Note::new(Reason::DuplicateKey, told));
+                let message = format!(
+                    "{:?} in node group {:?} already appears in an earlier row",
+                    entry.task_id, entry.node_group
+                );
+                entry.disposition = Disposition::Skipped(Note::new(Reason::DuplicateKey, message));
                 entry.notes.clear();
             }
         }
@@ -113,24 +116,30 @@ impl Plan {
 
     /// Returns whether any job is a cron job, which needs the old scheduler's time zone.
     pub fn has_cron(&self) -> bool {
-        let is_cron = |carried: &Carried| matches!(carried.job.schedule, Some(pb::job::Schedule::Cron(_)));
-        self.entries.iter().any(|entry| matches!(&entry.fate, Fate::Carry(carried) if is_cron(carried)))
+        let is_cron =
+            |imported: &ImportedJob| matches!(imported.job.schedule, Some(pb::job::Schedule::Cron(_)));
+        self.entries
+            .iter()
+            .any(|entry| matches!(&entry.disposition, Disposition::Import(imported) if is_cron(imported)))
     }
 }
 
 /// Formats one line per row, for golden tests.
 #[cfg(test)]
-pub(crate) fn told(plan: &Plan) -> String {
+pub(crate) fn format_plan(plan: &Plan) -> String {
     let line = |entry: &Entry| {
-        let fate = match &entry.fate {
-            Fate::Carry(carried) if carried.suspended => "imported suspended".into(),
-            Fate::Carry(_) => "imported".into(),
-            Fate::Folded => "merged".into(),
-            Fate::Left(note) => format!("SKIPPED {}: {}", note.reason, note.message),
+        let disposition = match &entry.disposition {
+            Disposition::Import(imported) if imported.suspended => "imported suspended".into(),
+            Disposition::Import(_) => "imported".into(),
+            Disposition::Merged => "merged".into(),
+            Disposition::Skipped(note) => format!("SKIPPED {}: {}", note.reason, note.message),
         };
         let notes: String =
             entry.notes.iter().map(|note| format!("; {}: {}", note.reason, note.message)).collect();
-        format!("{} {} {:?} {:?} {fate}{notes}\n", entry.file, entry.row, entry.node_group, entry.task_id)
+        format!(
+            "{} {} {:?} {:?} {disposition}{notes}\n",
+            entry.file, entry.row, entry.node_group, entry.task_id
+        )
     };
     plan.entries.iter().map(line).collect()
 }

@@ -13,29 +13,30 @@ mod shell;
 
 use std::fmt;
 
-pub use cells::Cells;
-pub use expression::{Zone, cron, quartz, six_fields};
+pub use cells::CellReader;
+pub use expression::{CronZone, check_field_count, cron, quartz};
 #[cfg(test)]
-pub(crate) use fate::told;
-pub use fate::{Carried, Entry, Fate, Grid, Plan};
+pub(crate) use fate::format_plan;
+pub use fate::{Disposition, Entry, ImportedJob, Plan, RepeatGrid};
 pub use read::{
-    BYTES_MAX, Dialect, Encoding, FileError, How, Part, Record, Shape, read, read_characters, snake,
+    BYTES_MAX, Encoding, FileError, QuoteStyle, ReadOptions, Record, TableData, TableSchema, read,
+    read_to_string, snake_case,
 };
-pub use reason::{Note, OF_OTHERS, Reason};
-pub use shell::{by_stdin, quoted};
+pub use reason::{NON_LTS_REASONS, Note, Reason};
+pub use shell::{heredoc_script, quoted};
 
 /// The tables of a scheduler that hold jobs.
-pub trait Tables: Clone + fmt::Display {
-    const SHAPE: &'static Shape;
+pub trait SourceTable: Clone + fmt::Display {
+    const SCHEMA: &'static TableSchema;
     /// An example table name for messages.
     const EXAMPLE: &'static str;
 
     /// Identifies the table from a file name, such as `2026-11-20_lts_wjq_trade.csv`. Returns `None` if the
     /// name contains no table name.
-    fn of_file(name: &str) -> Option<Self>;
+    fn from_file_name(name: &str) -> Option<Self>;
 
     /// Identifies the table from its columns, for files whose name does not identify it.
-    fn of_columns(_has: impl Fn(&str) -> bool) -> Option<Self> {
+    fn from_columns(_has: impl Fn(&str) -> bool) -> Option<Self> {
         None
     }
 
@@ -44,12 +45,12 @@ pub trait Tables: Clone + fmt::Display {
     fn is_without_jobs(name: &str) -> bool;
 
     /// Returns the table's name as used in messages.
-    fn called(&self) -> String {
+    fn display_name(&self) -> String {
         self.to_string()
     }
 
     /// Returns the columns without which a row would silently become a different job.
-    fn needs(&self) -> &'static [&'static str];
+    fn required_columns(&self) -> &'static [&'static str];
 
     /// Returns whether the table's columns, tested with `has`, show a scheduler version in which `column` did
     /// not exist yet.

@@ -8,12 +8,12 @@ const DAY_OF_MONTH: usize = 3;
 const WEEKDAY: usize = 5;
 const FIELDS_MAX: usize = 7;
 /// The length of a day or month name. Quartz reads only this many letters of a longer name.
-const NAME: usize = 3;
+const NAME_LENGTH: usize = 3;
 
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
 /// Returns the expression as Quartz interpreted it, or unchanged if Raftsman interprets it the same way.
-pub(super) fn as_it_ran(expression: &str) -> String {
+pub(super) fn effective_expression(expression: &str) -> String {
     let upper = expression.to_ascii_uppercase();
     let written: Vec<&str> = upper.split_whitespace().collect();
     let ran: Vec<String> =
@@ -28,7 +28,7 @@ fn field(at: usize, text: &str) -> String {
         if items.iter().any(|item| item == "*") {
             return "*".into();
         }
-        if let Some(one) = one_of_list(at, &items) {
+        if let Some(one) = single_day_of_list(at, &items) {
             return one;
         }
     }
@@ -36,7 +36,7 @@ fn field(at: usize, text: &str) -> String {
 }
 
 /// Returns the single day that Quartz keeps from a list with `W` or `#`, which is the earliest one.
-fn one_of_list(at: usize, items: &[String]) -> Option<String> {
+fn single_day_of_list(at: usize, items: &[String]) -> Option<String> {
     match at {
         DAY_OF_MONTH if items.iter().any(|item| item.ends_with('W')) => {
             let days: Option<Vec<u8>> =
@@ -60,19 +60,20 @@ fn weekday(text: &str) -> Option<usize> {
 }
 
 fn item(at: usize, text: &str) -> String {
-    let is_named =
-        text.is_ascii() && text.len() > NAME && text[..NAME].bytes().all(|c| c.is_ascii_uppercase());
+    let is_named = text.is_ascii()
+        && text.len() > NAME_LENGTH
+        && text[..NAME_LENGTH].bytes().all(|c| c.is_ascii_uppercase());
     if is_named && [DAY_OF_MONTH + 1, WEEKDAY].contains(&at) {
         return name(text);
     }
-    stepped(at, text).unwrap_or_else(|| text.to_owned())
+    without_invalid_step(at, text).unwrap_or_else(|| text.to_owned())
 }
 
 /// Keeps a name, a range of two names, or a name with `#` or `L`, and drops the rest.
 fn name(text: &str) -> String {
-    let (from, rest) = text.split_at(NAME);
+    let (from, rest) = text.split_at(NAME_LENGTH);
     match rest.as_bytes()[0] {
-        b'-' if rest.len() > NAME => format!("{from}{}", &rest[..=NAME]),
+        b'-' if rest.len() > NAME_LENGTH => format!("{from}{}", &rest[..=NAME_LENGTH]),
         b'-' | b'#' => text.to_owned(),
         b'L' => format!("{from}L"),
         _ => from.to_owned(),
@@ -80,7 +81,7 @@ fn name(text: &str) -> String {
 }
 
 /// Reduces an item to its start value if its step is 0 or larger than the field's range.
-fn stepped(at: usize, text: &str) -> Option<String> {
+fn without_invalid_step(at: usize, text: &str) -> Option<String> {
     let values = [60, 60, 24, 31, 12, 7].get(at)?;
     let (range, step) = text.split_once('/')?;
     let step: u32 = step.parse().ok()?;
@@ -93,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_quartz_dropped_is_dropped() {
+    fn text_that_quartz_ignored_is_dropped() {
         for (written, ran) in [
             ("0 0 9 ? * MON-FRI/2", "0 0 9 ? * MON-FRI"),
             ("0 0 9 ? * MON/2", "0 0 9 ? * MON"),
@@ -107,12 +108,12 @@ mod tests {
             ("0 0 9 ? * FRI#2,MON", "0 0 9 ? * 2#2"),
             ("0 0 9 ? * MON * every Monday", "0 0 9 ? * MON *"),
         ] {
-            assert_eq!(as_it_ran(written), ran, "{written}");
+            assert_eq!(effective_expression(written), ran, "{written}");
         }
     }
 
     #[test]
-    fn what_both_read_alike_stays_as_it_is() {
+    fn unambiguous_expressions_are_unchanged() {
         for text in [
             "0 0/5  * * * ?",
             "0 0 9 ? * mon-fri",
@@ -128,7 +129,7 @@ mod tests {
             "订单",
             "",
         ] {
-            assert_eq!(as_it_ran(text), text);
+            assert_eq!(effective_expression(text), text);
         }
     }
 }

@@ -100,7 +100,7 @@ reasons! {
 }
 
 /// The reasons that never occur in an import from LTS.
-pub const OF_OTHERS: [Reason; 3] = [Reason::NoCounterpart, Reason::NotCarried, Reason::CronAsItRan];
+pub const NON_LTS_REASONS: [Reason; 3] = [Reason::NoCounterpart, Reason::NotCarried, Reason::CronAsItRan];
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -6,7 +6,7 @@ pub fn quoted(text: &str) -> String {
 }
 
 /// Builds a script that runs `interpreter` with `arguments` and passes `source` on stdin.
-pub fn by_stdin(interpreter: &str, arguments: &str, source: &str) -> String {
+pub fn heredoc_script(interpreter: &str, arguments: &str, source: &str) -> String {
     let mut end = "END_OF_SOURCE".to_owned();
     while source.lines().any(|line| line == end) {
         end.push('_');

@@ -17,51 +17,51 @@ use tonic::metadata::AsciiMetadataValue;
 
 use super::JobTracker;
 use super::member_secrets::{self, MemberSecrets};
-use super::node::lane_of;
+use super::node::queue_of;
 use super::token::TokenText;
-use super::validity::{self, Credential, UsedCredentials, Validity};
-use crate::domain::{Millis, Right, Role, Scope, Timestamp, TokenId, Who};
+use super::validity::{self, Credential, CredentialValidity, UsedCredentials};
+use crate::domain::{Millis, Principal, Right, Role, Scope, Timestamp, TokenId};
 use crate::machine::Command;
 use crate::machine::guard::Guard;
 use crate::machine::token::{SecretHash, SetToken};
 
 /// The file in the data directory that holds the node's admin secret.
-pub const OWN_SECRET_FILE: &str = "admin-token";
+pub const ADMIN_TOKEN_FILE: &str = "admin-token";
 /// The token id of the admin secret. It cannot collide with generated ids, which are longer.
-pub(super) const OWN: &str = "local";
+pub(super) const ADMIN_TOKEN_ID: &str = "local";
 /// The use of a token is recorded at most once per this interval.
-const USES_TOLD_EVERY: Millis = Millis::from_secs(3600);
+const USE_RECORD_INTERVAL: Millis = Millis::from_secs(3600);
 
 /// The identity and permissions of the sender of a request.
 #[derive(Clone, Debug)]
 pub struct Caller {
     /// The caller's identity in the audit log.
-    pub who: Who,
+    pub who: Principal,
     pub name: String,
     pub role: Role,
     pub scope: Scope,
     /// `None` if the caller's access cannot end while this node runs.
-    pub validity: Option<Validity>,
+    pub validity: Option<CredentialValidity>,
     /// The token that the caller presented, retained for requests that are forwarded to another JobTracker.
-    shown: Option<Arc<str>>,
+    presented_token: Option<Arc<str>>,
 }
 
 impl Caller {
     /// Returns the caller to use when authentication is disabled.
-    pub fn anybody() -> Caller {
-        Caller::unasked(None)
+    pub fn anonymous() -> Caller {
+        Caller::unauthenticated(None)
     }
 
     /// Like `anonymous`, but retains the presented token, because the leader may already require
     /// authentication.
-    pub fn unasked(shown: Option<&str>) -> Caller {
+    pub fn unauthenticated(presented: Option<&str>) -> Caller {
         Caller {
-            who: Who::Anybody,
+            who: Principal::Anybody,
             name: String::new(),
             role: Role::Admin,
             scope: Scope::default(),
             validity: None,
-            shown: shown.map(Into::into),
+            presented_token: presented.map(Into::into),
         }
     }
 
@@ -71,7 +71,8 @@ impl Caller {
 
     /// Returns the `authorization` value for forwarding the caller's request to another JobTracker.
     pub fn bearer(&self) -> Option<AsciiMetadataValue> {
-        let mut bearer: AsciiMetadataValue = format!("Bearer {}", self.shown.as_deref()?).parse().ok()?;
+        let mut bearer: AsciiMetadataValue =
+            format!("Bearer {}", self.presented_token.as_deref()?).parse().ok()?;
         bearer.set_sensitive(true);
         Some(bearer)
     }
@@ -79,11 +80,11 @@ impl Caller {
 
 /// The reason why authentication failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Stranger {
+pub enum AuthError {
     #[error("a token is missing; send the header `authorization: Bearer TOKEN`")]
-    Silent,
+    Missing,
     #[error("invalid token; a token starts with rft_")]
-    NoToken,
+    Malformed,
     #[error("unknown token {0}; it was revoked or belongs to another cluster")]
     Unknown(TokenId),
     #[error("token {0} has expired")]
@@ -92,17 +93,17 @@ pub enum Stranger {
 
 /// A node's authentication state.
 #[derive(Debug, Default)]
-pub(super) struct Callers {
+pub(super) struct AuthState {
     /// This node's admin secret, or `None` if authentication is disabled.
-    own: Option<TokenText>,
-    uses_told: Mutex<BTreeMap<TokenId, Timestamp>>,
+    admin_secret: Option<TokenText>,
+    recorded_uses: Mutex<BTreeMap<TokenId, Timestamp>>,
     pub(super) used: UsedCredentials,
     pub(super) member_secrets: MemberSecrets,
 }
 
-impl Callers {
-    pub(super) fn open() -> Callers {
-        Callers::default()
+impl AuthState {
+    pub(super) fn disabled() -> AuthState {
+        AuthState::default()
     }
 
     /// Enables authentication and writes a new admin secret to the data directory, readable only by the
@@ -110,25 +111,26 @@ impl Callers {
     ///
     /// # Errors
     /// Fails if the file cannot be written.
-    pub(super) fn closed(data_dir: &Path) -> io::Result<Callers> {
-        let own = TokenText::named(TokenId::new(OWN).expect("the admin token id is valid"));
-        let path = data_dir.join(OWN_SECRET_FILE);
-        let beside = path.with_extension("new");
-        let _absent = std::fs::remove_file(&beside);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
+    pub(super) fn enabled(data_dir: &Path) -> io::Result<AuthState> {
+        let own =
+            TokenText::generate_with_id(TokenId::new(ADMIN_TOKEN_ID).expect("the admin token id is valid"));
+        let path = data_dir.join(ADMIN_TOKEN_FILE);
+        let temp_path = path.with_extension("new");
+        let _absent = std::fs::remove_file(&temp_path);
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp_path)?;
         writeln!(file, "{}", own.reveal())?;
-        std::fs::rename(beside, path)?;
-        Ok(Callers { own: Some(own), ..Callers::default() })
+        std::fs::rename(temp_path, path)?;
+        Ok(AuthState { admin_secret: Some(own), ..AuthState::default() })
     }
 
-    pub(super) fn own_hash(&self) -> Option<SecretHash> {
-        self.own.as_ref().map(TokenText::hash)
+    pub(super) fn admin_secret_hash(&self) -> Option<SecretHash> {
+        self.admin_secret.as_ref().map(TokenText::hash)
     }
 }
 
 /// Starts the background tasks of authentication.
 pub(super) fn start(tracker: &JobTracker) {
-    if tracker.asks_who() {
+    if tracker.requires_authentication() {
         tokio::spawn(validity::end_invalid_credentials(tracker.clone()));
         tokio::spawn(member_secrets::keep_current(tracker.clone()));
     }
@@ -136,19 +138,21 @@ pub(super) fn start(tracker: &JobTracker) {
 
 impl JobTracker {
     /// Returns whether callers must present a token.
-    pub fn asks_who(&self) -> bool {
-        self.callers().own.is_some()
+    pub fn requires_authentication(&self) -> bool {
+        self.auth().admin_secret.is_some()
     }
 
     /// Like [`JobTracker::caller`], but asks the other members about an `admin-token` secret that this node does not know.
     ///
     /// # Errors
     /// If the token is not valid.
-    pub async fn authenticate(&self, shown: &str) -> Result<Caller, Stranger> {
-        match self.caller(shown) {
-            Err(Stranger::Unknown(id)) if id.as_str() == OWN && self.asks_who() => {
-                self.callers().member_secrets.refresh().await;
-                self.caller(shown)
+    pub async fn authenticate(&self, presented: &str) -> Result<Caller, AuthError> {
+        match self.caller(presented) {
+            Err(AuthError::Unknown(id))
+                if id.as_str() == ADMIN_TOKEN_ID && self.requires_authentication() =>
+            {
+                self.auth().member_secrets.refresh().await;
+                self.caller(presented)
             }
             known => known,
         }
@@ -156,8 +160,8 @@ impl JobTracker {
 
     /// The limits on the jobs that a caller may touch; `None` if there are none.
     pub fn guard_of(&self, caller: &Caller) -> Option<Guard> {
-        let is_closed = |kind: &&_| caller.role != Role::Admin && !caller.scope.kinds.contains(*kind);
-        let script_kinds = self.options().script_kinds.iter().filter(is_closed).cloned().collect();
+        let is_forbidden = |kind: &&_| caller.role != Role::Admin && !caller.scope.kinds.contains(*kind);
+        let script_kinds = self.options().script_kinds.iter().filter(is_forbidden).cloned().collect();
         Some(Guard { scope: caller.scope.clone(), script_kinds }).filter(|guard| *guard != Guard::default())
     }
 
@@ -165,52 +169,52 @@ impl JobTracker {
     ///
     /// # Errors
     /// Fails if the token is malformed, expired or unknown to this node.
-    pub fn caller(&self, shown: &str) -> Result<Caller, Stranger> {
-        let token = TokenText::parse(shown).ok_or(Stranger::NoToken)?;
-        let unknown = || Stranger::Unknown(token.id.clone());
-        if token.id.as_str() == OWN {
-            let callers = self.callers();
-            let validity = if callers.own_hash().is_some_and(|own| token.is(&own)) {
+    pub fn caller(&self, presented: &str) -> Result<Caller, AuthError> {
+        let token = TokenText::parse(presented).ok_or(AuthError::Malformed)?;
+        let unknown = || AuthError::Unknown(token.id.clone());
+        if token.id.as_str() == ADMIN_TOKEN_ID {
+            let callers = self.auth();
+            let validity = if callers.admin_secret_hash().is_some_and(|own| token.matches(&own)) {
                 None
             } else {
-                let hash = callers.member_secrets.find(|hash| token.is(hash)).ok_or_else(unknown)?;
+                let hash = callers.member_secrets.find(|hash| token.matches(hash)).ok_or_else(unknown)?;
                 Some(callers.used.track(Credential::MemberSecret(hash)))
             };
-            let (who, name) = (Who::Owner, "owner".into());
-            return Ok(Caller { who, name, validity, ..Caller::unasked(Some(shown.trim())) });
+            let (who, name) = (Principal::Owner, "owner".into());
+            return Ok(Caller { who, name, validity, ..Caller::unauthenticated(Some(presented.trim())) });
         }
-        let known = self.look(|machine| machine.tables().indexes().token(&token.id).cloned());
-        let row = known.filter(|row| token.is(&row.token.hash)).ok_or_else(unknown)?;
+        let known = self.with_state(|machine| machine.tables().indexes().token(&token.id).cloned());
+        let row = known.filter(|row| token.matches(&row.token.hash)).ok_or_else(unknown)?;
         let now = self.now();
         if row.token.expires.is_some_and(|expires| expires <= now) {
-            return Err(Stranger::Expired(token.id));
+            return Err(AuthError::Expired(token.id));
         }
-        if row.used.is_none_or(|used| now.since(used) >= USES_TOLD_EVERY) {
-            self.tell_use(&token.id, now);
+        if row.used.is_none_or(|used| now.since(used) >= USE_RECORD_INTERVAL) {
+            self.record_use(&token.id, now);
         }
         let (name, role) = (row.token.name.to_string(), row.token.role);
         Ok(Caller {
-            who: Who::Token { id: token.id.clone(), name: name.clone(), role },
+            who: Principal::Token { id: token.id.clone(), name: name.clone(), role },
             name,
             role,
             scope: row.token.scope.clone(),
-            validity: Some(self.callers().used.track(Credential::Token(token.id))),
-            shown: Some(shown.trim().into()),
+            validity: Some(self.auth().used.track(Credential::Token(token.id))),
+            presented_token: Some(presented.trim().into()),
         })
     }
 
     /// Records the token's use in the background. If the command fails, a use at least an hour later tries
     /// again.
-    fn tell_use(&self, id: &TokenId, now: Timestamp) {
-        let mut told = self.callers().uses_told.lock();
-        told.retain(|_, at| now.since(*at) < USES_TOLD_EVERY);
-        if told.insert(id.clone(), now).is_some() {
+    fn record_use(&self, id: &TokenId, now: Timestamp) {
+        let mut recorded = self.auth().recorded_uses.lock();
+        recorded.retain(|_, at| now.since(*at) < USE_RECORD_INTERVAL);
+        if recorded.insert(id.clone(), now).is_some() {
             return;
         }
         let (tracker, command) = (self.clone(), Command::SetToken(SetToken::Used(id.clone())));
         tokio::spawn(async move {
-            let told = tracker.command(lane_of(&command), command, USES_TOLD_EVERY.into()).await;
-            if let Err(error) = told {
+            let recorded = tracker.command(queue_of(&command), command, USE_RECORD_INTERVAL.into()).await;
+            if let Err(error) = recorded {
                 tracing::debug!(%error, "failed to record the use of a token");
             }
         });

@@ -11,22 +11,22 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long a ticket is valid. The request follows its announcement immediately.
-const KEPT_FOR: Duration = Duration::from_secs(10);
+const TICKET_TTL: Duration = Duration::from_secs(10);
 /// More than the expected number of requests in flight. At the limit, the oldest ticket is evicted.
 const TICKETS_MAX: usize = 1_000;
 
 /// The announced tickets whose requests have not arrived yet.
 #[derive(Debug, Default)]
-pub struct Announced(Mutex<BTreeMap<u64, (Instant, IpAddr)>>);
+pub struct ForwardTickets(Mutex<BTreeMap<u64, (Instant, IpAddr)>>);
 
-impl Announced {
+impl ForwardTickets {
     pub(super) fn expect(&self, ticket: u64, from: IpAddr) {
         self.expect_at(Instant::now(), ticket, from);
     }
 
     fn expect_at(&self, now: Instant, ticket: u64, from: IpAddr) {
         let mut tickets = self.0.lock();
-        tickets.retain(|_, (at, _)| now.duration_since(*at) < KEPT_FOR);
+        tickets.retain(|_, (at, _)| now.duration_since(*at) < TICKET_TTL);
         if tickets.len() >= TICKETS_MAX
             && let Some(oldest) = tickets.iter().min_by_key(|(_, (at, _))| *at).map(|(ticket, _)| *ticket)
         {
@@ -42,7 +42,7 @@ impl Announced {
 
     fn take_at(&self, now: Instant, ticket: u64) -> Option<IpAddr> {
         let (at, from) = self.0.lock().remove(&ticket)?;
-        (now.duration_since(at) < KEPT_FOR).then_some(from)
+        (now.duration_since(at) < TICKET_TTL).then_some(from)
     }
 }
 
@@ -51,13 +51,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ticket_is_good_for_one_call_and_not_for_long() {
-        let (announced, from, now) = (Announced::default(), IpAddr::from([10, 0, 0, 9]), Instant::now());
+    fn ticket_is_single_use_and_expires() {
+        let (announced, from, now) = (ForwardTickets::default(), IpAddr::from([10, 0, 0, 9]), Instant::now());
         announced.expect_at(now, 7, from);
         let take = |ticket| announced.take_at(now, ticket);
         assert_eq!([take(8), take(7), take(7)], [None, Some(from), None]);
         announced.expect_at(now, 9, from);
-        assert_eq!(announced.take_at(now + KEPT_FOR, 9), None);
+        assert_eq!(announced.take_at(now + TICKET_TTL, 9), None);
         (0..2 * TICKETS_MAX as u64).for_each(|ticket| announced.expect_at(now, ticket, from));
         assert_eq!(announced.0.lock().len(), TICKETS_MAX);
     }

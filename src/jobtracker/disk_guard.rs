@@ -11,24 +11,24 @@ use futures_util::future::join_all;
 use super::JobTracker;
 
 /// A disk fills by less than 10% in this interval.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub(super) async fn watch(tracker: JobTracker) {
-    let mut beat = tokio::time::interval(LOOK_EVERY);
-    beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut told = false;
+    let mut ticker = tokio::time::interval(POLL_INTERVAL);
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut warned = false;
     loop {
         tokio::select! {
-            _ = beat.tick() => {}
+            _ = ticker.tick() => {}
             () = tracker.stopping().cancelled() => return,
         }
-        match tracker.look_at_disk() {
-            Ok(_) => told = false,
-            Err(_) if told => {}
+        match tracker.check_disk() {
+            Ok(_) => warned = false,
+            Err(_) if warned => {}
             Err(error) => {
                 tracing::warn!(%error, "failed to read free disk space");
-                told = true;
+                warned = true;
             }
         }
         let is_low = tracker.leader().is_some() && quorum_is_low(&tracker).await;
@@ -41,7 +41,7 @@ async fn quorum_is_low(tracker: &JobTracker) -> bool {
     let raft = tracker.raft();
     let voters = raft.metrics().voters;
     let others = voters.iter().filter(|voter| voter.id != raft.id());
-    let statuses = join_all(others.map(|voter| raft.peer_status(voter, LOOK_EVERY))).await;
+    let statuses = join_all(others.map(|voter| raft.peer_status(voter, POLL_INTERVAL))).await;
     let (low, with_space): (Vec<_>, Vec<_>) =
         statuses.into_iter().flatten().partition(|status| status.disk_low);
     // The leader counts as having space: its own disk is checked separately.

@@ -6,16 +6,16 @@ use std::ops::Bound;
 use crate::domain::NodeGroup;
 use crate::machine::row::{GroupRow, Row};
 use crate::machine::stats::{GroupStats, MINUTE, minute_of};
-use crate::machine::{BaseError, Depth, Heads, Key, Rows};
+use crate::machine::{BaseError, Key, QueueDepth, QueueHeads, Rows};
 
 /// The current status of one node group.
 #[derive(Clone, Debug, Default)]
-pub struct GroupNow {
+pub struct NodeGroupStatus {
     /// The totals since the cluster was created.
     pub counts: GroupRow,
-    pub depth: Depth,
+    pub depth: QueueDepth,
     /// The statistics of the last completed minute, or the defaults if none were recorded.
-    pub last: GroupStats,
+    pub last_minute: GroupStats,
 }
 
 /// Returns the status of every group that ever had a job. `heads` must have been read from the indexes
@@ -24,14 +24,17 @@ pub struct GroupNow {
 ///
 /// # Errors
 /// Fails if the disk cannot be read.
-pub fn groups_now(rows: &Rows<'_>, heads: Heads) -> Result<BTreeMap<NodeGroup, GroupNow>, BaseError> {
+pub fn group_statuses(
+    rows: &Rows<'_>,
+    heads: QueueHeads,
+) -> Result<BTreeMap<NodeGroup, NodeGroupStatus>, BaseError> {
     let mut depths = rows.depths_of(heads)?;
     let mut groups = BTreeMap::new();
     let (from, to) = (Key::first_group(), Key::first_client());
     for row in rows.scan(Bound::Included(&from), &to) {
         let (Key::Group(name), Row::Group(counts)) = row? else { continue };
         let depth = depths.remove(&name).unwrap_or_default();
-        groups.insert(name, GroupNow { counts: *counts, depth, last: GroupStats::default() });
+        groups.insert(name, NodeGroupStatus { counts: *counts, depth, last_minute: GroupStats::default() });
     }
     let this = minute_of(rows.meta().now);
     // A minute's row is written only after the next minute begins. Until then, the minute before it is the
@@ -41,7 +44,7 @@ pub fn groups_now(rows: &Rows<'_>, heads: Heads) -> Result<BTreeMap<NodeGroup, G
         for row in rows.scan(Bound::Included(from), to) {
             let (Key::GroupStats(_, name), Row::GroupStats(last)) = row? else { continue };
             if let Some(group) = groups.get_mut(&name) {
-                group.last = *last;
+                group.last_minute = *last;
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::domain::{Identity, NodeGroup};
 
 /// The process details that a TaskTracker reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct About {
+pub struct TaskTrackerInfo {
     pub version: String,
     pub host: String,
     /// 0 if the TaskTracker did not report it.
@@ -23,28 +23,32 @@ type Key = (NodeGroup, Identity, u64);
 
 /// The details reported on all streams that are open on this node.
 #[derive(Debug, Default)]
-pub struct Introductions(Mutex<BTreeMap<Key, About>>);
+pub struct TaskTrackerRegistry(Mutex<BTreeMap<Key, TaskTrackerInfo>>);
 
-impl Introductions {
+impl TaskTrackerRegistry {
     /// Returns the details from the TaskTracker's newest stream.
-    pub fn of(&self, node_group: &NodeGroup, identity: &Identity) -> Option<About> {
+    pub fn get(&self, node_group: &NodeGroup, identity: &Identity) -> Option<TaskTrackerInfo> {
         let key = |stream| (node_group.clone(), identity.clone(), stream);
-        self.0.lock().range(key(0)..=key(u64::MAX)).next_back().map(|(_, about)| about.clone())
+        self.0.lock().range(key(0)..=key(u64::MAX)).next_back().map(|(_, info)| info.clone())
     }
 }
 
 /// Keeps one stream's details registered until it is dropped.
 #[derive(Debug)]
-pub struct Introduced(Arc<Introductions>, Key);
+pub struct TaskTrackerRegistration(Arc<TaskTrackerRegistry>, Key);
 
-impl Introduced {
-    pub fn new(all: Arc<Introductions>, key: Key, about: About) -> Introduced {
-        all.0.lock().insert(key.clone(), about);
-        Introduced(all, key)
+impl TaskTrackerRegistration {
+    pub fn new(
+        registry: Arc<TaskTrackerRegistry>,
+        key: Key,
+        info: TaskTrackerInfo,
+    ) -> TaskTrackerRegistration {
+        registry.0.lock().insert(key.clone(), info);
+        TaskTrackerRegistration(registry, key)
     }
 }
 
-impl Drop for Introduced {
+impl Drop for TaskTrackerRegistration {
     fn drop(&mut self) {
         self.0.0.lock().remove(&self.1);
     }
@@ -55,15 +59,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_stream_is_believed_for_as_long_as_it_lasts() {
-        let all = Arc::new(Introductions::default());
+    fn newest_open_stream_wins() {
+        let registry = Arc::new(TaskTrackerRegistry::default());
         let (group, w1) = (NodeGroup::new("trade").unwrap(), Identity::new("w1").unwrap());
-        let said = |stream, pid| {
-            let about = About { pid, ..About::default() };
-            Introduced::new(Arc::clone(&all), (group.clone(), w1.clone(), stream), about)
+        let register = |stream, pid| {
+            let info = TaskTrackerInfo { pid, ..TaskTrackerInfo::default() };
+            TaskTrackerRegistration::new(Arc::clone(&registry), (group.clone(), w1.clone(), stream), info)
         };
-        let pid = || all.of(&group, &w1).map(|about| about.pid);
-        let (old, new) = (said(1, 10), said(2, 20));
+        let pid = || registry.get(&group, &w1).map(|info| info.pid);
+        let (old, new) = (register(1, 10), register(2, 20));
         assert_eq!(pid(), Some(20));
         drop(new);
         assert_eq!(pid(), Some(10));

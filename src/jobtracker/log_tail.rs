@@ -7,7 +7,7 @@ use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::machine::BaseError;
-use crate::store::{AppliedEntry, LogError, LogStore, State};
+use crate::store::{AppliedEntry, LogError, LogStore, StateStore};
 
 /// The reason why the next entry cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -28,25 +28,25 @@ pub struct LogTail {
     /// The index of the next entry to return.
     next: u64,
     /// Entries before this index must be read from the log.
-    kept_until: u64,
+    read_log_until: u64,
     ready: VecDeque<AppliedEntry>,
     /// A broadcast entry that is held back until the entries before it have been read from the log.
     ahead: Option<AppliedEntry>,
-    news: Option<broadcast::Receiver<AppliedEntry>>,
+    live: Option<broadcast::Receiver<AppliedEntry>>,
 }
 
 impl LogTail {
     pub(super) fn new(
         log: LogStore,
-        state: &State,
+        state: &StateStore,
         from: u64,
         follow: bool,
     ) -> Result<LogTail, LogTailError> {
         // Subscribe before reading the applied index, so that no entry is missed in between.
-        let news = follow.then(|| state.watch_entries());
+        let live = follow.then(|| state.watch_entries());
         let (applied, _) = state.position()?;
-        let kept_until = applied.map_or(0, |applied| applied.index + 1);
-        Ok(LogTail { log, next: from, kept_until, ready: VecDeque::new(), ahead: None, news })
+        let read_log_until = applied.map_or(0, |applied| applied.index + 1);
+        Ok(LogTail { log, next: from, read_log_until, ready: VecDeque::new(), ahead: None, live })
     }
 
     /// Returns the next entry. A reader that does not follow returns `None` after the last one.
@@ -59,17 +59,17 @@ impl LogTail {
                 self.next = self.next.max(entry.log_id.index + 1);
                 return Ok(Some(entry));
             }
-            if self.next < self.kept_until {
-                self.read_kept().await?;
+            if self.next < self.read_log_until {
+                self.read_from_log().await?;
                 continue;
             }
             if let Some(entry) = self.ahead.take() {
                 self.ready.push_back(entry);
                 continue;
             }
-            let Some(news) = &mut self.news else { return Ok(None) };
-            match news.recv().await {
-                Ok(entry) => self.take(entry),
+            let Some(live) = &mut self.live else { return Ok(None) };
+            match live.recv().await {
+                Ok(entry) => self.hold_back(entry),
                 // The missed entries are read from the log.
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return Err(LogTailError::Stopping),
@@ -78,16 +78,16 @@ impl LogTail {
     }
 
     /// Holds a broadcast entry back until any gap before it has been filled from the log.
-    fn take(&mut self, entry: AppliedEntry) {
+    fn hold_back(&mut self, entry: AppliedEntry) {
         let index = entry.log_id.index;
         if index >= self.next {
-            self.kept_until = index;
+            self.read_log_until = index;
             self.ahead = Some(entry);
         }
     }
 
-    async fn read_kept(&mut self) -> Result<(), LogTailError> {
-        let (log, from, to) = (self.log.clone(), self.next, self.kept_until);
+    async fn read_from_log(&mut self) -> Result<(), LogTailError> {
+        let (log, from, to) = (self.log.clone(), self.next, self.read_log_until);
         let read = tokio::task::spawn_blocking(move || log.entries(from, to)).await;
         let entries = read.map_err(|_| LogTailError::Stopping)??;
         match entries.last() {

@@ -53,7 +53,7 @@ impl MemberSecrets {
 
 /// Runs until the node stops.
 pub(super) async fn keep_current(tracker: JobTracker) {
-    let callers = tracker.callers();
+    let callers = tracker.auth();
     let secrets = &callers.member_secrets;
     let forever = async {
         loop {

@@ -10,12 +10,12 @@ use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 
 use super::JobTracker;
-use super::groups::{GroupNow, groups_now};
-use super::leader::Lane;
+use super::groups::{NodeGroupStatus, group_statuses};
+use super::leader::AdmissionQueue;
 use crate::domain::{Millis, NodeGroup, Timestamp};
 use crate::machine::row::GroupRow;
 use crate::machine::stats::Histogram;
-use crate::machine::{Busy, Machine, Rows};
+use crate::machine::{LoadSnapshot, Rows, StateMachine};
 use crate::raft::Role;
 
 /// The maximum number of node groups that get their own label value.
@@ -28,18 +28,18 @@ const OTHER: &str = "other";
 pub struct Metric {
     pub name: &'static str,
     /// `counter`, `gauge` or `histogram`.
-    pub sort: &'static str,
+    pub kind: &'static str,
     /// The comma-separated label names, or empty if there are none.
     pub labels: &'static str,
     pub meaning: &'static str,
 }
 
 const fn g(name: &'static str, labels: &'static str, meaning: &'static str) -> Metric {
-    Metric { name, sort: "gauge", labels, meaning }
+    Metric { name, kind: "gauge", labels, meaning }
 }
 
 const fn c(name: &'static str, labels: &'static str, meaning: &'static str) -> Metric {
-    Metric { name, sort: "counter", labels, meaning }
+    Metric { name, kind: "counter", labels, meaning }
 }
 
 /// All `raftsman_*` metrics of a JobTracker. It also exports the standard `process_*` metrics.
@@ -58,9 +58,21 @@ pub const METRICS: &[Metric] = &[
     g("raftsman_raft_last_log_index", "", "Index of the last entry in this JobTracker's Raft log."),
     g("raftsman_raft_commit_index", "", "Index of the last Raft log entry known to be committed."),
     g("raftsman_raft_applied_index", "", "Index of the last Raft log entry applied on this JobTracker."),
-    g("raftsman_raft_snapshot_index", "", "Index of the last Raft log entry included in the newest snapshot."),
-    g("raftsman_raft_replication_lag", "peer", "Number of log entries by which a member lags behind the leader. Reported by the leader only."),
-    g("raftsman_clock_skew_seconds", "peer", "Offset of a voter's clock from the majority's clock, in seconds. Can be negative."),
+    g(
+        "raftsman_raft_snapshot_index",
+        "",
+        "Index of the last Raft log entry included in the newest snapshot.",
+    ),
+    g(
+        "raftsman_raft_replication_lag",
+        "peer",
+        "Number of log entries by which a member lags behind the leader. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_clock_skew_seconds",
+        "peer",
+        "Offset of a voter's clock from the majority's clock, in seconds. Can be negative.",
+    ),
     g(
         "raftsman_time_stands_seconds",
         "",
@@ -73,8 +85,12 @@ pub const METRICS: &[Metric] = &[
         "Number of raised alarms per rule. Every JobTracker reports its local alarms, and the \
          leader also reports the cluster-wide ones.",
     ),
-    c("raftsman_alarm_notifications_total", "target, outcome", "Alarm notifications from this JobTracker since it started. `outcome` is `sent` for \
-     delivered notifications or `failed` for failed attempts."),
+    c(
+        "raftsman_alarm_notifications_total",
+        "target, outcome",
+        "Alarm notifications from this JobTracker since it started. `outcome` is `sent` for \
+     delivered notifications or `failed` for failed attempts.",
+    ),
     g("raftsman_client_connections", "", "Number of open connections from clients and TaskTrackers."),
     g("raftsman_peer_connections", "", "Number of open connections from other JobTrackers to this one."),
     c(
@@ -108,7 +124,7 @@ pub const METRICS: &[Metric] = &[
     ),
     Metric {
         name: "raftsman_call_seconds",
-        sort: "histogram",
+        kind: "histogram",
         labels: "method, over",
         meaning: "Seconds from receiving an API call to the start of its response. Includes the wait \
          time of long polls.",
@@ -146,20 +162,40 @@ pub const METRICS: &[Metric] = &[
          if that is lower.",
     ),
     g("raftsman_rocksdb_memtable_bytes", "", "Bytes in the RocksDB memtables of the Raft log and the state."),
-    g("raftsman_rocksdb_block_cache_bytes", "", "Bytes in the RocksDB block caches of the Raft log and the state."),
-    g("raftsman_rocksdb_sst_bytes", "", "Total size of the RocksDB SST files of the Raft log and the state, in bytes."),
+    g(
+        "raftsman_rocksdb_block_cache_bytes",
+        "",
+        "Bytes in the RocksDB block caches of the Raft log and the state.",
+    ),
+    g(
+        "raftsman_rocksdb_sst_bytes",
+        "",
+        "Total size of the RocksDB SST files of the Raft log and the state, in bytes.",
+    ),
     g("raftsman_rocksdb_pending_compaction_bytes", "", "Estimated bytes that RocksDB still has to compact."),
     c("raftsman_log_syncs_total", "", "Fsync calls on the Raft log since this process started."),
     c("raftsman_log_appended_bytes_total", "", "Bytes appended to the Raft log since this process started."),
-    c("raftsman_state_rows_written_total", "", "Rows written to the state database since this process started, including deletions."),
+    c(
+        "raftsman_state_rows_written_total",
+        "",
+        "Rows written to the state database since this process started, including deletions.",
+    ),
     g(
         "raftsman_lane_bytes",
         "lane",
         "Bytes in each admission queue. `lane` is `drain` (completions), `request` or `log`. \
          Reported by the leader only.",
     ),
-    g("raftsman_tasktrackers", "state", "Number of known TaskTrackers. `state` is `online` or `offline`. Reported by the leader only."),
-    g("raftsman_queue_jobs", "node_group, state", "Number of runs in each state: `waiting`, `ready` or `executing`. Reported by the leader only."),
+    g(
+        "raftsman_tasktrackers",
+        "state",
+        "Number of known TaskTrackers. `state` is `online` or `offline`. Reported by the leader only.",
+    ),
+    g(
+        "raftsman_queue_jobs",
+        "node_group, state",
+        "Number of runs in each state: `waiting`, `ready` or `executing`. Reported by the leader only.",
+    ),
     g(
         "raftsman_queue_oldest_ready_seconds",
         "node_group",
@@ -190,19 +226,35 @@ pub const METRICS: &[Metric] = &[
         "Seconds from a cron run's due time to its first dispatch: p50, p90 and p99 over the \
          last completed minute. Reported by the leader only.",
     ),
-    c("raftsman_jobs_submitted_total", "node_group", "Jobs accepted (`receiveJobNum` in LTS). Reported by the leader only."),
-    c("raftsman_jobs_started_total", "node_group", "Executions dispatched (`pushJobNum` in LTS). Reported by the leader only."),
+    c(
+        "raftsman_jobs_submitted_total",
+        "node_group",
+        "Jobs accepted (`receiveJobNum` in LTS). Reported by the leader only.",
+    ),
+    c(
+        "raftsman_jobs_started_total",
+        "node_group",
+        "Executions dispatched (`pushJobNum` in LTS). Reported by the leader only.",
+    ),
     c(
         "raftsman_executions_total",
         "node_group, action",
         "Finished executions by the result that the runner returned: `success`, `failed`, \
          `later` or `exception`. Reported by the leader only.",
     ),
-    c("raftsman_jobs_finished_total", "node_group, outcome", "Finished runs by final state: `success`, `failed`, `dead`, `cancelled` or `skipped`. \
-     Reported by the leader only."),
+    c(
+        "raftsman_jobs_finished_total",
+        "node_group, outcome",
+        "Finished runs by final state: `success`, `failed`, `dead`, `cancelled` or `skipped`. \
+     Reported by the leader only.",
+    ),
     c("raftsman_job_retries_total", "node_group", "Retries scheduled. Reported by the leader only."),
-    c("raftsman_job_reclaims_total", "node_group", "Executions reclaimed from TaskTrackers (`fixExecutingJobNum` in LTS). Reported by the \
-     leader only."),
+    c(
+        "raftsman_job_reclaims_total",
+        "node_group",
+        "Executions reclaimed from TaskTrackers (`fixExecutingJobNum` in LTS). Reported by the \
+     leader only.",
+    ),
     c(
         "raftsman_stale_fence_rejected_total",
         "node_group",
@@ -220,7 +272,7 @@ pub const METRICS: &[Metric] = &[
 /// Renders the metrics in the Prometheus text format.
 pub async fn render(tracker: &JobTracker) -> String {
     let cluster = match tracker.leader() {
-        Some(leader) => Some((leader, Cluster::read(tracker).await)),
+        Some(leader) => Some((leader, ClusterMetrics::read(tracker).await)),
         None => None,
     };
     let recorder: PrometheusRecorder = PrometheusBuilder::new().build_recorder();
@@ -228,10 +280,14 @@ pub async fn render(tracker: &JobTracker) -> String {
         describe();
         node(tracker);
         if let Some((leader, cluster)) = cluster {
-            for (name, lane) in [("drain", Lane::Drain), ("request", Lane::Request), ("log", Lane::Log)] {
-                gauge!("raftsman_lane_bytes", "lane" => name).set(leader.door.used(lane) as f64);
+            for (name, queue) in [
+                ("drain", AdmissionQueue::Completion),
+                ("request", AdmissionQueue::Request),
+                ("log", AdmissionQueue::Log),
+            ] {
+                gauge!("raftsman_lane_bytes", "lane" => name).set(leader.admission.used(queue) as f64);
             }
-            cluster.tell(&mut tracker.groups_told().lock());
+            cluster.record(&mut tracker.group_labels().lock());
         }
         let process = metrics_process::Collector::default();
         process.describe();
@@ -242,7 +298,7 @@ pub async fn render(tracker: &JobTracker) -> String {
 
 fn describe() {
     for metric in METRICS {
-        match metric.sort {
+        match metric.kind {
             "counter" => describe_counter!(metric.name, metric.meaning),
             // `rpc::called` renders the histogram itself.
             "histogram" => {}
@@ -269,8 +325,8 @@ fn node(tracker: &JobTracker) {
     for skew in tracker.raft().clock_skews() {
         gauge!("raftsman_clock_skew_seconds", "peer" => skew.node.to_string()).set(skew.ms as f64 / 1000.0);
     }
-    let stands = tracker.time_stands_for().unwrap_or(Millis::ZERO);
-    gauge!("raftsman_time_stands_seconds").set(seconds(stands.get()));
+    let paused = tracker.time_paused_for().unwrap_or(Millis::ZERO);
+    gauge!("raftsman_time_stands_seconds").set(seconds(paused.get()));
     gauge!("raftsman_disk_damage_found").set(f64::from(u8::from(tracker.found_damage())));
     gauge!("raftsman_disk_repair_pending").set(f64::from(u8::from(tracker.raft().awaits_repair().is_some())));
     gauge!("raftsman_disk_low").set(f64::from(u8::from(tracker.is_disk_low())));
@@ -280,13 +336,14 @@ fn node(tracker: &JobTracker) {
     for target in tracker.alarm_targets() {
         for (outcome, count) in [("sent", target.sent), ("failed", target.failed)] {
             let name = target.name.to_string();
-            let told = counter!("raftsman_alarm_notifications_total", "target" => name, "outcome" => outcome);
-            told.absolute(count);
+            let reported =
+                counter!("raftsman_alarm_notifications_total", "target" => name, "outcome" => outcome);
+            reported.absolute(count);
         }
     }
     let (clients, peers) = (tracker.client_connections(), tracker.peer_connections());
-    gauge!("raftsman_client_connections").set(clients.taken() as f64);
-    gauge!("raftsman_peer_connections").set(peers.taken() as f64);
+    gauge!("raftsman_client_connections").set(clients.in_use() as f64);
+    gauge!("raftsman_peer_connections").set(peers.in_use() as f64);
     let certificates = tracker.certificates();
     for certificate in &certificates {
         let has_problem = u8::from(certificate.problem.is_some());
@@ -297,11 +354,11 @@ fn node(tracker: &JobTracker) {
     if let Some(days) = certificates.iter().filter_map(|certificate| certificate.days_left).min() {
         gauge!("raftsman_certificate_days").set(f64::from(days));
     }
-    for (reason, count) in tracker.refusals().counts() {
+    for (reason, count) in tracker.rejections().counts() {
         counter!("raftsman_refused_total", "reason" => reason).absolute(count);
     }
     for (port, connections) in [("client", clients), ("peer", peers)] {
-        counter!("raftsman_connections_gave_way_total", "port" => port).absolute(connections.gave_way());
+        counter!("raftsman_connections_gave_way_total", "port" => port).absolute(connections.evictions());
     }
     gauge!("raftsman_uptime_seconds").set(tracker.uptime().as_secs_f64());
     if let Some(process) = tracker.process() {
@@ -317,7 +374,7 @@ fn node(tracker: &JobTracker) {
     gauge!("raftsman_rocksdb_block_cache_bytes").set(disk.block_cache_bytes as f64);
     gauge!("raftsman_rocksdb_sst_bytes").set(disk.sst_bytes as f64);
     gauge!("raftsman_rocksdb_pending_compaction_bytes").set(disk.pending_compaction_bytes as f64);
-    let written = tracker.written();
+    let written = tracker.write_counters();
     counter!("raftsman_log_syncs_total").absolute(written.log_syncs);
     counter!("raftsman_log_appended_bytes_total").absolute(written.log_bytes);
     counter!("raftsman_state_rows_written_total").absolute(written.state_rows);
@@ -325,43 +382,43 @@ fn node(tracker: &JobTracker) {
 
 /// The cluster-wide values that the leader reports.
 #[derive(Debug, Default)]
-struct Cluster {
+struct ClusterMetrics {
     now: Timestamp,
     trackers_online: usize,
     trackers_offline: usize,
-    instants_waiting: usize,
-    groups: BTreeMap<NodeGroup, GroupNow>,
+    occurrences_waiting: usize,
+    groups: BTreeMap<NodeGroup, NodeGroupStatus>,
 }
 
-impl Cluster {
-    async fn read(tracker: &JobTracker) -> Cluster {
-        let note = |machine: &Machine| {
+impl ClusterMetrics {
+    async fn read(tracker: &JobTracker) -> ClusterMetrics {
+        let read_indexes = |machine: &StateMachine| {
             let indexes = machine.tables().indexes();
             let waiting: usize = indexes.waiting_runs().map(|(_, waiting)| waiting).sum();
-            (machine.tables().heads(), indexes.waiting().saturating_sub(waiting))
+            (machine.tables().queue_heads(), indexes.waiting().saturating_sub(waiting))
         };
         // A disk failure here also fails the next entry, which stops the node. Until then, a scrape just
         // reports less.
-        let read = |rows: &Rows<'_>, (heads, instants_waiting)| {
-            let trackers = rows.trackers(&Busy::default()).unwrap_or_default();
+        let read = |rows: &Rows<'_>, (heads, occurrences_waiting)| {
+            let trackers = rows.trackers(&LoadSnapshot::default()).unwrap_or_default();
             let trackers_online = trackers.iter().filter(|tracker| tracker.row.is_online()).count();
-            Cluster {
+            ClusterMetrics {
                 now: rows.meta().now,
                 trackers_online,
                 trackers_offline: trackers.len() - trackers_online,
-                instants_waiting,
-                groups: groups_now(rows, heads).unwrap_or_default(),
+                occurrences_waiting,
+                groups: group_statuses(rows, heads).unwrap_or_default(),
             }
         };
-        tracker.read_rows(note, read).await
+        tracker.read_rows(read_indexes, read).await
     }
 
-    fn tell(self, told: &mut GroupsTold) {
+    fn record(self, reported: &mut GroupLabels) {
         gauge!("raftsman_tasktrackers", "state" => "online").set(self.trackers_online as f64);
         gauge!("raftsman_tasktrackers", "state" => "offline").set(self.trackers_offline as f64);
-        gauge!("raftsman_periodic_instants_waiting").set(self.instants_waiting as f64);
+        gauge!("raftsman_periodic_instants_waiting").set(self.occurrences_waiting as f64);
         let groups = self.groups.into_iter().map(|(name, group)| (name.to_string(), group)).collect();
-        for (name, now) in told.tell(groups, GROUPS_MAX) {
+        for (name, now) in reported.assign(groups, GROUPS_MAX) {
             let oldest = now.depth.ready_since.map_or(0, |since| self.now.since(since).get());
             gauge!("raftsman_queue_oldest_ready_seconds", "node_group" => name.clone()).set(seconds(oldest));
             group(&name, &now);
@@ -374,64 +431,68 @@ impl Cluster {
 /// Prometheus treats a decreasing counter as a reset. A group therefore keeps its label for as long as it
 /// exists, and the counts in `other` remain after their groups are deleted.
 #[derive(Debug, Default)]
-pub struct GroupsTold {
+pub struct GroupLabels {
     names: BTreeSet<String>,
     /// The sum over the unlabelled groups at the last scrape, and the monotonic total that was reported for
     /// them.
     others: GroupRow,
-    told: GroupRow,
+    reported: GroupRow,
 }
 
-impl GroupsTold {
+impl GroupLabels {
     /// Returns up to `limit` groups under their own names and the rest aggregated as `other`. Free labels go
     /// to the busiest groups.
-    fn tell(&mut self, groups: BTreeMap<String, GroupNow>, most: usize) -> BTreeMap<String, GroupNow> {
+    fn assign(
+        &mut self,
+        groups: BTreeMap<String, NodeGroupStatus>,
+        limit: usize,
+    ) -> BTreeMap<String, NodeGroupStatus> {
         self.names.retain(|name| groups.contains_key(name));
-        let mut nameless: Vec<_> = groups.iter().filter(|(name, _)| !self.names.contains(*name)).collect();
-        nameless
+        let mut unlabelled: Vec<_> = groups.iter().filter(|(name, _)| !self.names.contains(*name)).collect();
+        unlabelled
             .sort_by_key(|(_, group)| std::cmp::Reverse(group.counts.dispatched.max(group.counts.submitted)));
-        let free = most.saturating_sub(self.names.len());
-        let fresh: Vec<String> = nameless.into_iter().take(free).map(|(name, _)| name.clone()).collect();
+        let free = limit.saturating_sub(self.names.len());
+        let fresh: Vec<String> = unlabelled.into_iter().take(free).map(|(name, _)| name.clone()).collect();
         self.names.extend(fresh);
-        let (mut told, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        let (mut reported, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
             groups.into_iter().partition(|(name, _)| self.names.contains(name));
-        let mut other = GroupNow::default();
+        let mut other = NodeGroupStatus::default();
         others.values().for_each(|group| add(&mut other, group));
-        self.told = self.told.plus(&other.counts.since(&self.others));
-        self.others = std::mem::replace(&mut other.counts, self.told);
-        if !others.is_empty() || self.told != GroupRow::default() {
-            told.insert(OTHER.to_owned(), other);
+        self.reported = self.reported.plus(&other.counts.since(&self.others));
+        self.others = std::mem::replace(&mut other.counts, self.reported);
+        if !others.is_empty() || self.reported != GroupRow::default() {
+            reported.insert(OTHER.to_owned(), other);
         }
-        told
+        reported
     }
 }
 
-fn add(sum: &mut GroupNow, group: &GroupNow) {
+fn add(sum: &mut NodeGroupStatus, group: &NodeGroupStatus) {
     sum.counts = sum.counts.plus(&group.counts);
     sum.depth.waiting += group.depth.waiting;
     sum.depth.ready += group.depth.ready;
     sum.depth.executing += group.depth.executing;
     let since = [sum.depth.ready_since, group.depth.ready_since];
     sum.depth.ready_since = since.into_iter().flatten().min();
-    sum.last.wait.merge(&group.last.wait);
-    sum.last.run.merge(&group.last.run);
-    sum.last.cron_lateness.merge(&group.last.cron_lateness);
+    sum.last_minute.wait.merge(&group.last_minute.wait);
+    sum.last_minute.run.merge(&group.last_minute.run);
+    sum.last_minute.cron_lateness.merge(&group.last_minute.cron_lateness);
 }
 
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1000.0
 }
 
-fn group(name: &str, now: &GroupNow) {
+fn group(name: &str, now: &NodeGroupStatus) {
     let (name, counts) = (name.to_owned(), &now.counts);
     let queues =
         [("waiting", now.depth.waiting), ("ready", now.depth.ready), ("executing", now.depth.executing)];
     for (state, runs) in queues {
         gauge!("raftsman_queue_jobs", "node_group" => name.clone(), "state" => state).set(runs as f64);
     }
-    spans("raftsman_job_wait_seconds", &name, &now.last.wait);
-    spans("raftsman_job_run_seconds", &name, &now.last.run);
-    spans("raftsman_cron_lateness_seconds", &name, &now.last.cron_lateness);
+    record_quantiles("raftsman_job_wait_seconds", &name, &now.last_minute.wait);
+    record_quantiles("raftsman_job_run_seconds", &name, &now.last_minute.run);
+    record_quantiles("raftsman_cron_lateness_seconds", &name, &now.last_minute.cron_lateness);
     counter!("raftsman_jobs_submitted_total", "node_group" => name.clone()).absolute(counts.submitted);
     counter!("raftsman_jobs_started_total", "node_group" => name.clone()).absolute(counts.dispatched);
     let actions = [
@@ -462,10 +523,11 @@ fn group(name: &str, now: &GroupNow) {
     counter!("raftsman_biz_log_lines_dropped_total", "node_group" => name).absolute(counts.log_lines_dropped);
 }
 
-fn spans(metric: &'static str, group: &str, spans: &Histogram) {
+fn record_quantiles(metric: &'static str, group: &str, durations: &Histogram) {
     for (quantile, percent) in [("0.5", 50), ("0.9", 90), ("0.99", 99)] {
-        if let Some(span) = spans.quantile(percent) {
-            gauge!(metric, "node_group" => group.to_owned(), "quantile" => quantile).set(seconds(span.get()));
+        if let Some(duration) = durations.quantile(percent) {
+            gauge!(metric, "node_group" => group.to_owned(), "quantile" => quantile)
+                .set(seconds(duration.get()));
         }
     }
 }
@@ -475,34 +537,38 @@ mod tests {
     use std::fmt::Write as _;
 
     use super::*;
-    use crate::machine::series::{Of, SERIES};
+    use crate::machine::series::{SERIES, SeriesSubject};
 
-    fn groups(counts: &[(&str, u64)]) -> BTreeMap<String, GroupNow> {
+    fn groups(counts: &[(&str, u64)]) -> BTreeMap<String, NodeGroupStatus> {
         let group = |(name, n): &(&str, u64)| {
-            let mut group = GroupNow::default();
+            let mut group = NodeGroupStatus::default();
             (group.counts.submitted, group.counts.dispatched, group.depth.ready) = (*n, *n, 1);
-            group.last.wait.add(Millis::new(*n));
+            group.last_minute.wait.add(Millis::new(*n));
             ((*name).to_owned(), group)
         };
         counts.iter().map(group).collect()
     }
 
     #[test]
-    fn many_groups_are_told_as_the_busiest_and_others() {
+    fn groups_beyond_the_limit_are_aggregated_as_other() {
         let all = [("a", 1), ("b", 9), ("c", 2), ("d", 8), ("e", 7), ("f", 3)];
-        let told = GroupsTold::default().tell(groups(&all), 3);
-        assert_eq!(told.keys().map(String::as_str).collect::<Vec<_>>(), ["b", "d", "e", OTHER]);
-        let other = &told[OTHER];
-        assert_eq!((other.counts.dispatched, other.depth.ready, other.last.wait.count()), (6, 3, 3));
-        assert_eq!(GroupsTold::default().tell(groups(&all), 6).len(), 6);
+        let reported = GroupLabels::default().assign(groups(&all), 3);
+        assert_eq!(reported.keys().map(String::as_str).collect::<Vec<_>>(), ["b", "d", "e", OTHER]);
+        let other = &reported[OTHER];
+        assert_eq!((other.counts.dispatched, other.depth.ready, other.last_minute.wait.count()), (6, 3, 3));
+        assert_eq!(GroupLabels::default().assign(groups(&all), 6).len(), 6);
     }
 
     #[test]
-    fn no_counter_falls_when_groups_overtake_each_other_or_go() {
-        let mut memory = GroupsTold::default();
-        let mut other = |all: &[(&str, u64)]| memory.tell(groups(all), 1)[OTHER].counts.dispatched;
+    fn other_counter_never_decreases() {
+        let mut memory = GroupLabels::default();
+        let mut other = |all: &[(&str, u64)]| memory.assign(groups(all), 1)[OTHER].counts.dispatched;
         assert_eq!(other(&[("a", 5), ("b", 3), ("c", 1)]), 4);
-        assert_eq!(other(&[("a", 5), ("b", 90), ("b stays in `other` after it overtakes a", 1)]), 91, "b does not take its count away with it");
+        assert_eq!(
+            other(&[("a", 5), ("b", 90), ("b stays in `other` after it overtakes a", 1)]),
+            91,
+            "b does not take its count away with it"
+        );
         assert_eq!(other(&[("a", 5), ("c", 1)]), 91, "the count of a deleted group remains");
         assert_eq!(other(&[("a", 5), ("c", 3)]), 93);
     }
@@ -510,14 +576,14 @@ mod tests {
     #[test]
     fn names_follow_the_conventions() {
         for metric in METRICS {
-            assert_eq!(metric.sort == "counter", metric.name.ends_with("_total"), "{}", metric.name);
+            assert_eq!(metric.kind == "counter", metric.name.ends_with("_total"), "{}", metric.name);
             assert!(!metric.meaning.is_empty() && metric.name.starts_with("raftsman_"), "{}", metric.name);
         }
     }
 
     /// Run with `UPDATE_EXPECT=1` to regenerate the page.
     #[test]
-    fn the_page_of_metrics_is_fresh() {
+    fn generated_metrics_page_is_up_to_date() {
         let mut page = String::from(PAGE);
         page += "| name | type | labels | meaning |\n|---|---|---|---|\n";
         for it in METRICS {
@@ -526,7 +592,8 @@ mod tests {
             } else {
                 format!("`{}`", it.labels.replace(", ", "`, `"))
             };
-            writeln!(page, "| `{}` | {} | {labels} | {} |", it.name, it.sort, it.meaning).expect("writing to a String cannot fail");
+            writeln!(page, "| `{}` | {} | {labels} | {} |", it.name, it.kind, it.meaning)
+                .expect("writing to a String cannot fail");
         }
         page += TASKTRACKER_PAGE;
         for (name, meaning) in crate::tasktracker::GAUGES {
@@ -534,13 +601,15 @@ mod tests {
         }
         page += SERIES_PAGE;
         for (of, title) in [
-            (Of::NodeGroup, "Node group series (`--of group`)"),
-            (Of::TaskTracker, "TaskTracker series (`--of tasktracker`)"),
-            (Of::JobTracker, "JobTracker series (`--of jobtracker`)"),
+            (SeriesSubject::NodeGroup, "Node group series (`--of group`)"),
+            (SeriesSubject::TaskTracker, "TaskTracker series (`--of tasktracker`)"),
+            (SeriesSubject::JobTracker, "JobTracker series (`--of jobtracker`)"),
         ] {
-            write!(page, "\n### {title}\n\n| name | unit | meaning |\n|---|---|---|\n").expect("writing to a String cannot fail");
-            for it in SERIES.iter().filter(|it| it.of == of) {
-                writeln!(page, "| `{}` | {} | {} |", it.name, it.unit, it.meaning).expect("writing to a String cannot fail");
+            write!(page, "\n### {title}\n\n| name | unit | meaning |\n|---|---|---|\n")
+                .expect("writing to a String cannot fail");
+            for it in SERIES.iter().filter(|it| it.subject == of) {
+                writeln!(page, "| `{}` | {} | {} |", it.name, it.unit, it.description)
+                    .expect("writing to a String cannot fail");
             }
         }
         expect_test::expect_file!["../../docs/reference/metrics.md"].assert_eq(&page);

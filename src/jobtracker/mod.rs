@@ -34,19 +34,20 @@ mod validity;
 mod waiters;
 
 #[cfg(feature = "server")]
-pub use access::{Caller, OWN_SECRET_FILE, Stranger};
-pub use announced::Announced;
-pub use asking::{Asking, in_the_same_name};
-pub use groups::{GroupNow, groups_now};
+pub use access::{ADMIN_TOKEN_FILE, AuthError, Caller};
+pub use announced::ForwardTickets;
+pub use asking::{CallerContext, with_current_caller};
+pub use groups::{NodeGroupStatus, group_statuses};
 pub use log_tail::{LogTail, LogTailError};
 pub use node::{
-    Addresses, Answered, Answers, ClientPort, CommandError, Committed, ConnectionLimits, JobTracker, Named,
-    NodeError, NodeOptions, OpenStore, PeerPort, SessionTimes, Surroundings, TlsOptions, lane_of,
+    CachedResponse, ClientPort, CommandError, Committed, ConnectionLimits, JobTracker, ListenAddresses,
+    NodeEnvironment, NodeError, NodeOptions, OpenStore, PeerPort, ResponseCache, ResponseCacheKey,
+    SessionTimes, TlsOptions, queue_of,
 };
 #[cfg(feature = "server")]
 pub use token::TokenText;
 #[cfg(feature = "server")]
-pub use validity::Validity;
-pub use waiters::JobMoves;
+pub use validity::CredentialValidity;
+pub use waiters::JobWatcher;
 
-pub use crate::dispatch::client_notifier::{Listening, WINDOW_DEFAULT, WINDOW_MAX};
+pub use crate::dispatch::client_notifier::{Subscription, WINDOW_DEFAULT, WINDOW_MAX};

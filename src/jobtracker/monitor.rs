@@ -5,24 +5,24 @@
 use std::time::Duration;
 
 use super::JobTracker;
-use super::leader::Lane;
+use super::leader::AdmissionQueue;
 use crate::domain::{Identity, Millis};
 use crate::machine::Command;
 use crate::machine::command::{GroupSample, JobTrackerSample, Stats};
 use crate::machine::stats::{JobTrackerStats, ProcessStats, SAMPLES_MAX};
 
 /// A sample that cannot be committed within this time is dropped. The next one follows a minute later.
-const TOLD_WITHIN: Duration = Duration::from_secs(20);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl JobTracker {
     /// Writes a first sample for the node groups without waiting for the end of the minute, so that the
     /// demo's charts have data.
     pub async fn begin_series(&self) {
-        let depths = self.look(|machine| machine.tables().depths()).unwrap_or_default();
+        let depths = self.with_state(|machine| machine.tables().depths()).unwrap_or_default();
         let samples = depths.into_iter().take(SAMPLES_MAX);
         let groups = samples.map(|(group, depth)| GroupSample::of(group, self.now(), &depth)).collect();
         let command = Command::Stats(Stats { groups, ..Stats::default() });
-        if let Err(error) = self.command(Lane::Log, command, TOLD_WITHIN).await {
+        if let Err(error) = self.command(AdmissionQueue::Log, command, COMMIT_TIMEOUT).await {
             tracing::debug!(%error, "failed to write the initial statistics; the time series start at the end of the minute");
         }
     }
@@ -30,7 +30,7 @@ impl JobTracker {
 
 /// Reports statistics until the node stops. Returns immediately if the node has no process probe, as in the
 /// simulation.
-pub(super) async fn tell(tracker: JobTracker) {
+pub(super) async fn report(tracker: JobTracker) {
     let Some(first) = tracker.process() else { return };
     let Ok(name) = Identity::new(tracker.name()) else { return };
     let mut cpu = first.cpu;
@@ -59,7 +59,7 @@ pub(super) async fn tell(tracker: JobTracker) {
         };
         let sample = JobTrackerSample { name: name.clone(), stats };
         let command = Command::Stats(Stats { jobtrackers: vec![sample], ..Stats::default() });
-        if let Err(error) = tracker.command(Lane::Log, command, TOLD_WITHIN).await {
+        if let Err(error) = tracker.command(AdmissionQueue::Log, command, COMMIT_TIMEOUT).await {
             tracing::debug!(%error, "failed to write this JobTracker's statistics for this minute");
         }
     }

@@ -12,37 +12,37 @@ use crate::domain::{ExecutionId, Identity};
 use crate::machine::limits::CAPACITY_MAX;
 
 /// The completed units and the total units. The total is 0 if it is unknown.
-pub type Units = (u64, u64);
+pub type ProgressUnits = (u64, u64);
 
 /// The progress reports of all streams. They are keyed by TaskTracker, so a stream cannot affect another
 /// TaskTracker's executions.
 #[derive(Debug, Default)]
-pub struct Progress(Mutex<BTreeMap<(ExecutionId, Identity, u64), Units>>);
+pub struct Progress(Mutex<BTreeMap<(ExecutionId, Identity, u64), ProgressUnits>>);
 
 impl Progress {
-    pub fn of(&self, execution: ExecutionId, tracker: &Identity) -> Option<Units> {
-        let told = self.0.lock();
+    pub fn of(&self, execution: ExecutionId, tracker: &Identity) -> Option<ProgressUnits> {
+        let reports = self.0.lock();
         // Use the report from the newest stream.
         let here = (execution, tracker.clone(), 0)..=(execution, tracker.clone(), u64::MAX);
-        told.range(here).next_back().map(|(_, units)| *units)
+        reports.range(here).next_back().map(|(_, units)| *units)
     }
 }
 
 /// Records the progress reports of one stream, and removes them when it is dropped.
 #[derive(Debug)]
-pub struct Telling {
+pub struct ProgressReporter {
     all: Arc<Progress>,
     tracker: Identity,
     stream: u64,
     executions: BTreeSet<ExecutionId>,
 }
 
-impl Telling {
-    pub fn new(all: Arc<Progress>, tracker: Identity, stream: u64) -> Telling {
-        Telling { all, tracker, stream, executions: BTreeSet::new() }
+impl ProgressReporter {
+    pub fn new(all: Arc<Progress>, tracker: Identity, stream: u64) -> ProgressReporter {
+        ProgressReporter { all, tracker, stream, executions: BTreeSet::new() }
     }
 
-    pub fn tell(&mut self, execution: ExecutionId, units: Units) {
+    pub fn report(&mut self, execution: ExecutionId, units: ProgressUnits) {
         // No TaskTracker runs more executions than this concurrently.
         if self.executions.len() < CAPACITY_MAX as usize || self.executions.contains(&execution) {
             self.executions.insert(execution);
@@ -51,7 +51,7 @@ impl Telling {
     }
 
     /// Removes the progress of a finished execution.
-    pub fn forget(&mut self, execution: ExecutionId) {
+    pub fn remove(&mut self, execution: ExecutionId) {
         if self.executions.remove(&execution) {
             self.all.0.lock().remove(&self.key(execution));
         }
@@ -62,11 +62,11 @@ impl Telling {
     }
 }
 
-impl Drop for Telling {
+impl Drop for ProgressReporter {
     fn drop(&mut self) {
-        let mut told = self.all.0.lock();
+        let mut reports = self.all.0.lock();
         for execution in &self.executions {
-            told.remove(&self.key(*execution));
+            reports.remove(&self.key(*execution));
         }
     }
 }
@@ -76,22 +76,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_is_the_last_word_of_the_executions_own_tasktracker_and_goes_with_its_stream() {
+    fn latest_report_of_own_tasktracker_wins_until_its_stream_ends() {
         let all = Arc::new(Progress::default());
         let [w1, w2] = ["w1", "w2"].map(|name| Identity::new(name).unwrap());
         let [seven, eight] = [7, 8].map(ExecutionId::from_u64);
-        let mut old = Telling::new(Arc::clone(&all), w1.clone(), 1);
-        old.tell(seven, (1, 10));
-        old.tell(seven, (2, 10));
-        old.tell(eight, (5, 0));
-        let mut other = Telling::new(Arc::clone(&all), w2.clone(), 2);
-        other.tell(seven, (9, 10));
+        let mut old = ProgressReporter::new(Arc::clone(&all), w1.clone(), 1);
+        old.report(seven, (1, 10));
+        old.report(seven, (2, 10));
+        old.report(eight, (5, 0));
+        let mut other = ProgressReporter::new(Arc::clone(&all), w2.clone(), 2);
+        other.report(seven, (9, 10));
         assert_eq!((all.of(seven, &w1), all.of(eight, &w1)), (Some((2, 10)), Some((5, 0))));
-        let mut new = Telling::new(Arc::clone(&all), w1.clone(), 3);
-        new.tell(seven, (3, 10));
+        let mut new = ProgressReporter::new(Arc::clone(&all), w1.clone(), 3);
+        new.report(seven, (3, 10));
         drop(old);
         assert_eq!((all.of(seven, &w1), all.of(eight, &w1)), (Some((3, 10)), None));
-        new.forget(seven);
+        new.remove(seven);
         assert_eq!((all.of(seven, &w1), all.of(seven, &w2)), (None, Some((9, 10))));
         drop((new, other));
         assert!(all.0.lock().is_empty());

@@ -13,24 +13,24 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::JobTracker;
 use crate::domain::{JobSpec, NodeGroup};
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 use crate::machine::limits::Limits;
 
 /// An idle submitter may send this much time's worth of jobs at once. A single request may be of any size.
 const BURST: Duration = Duration::from_secs(1);
 /// The retry delay for a group that has too many waiting runs. They have been counted again by then.
-const WAITS: Duration = Duration::from_secs(1);
+const GROUP_FULL_RETRY: Duration = Duration::from_secs(1);
 
 /// How often the limits are read and the waiting runs are counted.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
 pub(super) async fn watch(tracker: JobTracker) {
-    let mut beat = tokio::time::interval(LOOK_EVERY);
-    beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            _ = beat.tick() => tracker.look(|machine| tracker.quotas().look(Instant::now(), machine)),
+            _ = ticker.tick() => tracker.with_state(|machine| tracker.quotas().refresh(Instant::now(), machine)),
             () = tracker.stopping().cancelled() => return,
         }
     }
@@ -38,7 +38,7 @@ pub(super) async fn watch(tracker: JobTracker) {
 
 /// The limit that a request exceeded.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Exceeded {
+pub(super) struct QuotaExceeded {
     pub(super) retry_after: Duration,
     /// Names the limit, its value, and the node group or token.
     pub(super) message: String,
@@ -47,47 +47,46 @@ pub(super) struct Exceeded {
 #[derive(Debug, Default)]
 pub(super) struct Quotas {
     /// Whether any limit is set. Most clusters have none, and then nothing is counted.
-    any: AtomicBool,
-    counted: Mutex<Counted>,
+    enabled: AtomicBool,
+    state: Mutex<QuotaState>,
 }
 
 #[derive(Debug, Default)]
-struct Counted {
-    group_a_second: u64,
-    token_a_second: u64,
+struct QuotaState {
+    group_rate: u64,
+    token_rate: u64,
     waiting_max: u64,
     full: BTreeSet<NodeGroup>,
     /// The theoretical arrival time per group and token: when its submissions so far would be complete at the
     /// allowed rate.
-    taken: BTreeMap<Whose, Instant>,
+    charged_until: BTreeMap<QuotaKey, Instant>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Whose {
+enum QuotaKey {
     Group(NodeGroup),
     Token(String),
 }
 
 impl Quotas {
     /// Reloads the limits and determines which groups have too many waiting runs. Called once a second.
-    fn look(&self, now: Instant, machine: &Machine) {
+    fn refresh(&self, now: Instant, machine: &StateMachine) {
         let limits = &machine.tables().meta().limits;
-        let any = is_any(limits);
-        if any || self.any.load(Ordering::Relaxed) {
+        let any = has_any_quota(limits);
+        if any || self.enabled.load(Ordering::Relaxed) {
             let full = match limits.group_waiting_max {
                 0 => BTreeSet::new(),
-                most => {
+                limit => {
                     let waiting = machine.tables().backlogs().into_iter();
-                    waiting.filter(|(_, runs)| *runs >= most).map(|(group, _)| group).collect()
+                    waiting.filter(|(_, runs)| *runs >= limit).map(|(group, _)| group).collect()
                 }
             };
-            let mut counted = self.counted.lock();
-            counted.taken.retain(|_, until| *until > now);
-            (counted.group_a_second, counted.token_a_second) =
-                (limits.group_submits_max, limits.token_submits_max);
-            (counted.waiting_max, counted.full) = (limits.group_waiting_max, full);
+            let mut state = self.state.lock();
+            state.charged_until.retain(|_, until| *until > now);
+            (state.group_rate, state.token_rate) = (limits.group_submits_max, limits.token_submits_max);
+            (state.waiting_max, state.full) = (limits.group_waiting_max, full);
         }
-        self.any.store(any, Ordering::Relaxed);
+        self.enabled.store(any, Ordering::Relaxed);
     }
 
     /// Charges all jobs of a request to the quotas, or none of them. A full group still accepts a job for
@@ -95,73 +94,73 @@ impl Quotas {
     ///
     /// # Errors
     /// Fails if the request would exceed a limit.
-    pub(super) fn take<'a>(
+    pub(super) fn charge<'a>(
         &self,
         now: Instant,
         jobs: impl Iterator<Item = &'a JobSpec> + Clone,
-        is_live: impl Fn(&JobSpec) -> bool,
-    ) -> Result<(), Exceeded> {
-        if !self.any.load(Ordering::Relaxed) {
+        is_active: impl Fn(&JobSpec) -> bool,
+    ) -> Result<(), QuotaExceeded> {
+        if !self.enabled.load(Ordering::Relaxed) {
             return Ok(());
         }
         // `is_active` locks the tables, and `refresh` takes this lock while it holds the tables, so release
         // it first.
         let (waiting_max, full) = {
-            let counted = self.counted.lock();
-            (counted.waiting_max, counted.full.clone())
+            let state = self.state.lock();
+            (state.waiting_max, state.full.clone())
         };
-        if let Some(job) = jobs.clone().find(|job| full.contains(&job.node_group) && !is_live(job)) {
+        if let Some(job) = jobs.clone().find(|job| full.contains(&job.node_group) && !is_active(job)) {
             let message = format!(
                 "node group \"{}\" is full (`group_waiting_max` = {waiting_max} runs); retry when some have started, or \
                  raise the limit with `raftsman cluster limits`",
                 job.node_group
             );
-            return Err(Exceeded { retry_after: WAITS, message });
+            return Err(QuotaExceeded { retry_after: GROUP_FULL_RETRY, message });
         }
-        let counted = &mut *self.counted.lock();
-        let mut wanted = BTreeMap::<Whose, u64>::new();
+        let state = &mut *self.state.lock();
+        let mut wanted = BTreeMap::<QuotaKey, u64>::new();
         for job in jobs {
-            if counted.group_a_second > 0 {
-                *wanted.entry(Whose::Group(job.node_group.clone())).or_default() += 1;
+            if state.group_rate > 0 {
+                *wanted.entry(QuotaKey::Group(job.node_group.clone())).or_default() += 1;
             }
-            if counted.token_a_second > 0 && !job.submitted_by.is_empty() {
-                *wanted.entry(Whose::Token(job.submitted_by.clone())).or_default() += 1;
+            if state.token_rate > 0 && !job.submitted_by.is_empty() {
+                *wanted.entry(QuotaKey::Token(job.submitted_by.clone())).or_default() += 1;
             }
         }
-        let ahead = |whose: &Whose| {
-            counted.taken.get(whose).map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
+        let ahead = |key: &QuotaKey| {
+            state.charged_until.get(key).map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
         };
-        if let Some(whose) = wanted.keys().max_by_key(|whose| ahead(whose))
-            && let Some(excess) = ahead(whose).checked_sub(BURST)
+        if let Some(key) = wanted.keys().max_by_key(|key| ahead(key))
+            && let Some(excess) = ahead(key).checked_sub(BURST)
         {
             let retry_after = excess + Duration::from_millis(1);
-            let (subject, limit, rate) = match whose {
-                Whose::Group(group) => {
-                    (format!("node group \"{group}\""), "group_submits_max", counted.group_a_second)
+            let (subject, limit, rate) = match key {
+                QuotaKey::Group(group) => {
+                    (format!("node group \"{group}\""), "group_submits_max", state.group_rate)
                 }
-                Whose::Token(token) => {
-                    (format!("token \"{token}\""), "token_submits_max", counted.token_a_second)
+                QuotaKey::Token(token) => {
+                    (format!("token \"{token}\""), "token_submits_max", state.token_rate)
                 }
             };
             let message = format!(
                 "{subject} exceeded its rate limit (`{limit}` = {rate} jobs/s); retry after {} ms",
                 retry_after.as_millis()
             );
-            return Err(Exceeded { retry_after, message });
+            return Err(QuotaExceeded { retry_after, message });
         }
-        for (whose, jobs) in wanted {
-            let a_second = match whose {
-                Whose::Group(_) => counted.group_a_second,
-                Whose::Token(_) => counted.token_a_second,
+        for (key, jobs) in wanted {
+            let rate = match key {
+                QuotaKey::Group(_) => state.group_rate,
+                QuotaKey::Token(_) => state.token_rate,
             };
-            let until = counted.taken.entry(whose).or_insert(now);
-            *until = (*until).max(now) + Duration::from_secs(1).mul_f64(jobs as f64 / a_second as f64);
+            let until = state.charged_until.entry(key).or_insert(now);
+            *until = (*until).max(now) + Duration::from_secs(1).mul_f64(jobs as f64 / rate as f64);
         }
         Ok(())
     }
 }
 
-fn is_any(limits: &Limits) -> bool {
+fn has_any_quota(limits: &Limits) -> bool {
     [limits.group_submits_max, limits.token_submits_max, limits.group_waiting_max]
         .iter()
         .any(|limit| *limit > 0)
@@ -182,55 +181,63 @@ mod tests {
         (0..count).map(|_| one()).collect()
     }
 
-    fn quotas(group_a_second: u64, token_a_second: u64, full: &[&str]) -> Quotas {
+    fn quotas(group_rate: u64, token_rate: u64, full: &[&str]) -> Quotas {
         let full = full.iter().map(|name| NodeGroup::new(*name).unwrap()).collect();
-        let counted = Counted { group_a_second, token_a_second, full, ..Counted::default() };
-        Quotas { any: true.into(), counted: Mutex::new(counted) }
+        let state = QuotaState { group_rate, token_rate, full, ..QuotaState::default() };
+        Quotas { enabled: true.into(), state: Mutex::new(state) }
     }
 
     #[test]
-    fn who_submits_too_fast_hears_when_to_come_again_and_then_may() {
+    fn rate_limited_submitter_succeeds_after_retry_delay() {
         let quotas = quotas(100, 0, &[]);
         let begun = Instant::now();
         let mut now = begun;
-        let mut refused = 0;
+        let mut rejected = 0;
         for _ in 0..1000 {
-            if let Err(Exceeded { retry_after: pause, .. }) =
-                quotas.take(now, jobs("trade", "", 1).iter(), |_| false)
+            if let Err(QuotaExceeded { retry_after: pause, .. }) =
+                quotas.charge(now, jobs("trade", "", 1).iter(), |_| false)
             {
-                refused += 1;
+                rejected += 1;
                 now += pause;
-                assert_eq!(quotas.take(now, jobs("trade", "", 1).iter(), |_| false), Ok(()));
+                assert_eq!(quotas.charge(now, jobs("trade", "", 1).iter(), |_| false), Ok(()));
             }
         }
-        assert!(refused > 800, "{refused}");
+        assert!(rejected > 800, "{rejected}");
         let seconds = (now - begun).as_secs_f64();
         assert!((8.8..=9.2).contains(&seconds), "a thousand took {seconds} s");
-        assert_eq!(quotas.take(now, jobs("shop", "", 1).iter(), |_| false), Ok(()), "other groups are not limited");
+        assert_eq!(
+            quotas.charge(now, jobs("shop", "", 1).iter(), |_| false),
+            Ok(()),
+            "other groups are not limited"
+        );
     }
 
     #[test]
     fn the_largest_limit_does_not_hide_the_others() {
-        assert!(!is_any(&Limits::default()));
-        assert!(is_any(&Limits { group_submits_max: u64::MAX, group_waiting_max: 1, ..Limits::default() }));
+        assert!(!has_any_quota(&Limits::default()));
+        assert!(has_any_quota(&Limits {
+            group_submits_max: u64::MAX,
+            group_waiting_max: 1,
+            ..Limits::default()
+        }));
     }
 
     #[test]
-    fn a_large_request_passes_and_is_waited_for_afterwards() {
+    fn large_request_is_accepted_and_delays_later_ones() {
         let quotas = quotas(0, 100, &["full"]);
         let now = Instant::now();
-        assert_eq!(quotas.take(now, jobs("trade", "ann", 1000).iter(), |_| false), Ok(()));
-        let Exceeded { retry_after: pause, message } =
-            quotas.take(now, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
+        assert_eq!(quotas.charge(now, jobs("trade", "ann", 1000).iter(), |_| false), Ok(()));
+        let QuotaExceeded { retry_after: pause, message } =
+            quotas.charge(now, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
         assert!(
             message.starts_with("token \"ann\" exceeded its rate limit (`token_submits_max` = 100"),
             "{message}"
         );
         assert_eq!(pause.as_secs(), 9, "ten seconds were charged, minus one second of burst");
-        assert_eq!(quotas.take(now, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
+        assert_eq!(quotas.charge(now, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
         assert_eq!(
-            quotas.take(now, jobs("full", "bob", 1).iter(), |_| false).unwrap_err().retry_after,
-            WAITS
+            quotas.charge(now, jobs("full", "bob", 1).iter(), |_| false).unwrap_err().retry_after,
+            GROUP_FULL_RETRY
         );
     }
 }

@@ -10,7 +10,7 @@ use crate::domain::{
     BizLogLine, ExecutionId, Identity, Kind, Millis, NodeGroup, Outcome, RunId, SessionId, Timestamp,
 };
 use crate::machine::command::FeedbackFailure;
-use crate::machine::reply::{CompleteAnswer, Push};
+use crate::machine::reply::{CompleteReply, Push};
 use crate::machine::row::FeedbackRow;
 use crate::machine::stats::TrackerStats;
 
@@ -31,7 +31,7 @@ pub struct Hello {
     pub kinds: BTreeSet<Kind>,
     pub running: BTreeSet<ExecutionId>,
     /// The executions whose results have not been acknowledged yet.
-    pub owed: BTreeSet<ExecutionId>,
+    pub unacknowledged: BTreeSet<ExecutionId>,
     /// The TaskTracker accepts no pushes and only delivers its unacknowledged results.
     pub draining: bool,
     /// The sequence number of this stream within the process, or 0 if the TaskTracker did not send one.
@@ -51,7 +51,7 @@ pub enum FromTracker {
         executions: Vec<ExecutionId>,
         began: bool,
     },
-    BizLogs(Vec<Lines>),
+    BizLogs(Vec<LogLines>),
     /// The TaskTracker is alive and is running these executions.
     Heartbeat {
         sequence: u64,
@@ -92,7 +92,7 @@ pub struct ExecutionResult {
 
 /// Consecutive log lines of one execution. `first` is the number of the first line.
 #[derive(Clone, Debug)]
-pub struct Lines {
+pub struct LogLines {
     pub execution: ExecutionId,
     pub first: u64,
     pub lines: Vec<BizLogLine>,
@@ -105,14 +105,14 @@ pub enum ToTracker {
         session: SessionId,
         term: u64,
     },
-    Refused(Refused),
+    Rejected(SessionRejection),
     Push {
         term: u64,
         pushes: Vec<Push>,
     },
     /// Acknowledges a heartbeat. A majority confirmed the leadership after the heartbeat arrived.
     HeartbeatAck(u64),
-    CompletedAck(Vec<(ExecutionId, CompleteAnswer)>),
+    CompletedAck(Vec<(ExecutionId, CompleteReply)>),
     BizLogsAck(Vec<(ExecutionId, u64)>),
     /// Samples up to this number are committed.
     SamplesAck(u64),
@@ -134,7 +134,7 @@ pub enum ToTracker {
 
 /// The reason why the leader rejects or closes a session stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum SessionRejection {
     /// Another live process has this identity.
     IdentityInUse,
     /// Another stream of the same process carries the session.
@@ -151,7 +151,7 @@ pub type ClientOutbox = mpsc::Sender<ToClient>;
 #[derive(Clone, Debug)]
 pub enum FromClient {
     /// The handler succeeded for these runs.
-    Heard(Vec<RunId>),
+    Acknowledged(Vec<RunId>),
     /// The handler failed for these runs.
     Failed(Vec<FeedbackFailure>),
 }

@@ -29,23 +29,23 @@ impl fmt::Debug for TokenText {
 
 impl TokenText {
     /// Generates a token with a random id and a 256-bit random secret.
-    pub fn draw() -> TokenText {
-        let drawn: [u8; ID_LENGTH] = tls::random();
-        let id: String = drawn.iter().map(|byte| char::from(ID_CHARS[usize::from(byte % 32)])).collect();
-        TokenText::named(TokenId::new(id).expect("8 printable characters"))
+    pub fn generate() -> TokenText {
+        let random: [u8; ID_LENGTH] = tls::random();
+        let id: String = random.iter().map(|byte| char::from(ID_CHARS[usize::from(byte % 32)])).collect();
+        TokenText::generate_with_id(TokenId::new(id).expect("8 printable characters"))
     }
 
     /// Generates a token with the given id and a 256-bit random secret.
-    pub fn named(id: TokenId) -> TokenText {
-        let drawn: [u8; 32] = tls::random();
-        TokenText { id, secret: drawn.iter().map(|byte| format!("{byte:02x}")).collect() }
+    pub fn generate_with_id(id: TokenId) -> TokenText {
+        let random: [u8; 32] = tls::random();
+        TokenText { id, secret: random.iter().map(|byte| format!("{byte:02x}")).collect() }
     }
 
     pub fn parse(text: &str) -> Option<TokenText> {
         let (id, secret) = text.trim().strip_prefix(PREFIX)?.split_once('_')?;
-        let right =
+        let is_valid =
             !id.is_empty() && secret.len() == 64 && secret.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let id = TokenId::new(id).ok().filter(|_| right)?;
+        let id = TokenId::new(id).ok().filter(|_| is_valid)?;
         Some(TokenText { id, secret: secret.to_ascii_lowercase() })
     }
 
@@ -61,7 +61,7 @@ impl TokenText {
     }
 
     /// Returns whether the secret has this hash, comparing in constant time.
-    pub fn is(&self, hash: &SecretHash) -> bool {
+    pub fn matches(&self, hash: &SecretHash) -> bool {
         self.hash().iter().zip(hash).fold(0, |differs, (here, there)| differs | (here ^ there)) == 0
     }
 }
@@ -71,10 +71,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_drawn_is_read_back_and_known_by_its_hash() {
-        let (one, two) = (TokenText::draw(), TokenText::draw());
+    fn generated_token_round_trips_and_matches_its_hash() {
+        let (one, two) = (TokenText::generate(), TokenText::generate());
         assert_eq!(TokenText::parse(&format!(" {}\n", one.reveal())).as_ref(), Some(&one));
-        assert!(one.is(&one.hash()) && !two.is(&one.hash()));
+        assert!(one.matches(&one.hash()) && !two.matches(&one.hash()));
         assert!(!format!("{one:?}").contains(&one.secret));
         for wrong in ["", "rft_", "rft_a", "rft_a_b", "rft__", &one.reveal()[1..], &one.reveal()[..70]] {
             assert_eq!(TokenText::parse(wrong), None, "{wrong}");

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::JobTracker;
-use super::access::{OWN, Stranger};
+use super::access::{ADMIN_TOKEN_ID, AuthError};
 use crate::domain::TokenId;
 use crate::machine::token::SecretHash;
 
@@ -27,12 +27,12 @@ pub(super) enum Credential {
 
 /// The validity of the credential that a call was authenticated with.
 #[derive(Clone, Debug)]
-pub struct Validity {
+pub struct CredentialValidity {
     credential: Credential,
     ended: CancellationToken,
 }
 
-impl Validity {
+impl CredentialValidity {
     /// Cancelled shortly after this node learns that the credential has ended.
     pub fn ended(&self) -> &CancellationToken {
         &self.ended
@@ -43,35 +43,37 @@ impl Validity {
     ///
     /// # Errors
     /// Fails if the credential was revoked or has expired.
-    pub fn check(&self, tracker: &JobTracker) -> Result<(), Stranger> {
+    pub fn check(&self, tracker: &JobTracker) -> Result<(), AuthError> {
         self.credential.check(tracker)?;
         if self.ended.is_cancelled() { Err(self.credential.unknown()) } else { Ok(()) }
     }
 }
 
 impl Credential {
-    fn check(&self, tracker: &JobTracker) -> Result<(), Stranger> {
+    fn check(&self, tracker: &JobTracker) -> Result<(), AuthError> {
         match self {
             Credential::Token(id) => {
                 match tracker
-                    .look(|machine| machine.tables().indexes().token(id).map(|row| row.token.expires))
+                    .with_state(|machine| machine.tables().indexes().token(id).map(|row| row.token.expires))
                 {
                     None => Err(self.unknown()),
-                    Some(Some(expires)) if expires <= tracker.now() => Err(Stranger::Expired(id.clone())),
+                    Some(Some(expires)) if expires <= tracker.now() => Err(AuthError::Expired(id.clone())),
                     Some(_) => Ok(()),
                 }
             }
             Credential::MemberSecret(hash) => {
-                let known = tracker.callers().member_secrets.find(|known| known == hash);
+                let known = tracker.auth().member_secrets.find(|known| known == hash);
                 known.map(drop).ok_or_else(|| self.unknown())
             }
         }
     }
 
-    fn unknown(&self) -> Stranger {
-        Stranger::Unknown(match self {
+    fn unknown(&self) -> AuthError {
+        AuthError::Unknown(match self {
             Credential::Token(id) => id.clone(),
-            Credential::MemberSecret(_) => TokenId::new(OWN).expect("the id is short and printable"),
+            Credential::MemberSecret(_) => {
+                TokenId::new(ADMIN_TOKEN_ID).expect("the id is short and printable")
+            }
         })
     }
 }
@@ -81,9 +83,9 @@ impl Credential {
 pub(super) struct UsedCredentials(Mutex<BTreeMap<Credential, CancellationToken>>);
 
 impl UsedCredentials {
-    pub(super) fn track(&self, credential: Credential) -> Validity {
+    pub(super) fn track(&self, credential: Credential) -> CredentialValidity {
         let ended = self.0.lock().entry(credential.clone()).or_default().clone();
-        Validity { credential, ended }
+        CredentialValidity { credential, ended }
     }
 
     pub(super) fn has_member_secret(&self) -> bool {
@@ -94,7 +96,7 @@ impl UsedCredentials {
 
 /// Ends the calls of revoked and expired credentials, until the node stops.
 pub(super) async fn end_invalid_credentials(tracker: JobTracker) {
-    let used = &tracker.callers().used.0;
+    let used = &tracker.auth().used.0;
     while tracker.stopping().run_until_cancelled(tokio::time::sleep(CHECK_EVERY)).await.is_some() {
         // Copied, so that new calls do not wait for the state machine's lock behind this one.
         let credentials: Vec<Credential> = used.lock().keys().cloned().collect();

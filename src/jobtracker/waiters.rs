@@ -26,39 +26,39 @@ struct Waiting {
 
 /// A registered wait for a job. Dropping it removes the registration.
 #[derive(Debug)]
-pub struct JobMoves {
+pub struct JobWatcher {
     waiters: Arc<Waiters>,
     job: JobId,
     number: u64,
-    moved: oneshot::Receiver<()>,
+    changed: oneshot::Receiver<()>,
 }
 
-impl JobMoves {
+impl JobWatcher {
     /// Resolves once the job or one of its runs has ended since this watcher was created.
-    pub async fn moved(&mut self) {
+    pub async fn changed(&mut self) {
         // The sender is dropped only after it has sent.
-        let _ = (&mut self.moved).await;
+        let _ = (&mut self.changed).await;
     }
 }
 
-impl Drop for JobMoves {
+impl Drop for JobWatcher {
     fn drop(&mut self) {
-        self.waiters.forget(self.job, self.number);
+        self.waiters.remove(self.job, self.number);
     }
 }
 
 impl Waiters {
-    pub(super) fn watch(self: &Arc<Waiters>, job: JobId) -> JobMoves {
-        let (sender, moved) = oneshot::channel();
+    pub(super) fn watch(self: &Arc<Waiters>, job: JobId) -> JobWatcher {
+        let (sender, changed) = oneshot::channel();
         let mut waiting = self.waiting.lock();
         let number = waiting.next_number;
         waiting.next_number += 1;
         waiting.jobs.entry(job).or_default().insert(number, sender);
         self.count.store(waiting.jobs.len(), Ordering::Release);
-        JobMoves { waiters: Arc::clone(self), job, number, moved }
+        JobWatcher { waiters: Arc::clone(self), job, number, changed }
     }
 
-    fn forget(&self, job: JobId, number: u64) {
+    fn remove(&self, job: JobId, number: u64) {
         let mut waiting = self.waiting.lock();
         if let Some(of_job) = waiting.jobs.get_mut(&job) {
             of_job.remove(&number);
@@ -94,7 +94,7 @@ mod tests {
     use crate::domain::RunId;
 
     #[test]
-    fn a_wait_is_woken_by_its_own_job_and_leaves_nothing_behind() {
+    fn watcher_wakes_only_for_its_job_and_is_removed_on_drop() {
         let waiters = Arc::new(Waiters::default());
         let ended = |job: u64| Applied {
             index: 1,
@@ -103,9 +103,9 @@ mod tests {
         };
         let (mut first, second) = (waiters.watch(JobId::from_u64(7)), waiters.watch(JobId::from_u64(7)));
         waiters.applied(&ended(8));
-        assert!(first.moved().now_or_never().is_none());
+        assert!(first.changed().now_or_never().is_none());
         waiters.applied(&ended(7));
-        assert!(first.moved().now_or_never().is_some());
+        assert!(first.changed().now_or_never().is_some());
         drop((first, second));
         drop(waiters.watch(JobId::from_u64(9)));
         assert!(waiters.waiting.lock().jobs.is_empty(), "dropped watchers must be removed");

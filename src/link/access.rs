@@ -31,8 +31,8 @@ impl Access {
     /// Sets the TLS mode. By default, TLS is required if an address starts with `https://` or a TLS file is
     /// set, and off otherwise.
     #[must_use]
-    pub fn tls(mut self, mode: Mode) -> Access {
-        self.tls = Some(mode);
+    pub fn tls(mut self, parse_tls_mode: Mode) -> Access {
+        self.tls = Some(parse_tls_mode);
         self
     }
 
@@ -53,14 +53,14 @@ impl Access {
     /// Sets the file that contains the API token. The file is read again for each new connection.
     #[must_use]
     pub fn token_file(mut self, path: impl Into<PathBuf>) -> Access {
-        self.token = Token::In(path.into());
+        self.token = Token::File(path.into());
         self
     }
 
     /// Sets the API token.
     #[must_use]
     pub fn token(mut self, token: impl Into<String>) -> Access {
-        self.token = Token::Is(token.into());
+        self.token = Token::Value(token.into());
         self
     }
 
@@ -69,7 +69,9 @@ impl Access {
         let file = |name: &str| given(name).map(PathBuf::from);
         let mode = match given("RAFTSMAN_TLS") {
             None => None,
-            Some(word) => Some(mode(&word).map_err(|problem| FieldError::new("RAFTSMAN_TLS", problem))?),
+            Some(name) => {
+                Some(parse_tls_mode(&name).map_err(|problem| FieldError::new("RAFTSMAN_TLS", problem))?)
+            }
         };
         let Files { ca, cert, key } = self.files;
         let (cert, key) = if cert.is_some() || key.is_some() {
@@ -80,24 +82,24 @@ impl Access {
         let ca = ca.or_else(|| file("RAFTSMAN_CA_FILE"));
         let token = match self.token {
             Token::None => file("RAFTSMAN_TOKEN_FILE")
-                .map(Token::In)
-                .or_else(|| given("RAFTSMAN_TOKEN").map(Token::Is))
+                .map(Token::File)
+                .or_else(|| given("RAFTSMAN_TOKEN").map(Token::Value))
                 .unwrap_or_default(),
-            told => told,
+            explicit => explicit,
         };
         Ok(Access { tls: self.tls.or(mode), files: Files { ca, cert, key }, token })
     }
 
     /// Resolves the options into a dialer and a token. `https` is whether any address starts with `https://`.
-    pub(crate) fn ready(self, https: bool) -> Result<(Dialer, Token), FieldError> {
+    pub(crate) fn resolve(self, https: bool) -> Result<(Dialer, Token), FieldError> {
         let Access { tls, files, token } = self.or_environment()?;
         let wanted = https || files != Files::default();
-        let mode = tls.unwrap_or(if wanted { Mode::Require } else { Mode::Off });
-        if https && matches!(mode, Mode::Off | Mode::Allow) {
+        let parse_tls_mode = tls.unwrap_or(if wanted { Mode::Require } else { Mode::Off });
+        if https && matches!(parse_tls_mode, Mode::Off | Mode::Allow) {
             return Err(FieldError::new("tls", "is off although an address begins with https://"));
         }
         let is_secret = !matches!(token, Token::None);
-        let dialer = Dialer::of(mode, &files, is_secret);
+        let dialer = Dialer::of(parse_tls_mode, &files, is_secret);
         dialer.map(|dialer| (dialer, token)).map_err(|error| FieldError::new("tls", error.to_string()))
     }
 }
@@ -110,15 +112,15 @@ const SCHEME: &[u8] = b"Bearer ";
 pub(crate) enum Token {
     #[default]
     None,
-    Is(String),
-    In(PathBuf),
+    Value(String),
+    File(PathBuf),
 }
 
 impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Token::None => "none",
-            Token::Is(_) | Token::In(_) => "***",
+            Token::Value(_) | Token::File(_) => "***",
         })
     }
 }
@@ -128,15 +130,14 @@ impl Token {
     ///
     /// # Errors
     /// If the file cannot be read, or the token is not a valid header value.
-    pub(crate) fn bearer(&self) -> Result<Bearer, TokenProblem> {
+    pub(crate) fn bearer(&self) -> Result<Bearer, TokenError> {
         let text = match self {
             Token::None => return Ok(Bearer(None)),
-            Token::Is(text) => text.clone(),
-            Token::In(path) => std::fs::read_to_string(path).map_err(|error| unreadable(path, &error))?,
+            Token::Value(text) => text.clone(),
+            Token::File(path) => std::fs::read_to_string(path).map_err(|error| unreadable(path, &error))?,
         };
         let shown = format!("Bearer {}", text.trim()).parse::<AsciiMetadataValue>();
-        let mut shown =
-            shown.map_err(|_| TokenProblem("the token contains invalid characters".into()))?;
+        let mut shown = shown.map_err(|_| TokenError("the token contains invalid characters".into()))?;
         shown.set_sensitive(true);
         Ok(Bearer(Some(shown)))
     }
@@ -145,7 +146,7 @@ impl Token {
 impl Token {
     /// Returns whether an `authorization` header carries this token. If no token is configured, every header
     /// matches.
-    pub(crate) fn is_shown_by(&self, authorization: Option<&[u8]>) -> bool {
+    pub(crate) fn matches_header(&self, authorization: Option<&[u8]>) -> bool {
         let Ok(Bearer(own)) = self.bearer() else { return false };
         let Some(own) = own else { return true };
         let shown = authorization.unwrap_or_default().split_at_checked(SCHEME.len());
@@ -157,18 +158,18 @@ impl Token {
     }
 }
 
-fn unreadable(token_file: &Path, error: &std::io::Error) -> TokenProblem {
+fn unreadable(token_file: &Path, error: &std::io::Error) -> TokenError {
     let name = token_file.to_string_lossy();
     let shown = redact_tokens(&name);
     let hint =
         if shown == name { "" } else { "; this is a token, not a file name: set it in RAFTSMAN_TOKEN" };
-    TokenProblem(format!("cannot read the token file {shown}: {error}{hint}"))
+    TokenError(format!("cannot read the token file {shown}: {error}{hint}"))
 }
 
 /// The reason why the token could not be loaded.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct TokenProblem(String);
+pub(crate) struct TokenError(String);
 
 /// An interceptor that adds the bearer token to each call.
 #[derive(Clone, Debug)]
@@ -187,11 +188,11 @@ impl Interceptor for Bearer {
 ///
 /// # Errors
 /// A lower-case sentence fragment that lists the valid values.
-pub fn mode(word: &str) -> Result<Mode, String> {
-    match word {
+pub fn parse_tls_mode(name: &str) -> Result<Mode, String> {
+    match name {
         "off" => Ok(Mode::Off),
         "prefer" => Ok(Mode::Prefer),
         "require" => Ok(Mode::Require),
-        _ => Err(format!("is {word:?}; use off, prefer or require")),
+        _ => Err(format!("is {name:?}; use off, prefer or require")),
     }
 }

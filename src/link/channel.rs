@@ -7,7 +7,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::access::Bearer;
-use super::{Address, Way};
+use super::{Address, ConnectConfig};
 use crate::tls::Connector;
 use crate::wire::FRAME_BYTES;
 
@@ -25,16 +25,19 @@ const WINDOW_BYTES: u32 = 4 << 20;
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
 /// A gRPC channel that adds the caller's token to each call.
-pub type Line = InterceptedService<Channel, Bearer>;
+pub type GrpcChannel = InterceptedService<Channel, Bearer>;
 
 /// Connects to the JobTracker at `address`.
 ///
 /// # Errors
 /// If the JobTracker does not accept the connection within a second, or the token cannot be loaded.
-pub(super) async fn connect(way: &Way, address: &Address) -> Result<Line, StdError> {
-    let bearer = way.token.bearer()?;
-    let connector =
-        Connector { dialer: way.dialer.clone(), address: address.as_str().into(), within: CONNECT_TIMEOUT };
+pub(super) async fn connect(config: &ConnectConfig, address: &Address) -> Result<GrpcChannel, StdError> {
+    let bearer = config.token.bearer()?;
+    let connector = Connector {
+        dialer: config.dialer.clone(),
+        address: address.as_str().into(),
+        within: CONNECT_TIMEOUT,
+    };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)

@@ -29,8 +29,8 @@ const COMPACT_BYTES_MIN: u64 = 1 << 20;
 const COMPACT_FACTOR: u64 = 4;
 const FILE: &str = "failstore.log";
 const TAG_PUT: u8 = 1;
-const TAG_FORGET: u8 = 2;
-const TAG_FORGET_THROUGH: u8 = 3;
+const TAG_REMOVE: u8 = 2;
+const TAG_REMOVE_THROUGH: u8 = 3;
 
 /// Why the FailStore cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -39,8 +39,10 @@ pub enum FailStoreError {
     Io { path: PathBuf, source: io::Error },
     #[error("{0} is in use by another process; give each node its own directory")]
     InUse(PathBuf),
-    #[error("record {number} in {path} was written by another version; use that version, or another \
-     directory")]
+    #[error(
+        "record {number} in {path} was written by another version; use that version, or another \
+     directory"
+    )]
     Foreign { path: PathBuf, number: u64 },
     #[error("{path} contains the invalid identity {found:?}; remove the file to generate a new one")]
     BadIdentity { path: PathBuf, found: String },
@@ -85,23 +87,23 @@ impl FailStore {
     /// # Errors
     /// If the directory cannot be used or another process is using it. A torn tail is not an error.
     pub fn open(directory: &Path, bytes_max: usize) -> Result<FailStore, FailStoreError> {
-        private::create_directory(directory).map_err(at(directory))?;
+        private::create_directory(directory).map_err(io_error_at(directory))?;
         let path = directory.join("lock");
-        let lock = DirectoryLock::take(&path).map_err(at(&path))?;
+        let lock = DirectoryLock::take(&path).map_err(io_error_at(&path))?;
         let lock = lock.ok_or_else(|| FailStoreError::InUse(directory.to_owned()))?;
         let path = directory.join(FILE);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let mut file = private::open(&mut options, &path).map_err(at(&path))?;
+        let mut file = private::open(&mut options, &path).map_err(io_error_at(&path))?;
         // A crash during a rewrite leaves a copy of the records, which an older release made readable for all users.
         let _absent = fs::remove_file(path.with_extension("new"));
         sync_directory(&path)?;
         let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes).map_err(at(&path))?;
-        let (live, whole) = replay(&bytes);
-        file.set_len(whole).and_then(|()| file.seek(SeekFrom::Start(whole))).map_err(at(&path))?;
+        file.read_to_end(&mut bytes).map_err(io_error_at(&path))?;
+        let (live, valid) = replay(&bytes);
+        file.set_len(valid).and_then(|()| file.seek(SeekFrom::Start(valid))).map_err(io_error_at(&path))?;
         let live_bytes = live.values().map(Bytes::len).sum();
-        let segment = Segment { path, file, bytes: whole, unsynced: false, broken: false, _lock: lock };
+        let segment = Segment { path, file, bytes: valid, unsynced: false, broken: false, _lock: lock };
         Ok(FailStore { live, live_bytes, bytes_max, file: Some(segment) })
     }
 
@@ -110,9 +112,9 @@ impl FailStore {
     ///
     /// # Errors
     /// If the directory has no store or cannot be read.
-    pub fn look(directory: &Path) -> Result<BTreeMap<u64, Bytes>, FailStoreError> {
+    pub fn read_records(directory: &Path) -> Result<BTreeMap<u64, Bytes>, FailStoreError> {
         let path = directory.join(FILE);
-        let bytes = fs::read(&path).map_err(at(&path))?;
+        let bytes = fs::read(&path).map_err(io_error_at(&path))?;
         Ok(replay(&bytes).0)
     }
 
@@ -163,12 +165,12 @@ impl FailStore {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn forget(&mut self, numbers: impl IntoIterator<Item = u64>) -> Result<(), FailStoreError> {
+    pub fn remove(&mut self, numbers: impl IntoIterator<Item = u64>) -> Result<(), FailStoreError> {
         let mut frames = Vec::new();
         for number in numbers {
             if let Some(record) = self.live.remove(&number) {
                 self.live_bytes -= record.len();
-                frame(&mut frames, TAG_FORGET, number, &[]);
+                frame(&mut frames, TAG_REMOVE, number, &[]);
             }
         }
         if frames.is_empty() {
@@ -182,15 +184,15 @@ impl FailStore {
     ///
     /// # Errors
     /// If the file cannot be written.
-    pub fn forget_through(&mut self, number: u64) -> Result<(), FailStoreError> {
+    pub fn remove_through(&mut self, number: u64) -> Result<(), FailStoreError> {
         let later = number.checked_add(1).map(|next| self.live.split_off(&next)).unwrap_or_default();
-        let gone = std::mem::replace(&mut self.live, later);
-        if gone.is_empty() {
+        let removed = std::mem::replace(&mut self.live, later);
+        if removed.is_empty() {
             return Ok(());
         }
-        self.live_bytes -= gone.values().map(Bytes::len).sum::<usize>();
+        self.live_bytes -= removed.values().map(Bytes::len).sum::<usize>();
         let mut frames = Vec::new();
-        frame(&mut frames, TAG_FORGET_THROUGH, number, &[]);
+        frame(&mut frames, TAG_REMOVE_THROUGH, number, &[]);
         self.append(&frames)?;
         self.compact()
     }
@@ -203,7 +205,7 @@ impl FailStore {
     pub fn sync(&mut self) -> Result<(), FailStoreError> {
         let Some(segment) = self.file.as_mut().filter(|segment| segment.unsynced) else { return Ok(()) };
         segment.unsynced = false;
-        segment.file.sync_data().map_err(at(&segment.path))
+        segment.file.sync_data().map_err(io_error_at(&segment.path))
     }
 
     /// Returns a second handle to the file, for syncing it on another thread. `None` if there were no writes
@@ -237,9 +239,9 @@ impl FailStore {
         let Some(segment) = &mut self.file else { return Ok(()) };
         let frames = frames(&self.live);
         let new = segment.path.with_extension("new");
-        let mut file = private::create(&new).map_err(at(&new))?;
-        file.write_all(&frames).and_then(|()| file.sync_data()).map_err(at(&new))?;
-        fs::rename(&new, &segment.path).map_err(at(&segment.path))?;
+        let mut file = private::create(&new).map_err(io_error_at(&new))?;
+        file.write_all(&frames).and_then(|()| file.sync_data()).map_err(io_error_at(&new))?;
+        fs::rename(&new, &segment.path).map_err(io_error_at(&segment.path))?;
         // Switch to the new file before anything else can fail, because writes to the old one would be lost.
         (segment.file, segment.bytes) = (file, frames.len() as u64);
         (segment.unsynced, segment.broken) = (true, false);
@@ -256,7 +258,7 @@ impl Segment {
             // A torn record would hide all later ones. If the truncation fails too, the rewrite still repairs
             // the file.
             let _ = self.file.set_len(self.bytes).and_then(|()| self.file.seek(SeekFrom::Start(self.bytes)));
-            return Err(at(&self.path)(error));
+            return Err(io_error_at(&self.path)(error));
         }
         self.bytes += frames.len() as u64;
         self.unsynced = true;
@@ -267,30 +269,32 @@ impl Segment {
 /// Syncs the parent directory of `path`, which makes the file's directory entry durable.
 fn sync_directory(path: &Path) -> Result<(), FailStoreError> {
     let directory = path.parent().expect("the path is inside the store's directory");
-    File::open(directory).and_then(|directory| directory.sync_all()).map_err(at(directory))
+    File::open(directory).and_then(|directory| directory.sync_all()).map_err(io_error_at(directory))
 }
 
 /// Returns the identity stored in `directory`. On first use, stores and returns the result of `fresh`.
 ///
 /// # Errors
 /// If the directory cannot be used or the stored identity is invalid.
-pub fn identity(directory: &Path, fresh: impl FnOnce() -> Identity) -> Result<Identity, FailStoreError> {
-    private::create_directory(directory).map_err(at(directory))?;
+pub fn load_identity(directory: &Path, fresh: impl FnOnce() -> Identity) -> Result<Identity, FailStoreError> {
+    private::create_directory(directory).map_err(io_error_at(directory))?;
     let path = directory.join("identity");
     match fs::read_to_string(&path) {
         Ok(text) => Identity::new(text.trim()).map_err(|_| FailStoreError::BadIdentity { path, found: text }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let identity = fresh();
-            let mut file = private::create(&path).map_err(at(&path))?;
-            file.write_all(identity.as_str().as_bytes()).and_then(|()| file.sync_all()).map_err(at(&path))?;
+            let load_identity = fresh();
+            let mut file = private::create(&path).map_err(io_error_at(&path))?;
+            file.write_all(load_identity.as_str().as_bytes())
+                .and_then(|()| file.sync_all())
+                .map_err(io_error_at(&path))?;
             sync_directory(&path)?;
-            Ok(identity)
+            Ok(load_identity)
         }
         Err(source) => Err(FailStoreError::Io { path, source }),
     }
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> FailStoreError {
+fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> FailStoreError {
     let path = path.to_owned();
     |source| FailStoreError::Io { path, source }
 }
@@ -323,7 +327,7 @@ pub(super) fn replay(bytes: &[u8]) -> (BTreeMap<u64, Bytes>, u64) {
     while let Some((tag, number, record, after)) = read_frame(rest) {
         match tag {
             TAG_PUT => drop(live.insert(number, Bytes::copy_from_slice(record))),
-            TAG_FORGET => drop(live.remove(&number)),
+            TAG_REMOVE => drop(live.remove(&number)),
             _ => live = number.checked_add(1).map(|next| live.split_off(&next)).unwrap_or_default(),
         }
         rest = after;
@@ -344,7 +348,7 @@ fn read_frame(bytes: &[u8]) -> Option<(u8, u64, &[u8], &[u8])> {
     }
     let (tag, number) = covered.split_first()?;
     let (number, record) = number.split_first_chunk::<8>()?;
-    let known = [TAG_PUT, TAG_FORGET, TAG_FORGET_THROUGH].contains(tag);
+    let known = [TAG_PUT, TAG_REMOVE, TAG_REMOVE_THROUGH].contains(tag);
     known.then_some((*tag, u64::from_le_bytes(*number), record, &rest[length + 9..]))
 }
 
@@ -363,11 +367,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_put_and_not_forgotten_is_there_after_a_restart_in_order() {
+    fn live_records_survive_a_restart_in_order() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = FailStore::open(directory.path(), MIB).unwrap();
         store.put([5, 3, 9, 1].map(record).to_vec()).unwrap();
-        store.forget([3]).unwrap();
+        store.remove([3]).unwrap();
         drop(store);
         let store = FailStore::open(directory.path(), MIB).unwrap();
         assert_eq!(numbers(&store), [1, 5, 9]);
@@ -375,27 +379,27 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_together_is_gone_together_wherever_the_tail_is_torn() {
+    fn remove_through_is_atomic_wherever_the_tail_is_torn() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = FailStore::open(directory.path(), MIB).unwrap();
         store.put([1, 2, 3, 7, 9].map(record).to_vec()).unwrap();
         let before = store.file.as_ref().unwrap().bytes;
-        store.forget_through(7).unwrap();
-        store.forget_through(8).unwrap();
+        store.remove_through(7).unwrap();
+        store.remove_through(8).unwrap();
         assert_eq!((numbers(&store), store.bytes()), (vec![9], record(9).1.len()));
         drop(store);
         assert_eq!(numbers(&FailStore::open(directory.path(), MIB).unwrap()), [9]);
         let path = directory.path().join(FILE);
-        let whole = fs::read(&path).unwrap();
-        for length in before..whole.len() as u64 {
-            fs::write(&path, &whole[..usize::try_from(length).unwrap()]).unwrap();
-            let live: Vec<u64> = FailStore::look(directory.path()).unwrap().into_keys().collect();
+        let valid = fs::read(&path).unwrap();
+        for length in before..valid.len() as u64 {
+            fs::write(&path, &valid[..usize::try_from(length).unwrap()]).unwrap();
+            let live: Vec<u64> = FailStore::read_records(directory.path()).unwrap().into_keys().collect();
             assert_eq!(live, [1, 2, 3, 7, 9], "cut at {length}");
         }
     }
 
     #[test]
-    fn a_tail_torn_at_any_byte_costs_only_the_torn_record() {
+    fn torn_tail_loses_only_the_torn_record() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = FailStore::open(directory.path(), MIB).unwrap();
         let mut ends = vec![0];
@@ -405,9 +409,9 @@ mod tests {
         }
         drop(store);
         let path = directory.path().join(FILE);
-        let whole = fs::read(&path).unwrap();
-        for length in 0..=whole.len() {
-            fs::write(&path, &whole[..length]).unwrap();
+        let valid = fs::read(&path).unwrap();
+        for length in 0..=valid.len() {
+            fs::write(&path, &valid[..length]).unwrap();
             let mut store = FailStore::open(directory.path(), MIB).unwrap();
             let survived = ends.iter().filter(|end| **end > 0 && **end <= length as u64).count() as u64;
             assert_eq!(numbers(&store), (0..survived).collect::<Vec<_>>(), "cut at {length}");
@@ -429,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_write_costs_nothing_that_is_written_after_it() {
+    fn failed_write_does_not_lose_later_writes() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = FailStore::open(directory.path(), MIB).unwrap();
         store.put(vec![record(1), record(2)]).unwrap();
@@ -443,26 +447,26 @@ mod tests {
         assert_eq!(numbers(&store), [1, 2, 3], "the record is still in memory");
         // The disk has free space again.
         store.put(vec![record(4)]).unwrap();
-        store.forget([1]).unwrap();
+        store.remove([1]).unwrap();
         drop(store);
         assert!(path.exists());
         assert_eq!(numbers(&FailStore::open(directory.path(), MIB).unwrap()), [2, 3, 4]);
     }
 
     #[test]
-    fn what_could_not_be_forgotten_on_disk_is_gone_after_the_next_write() {
+    fn failed_removal_is_persisted_by_the_next_write() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = FailStore::open(directory.path(), MIB).unwrap();
         store.put(vec![record(1), record(2)]).unwrap();
         let _file = unwritable(&mut store);
-        store.forget([1]).expect_err("the disk is full");
+        store.remove([1]).expect_err("the disk is full");
         store.put(vec![record(3)]).unwrap();
         drop(store);
         assert_eq!(numbers(&FailStore::open(directory.path(), MIB).unwrap()), [2, 3]);
     }
 
     #[test]
-    fn a_flipped_bit_anywhere_never_makes_up_a_record() {
+    fn flipped_bit_never_yields_a_false_record() {
         let mut bytes = Vec::new();
         (0..3).for_each(|n| frame(&mut bytes, TAG_PUT, n, format!("record {n}").as_bytes()));
         for bit in 0..bytes.len() * 8 {
@@ -476,24 +480,24 @@ mod tests {
     }
 
     #[test]
-    fn it_is_bounded_and_what_is_kept_stays() {
+    fn full_store_rejects_new_records_and_keeps_old_ones() {
         let mut store = FailStore::in_memory(20);
         store.put(vec![record(1), record(2)]).unwrap();
         let full = store.put(vec![record(3)]).expect_err("the record exceeds the limit");
         assert!(matches!(full, FailStoreError::Full { bytes: 16, bytes_max: 20 }), "{full}");
-        store.forget([1]).unwrap();
+        store.remove([1]).unwrap();
         store.put(vec![record(3)]).unwrap();
         assert_eq!(numbers(&store), [2, 3]);
     }
 
     #[test]
-    fn the_file_does_not_grow_for_ever() {
+    fn compaction_bounds_the_file_size() {
         let directory = tempfile::tempdir().unwrap();
         let mut store = FailStore::open(directory.path(), 8 * MIB).unwrap();
         store.put(vec![record(0)]).unwrap();
         for n in 1..200 {
             store.put(vec![(n, Bytes::from(vec![7; 64 << 10]))]).unwrap();
-            store.forget([n]).unwrap();
+            store.remove([n]).unwrap();
         }
         store.sync().unwrap();
         assert!(fs::metadata(directory.path().join("failstore.log")).unwrap().len() < 2 * MIB as u64);
@@ -502,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_process_is_refused() {
+    fn second_process_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let _first = FailStore::open(directory.path(), MIB).unwrap();
         assert!(matches!(FailStore::open(directory.path(), MIB), Err(FailStoreError::InUse(_))));
@@ -512,9 +516,12 @@ mod tests {
     fn an_identity_stays_the_same_after_a_restart() {
         let directory = tempfile::tempdir().unwrap();
         let name = |text: &'static str| move || Identity::new(text).unwrap();
-        assert_eq!(identity(directory.path(), name("w1")).unwrap().as_str(), "w1");
-        assert_eq!(identity(directory.path(), name("w2")).unwrap().as_str(), "w1");
+        assert_eq!(load_identity(directory.path(), name("w1")).unwrap().as_str(), "w1");
+        assert_eq!(load_identity(directory.path(), name("w2")).unwrap().as_str(), "w1");
         fs::write(directory.path().join("identity"), "\u{1}").unwrap();
-        assert!(matches!(identity(directory.path(), name("w3")), Err(FailStoreError::BadIdentity { .. })));
+        assert!(matches!(
+            load_identity(directory.path(), name("w3")),
+            Err(FailStoreError::BadIdentity { .. })
+        ));
     }
 }

@@ -26,16 +26,16 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Code, Status, Streaming};
 
 pub(crate) use access::Token;
-pub use access::{Access, Bearer, mode};
+pub use access::{Access, Bearer, parse_tls_mode};
 pub use backoff::Backoff;
-pub use channel::{Line, MESSAGE_BYTES_MAX};
-pub use fail_store::{FailStore, FailStoreError, identity};
+pub use channel::{GrpcChannel, MESSAGE_BYTES_MAX};
+pub use fail_store::{FailStore, FailStoreError, load_identity};
 pub use roster::{Address, Leader};
 
 use crate::domain::FieldError;
-use crate::tls::{Dialer, NotAsItMustBe};
-use crate::wire::{Fault, Reason, pb};
-use access::TokenProblem;
+use crate::tls::{ConnectionSecurityError, Dialer};
+use crate::wire::{Reason, RpcError, pb};
+use access::TokenError;
 use cluster_check::{ClusterCheck, Configured};
 use pb::leadership_service_client::LeadershipServiceClient;
 use roster::Roster;
@@ -45,13 +45,13 @@ const ADDRESS_DEFAULT: &str = "127.0.0.1:5870";
 /// How long a JobTracker may take to respond to a subscription.
 const SUBSCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// After one JobTracker rejects the connection, the others get this long to accept it.
-const OTHERS_WITHIN: Duration = Duration::from_millis(300);
+const REJECTION_DELAY: Duration = Duration::from_millis(300);
 /// A caller that waits this long for a message triggers a health check of the connection.
-const SILENCE: Duration = Duration::from_secs(2);
+const HEALTH_CHECK_AFTER: Duration = Duration::from_secs(2);
 
 /// The initial JobTracker addresses and the means to connect to them.
 #[derive(Clone, Debug)]
-pub(crate) struct Way {
+pub(crate) struct ConnectConfig {
     pub(crate) addresses: Vec<Address>,
     pub(crate) dialer: Dialer,
     pub(crate) token: Token,
@@ -62,22 +62,22 @@ pub(crate) struct Way {
 ///
 /// # Errors
 /// If an address, the TLS options or the token is invalid.
-pub(crate) fn way(given: Option<&str>, access: Access) -> Result<Way, FieldError> {
+pub(crate) fn connect_config(given: Option<&str>, access: Access) -> Result<ConnectConfig, FieldError> {
     let from_environment = std::env::var("RAFTSMAN_ADDR").ok().filter(|list| !list.is_empty());
     let list = given.map(str::to_owned).or(from_environment).unwrap_or_else(|| ADDRESS_DEFAULT.into());
     let addresses = Address::parse_list(&list).map_err(|problem| FieldError::new("addresses", problem))?;
     let https = list.split(',').any(|address| address.trim().starts_with("https://"));
-    let (dialer, token) = access.ready(https)?;
+    let (dialer, token) = access.resolve(https)?;
     // The token file is read again for each connection. Checking it now reports a wrong path at startup.
     token.bearer().map_err(|problem| FieldError::new("token", problem.to_string()))?;
-    Ok(Way { addresses, dialer, token })
+    Ok(ConnectConfig { addresses, dialer, token })
 }
 
 /// A JobTracker to send calls to, with its open channel.
 #[derive(Clone)]
 pub struct Target {
     pub address: Address,
-    pub channel: Line,
+    pub channel: GrpcChannel,
     /// Whether this JobTracker is the leader. A follower forwards calls to the leader.
     pub leads: bool,
     connection: Arc<Connection>,
@@ -101,28 +101,28 @@ impl Target {
     ///
     /// # Errors
     /// If the connection is closed first.
-    pub(crate) async fn hear<T>(&self, coming: impl Future<Output = T>) -> Result<T, Status> {
-        let doubt = async {
+    pub(crate) async fn monitor<T>(&self, pending: impl Future<Output = T>) -> Result<T, Status> {
+        let health_checks = async {
             loop {
-                tokio::time::sleep(SILENCE).await;
-                self.connection.doubted.notify_one();
+                tokio::time::sleep(HEALTH_CHECK_AFTER).await;
+                self.connection.check_requested.notify_one();
             }
         };
         tokio::select! {
             biased;
-            came = coming => Ok(came),
-            () = self.connection.gone.cancelled() => {
+            output = pending => Ok(output),
+            () = self.connection.closed.cancelled() => {
                 let why = format!("the connection to {} was closed", self.address);
                 Err(Status::from_error(Box::new(io::Error::new(io::ErrorKind::ConnectionAborted, why))))
             }
-            () = doubt => unreachable!("the health check loop never ends"),
+            () = health_checks => unreachable!("the health check loop never ends"),
         }
     }
 }
 
 /// A snapshot of the known leader and of the JobTracker in use.
 #[derive(Clone, Debug, Default)]
-pub struct View {
+pub struct ClusterView {
     /// The JobTracker to send calls to. `None` while no connection is up.
     pub target: Option<Target>,
     /// The leader of the highest known term, whether or not it is reachable.
@@ -131,7 +131,7 @@ pub struct View {
 
 /// A handle to the connections to all JobTrackers. They close when the last clone is dropped.
 #[derive(Clone, Debug)]
-pub struct Link {
+pub struct ClusterConnection {
     shared: Arc<Shared>,
     _open: Arc<DropGuard>,
 }
@@ -139,11 +139,11 @@ pub struct Link {
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
-    view: watch::Sender<View>,
+    view: watch::Sender<ClusterView>,
     /// The most recent error with which a JobTracker rejected a connection.
-    refusal: watch::Sender<Option<Fault>>,
+    rejection: watch::Sender<Option<RpcError>>,
     closed: CancellationToken,
-    way: Way,
+    config: ConnectConfig,
     /// Seeds the backoff, and spreads clients that cannot reach the leader over the other JobTrackers.
     seed: u64,
 }
@@ -154,7 +154,7 @@ struct State {
     clusters: ClusterCheck,
     /// Advertised addresses that lead to another cluster; each is logged once.
     foreign: BTreeSet<Address>,
-    connections: BTreeMap<Address, (Line, Arc<Connection>)>,
+    connections: BTreeMap<Address, (GrpcChannel, Arc<Connection>)>,
     followed: BTreeSet<Address>,
     connections_made: u64,
 }
@@ -164,44 +164,44 @@ struct Connection {
     /// Distinguishes successive connections to the same address.
     number: u64,
     /// Requests a health check, because a caller has waited for a long time.
-    doubted: Notify,
+    check_requested: Notify,
     /// Cancelled when the connection is closed.
-    gone: CancellationToken,
+    closed: CancellationToken,
 }
 
-impl Link {
+impl ClusterConnection {
     /// Starts connecting to the JobTrackers in `config`, and discovers the others from them. Requires a tokio
     /// runtime.
-    pub(crate) fn open(way: Way, seed: u64) -> Link {
+    pub(crate) fn open(config: ConnectConfig, seed: u64) -> ClusterConnection {
         let closed = CancellationToken::new();
         let state = State {
-            roster: Roster::new(way.addresses.clone()),
-            clusters: ClusterCheck::new(&way.addresses),
+            roster: Roster::new(config.addresses.clone()),
+            clusters: ClusterCheck::new(&config.addresses),
             foreign: BTreeSet::new(),
             connections: BTreeMap::new(),
             followed: BTreeSet::new(),
             connections_made: 0,
         };
-        let view = watch::Sender::new(View::default());
+        let view = watch::Sender::new(ClusterView::default());
         let shared = Arc::new(Shared {
             state: Mutex::new(state),
             view,
-            refusal: watch::Sender::default(),
+            rejection: watch::Sender::default(),
             closed: closed.clone(),
-            way,
+            config,
             seed,
         });
         shared.follow_all();
-        Link { shared, _open: Arc::new(closed.drop_guard()) }
+        ClusterConnection { shared, _open: Arc::new(closed.drop_guard()) }
     }
 
     /// Returns the token that the connections authenticate with.
     pub(crate) fn token(&self) -> &Token {
-        &self.shared.way.token
+        &self.shared.config.token
     }
 
     /// Subscribes to the current view and its changes.
-    pub fn watch(&self) -> watch::Receiver<View> {
+    pub fn watch(&self) -> watch::Receiver<ClusterView> {
         self.shared.view.subscribe()
     }
 
@@ -218,20 +218,20 @@ impl Link {
 
     /// Returns the first configured JobTracker that is connected, for reading its local state. Falls back to
     /// any connected JobTracker, and waits while there is none.
-    pub async fn asked(&self) -> Target {
+    pub async fn configured_target(&self) -> Target {
         let target = self.target().await;
         let state = self.shared.state.lock();
-        let asked = state.roster.asked().and_then(|address| state.target(address));
-        asked.unwrap_or(target)
+        let configured = state.roster.first_configured().and_then(|address| state.target(address));
+        configured.unwrap_or(target)
     }
 
     /// Waits until a JobTracker rejects the connection, and returns the error after a short delay in which
     /// another JobTracker may accept it.
-    pub async fn refused(&self) -> Fault {
-        let mut refusal = self.shared.refusal.subscribe();
-        let said = refusal.wait_for(Option::is_some).await.expect("self owns the sender").clone();
-        tokio::time::sleep(OTHERS_WITHIN).await;
-        said.expect("wait_for returned a value that is Some")
+    pub async fn rejection(&self) -> RpcError {
+        let mut rejection = self.shared.rejection.subscribe();
+        let error = rejection.wait_for(Option::is_some).await.expect("self owns the sender").clone();
+        tokio::time::sleep(REJECTION_DELAY).await;
+        error.expect("wait_for returned a value that is Some")
     }
 
     /// Returns all known addresses, for use in messages.
@@ -240,7 +240,7 @@ impl Link {
     }
 
     /// Reports a transport error on `target`. Its connection is closed and then re-established.
-    pub fn broken(&self, target: &Target) {
+    pub fn report_broken(&self, target: &Target) {
         self.shared.change(|state| {
             let open = state.connections.get(&target.address);
             if open.is_some_and(|(_, connection)| connection.number == target.connection.number) {
@@ -260,7 +260,7 @@ impl State {
     /// Closes the connection to `address` and wakes all callers that are waiting on it.
     fn close(&mut self, address: &Address) {
         if let Some((_, connection)) = self.connections.remove(address) {
-            connection.gone.cancel();
+            connection.closed.cancel();
         }
         self.roster.down(address);
     }
@@ -271,7 +271,7 @@ impl Shared {
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state.lock();
         change(&mut state);
-        let view = self.look(&state);
+        let view = self.current_view(&state);
         self.view.send_if_modified(|old| {
             let same_target = match (&old.target, &view.target) {
                 (Some(old), Some(new)) => old.is_same(new) && old.leads == new.leads,
@@ -284,11 +284,11 @@ impl Shared {
         });
     }
 
-    fn look(&self, state: &State) -> View {
+    fn current_view(&self, state: &State) -> ClusterView {
         let leader = state.roster.leader().cloned();
         let salt = usize::try_from(self.seed % 1024).expect("the remainder is less than 1024");
         let target = state.roster.choose(salt).and_then(|address| state.target(&address));
-        View { target, leader }
+        ClusterView { target, leader }
     }
 
     /// Spawns a connection task for each address that has none.
@@ -320,12 +320,12 @@ impl Shared {
 
     /// Connects, subscribes and processes updates until the connection ends. Returns the reason.
     async fn follow_once(self: &Arc<Shared>, address: &Address, backoff: &mut Backoff) -> String {
-        let channel = match channel::connect(&self.way, address).await {
+        let channel = match channel::connect(&self.config, address).await {
             Ok(channel) => channel,
             Err(error) => {
-                let why = deepest(error.as_ref());
-                if !is_usual(error.as_ref()) {
-                    self.refused(Fault::not_applied(Reason::NoJobTracker, why.clone()));
+                let why = root_cause(error.as_ref());
+                if !is_ordinary_failure(error.as_ref()) {
+                    self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, why.clone()));
                 }
                 return format!("cannot connect: {why}");
             }
@@ -334,15 +334,15 @@ impl Shared {
         let mut stream = match subscribe(&mut client).await {
             Ok(stream) => stream,
             Err(status) => {
-                let why = deepest(&status);
+                let why = root_cause(&status);
                 // PERMISSION_DENIED without details comes from HTTP/2's INADEQUATE_SECURITY error, which a
                 // TLS-only port returns.
                 let is_plain = status.code() == Code::PermissionDenied && status.details().is_empty();
                 if is_plain {
                     let text = format!("{address} accepts only TLS; use https://{address}");
-                    self.refused(Fault::not_applied(Reason::NoJobTracker, text));
+                    self.record_rejection(RpcError::not_applied(Reason::NoJobTracker, text));
                 } else if [Code::Unauthenticated, Code::PermissionDenied].contains(&status.code()) {
-                    self.refused(status.into());
+                    self.record_rejection(status.into());
                 }
                 return format!("cannot subscribe: {why}");
             }
@@ -350,17 +350,17 @@ impl Shared {
         let connection = self.connection();
         let mut new = Some((channel, Arc::clone(&connection)));
         loop {
-            let told = tokio::select! {
-                told = stream.message() => told,
-                () = connection.gone.cancelled() => return "the connection was closed after a failed call".into(),
-                () = connection.doubted.notified() => match subscribe(&mut client).await {
+            let update = tokio::select! {
+                update = stream.message() => update,
+                () = connection.closed.cancelled() => return "the connection was closed after a failed call".into(),
+                () = connection.check_requested.notified() => match subscribe(&mut client).await {
                     Ok(_) => continue,
                     Err(status) => return format!("the health check failed: {status}"),
                 },
             };
-            match told {
-                Ok(Some(told)) if self.is_own_cluster(address, &told) => {
-                    self.heard(address, told, new.take())
+            match update {
+                Ok(Some(update)) if self.is_own_cluster(address, &update) => {
+                    self.apply_update(address, update, new.take())
                 }
                 Ok(Some(_)) => return "the JobTracker belongs to another cluster".into(),
                 Ok(None) => return "the JobTracker ended the subscription".into(),
@@ -372,12 +372,12 @@ impl Shared {
     }
 
     /// Publishes and logs a rejection, unless it repeats the previous one.
-    fn refused(&self, fault: Fault) {
-        self.refusal.send_if_modified(|last| {
-            let is_new = last.as_ref().is_none_or(|last| last.message != fault.message);
+    fn record_rejection(&self, rpc_error: RpcError) {
+        self.rejection.send_if_modified(|last| {
+            let is_new = last.as_ref().is_none_or(|last| last.message != rpc_error.message);
             if is_new {
-                tracing::warn!(%fault, "connection to a JobTracker was rejected");
-                *last = Some(fault);
+                tracing::warn!(fault = %rpc_error, "connection to a JobTracker was rejected");
+                *last = Some(rpc_error);
             }
             is_new
         });
@@ -387,13 +387,14 @@ impl Shared {
         let mut state = self.state.lock();
         state.connections_made += 1;
         let number = state.connections_made;
-        Arc::new(Connection { number, doubted: Notify::new(), gone: CancellationToken::new() })
+        Arc::new(Connection { number, check_requested: Notify::new(), closed: CancellationToken::new() })
     }
 
     /// Whether the sender of this message belongs to the cluster of a configured address.
     fn is_own_cluster(&self, from: &Address, message: &pb::SubscribeResponse) -> bool {
         let mut state = self.state.lock();
-        let configured = if state.roster.asked().is_some() { Configured::Up } else { Configured::Down };
+        let configured =
+            if state.roster.first_configured().is_some() { Configured::Up } else { Configured::Down };
         let is_own = state.clusters.accept(from, message, configured);
         if is_own {
             state.foreign.remove(from);
@@ -408,25 +409,30 @@ impl Shared {
 
     /// Applies a leadership update. `new` is set for the first message of a connection, which shows that the
     /// JobTracker is up.
-    fn heard(&self, from: &Address, told: pb::SubscribeResponse, new: Option<(Line, Arc<Connection>)>) {
+    fn apply_update(
+        &self,
+        from: &Address,
+        update: pb::SubscribeResponse,
+        new: Option<(GrpcChannel, Arc<Connection>)>,
+    ) {
         self.change(|state| {
             if let Some(new) = new {
                 state.connections.insert(from.clone(), new);
                 state.roster.up(from);
-                self.refusal.send_replace(None);
+                self.rejection.send_replace(None);
             }
-            if self.way.addresses.contains(from) {
+            if self.config.addresses.contains(from) {
                 for outdated in state.clusters.take_outdated() {
                     state.close(&outdated);
                 }
             }
-            state.roster.heard(from, told);
+            state.roster.apply_update(from, update);
         });
     }
 }
 
 /// Returns the message of the innermost error.
-fn deepest(error: &(dyn std::error::Error + 'static)) -> String {
+fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut error = error;
     while let Some(cause) = error.source() {
         error = cause;
@@ -435,18 +441,18 @@ fn deepest(error: &(dyn std::error::Error + 'static)) -> String {
 }
 
 /// Returns whether this is an ordinary connection failure, as opposed to a TLS or token misconfiguration.
-fn is_usual(error: &(dyn std::error::Error + 'static)) -> bool {
+fn is_ordinary_failure(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut chain = std::iter::successors(Some(error), |error| error.source());
     !chain.any(|error| match error.downcast_ref::<io::Error>() {
-        Some(error) => error.get_ref().is_some_and(|inner| inner.is::<NotAsItMustBe>()),
-        None => error.is::<TokenProblem>(),
+        Some(error) => error.get_ref().is_some_and(|inner| inner.is::<ConnectionSecurityError>()),
+        None => error.is::<TokenError>(),
     })
 }
 
 /// Subscribes to leadership updates. A healthy JobTracker responds immediately, so this also serves as a
 /// health check.
 async fn subscribe(
-    client: &mut LeadershipServiceClient<Line>,
+    client: &mut LeadershipServiceClient<GrpcChannel>,
 ) -> Result<Streaming<pb::SubscribeResponse>, Status> {
     match tokio::time::timeout(SUBSCRIBE_TIMEOUT, client.subscribe(pb::SubscribeRequest {})).await {
         Ok(Ok(response)) => Ok(response.into_inner()),

@@ -70,7 +70,7 @@ pub struct Leader {
 #[derive(Debug, Default)]
 pub(super) struct Roster {
     /// The configured addresses, in their configured order.
-    given: Vec<Address>,
+    configured: Vec<Address>,
     /// Every address with whether its connection is up.
     addresses: BTreeMap<Address, bool>,
     leader: Option<Leader>,
@@ -80,9 +80,9 @@ pub(super) struct Roster {
 
 impl Roster {
     pub(super) fn new(addresses: impl IntoIterator<Item = Address>) -> Roster {
-        let given: Vec<Address> = addresses.into_iter().collect();
-        let addresses = given.iter().map(|address| (address.clone(), false)).collect();
-        Roster { given, addresses, leader: None, term: 0 }
+        let configured: Vec<Address> = addresses.into_iter().collect();
+        let addresses = configured.iter().map(|address| (address.clone(), false)).collect();
+        Roster { configured, addresses, leader: None, term: 0 }
     }
 
     pub(super) fn addresses(&self) -> impl Iterator<Item = &Address> {
@@ -102,11 +102,11 @@ impl Roster {
         self.addresses.insert(address.clone(), false);
     }
 
-    pub(super) fn heard(&mut self, from: &Address, told: pb::SubscribeResponse) {
-        for known in &told.jobtrackers {
+    pub(super) fn apply_update(&mut self, from: &Address, reported: pb::SubscribeResponse) {
+        for known in &reported.jobtrackers {
             self.learn(&known.client_address);
         }
-        match told.leadership {
+        match reported.leadership {
             Some(pb::subscribe_response::Leadership::Available(available)) => self.available(available),
             Some(pb::subscribe_response::Leadership::Unavailable(unavailable)) => {
                 self.unavailable(from, unavailable)
@@ -116,12 +116,16 @@ impl Roster {
     }
 
     fn available(&mut self, available: pb::Available) {
-        let Some(told) = available.leader else { return };
-        let Some(address) = self.learn(&told.client_address) else { return };
+        let Some(reported) = available.leader else { return };
+        let Some(address) = self.learn(&reported.client_address) else { return };
         if available.term >= self.term {
             self.term = available.term;
-            self.leader =
-                Some(Leader { address, node_id: told.node_id, name: told.name, term: available.term });
+            self.leader = Some(Leader {
+                address,
+                node_id: reported.node_id,
+                name: reported.name,
+                term: available.term,
+            });
         }
     }
 
@@ -149,8 +153,8 @@ impl Roster {
     }
 
     /// Returns the first configured address whose connection is up, whether or not it is the leader.
-    pub(super) fn asked(&self) -> Option<&Address> {
-        self.given.iter().find(|address| self.addresses.get(address).copied().unwrap_or(false))
+    pub(super) fn first_configured(&self) -> Option<&Address> {
+        self.configured.iter().find(|address| self.addresses.get(address).copied().unwrap_or(false))
     }
 
     /// Returns the leader if its connection is up. Otherwise `salt` selects one of the connected JobTrackers,
@@ -197,30 +201,30 @@ mod tests {
     }
 
     #[test]
-    fn the_highest_term_wins_whoever_tells_it() {
+    fn highest_term_wins_regardless_of_its_source() {
         let mut roster = three_up();
-        roster.heard(&address(3), available(2, 7));
-        roster.heard(&address(1), available(1, 6));
+        roster.apply_update(&address(3), available(2, 7));
+        roster.apply_update(&address(1), available(1, 6));
         assert_eq!(roster.choose(0), Some(address(2)));
-        roster.heard(&address(1), available(3, 8));
+        roster.apply_update(&address(1), available(3, 8));
         assert_eq!(roster.choose(0), Some(address(3)));
     }
 
     #[test]
-    fn whoever_was_given_first_is_asked_whoever_leads() {
+    fn first_configured_address_is_independent_of_the_leader() {
         let mut roster = Roster::new([address(2), address(1)]);
         roster.up(&address(1));
-        roster.heard(&address(1), available(3, 7));
+        roster.apply_update(&address(1), available(3, 7));
         roster.up(&address(3));
-        assert_eq!((roster.choose(0), roster.asked()), (Some(address(3)), Some(&address(1))));
+        assert_eq!((roster.choose(0), roster.first_configured()), (Some(address(3)), Some(&address(1))));
         roster.up(&address(2));
-        assert_eq!(roster.asked(), Some(&address(2)));
+        assert_eq!(roster.first_configured(), Some(&address(2)));
     }
 
     #[test]
-    fn a_leader_that_cannot_be_reached_is_asked_through_another() {
+    fn unreachable_leader_is_reached_through_a_follower() {
         let mut roster = three_up();
-        roster.heard(&address(3), available(2, 7));
+        roster.apply_update(&address(3), available(2, 7));
         roster.down(&address(2));
         assert_eq!(roster.choose(0), Some(address(1)));
         assert_eq!(roster.choose(1), Some(address(3)));
@@ -229,29 +233,29 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_that_lost_its_leader_deposes_nobody_but_a_higher_term_does() {
+    fn leader_is_cleared_by_itself_or_a_higher_term_but_not_by_a_follower() {
         let mut roster = three_up();
-        roster.heard(&address(3), available(2, 7));
-        roster.heard(&address(3), unavailable(7));
+        roster.apply_update(&address(3), available(2, 7));
+        roster.apply_update(&address(3), unavailable(7));
         assert!(roster.leader().is_some());
-        roster.heard(&address(2), unavailable(7));
+        roster.apply_update(&address(2), unavailable(7));
         assert!(roster.leader().is_none());
-        roster.heard(&address(3), available(2, 7));
-        roster.heard(&address(1), unavailable(9));
+        roster.apply_update(&address(3), available(2, 7));
+        roster.apply_update(&address(1), unavailable(9));
         assert!(roster.leader().is_none());
-        roster.heard(&address(3), available(2, 8));
+        roster.apply_update(&address(3), available(2, 8));
         assert!(roster.leader().is_none(), "term 8 is stale after term 9");
     }
 
     #[test]
     fn addresses_are_learned_and_bounded() {
         let mut roster = Roster::new([address(1)]);
-        let tell = |n: u16| pb::JobTrackerAddress {
+        let member = |n: u16| pb::JobTrackerAddress {
             client_address: address(n).as_str().into(),
             ..Default::default()
         };
-        let jobtrackers = (1..100).map(tell).collect();
-        roster.heard(&address(1), pb::SubscribeResponse { jobtrackers, ..Default::default() });
+        let jobtrackers = (1..100).map(member).collect();
+        roster.apply_update(&address(1), pb::SubscribeResponse { jobtrackers, ..Default::default() });
         assert_eq!(roster.addresses().count(), ADDRESSES_MAX);
         assert_eq!(roster.choose(5), None, "no connection is up");
     }
@@ -261,8 +265,8 @@ mod tests {
         assert_eq!(Address::parse(" http://n1.example:5870/ ").unwrap().as_str(), "n1.example:5870");
         assert_eq!(Address::parse("https://n1.example:5870").unwrap().as_str(), "n1.example:5870");
         assert_eq!(Address::parse("[::1]:5870").unwrap().as_str(), "[::1]:5870");
-        for wrong in ["", "n1", "n1:", ":5870", "n1:99999", "ftp://n1:5870", "n1:5870/x", "a b:1"] {
-            let problem = Address::parse(wrong).expect_err(wrong);
+        for invalid in ["", "n1", "n1:", ":5870", "n1:99999", "ftp://n1:5870", "n1:5870/x", "a b:1"] {
+            let problem = Address::parse(invalid).expect_err(invalid);
             assert!(problem.ends_with("is not an address such as 127.0.0.1:5870"), "{problem}");
         }
         assert_eq!(Address::parse_list("a:1,b:2").unwrap().len(), 2);

@@ -20,7 +20,7 @@ impl FakeLeadership {
         FakeLeadership(watch::Sender::new(pb::SubscribeResponse::default()), watch::Sender::new(0))
     }
 
-    pub(crate) fn says(&self, leader: SocketAddr, term: u64) {
+    pub(crate) fn announce(&self, leader: SocketAddr, term: u64) {
         let leader = pb::JobTrackerAddress { client_address: leader.to_string(), ..Default::default() };
         let leadership =
             pb::subscribe_response::Leadership::Available(pb::Available { leader: Some(leader), term });
@@ -29,8 +29,8 @@ impl FakeLeadership {
 }
 
 /// Returns a configuration without TLS or a token.
-fn way(addresses: impl IntoIterator<Item = Address>) -> Way {
-    Way { addresses: addresses.into_iter().collect(), dialer: Dialer::plain(), token: Token::None }
+fn plain_config(addresses: impl IntoIterator<Item = Address>) -> ConnectConfig {
+    ConnectConfig { addresses: addresses.into_iter().collect(), dialer: Dialer::plain(), token: Token::None }
 }
 
 #[tonic::async_trait]
@@ -118,92 +118,101 @@ impl FakeNode {
     }
 }
 
-async fn until(link: &Link, what: impl Fn(&View) -> bool) -> View {
-    let mut view = link.watch();
-    let found = tokio::time::timeout(Duration::from_secs(20), view.wait_for(|view| what(view))).await;
+async fn wait_for_view(
+    connection: &ClusterConnection,
+    condition: impl Fn(&ClusterView) -> bool,
+) -> ClusterView {
+    let mut view = connection.watch();
+    let found = tokio::time::timeout(Duration::from_secs(20), view.wait_for(|view| condition(view))).await;
     found.expect("the condition holds within 20 s").expect("the connection is open").clone()
 }
 
-fn leads(node: &FakeNode) -> impl Fn(&View) -> bool {
+fn leads(node: &FakeNode) -> impl Fn(&ClusterView) -> bool {
     let address = node.address();
     move |view| view.target.as_ref().is_some_and(|target| target.leads && target.address == address)
 }
 
 #[tokio::test]
-async fn a_link_finds_the_leader_through_any_jobtracker_and_follows_the_highest_term() {
+async fn leader_is_found_through_any_jobtracker_and_highest_term_wins() {
     let (n1, n2) = (FakeNode::start().await, FakeNode::start().await);
-    n1.leadership.says(n2.server.address, 3);
-    let link = Link::open(way([n1.address()]), 1);
-    until(&link, leads(&n2)).await;
-    n2.leadership.says(n2.server.address, 3);
-    n1.leadership.says(n1.server.address, 4);
-    until(&link, leads(&n1)).await;
-    n2.leadership.says(n2.server.address, 2);
-    n2.leadership.says(n2.server.address, 5);
-    assert_eq!(until(&link, leads(&n2)).await.leader.unwrap().term, 5);
+    n1.leadership.announce(n2.server.address, 3);
+    let connection = ClusterConnection::open(plain_config([n1.address()]), 1);
+    wait_for_view(&connection, leads(&n2)).await;
+    n2.leadership.announce(n2.server.address, 3);
+    n1.leadership.announce(n1.server.address, 4);
+    wait_for_view(&connection, leads(&n1)).await;
+    n2.leadership.announce(n2.server.address, 2);
+    n2.leadership.announce(n2.server.address, 5);
+    assert_eq!(wait_for_view(&connection, leads(&n2)).await.leader.unwrap().term, 5);
 }
 
 #[tokio::test]
-async fn a_leader_that_dies_is_left_at_once_and_used_again_when_another_tells_so() {
+async fn dead_leader_is_replaced_immediately() {
     let (n1, n2) = (FakeNode::start().await, FakeNode::start().await);
-    n1.leadership.says(n2.server.address, 3);
-    n2.leadership.says(n2.server.address, 3);
-    let link = Link::open(way([n1.address(), n2.address()]), 1);
-    until(&link, leads(&n2)).await;
+    n1.leadership.announce(n2.server.address, 3);
+    n2.leadership.announce(n2.server.address, 3);
+    let connection = ClusterConnection::open(plain_config([n1.address(), n2.address()]), 1);
+    wait_for_view(&connection, leads(&n2)).await;
     drop(n2);
     let address = n1.address();
-    let view =
-        until(&link, |view| view.target.as_ref().is_some_and(|target| target.address == address)).await;
+    let view = wait_for_view(&connection, |view| {
+        view.target.as_ref().is_some_and(|target| target.address == address)
+    })
+    .await;
     assert!(!view.target.unwrap().leads, "the follower is used until a new leader is known");
-    n1.leadership.says(n1.server.address, 4);
-    until(&link, leads(&n1)).await;
+    n1.leadership.announce(n1.server.address, 4);
+    wait_for_view(&connection, leads(&n1)).await;
 }
 
 #[tokio::test]
-async fn a_connection_that_was_reported_broken_is_made_anew() {
+async fn connection_reported_broken_is_reestablished() {
     let n1 = FakeNode::start().await;
-    n1.leadership.says(n1.server.address, 1);
-    let link = Link::open(way([n1.address()]), 1);
-    let first = until(&link, leads(&n1)).await.target.unwrap();
-    link.broken(&first);
+    n1.leadership.announce(n1.server.address, 1);
+    let connection = ClusterConnection::open(plain_config([n1.address()]), 1);
+    let first = wait_for_view(&connection, leads(&n1)).await.target.unwrap();
+    connection.report_broken(&first);
     let second =
-        until(&link, |view| view.target.as_ref().is_some_and(|target| !target.is_same(&first))).await;
-    link.broken(&first);
-    assert!(link.target().await.is_same(second.target.as_ref().unwrap()), "a stale report must not close the new connection");
+        wait_for_view(&connection, |view| view.target.as_ref().is_some_and(|target| !target.is_same(&first)))
+            .await;
+    connection.report_broken(&first);
+    assert!(
+        connection.target().await.is_same(second.target.as_ref().unwrap()),
+        "a stale report must not close the new connection"
+    );
 }
 
 #[tokio::test]
-async fn who_waits_on_a_black_hole_is_told_and_another_is_used() {
+async fn unresponsive_connection_fails_its_callers_and_is_replaced() {
     let (n1, n2) = (FakeNode::start().await, FakeNode::start().await);
-    n1.leadership.says(n1.server.address, 1);
-    n2.leadership.says(n1.server.address, 1);
-    let link = Link::open(way([n1.address(), n2.address()]), 1);
-    let target = until(&link, leads(&n1)).await.target.unwrap();
+    n1.leadership.announce(n1.server.address, 1);
+    n2.leadership.announce(n1.server.address, 1);
+    let connection = ClusterConnection::open(plain_config([n1.address(), n2.address()]), 1);
+    let target = wait_for_view(&connection, leads(&n1)).await.target.unwrap();
     let _thaw = n1.server.freeze();
-    let waited = tokio::time::timeout(Duration::from_secs(60), target.hear(std::future::pending::<()>()));
+    let waited = tokio::time::timeout(Duration::from_secs(60), target.monitor(std::future::pending::<()>()));
     let lost = waited.await.expect("the unresponsive server is detected").expect_err("the wait fails");
     assert!(crate::wire::is_connection_lost(&lost), "{lost}");
-    assert_eq!(link.target().await.address, n2.address());
+    assert_eq!(connection.target().await.address, n2.address());
 }
 
 #[tokio::test]
-async fn a_jobtracker_that_answers_is_not_left_however_long_one_waits() {
+async fn healthy_connection_survives_a_long_wait() {
     let n1 = FakeNode::start().await;
-    n1.leadership.says(n1.server.address, 1);
-    let link = Link::open(way([n1.address()]), 1);
-    let target = until(&link, leads(&n1)).await.target.unwrap();
-    let mut asked = n1.leadership.1.subscribe();
-    let twice = target.hear(asked.wait_for(|subscriptions| *subscriptions == 3));
+    n1.leadership.announce(n1.server.address, 1);
+    let connection = ClusterConnection::open(plain_config([n1.address()]), 1);
+    let target = wait_for_view(&connection, leads(&n1)).await.target.unwrap();
+    let mut subscriptions_seen = n1.leadership.1.subscribe();
+    let twice = target.monitor(subscriptions_seen.wait_for(|subscriptions| *subscriptions == 3));
     drop(twice.await.expect("the connection stays open").expect("the node is running"));
-    assert!(link.target().await.is_same(&target));
+    assert!(connection.target().await.is_same(&target));
 }
 
 #[tokio::test]
-async fn dropping_the_link_ends_its_connections() {
+async fn dropping_the_handle_closes_its_connections() {
     let n1 = FakeNode::start().await;
-    n1.leadership.says(n1.server.address, 1);
-    let link = Link::open(way([n1.address()]), 1);
-    until(&link, leads(&n1)).await;
-    drop(link);
+    n1.leadership.announce(n1.server.address, 1);
+    let connection = ClusterConnection::open(plain_config([n1.address()]), 1);
+    wait_for_view(&connection, leads(&n1)).await;
+    drop(connection);
     n1.leadership.0.closed().await;
 }

@@ -9,7 +9,7 @@ use super::convert::{Options, convert};
 use super::row::Row;
 use super::table::Table;
 use crate::domain::{FieldError, Timestamp};
-use crate::import::{Record, Tables as _, snake};
+use crate::import::{Record, SourceTable as _, snake_case};
 use crate::wire::{pb, timestamp};
 
 /// The fields that affect the job.
@@ -32,7 +32,7 @@ const FIELDS: [&str; 15] = [
 ];
 /// Other fields that LTS clients and consoles send: values computed by the getters of `Job`, and the fields
 /// of its stored form, `JobPo`.
-const BESIDES: [&str; 15] = [
+const ACCEPTED_EXTRA_FIELDS: [&str; 15] = [
     "cron",
     "repeatable",
     "schedule",
@@ -54,28 +54,30 @@ const BESIDES: [&str; 15] = [
 ///
 /// # Errors
 /// Describes the problem under the name of LTS's parameter, `job`.
-pub fn job_of_command(text: &str, options: &Options, now: Timestamp) -> Result<pb::Job, FieldError> {
-    let wrong = |problem: String| FieldError::new("job", problem);
+pub fn parse_job_command(text: &str, options: &Options, now: Timestamp) -> Result<pb::Job, FieldError> {
+    let invalid = |problem: String| FieldError::new("job", problem);
     let object = match serde_json::from_str(text) {
         Ok(Value::Object(object)) => object,
-        Ok(_) => return Err(wrong("is JSON, but not an object".into())),
-        Err(error) => return Err(wrong(format!("is not JSON: {error}"))),
+        Ok(_) => return Err(invalid("is JSON, but not an object".into())),
+        Err(error) => return Err(invalid(format!("is not JSON: {error}"))),
     };
-    let known: BTreeSet<String> = FIELDS.iter().chain(&BESIDES).map(|name| snake(name)).collect();
+    let known: BTreeSet<String> =
+        FIELDS.iter().chain(&ACCEPTED_EXTRA_FIELDS).map(|name| snake_case(name)).collect();
     let unknown: Vec<&str> =
-        object.keys().filter(|name| !known.contains(&snake(name))).map(String::as_str).collect();
+        object.keys().filter(|name| !known.contains(&snake_case(name))).map(String::as_str).collect();
     if !unknown.is_empty() {
         // Without this check, a misspelled cronExpression would create a job that runs once, immediately.
-        let problem = format!("has unknown fields: {}; valid fields are {}", unknown.join(", "), FIELDS.join(", "));
-        return Err(wrong(problem));
+        let problem =
+            format!("has unknown fields: {}; valid fields are {}", unknown.join(", "), FIELDS.join(", "));
+        return Err(invalid(problem));
     }
-    let record = Record::of_json(object, Table::SHAPE);
-    let row = Row::read(&record).map_err(|note| wrong(note.message))?;
-    if row.idle_count.is_some() {
-        return Err(wrong("repeat_interval is missing or 0".into()));
+    let record = Record::from_json(object, Table::SCHEMA);
+    let row = Row::read(&record).map_err(|note| invalid(note.message))?;
+    if row.ignored_count.is_some() {
+        return Err(invalid("repeat_interval is missing or 0".into()));
     }
     if row.need_feedback && row.submit_node_group.is_empty() {
-        return Err(wrong(
+        return Err(invalid(
             "submitNodeGroup is missing; needFeedback requires a group to deliver the result to".into(),
         ));
     }
@@ -85,8 +87,9 @@ pub fn job_of_command(text: &str, options: &Options, now: Timestamp) -> Result<p
         cron_is_new: true,
         ..options.clone()
     };
-    let carried = convert(&row, false, now, &options, &mut Vec::new()).map_err(|note| wrong(note.message))?;
-    let mut job = carried.job;
+    let imported =
+        convert(&row, false, now, &options, &mut Vec::new()).map_err(|note| invalid(note.message))?;
+    let mut job = imported.job;
     // A new job starts at its trigger time, or now. Only imported jobs are aligned to an earlier first fire
     // time.
     if let Some(pb::job::Schedule::Repeat(repeat)) = &mut job.schedule {
@@ -104,11 +107,11 @@ mod tests {
     const NOW: Timestamp = Timestamp::from_millis(1_800_000_000_000);
 
     fn job(text: &str) -> Result<pb::Job, String> {
-        job_of_command(text, &Options::default(), NOW).map_err(|wrong| wrong.to_string())
+        parse_job_command(text, &Options::default(), NOW).map_err(|invalid| invalid.to_string())
     }
 
     #[test]
-    fn ltss_field_names_are_understood() {
+    fn lts_field_names_are_accepted() {
         let text = r#"{"taskId":"t_1","taskTrackerNodeGroup":"trade","extParams":{"city":"北京"},"priority":7,
             "maxRetryTimes":3,"cronExpression":"0 0/1 * * * ?","replaceOnExist":true,"relyOnPrevCycle":false,
             "kind":"order","timeZone":"Asia/Shanghai","needFeedback":true,"submitNodeGroup":"web"}"#;
@@ -123,12 +126,13 @@ mod tests {
     }
 
     #[test]
-    fn a_repeat_job_begins_when_it_is_told_to_or_now() {
+    fn repeat_job_starts_at_its_trigger_time_or_now() {
         let first = |extra: &str| {
             let text = format!(
                 r#"{{"taskId":"t","taskTrackerNodeGroup":"g","repeatCount":3,"repeatInterval":50{extra}}}"#
             );
-            let Some(pb::job::Schedule::Repeat(repeat)) = job(&text).expect("the input is valid").schedule else {
+            let Some(pb::job::Schedule::Repeat(repeat)) = job(&text).expect("the input is valid").schedule
+            else {
                 panic!("expected a repeat job")
             };
             (repeat.count, repeat.first_time.map(|at| at.seconds))
@@ -138,10 +142,13 @@ mod tests {
     }
 
     #[test]
-    fn a_mistyped_field_is_named_and_all_that_ltss_clients_send_is_taken() {
+    fn unknown_fields_are_rejected_and_lts_client_fields_accepted() {
         let typo = r#"{"taskId":"t","taskTrackerNodeGroup":"g","cronExpresion":"0 0 2 * * ?","prio":null}"#;
-        let told = job(typo).unwrap_err();
-        assert!(told.starts_with("job: has unknown fields: cronExpresion, prio; valid fields are taskId, "), "{told}");
+        let message = job(typo).unwrap_err();
+        assert!(
+            message.starts_with("job: has unknown fields: cronExpresion, prio; valid fields are taskId, "),
+            "{message}"
+        );
         // LTS 1.7 serializes a Job together with the values that its getters compute.
         let whole = r#"{"cron":false,"extParams":{"a":"b"},"maxRetryTimes":0,"needFeedback":false,"priority":100,
             "relyOnPrevCycle":true,"repeatCount":0,"repeatable":false,"replaceOnExist":false,"taskId":"t",
@@ -152,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_under_the_name_of_the_parameter() {
+    fn errors_name_the_job_parameter() {
         assert_eq!(job("7"), Err("job: is JSON, but not an object".into()));
         assert!(job("{").unwrap_err().starts_with("job: is not JSON"));
         assert_eq!(job(r#"{"taskId":"t"}"#), Err("job: task_tracker_node_group is missing".into()));

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::row::{Repeat, Row, When};
-use crate::calendar::typed_zone;
+use super::row::{LtsSchedule, Repeat, Row};
+use crate::calendar::normalize_zone;
 use crate::domain::{
     Backoff, CronSchedule, DstRule, FieldError, Kind, Millis, MisfirePolicy, RepeatSchedule, RetryPolicy,
     Schedule, Timestamp, limits,
 };
-use crate::import::{Carried, Grid, Note, Reason, Zone, cron, quartz, six_fields};
+use crate::import::{CronZone, ImportedJob, Note, Reason, RepeatGrid, check_field_count, cron, quartz};
 use crate::wire::{JSON, pb};
 
 /// The import settings that LTS rows do not contain.
@@ -22,7 +22,7 @@ pub struct Options {
     /// The default job kind. `kind_param` and `kinds_by_group` take precedence, in that order.
     pub kind: String,
     /// The job kind for each node group.
-    pub kinds_of_groups: BTreeMap<String, String>,
+    pub kinds_by_group: BTreeMap<String, String>,
     /// The parameter whose value is the kind. LTS applications typically dispatch on such a parameter.
     pub kind_param: Option<String>,
     /// Whether to also pass the parameters as the payload, as a JSON object.
@@ -43,7 +43,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             kind: "lts".into(),
-            kinds_of_groups: BTreeMap::new(),
+            kinds_by_group: BTreeMap::new(),
             kind_param: None,
             params_as_payload: false,
             time_zone: None,
@@ -61,21 +61,21 @@ impl Options {
     /// # Errors
     /// Returns one error for each invalid option, named after its command-line flag.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
-        let mut wrong = Vec::new();
-        let kinds = self.kinds_of_groups.values().chain([&self.kind]);
-        wrong.extend(
+        let mut errors = Vec::new();
+        let kinds = self.kinds_by_group.values().chain([&self.kind]);
+        errors.extend(
             kinds.filter_map(|kind| Kind::new(kind).err()).map(|e| FieldError::new("--kind", e.problem)),
         );
         if let Some(zone) = &self.time_zone {
             let named = |e: FieldError| FieldError::new("--time-zone", e.problem);
-            wrong.extend(typed_zone(zone).err().map(named));
+            errors.extend(normalize_zone(zone).err().map(named));
         }
-        if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 
     fn kind_of(&self, row: &Row) -> String {
         let from_param = self.kind_param.as_ref().and_then(|name| row.params.texts.get(name));
-        from_param.or_else(|| self.kinds_of_groups.get(&row.node_group)).unwrap_or(&self.kind).clone()
+        from_param.or_else(|| self.kinds_by_group.get(&row.node_group)).unwrap_or(&self.kind).clone()
     }
 }
 
@@ -83,19 +83,19 @@ impl Options {
 /// cycles was running during the export.
 pub(super) fn convert(
     row: &Row,
-    executes: bool,
+    is_executing: bool,
     now: Timestamp,
     options: &Options,
     notes: &mut Vec<Note>,
-) -> Result<Carried, Note> {
+) -> Result<ImportedJob, Note> {
     let mut grid = None;
-    let schedule = match &row.when {
-        When::Once(None) => Schedule::RealTime,
-        When::Once(Some(at)) => once(Timestamp::from_millis(*at), now, notes),
-        When::Cron(expression) => Schedule::Cron(by_calendar(expression, now, options, notes)?),
-        When::Repeat(repeat) => {
-            let (schedule, on) = self::repeat(*repeat, executes, now, notes)?;
-            grid = Some(on);
+    let schedule = match &row.schedule {
+        LtsSchedule::Once(None) => Schedule::RealTime,
+        LtsSchedule::Once(Some(at)) => once(Timestamp::from_millis(*at), now, notes),
+        LtsSchedule::Cron(expression) => Schedule::Cron(cron_schedule(expression, now, options, notes)?),
+        LtsSchedule::Repeat(repeat) => {
+            let (schedule, repeat_grid) = self::repeat(*repeat, is_executing, now, notes)?;
+            grid = Some(repeat_grid);
             Schedule::Repeat(schedule)
         }
     };
@@ -109,7 +109,7 @@ pub(super) fn convert(
     if row.need_feedback && !need_feedback {
         notes.push(Note::new(Reason::FeedbackNotCarried, "submit_node_group is missing"));
     }
-    if let Some(count) = row.idle_count {
+    if let Some(count) = row.ignored_count {
         notes.push(Note::new(
             Reason::RunsOnce,
             format!("repeat_count is {count}, repeat_interval is missing or 0"),
@@ -139,7 +139,7 @@ pub(super) fn convert(
         submit_node_group: row.submit_node_group.clone(),
         ..pb::Job::default()
     };
-    Ok(Carried { grid, ..Carried::checked(job, "lts", &row.content(), now)? })
+    Ok(ImportedJob { grid, ..ImportedJob::validated(job, "lts", &row.fingerprint(), now)? })
 }
 
 fn once(at: Timestamp, now: Timestamp, notes: &mut Vec<Note>) -> Schedule {
@@ -149,17 +149,17 @@ fn once(at: Timestamp, now: Timestamp, notes: &mut Vec<Note>) -> Schedule {
     Schedule::TriggerTime(at)
 }
 
-fn by_calendar(
+fn cron_schedule(
     written: &str,
     now: Timestamp,
     options: &Options,
     notes: &mut Vec<Note>,
 ) -> Result<CronSchedule, Note> {
-    let zone = Zone { name: options.time_zone.clone(), dst: options.dst };
+    let zone = CronZone { name: options.time_zone.clone(), dst: options.dst };
     if !options.cron_is_new {
         return quartz(written, &zone, now, Reason::CronAsLtsRan, notes);
     }
-    six_fields(written)?;
+    check_field_count(written)?;
     cron(written.to_owned(), &zone, now)
 }
 
@@ -167,27 +167,30 @@ fn by_calendar(
 /// counts only cycles that ran.
 fn repeat(
     repeat: Repeat,
-    executes: bool,
+    is_executing: bool,
     now: Timestamp,
     notes: &mut Vec<Note>,
-) -> Result<(RepeatSchedule, Grid), Note> {
-    let over = repeat.repeated.saturating_add(executes.into());
+) -> Result<(RepeatSchedule, RepeatGrid), Note> {
+    let finished = repeat.repeated.saturating_add(is_executing.into());
     let remaining = match u64::try_from(repeat.count) {
         Err(_) => None,
-        Ok(count) if over >= count => {
-            let told = format!("{} of {count} cycles have finished", repeat.repeated);
-            return Err(Note::new(Reason::RepeatFinished, told));
+        Ok(count) if finished >= count => {
+            let message = format!("{} of {count} cycles have finished", repeat.repeated);
+            return Err(Note::new(Reason::RepeatFinished, message));
         }
-        Ok(count) => Some(count - over),
+        Ok(count) => Some(count - finished),
     };
-    if let (Some(remaining), true) = (remaining, over > 0) {
-        notes.push(Note::new(Reason::CountContinues, format!("{remaining} of {} cycles remain", repeat.count)));
+    if let (Some(remaining), true) = (remaining, finished > 0) {
+        notes.push(Note::new(
+            Reason::CountContinues,
+            format!("{remaining} of {} cycles remain", repeat.count),
+        ));
     }
     if repeat.first_fire.is_none() {
         notes.push(Note::new(Reason::GridGuessed, "__LTS_Repeat_Job_First_Fire_Time is not set"));
     }
     let origin = repeat.first_fire.or(repeat.trigger_time).map_or(now, Timestamp::from_millis);
-    let grid = Grid { origin, interval: Millis::new(repeat.interval) };
+    let grid = RepeatGrid { origin, interval: Millis::new(repeat.interval) };
     let first = Some(grid.next_after(now));
     Ok((RepeatSchedule { interval: grid.interval, count: remaining, first }, grid))
 }
@@ -196,8 +199,7 @@ fn retries(row: &Row, options: &Options, notes: &mut Vec<Note>) -> RetryPolicy {
     let wanted = row.max_retry_times;
     let allowed = wanted.min(options.retries_max);
     if allowed < wanted {
-        notes
-            .push(Note::new(Reason::RetriesCapped, format!("{wanted} requested, limited to {allowed}")));
+        notes.push(Note::new(Reason::RetriesCapped, format!("{wanted} requested, limited to {allowed}")));
     }
     // A periodic job starts each cycle with all of its retries.
     let used = if row.is_periodic() { 0 } else { row.retry_times.min(allowed) };
@@ -226,36 +228,43 @@ mod tests {
 
     fn row(columns: &[(&str, &str)]) -> Row {
         let fixed = [("task_id", "t1"), ("task_tracker_node_group", "trade"), ("job_id", "j1")];
-        let record = Record::of(fixed.into_iter().chain(columns.iter().copied()));
+        let record = Record::from_pairs(fixed.into_iter().chain(columns.iter().copied()));
         Row::read(&record).unwrap_or_else(|note| panic!("{note:?}"))
     }
 
-    fn carried(columns: &[(&str, &str)], options: &Options) -> (Carried, Vec<&'static str>) {
+    fn import_row(columns: &[(&str, &str)], options: &Options) -> (ImportedJob, Vec<&'static str>) {
         let mut notes = Vec::new();
-        let carried = convert(&row(columns), false, NOW, options, &mut notes);
-        (carried.unwrap_or_else(|note| panic!("{note:?}")), notes.iter().map(|n| n.reason.as_str()).collect())
+        let converted = convert(&row(columns), false, NOW, options, &mut notes);
+        (
+            converted.unwrap_or_else(|note| panic!("{note:?}")),
+            notes.iter().map(|n| n.reason.as_str()).collect(),
+        )
     }
 
-    fn left(columns: &[(&str, &str)], options: &Options) -> &'static str {
-        convert(&row(columns), false, NOW, options, &mut Vec::new()).expect_err("the row is skipped").reason.as_str()
+    fn skip_reason(columns: &[(&str, &str)], options: &Options) -> &'static str {
+        convert(&row(columns), false, NOW, options, &mut Vec::new())
+            .expect_err("the row is skipped")
+            .reason
+            .as_str()
     }
 
     fn in_zone(zone: &str) -> Options {
         Options { time_zone: Some(zone.into()), ..Options::default() }
     }
 
-    fn repeat_of(carried: &Carried, now: Timestamp) -> (Option<i64>, u64) {
-        let Some(pb::job::Schedule::Repeat(repeat)) = carried.at(now).schedule else {
+    fn repeat_of(converted: &ImportedJob, now: Timestamp) -> (Option<i64>, u64) {
+        let Some(pb::job::Schedule::Repeat(repeat)) = converted.job_at(now).schedule else {
             panic!("expected a repeat job")
         };
-        let first = crate::wire::read_timestamp(repeat.first_time.expect("the job has a first time")).expect("the time is valid");
+        let first = crate::wire::read_timestamp(repeat.first_time.expect("the job has a first time"))
+            .expect("the time is valid");
         (repeat.count, first.as_millis())
     }
 
     #[test]
-    fn a_row_that_says_nothing_has_ltss_defaults() {
-        let (carried, notes) = carried(&[], &Options::default());
-        let spec = parse_job(carried.job, NOW).expect("the input is valid");
+    fn minimal_row_uses_lts_defaults() {
+        let (converted, notes) = import_row(&[], &Options::default());
+        let spec = parse_job(converted.job, NOW).expect("the input is valid");
         assert_eq!((spec.priority, spec.retry.retries_max, spec.kind.as_str()), (100, 0, "lts"));
         assert_eq!((spec.schedule, spec.rely_on_previous_cycle), (Schedule::RealTime, true));
         assert_eq!(spec.retry.backoff, Backoff::Fixed(Millis::from_secs(30)));
@@ -265,9 +274,9 @@ mod tests {
     #[test]
     fn rely_on_prev_cycle_is_true_where_the_column_is_null_and_false_catches_up() {
         let cron = [("cron_expression", "0 0 2 * * ?")];
-        let (rely, notes) = carried(&cron, &in_zone("UTC"));
+        let (rely, notes) = import_row(&cron, &in_zone("UTC"));
         assert_eq!((rely.job.rely_on_previous_cycle, notes.len()), (Some(true), 0));
-        let (free, notes) = carried(&[cron[0], ("rely_on_prev_cycle", "0")], &in_zone("UTC"));
+        let (free, notes) = import_row(&[cron[0], ("rely_on_prev_cycle", "0")], &in_zone("UTC"));
         assert_eq!((free.job.rely_on_previous_cycle, notes), (Some(false), vec!["CATCH_UP_BOUNDED"]));
         assert_eq!(free.job.misfire, Some(MisfirePolicy::CatchUp(1000).into()));
     }
@@ -275,16 +284,17 @@ mod tests {
     /// This is the measured behavior of LTS: it skips times in a DST gap, and runs on the second pass of a
     /// repeated hour.
     #[test]
-    fn a_cron_has_the_zone_of_the_jvms_and_ltss_rule_for_changes_of_the_clocks() {
+    fn cron_uses_the_jvm_time_zone_and_the_lts_dst_rule() {
         let fires = |expression: &str, after: &str, count| {
-            let (carried, _) = carried(&[("cron_expression", expression)], &in_zone("America/New_York"));
-            let Schedule::Cron(cron) = parse_job(carried.job, NOW).expect("the input is valid").schedule else {
+            let (converted, _) = import_row(&[("cron_expression", expression)], &in_zone("America/New_York"));
+            let Schedule::Cron(cron) = parse_job(converted.job, NOW).expect("the input is valid").schedule
+            else {
                 panic!("expected a cron job")
             };
             assert_eq!(cron.dst, DstRule::SkipSecond);
             let after = after.parse().expect("a time");
-            let instants = PreparedCron::new(&cron).expect("the input is valid").next_after(after, count);
-            instants.iter().map(ToString::to_string).collect::<Vec<_>>()
+            let times = PreparedCron::new(&cron).expect("the input is valid").next_after(after, count);
+            times.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
         let spring = fires("0 30 2 * * ?", "2024-03-09T08:00:00Z", 1);
         assert_eq!(spring, ["2024-03-11T06:30:00.000Z"], "10 March has no 02:30");
@@ -293,31 +303,32 @@ mod tests {
     }
 
     #[test]
-    fn a_cron_that_lts_ran_otherwise_than_it_says_is_carried_as_it_ran() {
-        let expression = |carried: Carried| match carried.job.schedule {
+    fn cron_is_imported_as_lts_interpreted_it() {
+        let expression = |converted: ImportedJob| match converted.job.schedule {
             Some(pb::job::Schedule::Cron(cron)) => (cron.expression, cron.time_zone),
             _ => panic!("expected a cron job"),
         };
         let written = [("cron_expression", "0 0 9 ? * MON-FRI/2")];
-        let (ran, notes) = carried(&written, &in_zone("GMT+8"));
+        let (ran, notes) = import_row(&written, &in_zone("GMT+8"));
         assert_eq!(expression(ran), ("0 0 9 ? * MON-FRI".into(), "Etc/GMT-8".into()));
         assert_eq!(notes, ["CRON_AS_LTS_RAN"]);
-        let (new, notes) = carried(&written, &Options { cron_is_new: true, ..in_zone("UTC") });
+        let (new, notes) = import_row(&written, &Options { cron_is_new: true, ..in_zone("UTC") });
         assert_eq!((expression(new).0.as_str(), notes.len()), ("0 0 9 ? * MON-FRI/2", 0));
     }
 
     #[test]
     fn a_repeat_count_without_an_interval_runs_once() {
         let (once, notes) =
-            carried(&[("repeat_count", "3"), ("trigger_time", "1900000000000")], &Options::default());
+            import_row(&[("repeat_count", "3"), ("trigger_time", "1900000000000")], &Options::default());
         let schedule = parse_job(once.job, NOW).expect("the input is valid").schedule;
         assert_eq!(schedule, Schedule::TriggerTime(Timestamp::from_millis(1_900_000_000_000)));
         assert_eq!(notes, ["RUNS_ONCE"]);
     }
 
     #[test]
-    fn a_cron_that_lts_could_not_read_or_that_is_over_is_left() {
-        let cron = |expression: &'static str| left(&[("cron_expression", expression)], &in_zone("UTC"));
+    fn invalid_or_expired_cron_is_skipped() {
+        let cron =
+            |expression: &'static str| skip_reason(&[("cron_expression", expression)], &in_zone("UTC"));
         assert_eq!(cron("*/5 * * * *"), "CRON_NOT_QUARTZ");
         assert_eq!(cron("@daily"), "CRON_NOT_QUARTZ");
         assert_eq!(cron("0 61 2 * * ?"), "CRON_INVALID");
@@ -327,12 +338,12 @@ mod tests {
         assert_eq!(cron("0 0 0 1 1 ? 2020"), "CRON_NO_FUTURE");
         for quartz in ["0 15 10 L * ?", "0 0 9 LW * ?", "0 15 10 ? * 6#3", "0 0 0 15W * ?", "0 0 22-2 * * ?"]
         {
-            carried(&[("cron_expression", quartz)], &in_zone("Asia/Shanghai"));
+            import_row(&[("cron_expression", quartz)], &in_zone("Asia/Shanghai"));
         }
     }
 
     #[test]
-    fn what_is_left_of_a_count_goes_on_at_the_grid_of_the_first_fire() {
+    fn remaining_count_continues_aligned_to_the_first_fire_time() {
         let first = NOW.as_millis() - 10 * 60_000 - 7;
         let internal = format!("{{\"__LTS_Repeat_Job_First_Fire_Time\":\"{first}\"}}");
         let columns = [
@@ -341,15 +352,15 @@ mod tests {
             ("repeat_interval", "60000"),
             ("internal_ext_params", internal.as_str()),
         ];
-        let (carried, notes) = carried(&columns, &Options::default());
+        let (converted, notes) = import_row(&columns, &Options::default());
         assert_eq!(notes, ["COUNT_CONTINUES"]);
-        assert_eq!(repeat_of(&carried, NOW), (Some(7), first + 11 * 60_000));
+        assert_eq!(repeat_of(&converted, NOW), (Some(7), first + 11 * 60_000));
         // Submitted an hour later, the job keeps its alignment, and its first run is never before the
         // submission completes.
         let later = NOW + Millis::from_secs(3600);
-        assert_eq!(repeat_of(&carried, later), (Some(7), first + 71 * 60_000));
+        assert_eq!(repeat_of(&converted, later), (Some(7), first + 71 * 60_000));
         let close = Timestamp::from_millis(first + 71 * 60_000 - 1);
-        assert_eq!(repeat_of(&carried, close), (Some(7), first + 72 * 60_000));
+        assert_eq!(repeat_of(&converted, close), (Some(7), first + 72 * 60_000));
         let mut notes = Vec::new();
         let executing =
             convert(&row(&columns), true, NOW, &Options::default(), &mut notes).expect("cycles remain");
@@ -357,52 +368,52 @@ mod tests {
     }
 
     #[test]
-    fn an_endless_repeat_stays_endless_and_one_that_is_over_is_left() {
+    fn endless_repeat_stays_endless_and_finished_repeat_is_skipped() {
         let endless = [("repeat_count", "-1"), ("repeated_count", "900"), ("repeat_interval", "5000")];
-        let (carried, notes) = carried(&endless, &Options::default());
-        assert_eq!((repeat_of(&carried, NOW).0, notes), (None, vec!["GRID_GUESSED"]));
-        let over = [("repeat_count", "5"), ("repeated_count", "5"), ("repeat_interval", "5000")];
-        assert_eq!(left(&over, &Options::default()), "REPEAT_FINISHED");
+        let (converted, notes) = import_row(&endless, &Options::default());
+        assert_eq!((repeat_of(&converted, NOW).0, notes), (None, vec!["GRID_GUESSED"]));
+        let finished = [("repeat_count", "5"), ("repeated_count", "5"), ("repeat_interval", "5000")];
+        assert_eq!(skip_reason(&finished, &Options::default()), "REPEAT_FINISHED");
     }
 
     #[test]
-    fn a_one_shot_keeps_the_retries_that_it_has_not_used_under_the_cap_of_the_cluster() {
+    fn one_time_job_keeps_its_unused_retries_up_to_the_cap() {
         let columns = [("max_retry_times", "50"), ("retry_times", "4"), ("trigger_time", "1700000000000")];
-        let (carried, notes) = carried(&columns, &Options::default());
-        assert_eq!(carried.job.retry.map(|retry| retry.retries_max), Some(6));
+        let (converted, notes) = import_row(&columns, &Options::default());
+        assert_eq!(converted.job.retry.map(|retry| retry.retries_max), Some(6));
         assert_eq!(notes, ["OVERDUE_RUNS_NOW", "RETRIES_CAPPED", "RETRIES_USED"]);
     }
 
     #[test]
-    fn feedback_goes_to_the_group_that_asked_for_it_and_is_not_carried_without_one() {
+    fn feedback_is_imported_only_with_a_submit_node_group() {
         let asks = [("need_feedback", "1"), ("submit_node_group", "web")];
-        let (told, notes) = carried(&asks, &Options::default());
+        let (message, notes) = import_row(&asks, &Options::default());
         assert_eq!(
-            (told.job.need_feedback, told.job.submit_node_group.as_str(), notes.len()),
+            (message.job.need_feedback, message.job.submit_node_group.as_str(), notes.len()),
             (true, "web", 0)
         );
-        let (untold, notes) = carried(&asks[..1], &Options::default());
-        assert_eq!((untold.job.need_feedback, notes), (false, vec!["FEEDBACK_NOT_CARRIED"]));
+        let (without_group, notes) = import_row(&asks[..1], &Options::default());
+        assert_eq!((without_group.job.need_feedback, notes), (false, vec!["FEEDBACK_NOT_CARRIED"]));
     }
 
     #[test]
     fn the_kind_comes_from_a_parameter_or_the_group_or_the_default() {
         let options = Options {
             kind_param: Some("shardValue".into()),
-            kinds_of_groups: BTreeMap::from([("trade".into(), "order".into())]),
+            kinds_by_group: BTreeMap::from([("trade".into(), "order".into())]),
             params_as_payload: true,
             ..Options::default()
         };
-        let (by_param, _) = carried(&[("ext_params", r#"{"shardValue":"sync"}"#)], &options);
+        let (by_param, _) = import_row(&[("ext_params", r#"{"shardValue":"sync"}"#)], &options);
         assert_eq!(by_param.job.kind, "sync");
         assert_eq!(by_param.job.payload, r#"{"shardValue":"sync"}"#);
         assert_eq!(by_param.job.content_type, "application/json");
-        assert_eq!(carried(&[], &options).0.job.kind, "order");
+        assert_eq!(import_row(&[], &options).0.job.kind, "order");
     }
 
     #[test]
-    fn a_request_id_is_of_what_the_submitter_said_not_of_what_changed_since() {
-        let id = |columns: &[(&str, &str)]| carried(columns, &Options::default()).0.request_id;
+    fn request_id_ignores_runtime_state() {
+        let id = |columns: &[(&str, &str)]| import_row(columns, &Options::default()).0.request_id;
         let cycle = [("repeat_count", "9"), ("repeat_interval", "5")];
         let later = [cycle[0], cycle[1], ("repeated_count", "4"), ("gmt_modified", "7"), ("is_running", "1")];
         assert_eq!(id(&cycle), id(&later));
@@ -412,24 +423,24 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_is_too_long_is_told_by_its_field() {
+    fn overlong_name_is_reported_by_field() {
         let long = "x".repeat(65);
         let mut long_row = row(&[]);
         long_row.node_group = long;
-        let note =
-            convert(&long_row, false, NOW, &Options::default(), &mut Vec::new()).expect_err("the row is skipped");
+        let note = convert(&long_row, false, NOW, &Options::default(), &mut Vec::new())
+            .expect_err("the row is skipped");
         assert_eq!(note.reason, Reason::FieldInvalid);
         assert!(note.message.starts_with("node_group: has 65 characters"), "{}", note.message);
     }
 
     #[test]
-    fn options_that_are_wrong_are_named_as_the_command_line_names_them() {
+    fn invalid_options_are_named_after_their_flags() {
         let options = Options { kind: String::new(), ..in_zone("Mars/Olympus") };
-        let wrong: Vec<String> =
+        let errors: Vec<String> =
             options.check().expect_err("both options are invalid").iter().map(ToString::to_string).collect();
         assert!(
-            wrong[0].starts_with("--kind: is empty") && wrong[1].starts_with("--time-zone: "),
-            "{wrong:?}"
+            errors[0].starts_with("--kind: is empty") && errors[1].starts_with("--time-zone: "),
+            "{errors:?}"
         );
     }
 }

@@ -17,7 +17,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use command::job_of_command;
+pub use command::parse_job_command;
 pub use convert::Options;
 pub use plan::plan;
 pub use table::Table;

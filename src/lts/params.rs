@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_stay_and_other_values_become_their_json_text() {
+    fn strings_are_kept_and_other_values_become_json_text() {
         let params = read(Some(r#"{"s":"a\"b","n":12.50,"o":{"x":[1]},"t":true,"z":null}"#)).unwrap();
         let texts: Vec<(&str, &str)> = params.texts.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
         assert_eq!(texts, [("n", "12.5"), ("o", r#"{"x":[1]}"#), ("s", "a\"b"), ("t", "true")]);
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_no_parameters_and_anything_else_is_told() {
+    fn empty_column_has_no_parameters_and_non_objects_are_rejected() {
         assert_eq!(read(None), Ok(Params::default()));
         assert_eq!(read(Some(" ")), Ok(Params::default()));
         assert_eq!(read(Some("null")), Ok(Params::default()));

@@ -8,26 +8,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::convert::{Options, convert};
-use super::row::{Row, When};
+use super::row::{LtsSchedule, Row};
 use super::table::Table;
 use crate::domain::Timestamp;
-use crate::import::{Entry, Fate, Note, Plan, Reason, Record};
+use crate::import::{Disposition, Entry, Note, Plan, Reason, Record};
 
 type Key = (String, String);
 
 /// A row and its plan entry while the plan is being built.
-struct Item {
+struct PendingRow {
     table: Table,
     entry: Entry,
     row: Option<Row>,
 }
 
-impl Item {
-    fn read(file: &Arc<str>, table: &Table, record: &Record) -> Item {
+impl PendingRow {
+    fn read(file: &Arc<str>, table: &Table, record: &Record) -> PendingRow {
         let text = |column| record.get(column).unwrap_or_default().to_owned();
-        let (row, fate) = match Row::read(record) {
-            Ok(row) => (Some(row), Fate::Folded),
-            Err(note) => (None, Fate::Left(note)),
+        let (row, disposition) = match Row::read(record) {
+            Ok(row) => (Some(row), Disposition::Merged),
+            Err(note) => (None, Disposition::Skipped(note)),
         };
         let entry = Entry {
             file: Arc::clone(file),
@@ -36,14 +36,14 @@ impl Item {
             task_id: text("task_id"),
             node_group: text("task_tracker_node_group"),
             job_id: text("job_id"),
-            fate,
+            disposition,
             notes: Vec::new(),
         };
-        Item { table: table.clone(), entry, row }
+        PendingRow { table: table.clone(), entry, row }
     }
 
-    fn leave(&mut self, reason: Reason, message: impl Into<String>) {
-        self.entry.fate = Fate::Left(Note::new(reason, message));
+    fn skip(&mut self, reason: Reason, message: impl Into<String>) {
+        self.entry.disposition = Disposition::Skipped(Note::new(reason, message));
     }
 
     /// Returns the node group and task id of the row's job.
@@ -53,7 +53,7 @@ impl Item {
 }
 
 /// The state that accumulates while the tables are processed.
-struct Desk<'a> {
+struct Planner<'a> {
     options: &'a Options,
     now: Timestamp,
     executing: BTreeSet<Key>,
@@ -65,111 +65,121 @@ struct Desk<'a> {
 /// Plans the import of all rows of all files as of `now`.
 pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Timestamp) -> Plan {
     let read = |(file, table, records): &(Arc<str>, Table, Vec<Record>)| {
-        let items = records.iter().map(|record| Item::read(file, table, record));
+        let items = records.iter().map(|record| PendingRow::read(file, table, record));
         items.collect::<Vec<_>>()
     };
-    let mut items: Vec<Item> = files.iter().flat_map(read).collect();
-    let of_table = |item: &&Item, table| item.table == table && item.row.is_some();
-    let executing = items.iter().filter(|item| of_table(item, Table::Executing)).filter_map(Item::key);
+    let mut items: Vec<PendingRow> = files.iter().flat_map(read).collect();
+    let is_in_table = |item: &&PendingRow, table| item.table == table && item.row.is_some();
+    let executing =
+        items.iter().filter(|item| is_in_table(item, Table::Executing)).filter_map(PendingRow::key);
     let (templates, taken) = (BTreeMap::new(), BTreeMap::new());
-    let mut desk = Desk { options, now, executing: executing.collect(), templates, taken };
+    let mut planner = Planner { options, now, executing: executing.collect(), templates, taken };
     for item in items.iter_mut().filter(|item| item.table == Table::Executing && item.row.is_some()) {
-        item.leave(Reason::Executing, "the job was in lts_executing_job_queue");
+        item.skip(Reason::Executing, "the job was in lts_executing_job_queue");
     }
     // Suspended templates have the lowest precedence, but are processed before the cycles so that their
     // cycles are merged too.
     for table in [Table::Cron, Table::Repeat] {
-        desk.each(&mut items, |item| item.table == table, Desk::template);
+        planner.for_each_row(&mut items, |item| item.table == table, Planner::plan_template);
     }
-    desk.each(&mut items, |item| item.table == Table::Executable && item.is_one_shot(), Desk::one_shot);
-    desk.each(&mut items, |item| item.table == Table::Suspend, Desk::suspended);
-    desk.each(&mut items, |item| item.table == Table::Executable && !item.is_one_shot(), Desk::cycle);
+    planner.for_each_row(
+        &mut items,
+        |item| item.table == Table::Executable && item.is_one_shot(),
+        Planner::plan_one_shot,
+    );
+    planner.for_each_row(&mut items, |item| item.table == Table::Suspend, Planner::plan_suspended);
+    planner.for_each_row(
+        &mut items,
+        |item| item.table == Table::Executable && !item.is_one_shot(),
+        Planner::plan_cycle,
+    );
     Plan { entries: items.into_iter().map(|item| item.entry).collect() }
 }
 
-impl Item {
+impl PendingRow {
     fn is_one_shot(&self) -> bool {
         self.row.as_ref().is_some_and(|row| !row.is_periodic())
     }
 }
 
-impl<'a> Desk<'a> {
-    fn each(
+impl<'a> Planner<'a> {
+    fn for_each_row(
         &mut self,
-        items: &mut [Item],
-        of: impl Fn(&Item) -> bool,
-        decide: impl Fn(&mut Desk<'a>, &mut Item, &Row, Key),
+        items: &mut [PendingRow],
+        filter: impl Fn(&PendingRow) -> bool,
+        decide: impl Fn(&mut Planner<'a>, &mut PendingRow, &Row, Key),
     ) {
-        for item in items.iter_mut().filter(|item| of(item)) {
+        for item in items.iter_mut().filter(|item| filter(item)) {
             if let (Some(row), Some(key)) = (item.row.clone(), item.key()) {
                 decide(self, item, &row, key);
             }
         }
     }
 
-    fn template(&mut self, item: &mut Item, row: &Row, key: Key) {
+    fn plan_template(&mut self, item: &mut PendingRow, row: &Row, key: Key) {
         if !row.is_periodic() {
             let problem = format!(
                 "a {} job has neither a cron expression nor a repeat count with an interval",
                 item.table
             );
-            return item.leave(Reason::RowUnreadable, problem);
+            return item.skip(Reason::RowUnreadable, problem);
         }
-        self.carry(item, row, key.clone());
-        let carried = matches!(item.entry.fate, Fate::Carry(_));
-        *self.templates.entry(key).or_default() |= carried;
+        self.import_row(item, row, key.clone());
+        let imported = matches!(item.entry.disposition, Disposition::Import(_));
+        *self.templates.entry(key).or_default() |= imported;
     }
 
-    fn suspended(&mut self, item: &mut Item, row: &Row, key: Key) {
-        self.template(item, row, key);
-        if let Fate::Carry(carried) = &mut item.entry.fate {
-            carried.suspended = true;
+    fn plan_suspended(&mut self, item: &mut PendingRow, row: &Row, key: Key) {
+        self.plan_template(item, row, key);
+        if let Disposition::Import(imported) = &mut item.entry.disposition {
+            imported.suspended = true;
         }
     }
 
-    fn one_shot(&mut self, item: &mut Item, row: &Row, key: Key) {
+    fn plan_one_shot(&mut self, item: &mut PendingRow, row: &Row, key: Key) {
         if self.executing.contains(&key) {
-            return item.leave(Reason::Executing, "the job is also in lts_executing_job_queue");
+            return item.skip(Reason::Executing, "the job is also in lts_executing_job_queue");
         }
-        self.carry(item, row, key);
+        self.import_row(item, row, key);
     }
 
     /// Merges the waiting cycle of a periodic job into its template.
-    fn cycle(&mut self, item: &mut Item, row: &Row, key: Key) {
+    fn plan_cycle(&mut self, item: &mut PendingRow, row: &Row, key: Key) {
         match self.templates.get(&key) {
             None => {
                 let (group, task) = key;
                 let problem = format!("no file has a template {task:?} in node group {group:?}");
-                return item.leave(Reason::TemplateNotCarried, problem);
+                return item.skip(Reason::TemplateNotCarried, problem);
             }
-            Some(false) => return item.leave(Reason::TemplateNotCarried, "its template was skipped"),
+            Some(false) => return item.skip(Reason::TemplateNotCarried, "its template was skipped"),
             Some(true) => {}
         }
-        item.entry.fate = Fate::Folded;
+        item.entry.disposition = Disposition::Merged;
         let due = row.trigger_time.map(Timestamp::from_millis);
         if row.retry_times > 0 {
-            let told = format!("retry {} of {}", row.retry_times, row.max_retry_times);
-            item.entry.notes.push(Note::new(Reason::RetryOfCycleDropped, told));
+            let message = format!("retry {} of {}", row.retry_times, row.max_retry_times);
+            item.entry.notes.push(Note::new(Reason::RetryOfCycleDropped, message));
         } else if let Some(due) = due.filter(|due| *due < self.now) {
             item.entry.notes.push(Note::new(Reason::OverdueCycleSkipped, format!("was due at {due}")));
         }
     }
 
-    fn carry(&mut self, item: &mut Item, row: &Row, key: Key) {
+    fn import_row(&mut self, item: &mut PendingRow, row: &Row, key: Key) {
         if let Some(table) = self.taken.get(&key) {
             let (group, task) = key;
-            let problem = format!("{task:?} in node group {group:?} is already imported from the {table} queue");
-            return item.leave(Reason::DuplicateKey, problem);
+            let problem =
+                format!("{task:?} in node group {group:?} is already imported from the {table} queue");
+            return item.skip(Reason::DuplicateKey, problem);
         }
-        let executes = self.executing.contains(&key) && matches!(row.when, When::Repeat(_));
-        match convert(row, executes, self.now, self.options, &mut item.entry.notes) {
-            Ok(carried) => {
+        let is_executing = self.executing.contains(&key) && matches!(row.schedule, LtsSchedule::Repeat(_));
+        match convert(row, is_executing, self.now, self.options, &mut item.entry.notes) {
+            Ok(imported) => {
                 self.taken.insert(key, item.table.clone());
-                item.entry.fate = Fate::Carry(Box::new(carried));
+                item.entry.disposition = Disposition::Import(Box::new(imported));
             }
             Err(note) => {
                 item.entry.notes.clear();
-                item.entry.fate = Fate::Left(note);
+                item.entry.disposition = Disposition::Skipped(note);
             }
         }
     }

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use super::params::{self, Params};
-use crate::import::{Cells, Note, Reason, Record};
+use crate::import::{CellReader, Note, Reason, Record};
 
 /// The only key in `internal_ext_params` that affects a job. The others are LTS's bookkeeping.
 const FIRST_FIRE_TIME: &str = "__LTS_Repeat_Job_First_Fire_Time";
 
 /// The schedule of an LTS job.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum When {
+pub(super) enum LtsSchedule {
     /// Runs once, at its trigger time or immediately.
     Once(Option<u64>),
     Cron(String),
@@ -38,7 +38,7 @@ pub(super) struct Row {
     pub(super) real_task_id: String,
     pub(super) node_group: String,
     pub(super) submit_node_group: String,
-    pub(super) when: When,
+    pub(super) schedule: LtsSchedule,
     pub(super) trigger_time: Option<u64>,
     pub(super) priority: i32,
     pub(super) retry_times: u32,
@@ -48,7 +48,7 @@ pub(super) struct Row {
     pub(super) need_feedback: bool,
     pub(super) is_running: bool,
     /// A repeat count that has no effect because there is no interval.
-    pub(super) idle_count: Option<i64>,
+    pub(super) ignored_count: Option<i64>,
 }
 
 impl Row {
@@ -58,26 +58,26 @@ impl Row {
     /// Returns a note for the report that names every invalid column.
     pub(super) fn read(record: &Record) -> Result<Row, Note> {
         // In a corrupt row, the other columns cannot be trusted even if they look valid.
-        if let Some(damage) = record.damage() {
+        if let Some(damage) = record.corruption() {
             return Err(Note::new(Reason::RowUnreadable, damage));
         }
-        let mut cells = Cells::of(record);
+        let mut cells = CellReader::new(record);
         let task_id = cells.required("task_id");
         let node_group = cells.required("task_tracker_node_group");
         let text = |column| record.get(column).unwrap_or_default().to_owned();
         let params = params::read(record.get("ext_params"));
         let internal = params::read(record.get("internal_ext_params"))
-            .map_err(|problem| cells.wrong.push(format!("internal_ext_params {problem}")))
+            .map_err(|problem| cells.errors.push(format!("internal_ext_params {problem}")))
             .unwrap_or_default();
-        let trigger_time = cells.instant("trigger_time");
-        let (when, idle_count) = when(&mut cells, &internal.texts, trigger_time);
+        let trigger_time = cells.timestamp_ms("trigger_time");
+        let (when, ignored_count) = parse_schedule(&mut cells, &internal.texts, trigger_time);
         let row = Row {
             job_id: text("job_id"),
             real_task_id: record.get("real_task_id").map_or_else(|| task_id.clone(), str::to_owned),
             task_id,
             node_group,
             submit_node_group: text("submit_node_group"),
-            when,
+            schedule: when,
             trigger_time,
             priority: cells.number("priority").unwrap_or(crate::domain::PRIORITY_DEFAULT),
             retry_times: cells.number("retry_times").unwrap_or(0),
@@ -86,33 +86,33 @@ impl Row {
             rely_on_previous_cycle: cells.flag("rely_on_prev_cycle").unwrap_or(true),
             need_feedback: cells.flag("need_feedback").unwrap_or(false),
             is_running: cells.flag("is_running").unwrap_or(false),
-            idle_count,
+            ignored_count,
         };
-        if !cells.wrong.is_empty() {
-            return Err(Note::new(Reason::RowUnreadable, cells.wrong.join("; ")));
+        if !cells.errors.is_empty() {
+            return Err(Note::new(Reason::RowUnreadable, cells.errors.join("; ")));
         }
         let unreadable = |problem| Note::new(Reason::ParamsUnreadable, format!("ext_params {problem}"));
         Ok(Row { params: params.map_err(unreadable)?, ..row })
     }
 
     pub(super) fn is_periodic(&self) -> bool {
-        !matches!(self.when, When::Once(_))
+        !matches!(self.schedule, LtsSchedule::Once(_))
     }
 
     /// Returns the text from which the request id is hashed, so that a repeated import recognizes the row. It
     /// covers the submitter's settings and excludes state that changes as the job runs.
-    pub(super) fn content(&self) -> String {
-        let when = match &self.when {
-            When::Once(at) => format!("once {at:?}"),
-            When::Cron(expression) => format!("cron {expression}"),
-            When::Repeat(repeat) => format!("repeat {} {}", repeat.interval, repeat.count),
+    pub(super) fn fingerprint(&self) -> String {
+        let parse_schedule = match &self.schedule {
+            LtsSchedule::Once(at) => format!("once {at:?}"),
+            LtsSchedule::Cron(expression) => format!("cron {expression}"),
+            LtsSchedule::Repeat(repeat) => format!("repeat {} {}", repeat.interval, repeat.count),
         };
         let fixed = [
             self.job_id.as_str(),
             self.node_group.as_str(),
             self.real_task_id.as_str(),
             self.submit_node_group.as_str(),
-            when.as_str(),
+            parse_schedule.as_str(),
         ];
         let numbers = format!("{} {} {}", self.priority, self.max_retry_times, self.rely_on_previous_cycle);
         let params = self.params.texts.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]);
@@ -122,24 +122,24 @@ impl Row {
 
 /// Determines the schedule as LTS does: a cron expression takes precedence, then a nonzero count with an
 /// interval. A count without an interval is returned separately.
-fn when(
-    cells: &mut Cells<'_>,
+fn parse_schedule(
+    cells: &mut CellReader<'_>,
     internal: &BTreeMap<String, String>,
     trigger_time: Option<u64>,
-) -> (When, Option<i64>) {
+) -> (LtsSchedule, Option<i64>) {
     let count = cells.number("repeat_count").unwrap_or(0);
     if let Some(expression) = cells.record.get("cron_expression").filter(|text| !text.trim().is_empty()) {
-        return (When::Cron(expression.trim().to_owned()), None);
+        return (LtsSchedule::Cron(expression.trim().to_owned()), None);
     }
     if count == 0 {
-        return (When::Once(trigger_time), None);
+        return (LtsSchedule::Once(trigger_time), None);
     }
     let interval = cells.number("repeat_interval").unwrap_or(0);
     if count < -1 {
-        cells.wrong.push(format!("repeat_count is {count}; must be -1 or more"));
+        cells.errors.push(format!("repeat_count is {count}; must be -1 or more"));
     }
     if interval == 0 {
-        return (When::Once(trigger_time), Some(count));
+        return (LtsSchedule::Once(trigger_time), Some(count));
     }
     let repeat = Repeat {
         interval,
@@ -148,7 +148,7 @@ fn when(
         first_fire: internal.get(FIRST_FIRE_TIME).and_then(|ms| ms.parse().ok()),
         trigger_time,
     };
-    (When::Repeat(repeat), None)
+    (LtsSchedule::Repeat(repeat), None)
 }
 
 #[cfg(test)]
@@ -156,10 +156,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_flags_are_known_however_a_tool_writes_them() {
+    fn numbers_and_booleans_are_parsed_in_every_export_notation() {
         let row = |column: &str, text: &str| {
             let names = [("task_id", "t"), ("task_tracker_node_group", "g")];
-            Row::read(&Record::of(names.into_iter().chain([(column, text)])))
+            Row::read(&Record::from_pairs(names.into_iter().chain([(column, text)])))
         };
         for text in ["100", "100.0", "1.00E+02", "100.00"] {
             assert_eq!(row("priority", text).map(|row| row.priority), Ok(100), "{text}");

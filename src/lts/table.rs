@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::import::{Shape, Tables};
+use crate::import::{SourceTable, TableSchema};
 
 /// The tables of LTS that hold jobs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,7 +19,7 @@ pub enum Table {
     Executing,
 }
 
-const WHOLE_NAMES: [(&str, Table); 4] = [
+const FIXED_NAMES: [(&str, Table); 4] = [
     ("lts_cron_job_queue", Table::Cron),
     ("lts_repeat_job_queue", Table::Repeat),
     ("lts_suspend_job_queue", Table::Suspend),
@@ -29,7 +29,7 @@ const WHOLE_NAMES: [(&str, Table); 4] = [
 const EXECUTABLE_PREFIXES: [&str; 2] = ["lts_wjq_", "lts_executable_job_queue"];
 
 /// The name prefixes of LTS's other tables: logs, feedback, node groups and console statistics.
-const OTHERS: [&str; 6] = [
+const NON_JOB_TABLES: [&str; 6] = [
     "lts_job_log_po",
     "lts_fjq_",
     "lts_feedback_job_queue",
@@ -39,9 +39,9 @@ const OTHERS: [&str; 6] = [
 ];
 
 /// The columns of all five job tables.
-static SHAPE: Shape = Shape {
-    of: "LTS",
-    known: &[
+static SHAPE: TableSchema = TableSchema {
+    scheduler: "LTS",
+    known_columns: &[
         "id",
         "_id",
         "class_name",
@@ -70,19 +70,25 @@ static SHAPE: Shape = Shape {
         "rely_on_prev_cycle",
         "last_generate_trigger_time",
     ],
-    naming: &[&["task_id", "task_tracker_node_group"]],
-    names: &["job_id", "task_id", "real_task_id", "submit_node_group", "task_tracker_node_group"],
-    telling: &["ext_params", "cron_expression", "trigger_time", "repeat_count", "repeat_interval"],
-    of_a_row: &["task_id", "task_tracker_node_group", "job_id", "cron_expression"],
+    header_columns: &[&["task_id", "task_tracker_node_group"]],
+    identifier_columns: &[
+        "job_id",
+        "task_id",
+        "real_task_id",
+        "submit_node_group",
+        "task_tracker_node_group",
+    ],
+    essential_columns: &["ext_params", "cron_expression", "trigger_time", "repeat_count", "repeat_interval"],
+    row_keys: &["task_id", "task_tracker_node_group", "job_id", "cron_expression"],
 };
 
-impl Tables for Table {
-    const SHAPE: &'static Shape = &SHAPE;
+impl SourceTable for Table {
+    const SCHEMA: &'static TableSchema = &SHAPE;
     const EXAMPLE: &'static str = "lts_cron_job_queue";
 
-    fn of_file(name: &str) -> Option<Table> {
+    fn from_file_name(name: &str) -> Option<Table> {
         let name = name.to_ascii_lowercase();
-        let whole = WHOLE_NAMES.into_iter().find(|(table, _)| name.contains(table)).map(|(_, table)| table);
+        let whole = FIXED_NAMES.into_iter().find(|(table, _)| name.contains(table)).map(|(_, table)| table);
         whole.or_else(|| {
             EXECUTABLE_PREFIXES.iter().any(|prefix| name.contains(prefix)).then_some(Table::Executable)
         })
@@ -90,14 +96,14 @@ impl Tables for Table {
 
     fn is_without_jobs(name: &str) -> bool {
         let name = name.to_ascii_lowercase();
-        Table::of_file(&name).is_none() && OTHERS.iter().any(|other| name.contains(other))
+        Table::from_file_name(&name).is_none() && NON_JOB_TABLES.iter().any(|other| name.contains(other))
     }
 
-    fn called(&self) -> String {
+    fn display_name(&self) -> String {
         format!("the {self} queue")
     }
 
-    fn needs(&self) -> &'static [&'static str] {
+    fn required_columns(&self) -> &'static [&'static str] {
         match self {
             Table::Cron => &["ext_params", "cron_expression"],
             Table::Repeat => &["ext_params", "repeat_count", "repeat_interval"],

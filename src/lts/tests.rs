@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use super::{Options, Table, plan};
 use crate::domain::Timestamp;
-use crate::import::{Fate, How, OF_OTHERS, Reason, Record, Tables as _, read, told};
+use crate::import::{
+    Disposition, NON_LTS_REASONS, ReadOptions, Reason, Record, SourceTable as _, format_plan, read,
+};
 
 /// 2026-11-20T07:01:00Z, a minute after the sample was exported.
 const NOW: Timestamp = Timestamp::from_millis(1_795_158_060_000);
@@ -19,72 +21,84 @@ fn sample() -> Vec<(Arc<str>, Table, Vec<Record>)> {
     let mut names: Vec<String> = std::fs::read_dir(&folder)
         .expect("the sample exists")
         .map(|entry| entry.expect("it can be read").file_name().into_string().expect("a plain name"))
-        .filter(|name| Table::of_file(name).is_some())
+        .filter(|name| Table::from_file_name(name).is_some())
         .collect();
     names.sort();
     let file = |name: String| {
         let bytes = std::fs::read(folder.join(&name)).expect("it can be read");
-        let parts = read::<Table>(&bytes, How::default()).unwrap_or_else(|error| panic!("{name} {error}"));
+        let parts =
+            read::<Table>(&bytes, ReadOptions::default()).unwrap_or_else(|error| panic!("{name} {error}"));
         let rows = parts.into_iter().flat_map(|part| part.rows).collect();
-        let table = Table::of_file(&name).expect("it names a table");
+        let table = Table::from_file_name(&name).expect("it names a table");
         (name.into(), table, rows)
     };
     names.into_iter().map(file).collect()
 }
 
 #[test]
-fn every_row_of_the_sample_has_the_fate_that_it_always_had() {
+fn sample_plan_matches_the_golden_file() {
     let plan = plan(&sample(), &options(), NOW);
-    let count = |of: fn(&Fate) -> bool| plan.entries.iter().filter(|entry| of(&entry.fate)).count();
-    let carried = count(|fate| matches!(fate, Fate::Carry(_)));
-    let folded = count(|fate| matches!(fate, Fate::Folded));
-    let left = count(|fate| matches!(fate, Fate::Left(_)));
+    let count = |predicate: fn(&Disposition) -> bool| {
+        plan.entries.iter().filter(|entry| predicate(&entry.disposition)).count()
+    };
+    let imported = count(|disposition| matches!(disposition, Disposition::Import(_)));
+    let merged = count(|disposition| matches!(disposition, Disposition::Merged));
+    let skipped = count(|disposition| matches!(disposition, Disposition::Skipped(_)));
     let rows = plan.entries.len();
-    assert_eq!(carried + folded + left, rows);
-    let text = format!("{rows} rows: {carried} imported, {folded} merged, {left} skipped\n{}", told(&plan));
+    assert_eq!(imported + merged + skipped, rows);
+    let text = format!(
+        "{rows} rows: {imported} imported, {merged} merged, {skipped} skipped\n{}",
+        format_plan(&plan)
+    );
     expect_test::expect_file!["testdata/sample.txt"].assert_eq(&text);
 }
 
 #[test]
-fn the_sample_meets_every_reason_that_a_file_alone_can_have() {
+fn sample_covers_every_reason_that_needs_no_cluster() {
     let plan = plan(&sample(), &options(), NOW);
-    let of_fate = |fate: &Fate| match fate {
-        Fate::Left(note) => Some(note.reason),
-        Fate::Carry(_) | Fate::Folded => None,
+    let skip_reason = |disposition: &Disposition| match disposition {
+        Disposition::Skipped(note) => Some(note.reason),
+        Disposition::Import(_) | Disposition::Merged => None,
     };
-    let met: Vec<Reason> = plan
+    let covered: Vec<Reason> = plan
         .entries
         .iter()
-        .flat_map(|entry| of_fate(&entry.fate).into_iter().chain(entry.notes.iter().map(|note| note.reason)))
+        .flat_map(|entry| {
+            skip_reason(&entry.disposition).into_iter().chain(entry.notes.iter().map(|note| note.reason))
+        })
         .collect();
-    let of_the_cluster = [Reason::ClusterRefused, Reason::NotTried, Reason::ImportedOtherwise];
-    let elsewhere = of_the_cluster.into_iter().chain(OF_OTHERS).collect::<Vec<_>>();
+    let cluster_reasons = [Reason::ClusterRefused, Reason::NotTried, Reason::ImportedOtherwise];
+    let elsewhere = cluster_reasons.into_iter().chain(NON_LTS_REASONS).collect::<Vec<_>>();
     let expected = Reason::ALL.iter().filter(|reason| !elsewhere.contains(reason));
-    let missing: Vec<&Reason> = expected.filter(|reason| !met.contains(reason)).collect();
+    let missing: Vec<&Reason> = expected.filter(|reason| !covered.contains(reason)).collect();
     assert!(missing.is_empty(), "no row of the sample shows {missing:?}");
 }
 
 #[test]
-fn the_page_of_the_migration_lists_every_reason() {
+fn migration_guide_lists_every_reason() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/guides/migrating-from-lts.md");
     let page = std::fs::read_to_string(page).expect("the guide exists");
     let missing: Vec<String> = Reason::ALL
         .iter()
-        .filter(|reason| !OF_OTHERS.contains(reason))
-        .map(|reason| format!("| `{reason}` | {} |", reason.about()))
+        .filter(|reason| !NON_LTS_REASONS.contains(reason))
+        .map(|reason| format!("| `{reason}` | {} |", reason.description()))
         .filter(|line| !page.contains(line))
         .collect();
     assert!(missing.is_empty(), "docs/guides/migrating-from-lts.md lacks:\n{}", missing.join("\n"));
 }
 
 fn rows(table: Table, rows: &[&[(&str, &str)]]) -> (Arc<str>, Table, Vec<Record>) {
-    let records = rows.iter().zip(1..).map(|(row, at)| Record::of(row.iter().copied()).at(at)).collect();
+    let records = rows
+        .iter()
+        .zip(1..)
+        .map(|(row, at)| Record::from_pairs(row.iter().copied()).with_row_number(at))
+        .collect();
     (table.to_string().into(), table, records)
 }
 
-fn fates(files: &[(Arc<str>, Table, Vec<Record>)]) -> Vec<String> {
+fn dispositions(files: &[(Arc<str>, Table, Vec<Record>)]) -> Vec<String> {
     let plan = plan(files, &options(), NOW);
-    told(&plan).lines().map(|line| line.split(": ").next().unwrap_or_default().to_owned()).collect()
+    format_plan(&plan).lines().map(|line| line.split(": ").next().unwrap_or_default().to_owned()).collect()
 }
 
 const CRON: &[(&str, &str)] =
@@ -106,22 +120,25 @@ const ONE_SHOT: &[(&str, &str)] =
     &[("task_id", "c"), ("task_tracker_node_group", "g"), ("trigger_time", "1795197600000")];
 
 #[test]
-fn the_next_cycle_and_the_instances_of_a_template_are_not_imported_again() {
+fn cycles_and_instances_are_merged_into_their_template() {
     let files = [rows(Table::Executable, &[CYCLE, INSTANCE]), rows(Table::Cron, &[CRON])];
     assert_eq!(
-        fates(&files),
+        dispositions(&files),
         [
             r#"executable 1 "g" "c" merged"#,
             r#"executable 2 "g" "c_1121-020000" merged"#,
             r#"cron 1 "g" "c" imported"#
         ]
     );
-    let alone = fates(&files[..1]);
-    assert!(alone.iter().all(|fate| fate.ends_with("SKIPPED TEMPLATE_NOT_CARRIED")), "{alone:?}");
+    let alone = dispositions(&files[..1]);
+    assert!(
+        alone.iter().all(|disposition| disposition.ends_with("SKIPPED TEMPLATE_NOT_CARRIED")),
+        "{alone:?}"
+    );
 }
 
 #[test]
-fn where_tables_contradict_each_other_what_lts_would_have_run_wins() {
+fn conflicting_tables_follow_lts_precedence() {
     let files = [
         rows(Table::Suspend, &[CRON]),
         rows(Table::Executable, &[ONE_SHOT]),
@@ -133,28 +150,28 @@ fn where_tables_contradict_each_other_what_lts_would_have_run_wins() {
         r#"cron 1 "g" "c" imported"#,
         r#"cron 2 "g" "c" SKIPPED DUPLICATE_KEY"#,
     ];
-    assert_eq!(fates(&files), expected);
-    assert_eq!(fates(&files[..1]), [r#"suspend 1 "g" "c" imported suspended"#]);
+    assert_eq!(dispositions(&files), expected);
+    assert_eq!(dispositions(&files[..1]), [r#"suspend 1 "g" "c" imported suspended"#]);
 }
 
 #[test]
-fn what_executed_at_the_export_is_told_and_its_one_shot_is_not_carried_twice() {
+fn job_executing_during_the_export_is_skipped_in_both_tables() {
     let files = [rows(Table::Executing, &[ONE_SHOT]), rows(Table::Executable, &[ONE_SHOT])];
     assert_eq!(
-        fates(&files),
+        dispositions(&files),
         [r#"executing 1 "g" "c" SKIPPED EXECUTING"#, r#"executable 1 "g" "c" SKIPPED EXECUTING"#]
     );
 }
 
 #[test]
-fn an_import_that_is_planned_again_gives_every_job_the_same_request_id() {
+fn replanning_yields_the_same_request_ids() {
     let ids = |now| {
         let plan = plan(&sample(), &options(), now);
-        let id = |fate: &Fate| match fate {
-            Fate::Carry(carried) => Some(carried.request_id.clone()),
-            Fate::Folded | Fate::Left(_) => None,
+        let id = |disposition: &Disposition| match disposition {
+            Disposition::Import(imported) => Some(imported.request_id.clone()),
+            Disposition::Merged | Disposition::Skipped(_) => None,
         };
-        plan.entries.iter().filter_map(|entry| id(&entry.fate)).collect::<Vec<_>>()
+        plan.entries.iter().filter_map(|entry| id(&entry.disposition)).collect::<Vec<_>>()
     };
     let first = ids(NOW);
     assert_eq!(first, ids(NOW + crate::domain::Millis::from_secs(60)));

@@ -7,7 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::limits::{ALARM_TARGETS_MAX, ALARM_TOLD_WITHIN};
+use super::limits::{ALARM_NOTIFY_WITHIN, ALARM_TARGETS_MAX};
 use crate::domain::{AlarmId, AlarmSeverity, AlarmTarget, Millis, Timestamp};
 
 /// A raised or recovered alarm.
@@ -23,9 +23,9 @@ pub struct AlarmRow {
     pub reading: AlarmReading,
     /// Whether the alarm recovered while it was silenced. A target that was not notified of the start is then
     /// not notified of the recovery.
-    pub hushed: bool,
+    pub silenced: bool,
     /// The last notification of each target, oldest first.
-    pub told: Vec<Told>,
+    pub notified: Vec<LastNotification>,
 }
 
 /// The measurement that caused an alarm.
@@ -41,16 +41,16 @@ pub struct AlarmReading {
 
 /// The state change that a notification reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum AlarmNews {
+pub enum AlarmTransition {
     Raised,
     Recovered,
 }
 
 /// The last notification that a target received.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Told {
+pub struct LastNotification {
     pub target: AlarmTarget,
-    pub news: AlarmNews,
+    pub transition: AlarmTransition,
     pub at: Timestamp,
     /// How many times it was sent. This exceeds 1 if it is repeated while the alarm stays raised.
     pub times: u32,
@@ -58,8 +58,8 @@ pub struct Told {
 
 /// A notification that is due for a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Owed {
-    pub news: AlarmNews,
+pub struct PendingNotification {
+    pub transition: AlarmTransition,
     /// How many times it was sent before.
     pub times: u32,
 }
@@ -84,8 +84,8 @@ impl AlarmRow {
                 recovered: None,
                 seen: now,
                 reading,
-                hushed: false,
-                told: Vec::new(),
+                silenced: false,
+                notified: Vec::new(),
             },
         }
     }
@@ -96,52 +96,66 @@ impl AlarmRow {
 
     /// Returns the row after recovery, or `None` if the alarm had already recovered.
     #[must_use]
-    pub fn recover(&self, now: Timestamp, hushed: bool) -> Option<AlarmRow> {
-        self.is_raised().then(|| AlarmRow { recovered: Some(now), hushed, ..self.clone() })
+    pub fn recover(&self, now: Timestamp, silenced: bool) -> Option<AlarmRow> {
+        self.is_raised().then(|| AlarmRow { recovered: Some(now), silenced, ..self.clone() })
     }
 
     /// Returns the row after a target was notified. Returns `None` if the notification was for another
     /// occasion, or if a later transition is already recorded.
     #[must_use]
-    pub fn tell(
+    pub fn record_notification(
         &self,
         id: AlarmId,
         target: &AlarmTarget,
-        news: AlarmNews,
+        transition: AlarmTransition,
         now: Timestamp,
     ) -> Option<AlarmRow> {
-        let before = self.told.iter().find(|told| told.target == *target);
-        if id != self.id || before.is_some_and(|told| told.news > news) {
+        let before = self.notified.iter().find(|notified| notified.target == *target);
+        if id != self.id || before.is_some_and(|notified| notified.transition > transition) {
             return None;
         }
-        let times = before.filter(|told| told.news == news).map_or(0, |told| told.times);
+        let times =
+            before.filter(|notified| notified.transition == transition).map_or(0, |notified| notified.times);
         let mut row = self.clone();
-        row.told.retain(|told| told.target != *target);
-        row.told.push(Told { target: target.clone(), news, at: now, times: times.saturating_add(1) });
-        let too_many = row.told.len().saturating_sub(ALARM_TARGETS_MAX);
-        row.told.drain(..too_many);
+        row.notified.retain(|notified| notified.target != *target);
+        row.notified.push(LastNotification {
+            target: target.clone(),
+            transition,
+            at: now,
+            times: times.saturating_add(1),
+        });
+        let too_many = row.notified.len().saturating_sub(ALARM_TARGETS_MAX);
+        row.notified.drain(..too_many);
         Some(row)
     }
 
     /// Returns the notification that is due for the target. A raised alarm is repeated after `repeat`, unless
     /// that is zero.
-    pub fn owes(&self, target: &AlarmTarget, now: Timestamp, repeat: Millis) -> Option<Owed> {
-        let told = self.told.iter().find(|told| told.target == *target);
-        match (self.recovered, told) {
-            (None, None) => Some(Owed { news: AlarmNews::Raised, times: 0 }),
-            (None, Some(told)) => {
-                let again = !repeat.is_zero() && now.since(told.at) >= repeat;
-                again.then_some(Owed { news: AlarmNews::Raised, times: told.times })
+    pub fn pending_notification(
+        &self,
+        target: &AlarmTarget,
+        now: Timestamp,
+        repeat: Millis,
+    ) -> Option<PendingNotification> {
+        let notified = self.notified.iter().find(|notified| notified.target == *target);
+        match (self.recovered, notified) {
+            (None, None) => Some(PendingNotification { transition: AlarmTransition::Raised, times: 0 }),
+            (None, Some(notified)) => {
+                let again = !repeat.is_zero() && now.since(notified.at) >= repeat;
+                again.then_some(PendingNotification {
+                    transition: AlarmTransition::Raised,
+                    times: notified.times,
+                })
             }
-            (Some(_), Some(told)) => {
-                let owed = Owed { news: AlarmNews::Recovered, times: 0 };
-                (told.news == AlarmNews::Raised).then_some(owed)
+            (Some(_), Some(notified)) => {
+                let pending = PendingNotification { transition: AlarmTransition::Recovered, times: 0 };
+                (notified.transition == AlarmTransition::Raised).then_some(pending)
             }
             // The alarm recovered before the target was notified. Report the recovery only while it is
             // recent.
             (Some(recovered), None) => {
-                let owed = Owed { news: AlarmNews::Recovered, times: 0 };
-                (!self.hushed && now.since(recovered) <= ALARM_TOLD_WITHIN).then_some(owed)
+                let pending = PendingNotification { transition: AlarmTransition::Recovered, times: 0 };
+                (!self.silenced && now.since(recovered) <= ALARM_NOTIFY_WITHIN).then_some(pending)
             }
         }
     }
@@ -169,62 +183,80 @@ mod tests {
         AlarmTarget::new("ops").unwrap()
     }
 
-    fn owed(row: &AlarmRow, secs: u64) -> Option<AlarmNews> {
-        row.owes(&ops(), at(secs), Millis::ZERO).map(|owed| owed.news)
+    fn pending(row: &AlarmRow, secs: u64) -> Option<AlarmTransition> {
+        row.pending_notification(&ops(), at(secs), Millis::ZERO).map(|pending| pending.transition)
     }
 
     #[test]
-    fn an_alarm_that_is_found_again_stays_the_same_one_and_is_told_once() {
+    fn refreshed_alarm_keeps_its_id_and_notifies_once() {
         let row = raised(1, 10, None);
-        assert_eq!(owed(&row, 10), Some(AlarmNews::Raised));
-        let told = row.tell(row.id, &ops(), AlarmNews::Raised, at(11)).unwrap();
-        let again = raised(2, 20, Some(&told));
+        assert_eq!(pending(&row, 10), Some(AlarmTransition::Raised));
+        let notified = row.record_notification(row.id, &ops(), AlarmTransition::Raised, at(11)).unwrap();
+        let again = raised(2, 20, Some(&notified));
         assert_eq!((again.id, again.raised, again.seen), (row.id, at(10), at(20)));
-        assert_eq!(owed(&again, 9_000), None);
-        assert_eq!(owed(&again.recover(at(30), false).unwrap(), 9_000), Some(AlarmNews::Recovered));
+        assert_eq!(pending(&again, 9_000), None);
+        assert_eq!(pending(&again.recover(at(30), false).unwrap(), 9_000), Some(AlarmTransition::Recovered));
     }
 
     #[test]
-    fn an_alarm_that_comes_back_is_another_one() {
-        let told = raised(1, 10, None).tell(AlarmId::from_u64(1), &ops(), AlarmNews::Raised, at(11)).unwrap();
-        let over = told.recover(at(20), false).unwrap();
-        assert_eq!(over.recover(at(21), false), None);
-        let back = raised(2, 30, Some(&over));
-        assert_eq!((back.id.as_u64(), back.raised, owed(&back, 30)), (2, at(30), Some(AlarmNews::Raised)));
+    fn alarm_raised_again_gets_a_new_id() {
+        let notified = raised(1, 10, None)
+            .record_notification(AlarmId::from_u64(1), &ops(), AlarmTransition::Raised, at(11))
+            .unwrap();
+        let recovered = notified.recover(at(20), false).unwrap();
+        assert_eq!(recovered.recover(at(21), false), None);
+        let back = raised(2, 30, Some(&recovered));
+        assert_eq!(
+            (back.id.as_u64(), back.raised, pending(&back, 30)),
+            (2, at(30), Some(AlarmTransition::Raised))
+        );
         // A late notification about the first occasion does not count for the second.
-        assert_eq!(back.tell(AlarmId::from_u64(1), &ops(), AlarmNews::Raised, at(31)), None);
+        assert_eq!(
+            back.record_notification(AlarmId::from_u64(1), &ops(), AlarmTransition::Raised, at(31)),
+            None
+        );
     }
 
     #[test]
-    fn what_is_repeated_counts_and_only_while_it_is_raised() {
-        let row = raised(1, 10, None).tell(AlarmId::from_u64(1), &ops(), AlarmNews::Raised, at(10)).unwrap();
-        assert_eq!(row.owes(&ops(), at(69), REPEAT), None);
-        assert_eq!(row.owes(&ops(), at(70), REPEAT), Some(Owed { news: AlarmNews::Raised, times: 1 }));
-        let row = row.tell(row.id, &ops(), AlarmNews::Raised, at(70)).unwrap();
-        assert_eq!(row.told[0].times, 2);
-        let over = row.recover(at(80), false).unwrap();
-        let over = over.tell(row.id, &ops(), AlarmNews::Recovered, at(81)).unwrap();
-        assert_eq!(over.owes(&ops(), at(9_000), REPEAT), None);
-        assert_eq!(over.tell(row.id, &ops(), AlarmNews::Raised, at(82)), None, "the recovery was already notified");
+    fn notifications_repeat_only_while_raised() {
+        let row = raised(1, 10, None)
+            .record_notification(AlarmId::from_u64(1), &ops(), AlarmTransition::Raised, at(10))
+            .unwrap();
+        assert_eq!(row.pending_notification(&ops(), at(69), REPEAT), None);
+        assert_eq!(
+            row.pending_notification(&ops(), at(70), REPEAT),
+            Some(PendingNotification { transition: AlarmTransition::Raised, times: 1 })
+        );
+        let row = row.record_notification(row.id, &ops(), AlarmTransition::Raised, at(70)).unwrap();
+        assert_eq!(row.notified[0].times, 2);
+        let recovered = row.recover(at(80), false).unwrap();
+        let recovered =
+            recovered.record_notification(row.id, &ops(), AlarmTransition::Recovered, at(81)).unwrap();
+        assert_eq!(recovered.pending_notification(&ops(), at(9_000), REPEAT), None);
+        assert_eq!(
+            recovered.record_notification(row.id, &ops(), AlarmTransition::Raised, at(82)),
+            None,
+            "the recovery was already notified"
+        );
     }
 
     #[test]
-    fn an_end_that_nobody_waits_for_is_told_while_it_is_fresh_unless_it_was_silenced() {
+    fn unannounced_recovery_is_notified_while_recent_unless_silenced() {
         let row = raised(1, 10, None);
-        assert_eq!(owed(&row.recover(at(20), true).unwrap(), 21), None);
-        let over = row.recover(at(20), false).unwrap();
-        assert_eq!(owed(&over, 21), Some(AlarmNews::Recovered));
-        assert_eq!(owed(&over, 21 + 3_600), None);
+        assert_eq!(pending(&row.recover(at(20), true).unwrap(), 21), None);
+        let recovered = row.recover(at(20), false).unwrap();
+        assert_eq!(pending(&recovered, 21), Some(AlarmTransition::Recovered));
+        assert_eq!(pending(&recovered, 21 + 3_600), None);
     }
 
     #[test]
-    fn only_so_many_targets_are_remembered() {
+    fn recorded_targets_are_capped() {
         let mut row = raised(1, 10, None);
         for n in 0..ALARM_TARGETS_MAX + 3 {
             let target = AlarmTarget::new(format!("t{n}")).unwrap();
-            row = row.tell(row.id, &target, AlarmNews::Raised, at(11)).unwrap();
+            row = row.record_notification(row.id, &target, AlarmTransition::Raised, at(11)).unwrap();
         }
-        assert_eq!(row.told.len(), ALARM_TARGETS_MAX);
-        assert_eq!(row.told[0].target.as_str(), "t3");
+        assert_eq!(row.notified.len(), ALARM_TARGETS_MAX);
+        assert_eq!(row.notified[0].target.as_str(), "t3");
     }
 }

@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::base::BaseError;
 use super::change::Change;
-use super::command::{Command, JobRef, RetryOf, RunRef};
+use super::command::{Command, JobRef, RetryTarget, RunRef};
 use super::key::Key;
 use super::limits::{FIELDS, Limits};
-use super::reply::{ActAnswer, CancelAnswer, Reply, UpdateAnswer};
+use super::reply::{CancelReply, OperationReply, Reply, UpdateReply};
 use super::row::Row;
 use super::token::SetToken;
 use crate::domain::{
@@ -25,23 +25,23 @@ use crate::domain::{
 pub struct AuditRow {
     pub at: Timestamp,
     pub actor: Actor,
-    pub deed: Deed,
+    pub event: AuditEvent,
     /// The name that the caller gave for itself, in commands that have such a field; may be empty.
-    pub signed: String,
+    pub signed_by: String,
     /// The caller's reason; may be empty.
     pub reason: String,
 }
 
 /// An audited operation and its target.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Deed {
-    Job(AuditedJob, JobDeed),
-    Group(NodeGroup, GroupDeed),
-    TaskTracker(NodeGroup, Identity, TaskTrackerDeed),
-    Token(TokenId, TokenDeed),
+pub enum AuditEvent {
+    Job(AuditedJob, JobAuditEvent),
+    Group(NodeGroup, GroupAuditEvent),
+    TaskTracker(NodeGroup, Identity, TaskTrackerAuditEvent),
+    Token(TokenId, TokenAuditEvent),
     /// An alarm was silenced until this time. `None` means that a silence was ended.
     Alarm(AlarmRule, Option<AlarmSubject>, Option<Timestamp>),
-    Limits(Vec<LimitSet>),
+    Limits(Vec<AuditedLimitChange>),
     /// An operation that changes no table.
     Note(Note),
 }
@@ -55,7 +55,7 @@ pub struct AuditedJob {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum JobDeed {
+pub enum JobAuditEvent {
     /// The job was cancelled, and none of its runs will start.
     Cancelled,
     /// The job's executing runs were asked to stop.
@@ -76,7 +76,7 @@ pub enum JobDeed {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum GroupDeed {
+pub enum GroupAuditEvent {
     Paused,
     Resumed,
     Deleted,
@@ -86,7 +86,7 @@ pub enum GroupDeed {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum TaskTrackerDeed {
+pub enum TaskTrackerAuditEvent {
     Drained {
         /// Whether the process was also asked to exit.
         leave: bool,
@@ -97,14 +97,14 @@ pub enum TaskTrackerDeed {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum TokenDeed {
+pub enum TokenAuditEvent {
     Created { name: Identity, role: Role, scope: Scope, expires: Option<Timestamp> },
     Revoked { name: Identity },
 }
 
 /// A change of one cluster limit.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LimitSet {
+pub struct AuditedLimitChange {
     /// One of [`FIELDS`].
     pub name: String,
     pub from: u64,
@@ -114,7 +114,7 @@ pub struct LimitSet {
 /// An operation that took effect outside the tables, such as a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Note {
-    pub what: NoteOf,
+    pub kind: NoteKind,
     /// The name or address of the affected JobTracker; empty for all of them.
     pub node: String,
     /// Human-readable details, such as the new log filter.
@@ -122,7 +122,7 @@ pub struct Note {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum NoteOf {
+pub enum NoteKind {
     NodeAdded,
     NodePromoted,
     NodeRemoved,
@@ -132,57 +132,57 @@ pub enum NoteOf {
     SnapshotSaved,
 }
 
-impl NoteOf {
+impl NoteKind {
     /// Returns the audit action name, which is the CLI subcommand that performs the operation.
-    pub fn words(self) -> &'static str {
+    pub fn action_name(self) -> &'static str {
         match self {
-            NoteOf::NodeAdded => "cluster add",
-            NoteOf::NodePromoted => "cluster promote",
-            NoteOf::NodeRemoved => "cluster remove",
-            NoteOf::LeaderMoved => "cluster transfer-leader",
-            NoteOf::UpgradeFinished => "cluster finish-upgrade",
-            NoteOf::LogLevelSet => "node log-level",
-            NoteOf::SnapshotSaved => "snapshot save",
+            NoteKind::NodeAdded => "cluster add",
+            NoteKind::NodePromoted => "cluster promote",
+            NoteKind::NodeRemoved => "cluster remove",
+            NoteKind::LeaderMoved => "cluster transfer-leader",
+            NoteKind::UpgradeFinished => "cluster finish-upgrade",
+            NoteKind::LogLevelSet => "node log-level",
+            NoteKind::SnapshotSaved => "snapshot save",
         }
     }
 }
 
 /// The range of the numbers of retained records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct AuditSpan {
+pub struct AuditRange {
     pub first: u64,
     /// The number of the next record.
     pub next: u64,
 }
 
-impl AuditSpan {
+impl AuditRange {
     pub fn count(self) -> u64 {
         self.next.saturating_sub(self.first)
     }
 }
 
 /// The state that an audit record needs. It is captured before the operation, which may delete or change it.
-pub(super) struct Before {
+pub(super) struct PendingAudit {
     job: Option<AuditedJob>,
     limits: Limits,
 }
 
-impl Before {
-    pub(super) fn of(change: &Change<'_>, act: &Command) -> Result<Before, BaseError> {
-        let id = match act.innermost() {
-            Command::Cancel(cancel) => find(change, &cancel.job)?,
+impl PendingAudit {
+    pub(super) fn capture(change: &Change<'_>, command: &Command) -> Result<PendingAudit, BaseError> {
+        let id = match command.innermost() {
+            Command::Cancel(cancel) => resolve_job(change, &cancel.job)?,
             Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
-                find(change, &on.job)?
+                resolve_job(change, &on.job)?
             }
-            Command::Update(update) => find(change, &update.job)?,
+            Command::Update(update) => resolve_job(change, &update.job)?,
             Command::Terminate(terminate) => Some(terminate.run.job),
-            Command::Retry(retry) => match &retry.of {
-                RetryOf::Run(run) | RetryOf::Unresolved(run) => Some(run.job),
-                RetryOf::LastDead(job) => find(change, job)?,
+            Command::Retry(retry) => match &retry.target {
+                RetryTarget::Run(run) | RetryTarget::Unresolved(run) => Some(run.job),
+                RetryTarget::LastDead(job) => resolve_job(change, job)?,
             },
             Command::Dismiss(dismiss) => match &dismiss.run {
                 RunRef::Id(run) => Some(run.job),
-                RunRef::LastDead(job) => find(change, job)?,
+                RunRef::LastDead(job) => resolve_job(change, job)?,
             },
             _ => None,
         };
@@ -192,84 +192,91 @@ impl Before {
             node_group: row.spec.node_group.clone(),
             task_id: row.spec.task_id.clone(),
         });
-        Ok(Before { job, limits: *change.limits() })
+        Ok(PendingAudit { job, limits: *change.limits() })
     }
 
     /// Writes an audit record if the operation changed anything.
-    pub(super) fn write(self, change: &mut Change<'_>, actor: &Actor, act: &Command, reply: &Reply) {
-        let act = act.innermost();
-        let Some(deed) = self.deed(change, act, reply) else { return };
-        let (signed, reason) = said(act);
+    pub(super) fn write(self, change: &mut Change<'_>, actor: &Actor, command: &Command, reply: &Reply) {
+        let command = command.innermost();
+        let Some(event) = self.event(change, command, reply) else { return };
+        let (signed_by, reason) = signer_and_reason(command);
         let row = AuditRow {
             at: change.now(),
             actor: actor.clone(),
-            deed,
-            signed: signed.to_owned(),
+            event,
+            signed_by: signed_by.to_owned(),
             reason: reason.to_owned(),
         };
         append(change, row);
     }
 
-    fn deed(self, change: &Change<'_>, act: &Command, reply: &Reply) -> Option<Deed> {
-        let on_job = |deed| Some(Deed::Job(self.job.clone()?, deed));
-        let on_group = |group: &NodeGroup, deed| Some(Deed::Group(group.clone(), deed));
-        match (act, reply) {
-            (_, Reply::Cancelled(CancelAnswer::Cancelled(_))) => on_job(JobDeed::Cancelled),
-            (_, Reply::Cancelled(CancelAnswer::CancelRequested(_))) => on_job(JobDeed::CancelRequested),
+    fn event(self, change: &Change<'_>, command: &Command, reply: &Reply) -> Option<AuditEvent> {
+        let on_job = |event| Some(AuditEvent::Job(self.job.clone()?, event));
+        let on_group = |group: &NodeGroup, event| Some(AuditEvent::Group(group.clone(), event));
+        match (command, reply) {
+            (_, Reply::Cancelled(CancelReply::Cancelled(_))) => on_job(JobAuditEvent::Cancelled),
+            (_, Reply::Cancelled(CancelReply::CancelRequested(_))) => on_job(JobAuditEvent::CancelRequested),
             (Command::Terminate(terminate), Reply::Terminating(_)) => {
-                on_job(JobDeed::Terminated(terminate.run))
+                on_job(JobAuditEvent::Terminated(terminate.run))
             }
-            (_, Reply::Retried(run)) => on_job(JobDeed::Retried(*run)),
-            (_, Reply::Updated(UpdateAnswer::Updated(_, revision))) => on_job(JobDeed::Updated(*revision)),
-            (_, Reply::Acted(ActAnswer::Triggered(run))) => on_job(JobDeed::Triggered(*run)),
-            (_, Reply::Acted(ActAnswer::Deleted(_))) => on_job(JobDeed::Deleted),
-            (_, Reply::Acted(ActAnswer::Dismissed(run))) => on_job(JobDeed::Dismissed(*run)),
+            (_, Reply::Retried(run)) => on_job(JobAuditEvent::Retried(*run)),
+            (_, Reply::Updated(UpdateReply::Updated(_, revision))) => {
+                on_job(JobAuditEvent::Updated(*revision))
+            }
+            (_, Reply::Operation(OperationReply::Triggered(run))) => on_job(JobAuditEvent::Triggered(*run)),
+            (_, Reply::Operation(OperationReply::Deleted(_))) => on_job(JobAuditEvent::Deleted),
+            (_, Reply::Operation(OperationReply::Dismissed(run))) => on_job(JobAuditEvent::Dismissed(*run)),
             // `Ended` means that the job had no runs left to start.
-            (Command::Suspend(_), Reply::Acted(ActAnswer::Suspended(_) | ActAnswer::Ended(_))) => {
-                on_job(JobDeed::Suspended)
+            (
+                Command::Suspend(_),
+                Reply::Operation(OperationReply::Suspended(_) | OperationReply::Ended(_)),
+            ) => on_job(JobAuditEvent::Suspended),
+            (Command::Resume(_), Reply::Operation(OperationReply::Resumed(_) | OperationReply::Ended(_))) => {
+                on_job(JobAuditEvent::Resumed)
             }
-            (Command::Resume(_), Reply::Acted(ActAnswer::Resumed(_) | ActAnswer::Ended(_))) => {
-                on_job(JobDeed::Resumed)
+            (Command::PauseQueue(it), Reply::Changed(true)) => {
+                on_group(&it.node_group, GroupAuditEvent::Paused)
             }
-            (Command::PauseQueue(it), Reply::Switched(true)) => on_group(&it.node_group, GroupDeed::Paused),
-            (Command::ResumeQueue(it), Reply::Switched(true)) => on_group(&it.node_group, GroupDeed::Resumed),
-            (Command::DeleteGroup(it), Reply::Done) => on_group(&it.node_group, GroupDeed::Deleted),
+            (Command::ResumeQueue(it), Reply::Changed(true)) => {
+                on_group(&it.node_group, GroupAuditEvent::Resumed)
+            }
+            (Command::DeleteGroup(it), Reply::Done) => on_group(&it.node_group, GroupAuditEvent::Deleted),
             (Command::FeedbackRetry(it), Reply::FeedbackMoved(count)) if *count > 0 => {
-                on_group(&it.client_group, GroupDeed::FeedbackRetried(*count))
+                on_group(&it.client_group, GroupAuditEvent::FeedbackRetried(*count))
             }
             (Command::FeedbackDrop(it), Reply::FeedbackMoved(count)) if *count > 0 => {
-                on_group(&it.client_group, GroupDeed::FeedbackDropped(*count))
+                on_group(&it.client_group, GroupAuditEvent::FeedbackDropped(*count))
             }
-            (Command::Drain(it), Reply::Switched(true)) => {
-                let deed = TaskTrackerDeed::Drained { leave: it.leave };
-                Some(Deed::TaskTracker(it.node_group.clone(), it.identity.clone(), deed))
+            (Command::Drain(it), Reply::Changed(true)) => {
+                let event = TaskTrackerAuditEvent::Drained { leave: it.leave };
+                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
             }
-            (Command::Undrain(it), Reply::Switched(true)) => {
-                let deed = TaskTrackerDeed::Undrained;
-                Some(Deed::TaskTracker(it.node_group.clone(), it.identity.clone(), deed))
+            (Command::Undrain(it), Reply::Changed(true)) => {
+                let event = TaskTrackerAuditEvent::Undrained;
+                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
             }
-            (Command::SetSlots(it), Reply::Switched(true)) => {
-                let deed = TaskTrackerDeed::Slots(it.slots);
-                Some(Deed::TaskTracker(it.node_group.clone(), it.identity.clone(), deed))
+            (Command::SetSlots(it), Reply::Changed(true)) => {
+                let event = TaskTrackerAuditEvent::Slots(it.slots);
+                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
             }
-            (Command::SetToken(SetToken::Create(id, token)), Reply::Switched(true)) => {
+            (Command::SetToken(SetToken::Create(id, token)), Reply::Changed(true)) => {
                 let (name, role, scope) = (token.name.clone(), token.role, token.scope.clone());
-                let deed = TokenDeed::Created { name, role, scope, expires: token.expires };
-                Some(Deed::Token(id.clone(), deed))
+                let event = TokenAuditEvent::Created { name, role, scope, expires: token.expires };
+                Some(AuditEvent::Token(id.clone(), event))
             }
-            (Command::SetToken(SetToken::Revoke(id)), Reply::Switched(true)) => {
+            (Command::SetToken(SetToken::Revoke(id)), Reply::Changed(true)) => {
                 // The indexes still show the state before this command.
                 let name = change.indexes().token(id)?.token.name.clone();
-                Some(Deed::Token(id.clone(), TokenDeed::Revoked { name }))
+                Some(AuditEvent::Token(id.clone(), TokenAuditEvent::Revoked { name }))
             }
             (Command::SilenceAlarm(it), Reply::Done) => {
-                Some(Deed::Alarm(it.rule, it.subject.clone(), it.until))
+                Some(AuditEvent::Alarm(it.rule, it.subject.clone(), it.until))
             }
             (Command::SetLimits(set), Reply::Done) => {
                 let changed = changed(&self.limits, &set.limits);
-                (!changed.is_empty()).then_some(Deed::Limits(changed))
+                (!changed.is_empty()).then_some(AuditEvent::Limits(changed))
             }
-            (Command::Note(note), Reply::Done) => Some(Deed::Note(note.clone())),
+            (Command::Note(note), Reply::Done) => Some(AuditEvent::Note(note.clone())),
             _ => None,
         }
     }
@@ -283,9 +290,9 @@ pub(super) fn write_replacement(
     revision: u32,
 ) {
     let job = AuditedJob { id, node_group: spec.node_group.clone(), task_id: spec.task_id.clone() };
-    let deed = Deed::Job(job, JobDeed::Replaced(revision));
+    let event = AuditEvent::Job(job, JobAuditEvent::Replaced(revision));
     let (at, actor) = (change.now(), actor.clone());
-    append(change, AuditRow { at, actor, deed, signed: String::new(), reason: String::new() });
+    append(change, AuditRow { at, actor, event, signed_by: String::new(), reason: String::new() });
 }
 
 fn append(change: &mut Change<'_>, row: AuditRow) {
@@ -294,7 +301,7 @@ fn append(change: &mut Change<'_>, row: AuditRow) {
     change.put_new(Key::Audit(number), Row::Audit(Box::new(row)));
 }
 
-fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
+fn resolve_job(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
     match job {
         JobRef::Id(id) => Ok(Some(*id)),
         JobRef::Key(group, task) => change.task_key(group, task),
@@ -302,8 +309,8 @@ fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
 }
 
 /// Returns the name that the caller gave for itself, and its reason.
-fn said(act: &Command) -> (&str, &str) {
-    match act {
+fn signer_and_reason(command: &Command) -> (&str, &str) {
+    match command {
         Command::Cancel(it) => ("", &it.reason),
         Command::Terminate(it) => ("", &it.reason),
         Command::Retry(it) => ("", &it.reason),
@@ -319,26 +326,29 @@ fn said(act: &Command) -> (&str, &str) {
     }
 }
 
-fn changed(old: &Limits, new: &Limits) -> Vec<LimitSet> {
+fn changed(old: &Limits, new: &Limits) -> Vec<AuditedLimitChange> {
     let set = FIELDS.iter().filter(|field| field.get(old) != field.get(new));
-    set.map(|field| LimitSet { name: field.name.into(), from: field.get(old), to: field.get(new) }).collect()
+    set.map(|field| AuditedLimitChange { name: field.name.into(), from: field.get(old), to: field.get(new) })
+        .collect()
 }
 
 /// Purges the oldest records until none is older than `oldest_retained` and at most `records_max` remain.
 /// Returns false if it used up `budget` deletions.
-pub(super) fn forget_old(
+pub(super) fn purge_old(
     change: &mut Change<'_>,
-    oldest_kept: Timestamp,
-    most: u64,
+    oldest_retained: Timestamp,
+    records_max: u64,
     budget: usize,
 ) -> Result<bool, BaseError> {
     for _ in 0..budget {
-        let span = *change.audit();
-        if span.count() == 0 {
+        let range = *change.audit();
+        if range.count() == 0 {
             return Ok(true);
         }
-        let key = Key::Audit(span.first);
-        if span.count() <= most && change.audit_row(span.first)?.is_none_or(|row| row.at >= oldest_kept) {
+        let key = Key::Audit(range.first);
+        if range.count() <= records_max
+            && change.audit_row(range.first)?.is_none_or(|row| row.at >= oldest_retained)
+        {
             return Ok(true);
         }
         change.delete(key)?;
@@ -347,48 +357,50 @@ pub(super) fn forget_old(
     Ok(false)
 }
 
-impl Deed {
+impl AuditEvent {
     /// Returns the audit action name, which is the CLI subcommand that performs the operation.
-    pub fn words(&self) -> &'static str {
+    pub fn action_name(&self) -> &'static str {
         match self {
-            Deed::Job(_, deed) => match deed {
-                JobDeed::Cancelled | JobDeed::CancelRequested => "job cancel",
-                JobDeed::Terminated(_) => "job terminate",
-                JobDeed::Retried(_) => "job retry",
-                JobDeed::Suspended => "job suspend",
-                JobDeed::Resumed => "job resume",
-                JobDeed::Triggered(_) => "job trigger",
-                JobDeed::Deleted => "job delete",
-                JobDeed::Updated(_) => "job update",
-                JobDeed::Replaced(_) => "job submit",
-                JobDeed::Dismissed(_) => "job dismiss",
+            AuditEvent::Job(_, event) => match event {
+                JobAuditEvent::Cancelled | JobAuditEvent::CancelRequested => "job cancel",
+                JobAuditEvent::Terminated(_) => "job terminate",
+                JobAuditEvent::Retried(_) => "job retry",
+                JobAuditEvent::Suspended => "job suspend",
+                JobAuditEvent::Resumed => "job resume",
+                JobAuditEvent::Triggered(_) => "job trigger",
+                JobAuditEvent::Deleted => "job delete",
+                JobAuditEvent::Updated(_) => "job update",
+                JobAuditEvent::Replaced(_) => "job submit",
+                JobAuditEvent::Dismissed(_) => "job dismiss",
             },
-            Deed::Group(_, deed) => match deed {
-                GroupDeed::Paused => "group pause",
-                GroupDeed::Resumed => "group resume",
-                GroupDeed::Deleted => "group delete",
-                GroupDeed::FeedbackRetried(_) => "feedback retry",
-                GroupDeed::FeedbackDropped(_) => "feedback drop",
+            AuditEvent::Group(_, event) => match event {
+                GroupAuditEvent::Paused => "group pause",
+                GroupAuditEvent::Resumed => "group resume",
+                GroupAuditEvent::Deleted => "group delete",
+                GroupAuditEvent::FeedbackRetried(_) => "feedback retry",
+                GroupAuditEvent::FeedbackDropped(_) => "feedback drop",
             },
-            Deed::TaskTracker(_, _, deed) => match deed {
-                TaskTrackerDeed::Drained { .. } => "tasktracker drain",
-                TaskTrackerDeed::Undrained => "tasktracker undrain",
-                TaskTrackerDeed::Slots(_) => "tasktracker slots",
+            AuditEvent::TaskTracker(_, _, event) => match event {
+                TaskTrackerAuditEvent::Drained { .. } => "tasktracker drain",
+                TaskTrackerAuditEvent::Undrained => "tasktracker undrain",
+                TaskTrackerAuditEvent::Slots(_) => "tasktracker slots",
             },
-            Deed::Token(_, TokenDeed::Created { .. }) => "auth create",
-            Deed::Token(_, TokenDeed::Revoked { .. }) => "auth revoke",
-            Deed::Alarm(_, _, Some(_)) => "alarm silence",
-            Deed::Alarm(_, _, None) => "alarm unsilence",
-            Deed::Limits(_) => "cluster limits",
-            Deed::Note(note) => note.what.words(),
+            AuditEvent::Token(_, TokenAuditEvent::Created { .. }) => "auth create",
+            AuditEvent::Token(_, TokenAuditEvent::Revoked { .. }) => "auth revoke",
+            AuditEvent::Alarm(_, _, Some(_)) => "alarm silence",
+            AuditEvent::Alarm(_, _, None) => "alarm unsilence",
+            AuditEvent::Limits(_) => "cluster limits",
+            AuditEvent::Note(note) => note.kind.action_name(),
         }
     }
 
     pub fn node_group(&self) -> Option<&NodeGroup> {
         match self {
-            Deed::Job(job, _) => Some(&job.node_group),
-            Deed::Group(group, _) | Deed::TaskTracker(group, ..) => Some(group),
-            Deed::Token(..) | Deed::Alarm(..) | Deed::Limits(_) | Deed::Note(_) => None,
+            AuditEvent::Job(job, _) => Some(&job.node_group),
+            AuditEvent::Group(group, _) | AuditEvent::TaskTracker(group, ..) => Some(group),
+            AuditEvent::Token(..) | AuditEvent::Alarm(..) | AuditEvent::Limits(_) | AuditEvent::Note(_) => {
+                None
+            }
         }
     }
 
@@ -396,15 +408,17 @@ impl Deed {
     /// whole cluster.
     pub fn target(&self) -> String {
         match self {
-            Deed::Job(_, JobDeed::Terminated(run) | JobDeed::Dismissed(run)) => run.to_string(),
-            Deed::Job(job, _) => job.id.to_string(),
-            Deed::Group(group, _) => group.to_string(),
-            Deed::TaskTracker(_, identity, _) => identity.to_string(),
-            Deed::Token(id, _) => id.to_string(),
-            Deed::Alarm(rule, None, _) => rule.to_string(),
-            Deed::Alarm(rule, Some(subject), _) => format!("{rule} {subject}"),
-            Deed::Limits(_) => String::new(),
-            Deed::Note(note) => note.node.clone(),
+            AuditEvent::Job(_, JobAuditEvent::Terminated(run) | JobAuditEvent::Dismissed(run)) => {
+                run.to_string()
+            }
+            AuditEvent::Job(job, _) => job.id.to_string(),
+            AuditEvent::Group(group, _) => group.to_string(),
+            AuditEvent::TaskTracker(_, identity, _) => identity.to_string(),
+            AuditEvent::Token(id, _) => id.to_string(),
+            AuditEvent::Alarm(rule, None, _) => rule.to_string(),
+            AuditEvent::Alarm(rule, Some(subject), _) => format!("{rule} {subject}"),
+            AuditEvent::Limits(_) => String::new(),
+            AuditEvent::Note(note) => note.node.clone(),
         }
     }
 }

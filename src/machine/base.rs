@@ -10,19 +10,19 @@ use super::level::NEWEST;
 pub type RawRow = (Vec<u8>, Vec<u8>);
 
 /// A callback that receives an encoded key and its encoded row.
-pub type Told<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), BaseError> + 'a;
+pub type RowVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), BaseError> + 'a;
 
 /// The batch size of the default implementation of [`BaseStore::for_each`].
-const EACH_ROWS: usize = 256;
+const SCAN_BATCH_ROWS: usize = 256;
 
 /// Returns the smallest key that is greater than `key`.
-pub(super) fn after(mut key: Vec<u8>) -> Vec<u8> {
+pub(super) fn successor_key(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key
 }
 
 /// The durable tables below the in-memory write buffers.
-pub trait Base: Send + Sync + fmt::Debug {
+pub trait BaseStore: Send + Sync + fmt::Debug {
     /// Reads the row with this key.
     ///
     /// # Errors
@@ -47,13 +47,13 @@ pub trait Base: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// Fails if storage fails, or as soon as `visit` fails.
-    fn each(&self, from: &[u8], to: &[u8], tell: &mut Told<'_>) -> Result<(), BaseError> {
+    fn for_each(&self, from: &[u8], to: &[u8], visit: &mut RowVisitor<'_>) -> Result<(), BaseError> {
         let mut from = from.to_vec();
         loop {
-            let rows = self.scan(&from, to, EACH_ROWS)?;
-            rows.iter().try_for_each(|(key, row)| tell(key, row))?;
-            match rows.into_iter().nth(EACH_ROWS - 1) {
-                Some((last, _)) => from = after(last),
+            let rows = self.scan(&from, to, SCAN_BATCH_ROWS)?;
+            rows.iter().try_for_each(|(key, row)| visit(key, row))?;
+            match rows.into_iter().nth(SCAN_BATCH_ROWS - 1) {
+                Some((last, _)) => from = successor_key(last),
                 None => return Ok(()),
             }
         }
@@ -64,8 +64,14 @@ pub trait Base: Send + Sync + fmt::Debug {
     ///
     /// # Errors
     /// Fails if storage fails, or as soon as `visit` fails.
-    fn some(&self, from: &[u8], to: &[u8], limit: usize, tell: &mut Told<'_>) -> Result<(), BaseError> {
-        self.scan(from, to, limit)?.iter().try_for_each(|(key, row)| tell(key, row))
+    fn for_each_limited(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        visit: &mut RowVisitor<'_>,
+    ) -> Result<(), BaseError> {
+        self.scan(from, to, limit)?.iter().try_for_each(|(key, row)| visit(key, row))
     }
 
     /// Returns the last `limit` rows with `from <= key < to`, in reverse key order.
@@ -76,10 +82,10 @@ pub trait Base: Send + Sync + fmt::Debug {
 
     /// Returns a point-in-time view that later writes do not affect. A store that is never written while it
     /// is read may return itself.
-    fn frozen(&self) -> Arc<dyn Base + '_>;
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_>;
 }
 
-impl<B: Base + ?Sized> Base for &B {
+impl<B: BaseStore + ?Sized> BaseStore for &B {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         (**self).get(key)
     }
@@ -92,20 +98,26 @@ impl<B: Base + ?Sized> Base for &B {
         (**self).scan(from, to, limit)
     }
 
-    fn each(&self, from: &[u8], to: &[u8], tell: &mut Told<'_>) -> Result<(), BaseError> {
-        (**self).each(from, to, tell)
+    fn for_each(&self, from: &[u8], to: &[u8], visit: &mut RowVisitor<'_>) -> Result<(), BaseError> {
+        (**self).for_each(from, to, visit)
     }
 
-    fn some(&self, from: &[u8], to: &[u8], limit: usize, tell: &mut Told<'_>) -> Result<(), BaseError> {
-        (**self).some(from, to, limit, tell)
+    fn for_each_limited(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        visit: &mut RowVisitor<'_>,
+    ) -> Result<(), BaseError> {
+        (**self).for_each_limited(from, to, limit, visit)
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
         (**self).scan_back(from, to, limit)
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
-        (**self).frozen()
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
+        (**self).snapshot()
     }
 }
 
@@ -116,16 +128,18 @@ pub enum BaseError {
     Storage(String),
     #[error("row {key} cannot be read: {problem}")]
     Corrupt { key: String, problem: String },
-    #[error("the cluster's feature level is {is}, but this release supports only levels up to \
-     {NEWEST}; use the newer release")]
-    Level { is: u32 },
+    #[error(
+        "the cluster's feature level is {level}, but this release supports only levels up to \
+     {NEWEST}; use the newer release"
+    )]
+    UnsupportedLevel { level: u32 },
 }
 
 /// An empty base store, for a state machine that exists only in memory.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NoBase;
+pub struct EmptyBaseStore;
 
-impl Base for NoBase {
+impl BaseStore for EmptyBaseStore {
     fn get(&self, _key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         Ok(None)
     }
@@ -138,7 +152,7 @@ impl Base for NoBase {
         Ok(Vec::new())
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
-        Arc::new(NoBase)
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
+        Arc::new(EmptyBaseStore)
     }
 }

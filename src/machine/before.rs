@@ -13,62 +13,62 @@ use super::row::Row;
 use super::tables::Tables;
 
 /// The results of disk reads, by key.
-type Found = IndexMap<Key, Option<Row>, RandomState>;
+type DiskReads = IndexMap<Key, Option<Row>, RandomState>;
 
 #[derive(Debug)]
-pub(super) struct Before<'a> {
+pub(super) struct ReadCache<'a> {
     tables: &'a Tables,
-    found: RefCell<Found>,
+    disk_reads: RefCell<DiskReads>,
     /// The indexed row that was read last. A command often writes the row that it has just read.
     last_read: RefCell<Option<(Key, Option<Row>)>>,
 }
 
-impl Before<'_> {
-    pub(super) fn new(tables: &Tables) -> Before<'_> {
-        Before { tables, found: RefCell::default(), last_read: RefCell::default() }
+impl ReadCache<'_> {
+    pub(super) fn new(tables: &Tables) -> ReadCache<'_> {
+        ReadCache { tables, disk_reads: RefCell::default(), last_read: RefCell::default() }
     }
 
     /// Returns the rows that were read from disk.
     pub(super) fn finish(self) -> impl Iterator<Item = (Key, Row)> + use<> {
-        self.found.into_inner().into_iter().filter_map(|(key, row)| Some((key, row?)))
+        self.disk_reads.into_inner().into_iter().filter_map(|(key, row)| Some((key, row?)))
     }
 
     pub(super) fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
         let row = self.look_up(key)?;
-        if Indexes::watches(key) {
+        if Indexes::is_indexed(key) {
             self.last_read.replace(Some((key.clone(), row.clone())));
         }
         Ok(row)
     }
 
     /// Returns the old value of a row that is about to be written, if an in-memory index needs it.
-    pub(super) fn watched(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+    pub(super) fn old_indexed_row(&self, key: &Key) -> Result<Option<Row>, BaseError> {
         match self.last_read.take() {
             Some((read, row)) if read == *key => Ok(row),
-            Some(_) | None if Indexes::watches(key) => self.look_up(key),
+            Some(_) | None if Indexes::is_indexed(key) => self.look_up(key),
             Some(_) | None => Ok(None),
         }
     }
 
     fn look_up(&self, key: &Key) -> Result<Option<Row>, BaseError> {
-        if let Some(row) = self.tables.in_layers(key) {
+        if let Some(row) = self.tables.in_buffers(key) {
             return Ok(row.cloned());
         }
-        let mut found = self.found.borrow_mut();
-        if let Some(row) = found.get(key) {
+        let mut disk_reads = self.disk_reads.borrow_mut();
+        if let Some(row) = disk_reads.get(key) {
             return Ok(row.clone());
         }
         let row = self.tables.on_disk(key)?;
         if row.is_some() {
-            found.insert(key.clone(), row.clone());
+            disk_reads.insert(key.clone(), row.clone());
         }
         Ok(row)
     }
 
     /// Prefetches in one batch the rows that are only on disk. Reading them one by one would take longer than
     /// all other work on them.
-    pub(super) fn read_ahead(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
-        self.found.borrow_mut().extend(self.tables.on_disk_together(keys)?);
+    pub(super) fn prefetch(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
+        self.disk_reads.borrow_mut().extend(self.tables.on_disk_many(keys)?);
         Ok(())
     }
 }

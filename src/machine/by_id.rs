@@ -15,28 +15,33 @@ pub(super) type Range<K> = (Bound<K>, Bound<K>);
 
 /// The number of tombstones that are tolerated before the vector is compacted. It is small in tests so that
 /// they compact often.
-const GONE_MAX: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 64 };
+const TOMBSTONES_MAX: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 64 };
 
-pub(super) struct ById<K, V> {
+pub(super) struct IdMap<K, V> {
     /// Sorted by id. A removed entry leaves a tombstone until the next compaction.
     in_order: Vec<(K, Option<V>)>,
     /// The number of tombstones in `in_order`.
-    gone: usize,
+    tombstones: usize,
     /// Entries whose id is less than the last id of `in_order` and has no position there.
     late: BTreeMap<K, V>,
     /// The position of the last lookup.
-    near: AtomicUsize,
+    last_position: AtomicUsize,
 }
 
-impl<K, V> Default for ById<K, V> {
-    fn default() -> ById<K, V> {
-        ById { in_order: Vec::new(), gone: 0, late: BTreeMap::new(), near: AtomicUsize::new(0) }
+impl<K, V> Default for IdMap<K, V> {
+    fn default() -> IdMap<K, V> {
+        IdMap {
+            in_order: Vec::new(),
+            tombstones: 0,
+            late: BTreeMap::new(),
+            last_position: AtomicUsize::new(0),
+        }
     }
 }
 
-impl<K: Copy + Ord, V> ById<K, V> {
+impl<K: Copy + Ord, V> IdMap<K, V> {
     pub(super) fn len(&self) -> usize {
-        self.in_order.len() - self.gone + self.late.len()
+        self.in_order.len() - self.tombstones + self.late.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -44,8 +49,8 @@ impl<K: Copy + Ord, V> ById<K, V> {
     }
 
     pub(super) fn get(&self, id: &K) -> Option<&V> {
-        match self.place(id) {
-            Some(place) => self.in_order[place].1.as_ref(),
+        match self.position(id) {
+            Some(position) => self.in_order[position].1.as_ref(),
             None => self.late.get(id),
         }
     }
@@ -56,14 +61,14 @@ impl<K: Copy + Ord, V> ById<K, V> {
             if let Some(value) = new(None) {
                 self.in_order.push((id, Some(value)));
             }
-        } else if let Some(place) = self.place(&id) {
-            let value = &mut self.in_order[place].1;
-            let was_gone = value.is_none();
+        } else if let Some(position) = self.position(&id) {
+            let value = &mut self.in_order[position].1;
+            let was_tombstone = value.is_none();
             *value = new(value.as_ref());
-            self.gone = self.gone + usize::from(value.is_none()) - usize::from(was_gone);
-            self.give_back();
+            self.tombstones = self.tombstones + usize::from(value.is_none()) - usize::from(was_tombstone);
+            self.compact();
         } else {
-            in_tree(self.late.entry(id), new);
+            replace_in_tree(self.late.entry(id), new);
         }
     }
 
@@ -76,7 +81,7 @@ impl<K: Copy + Ord, V> ById<K, V> {
     }
 
     /// Iterates over all entries in id order.
-    pub(super) fn iter(&self) -> Walk<'_, K, V> {
+    pub(super) fn iter(&self) -> RangeIter<'_, K, V> {
         self.range((Bound::Unbounded, Bound::Unbounded))
     }
 
@@ -84,7 +89,7 @@ impl<K: Copy + Ord, V> ById<K, V> {
     ///
     /// # Panics
     /// Panics if the range ends before its start.
-    pub(super) fn range(&self, (from, to): Range<K>) -> Walk<'_, K, V> {
+    pub(super) fn range(&self, (from, to): Range<K>) -> RangeIter<'_, K, V> {
         let first = match from {
             Bound::Included(from) => self.in_order.partition_point(|(id, _)| *id < from),
             Bound::Excluded(from) => self.in_order.partition_point(|(id, _)| *id <= from),
@@ -95,53 +100,56 @@ impl<K: Copy + Ord, V> ById<K, V> {
             Bound::Excluded(to) => self.in_order.partition_point(|(id, _)| *id < to),
             Bound::Unbounded => self.in_order.len(),
         };
-        Walk { in_order: self.in_order[first..end].iter(), late: self.late.range((from, to)) }
+        RangeIter { in_order: self.in_order[first..end].iter(), late: self.late.range((from, to)) }
     }
 
     /// Returns the position of an id in `in_order`, even if it is a tombstone. It tries the position of the
     /// last lookup and the next one before a binary search.
-    fn place(&self, id: &K) -> Option<usize> {
-        let near = self.near.load(Ordering::Relaxed);
-        let is_there = |place: &usize| self.in_order.get(*place).is_some_and(|(other, _)| other == id);
-        let place = match [near, near + 1].into_iter().find(is_there) {
-            Some(place) => place,
+    fn position(&self, id: &K) -> Option<usize> {
+        let last_position = self.last_position.load(Ordering::Relaxed);
+        let is_there = |position: &usize| self.in_order.get(*position).is_some_and(|(other, _)| other == id);
+        let position = match [last_position, last_position + 1].into_iter().find(is_there) {
+            Some(position) => position,
             None => self.in_order.binary_search_by(|(other, _)| other.cmp(id)).ok()?,
         };
-        self.near.store(place, Ordering::Relaxed);
-        Some(place)
+        self.last_position.store(position, Ordering::Relaxed);
+        Some(position)
     }
 
     /// Removes the tombstones once they are the majority. The last entry stays even if it is a tombstone,
     /// because smaller ids may be in `late`.
-    fn give_back(&mut self) {
-        if self.gone > GONE_MAX && self.gone > self.in_order.len() / 2 {
+    fn compact(&mut self) {
+        if self.tombstones > TOMBSTONES_MAX && self.tombstones > self.in_order.len() / 2 {
             let last = self.in_order.pop();
             self.in_order.retain(|(_, value)| value.is_some());
-            self.gone = usize::from(last.as_ref().is_some_and(|(_, value)| value.is_none()));
+            self.tombstones = usize::from(last.as_ref().is_some_and(|(_, value)| value.is_none()));
             self.in_order.extend(last);
         }
     }
 }
 
-pub(super) fn in_tree<K: Ord, V>(place: Entry<'_, K, V>, new: impl FnOnce(Option<&V>) -> Option<V>) {
-    match place {
-        Entry::Occupied(mut place) => match new(Some(place.get())) {
-            Some(value) => drop(place.insert(value)),
-            None => drop(place.remove()),
+pub(super) fn replace_in_tree<K: Ord, V>(
+    position: Entry<'_, K, V>,
+    new: impl FnOnce(Option<&V>) -> Option<V>,
+) {
+    match position {
+        Entry::Occupied(mut position) => match new(Some(position.get())) {
+            Some(value) => drop(position.insert(value)),
+            None => drop(position.remove()),
         },
-        Entry::Vacant(place) => {
-            new(None).map(|value| place.insert(value));
+        Entry::Vacant(position) => {
+            new(None).map(|value| position.insert(value));
         }
     }
 }
 
 /// A double-ended iterator over a range of the map.
-pub(super) struct Walk<'a, K, V> {
+pub(super) struct RangeIter<'a, K, V> {
     in_order: slice::Iter<'a, (K, Option<V>)>,
     late: btree_map::Range<'a, K, V>,
 }
 
-impl<'a, K: Ord, V> Iterator for Walk<'a, K, V> {
+impl<'a, K: Ord, V> Iterator for RangeIter<'a, K, V> {
     type Item = (&'a K, &'a V);
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -159,7 +167,7 @@ impl<'a, K: Ord, V> Iterator for Walk<'a, K, V> {
     }
 }
 
-impl<K: Ord, V> DoubleEndedIterator for Walk<'_, K, V> {
+impl<K: Ord, V> DoubleEndedIterator for RangeIter<'_, K, V> {
     fn next_back(&mut self) -> Option<Self::Item> {
         let late = self.late.clone().next_back().map(|(id, _)| id);
         while let Some((id, value)) = self.in_order.as_slice().last() {
@@ -175,20 +183,20 @@ impl<K: Ord, V> DoubleEndedIterator for Walk<'_, K, V> {
     }
 }
 
-impl<K: Copy + Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for ById<K, V> {
+impl<K: Copy + Ord + fmt::Debug, V: fmt::Debug> fmt::Debug for IdMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.iter()).finish()
     }
 }
 
 /// Compares the entries, regardless of insertion order.
-impl<K: Copy + Ord, V: PartialEq> PartialEq for ById<K, V> {
-    fn eq(&self, other: &ById<K, V>) -> bool {
+impl<K: Copy + Ord, V: PartialEq> PartialEq for IdMap<K, V> {
+    fn eq(&self, other: &IdMap<K, V>) -> bool {
         self.len() == other.len() && self.iter().eq(other.iter())
     }
 }
 
-impl<K: Copy + Ord, V: Eq> Eq for ById<K, V> {}
+impl<K: Copy + Ord, V: Eq> Eq for IdMap<K, V> {}
 
 #[cfg(test)]
 mod tests {
@@ -197,12 +205,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_like_a_tree_whatever_comes_and_goes(
+        fn behaves_like_a_btree_map(
             steps in prop::collection::vec((0_u16..60, prop::option::weighted(0.6, any::<u8>())), 0..200),
             from in 0_u16..60,
-            span in 0_u16..30,
+            width in 0_u16..30,
         ) {
-            let (mut map, mut tree) = (ById::default(), BTreeMap::new());
+            let (mut map, mut tree) = (IdMap::default(), BTreeMap::new());
             for (step, (id, value)) in (0_u16..).zip(steps) {
                 // The ids grow, but some arrive out of order.
                 let id = step / 2 + id;
@@ -219,7 +227,7 @@ mod tests {
             }
             prop_assert!(map.iter().eq(&tree));
             prop_assert!(map.iter().rev().eq(tree.iter().rev()));
-            let range = (Bound::Excluded(from), Bound::Included(from + span));
+            let range = (Bound::Excluded(from), Bound::Included(from + width));
             prop_assert!(map.range(range).eq(tree.range(range)));
             let mut both = (map.range(range), tree.range(range));
             while let Some(next) = both.1.next() {
@@ -231,8 +239,8 @@ mod tests {
     }
 
     #[test]
-    fn what_came_late_can_go_when_all_after_it_went() {
-        let mut map = ById::default();
+    fn late_entry_can_be_removed_after_all_greater_ids() {
+        let mut map = IdMap::default();
         (0..10).for_each(|id| map.insert(id * 10, ()));
         map.insert(85, ());
         (0..10).rev().for_each(|id| map.remove(&(id * 10)));
@@ -241,8 +249,8 @@ mod tests {
     }
 
     #[test]
-    fn what_went_gives_its_place_back() {
-        let mut map = ById::default();
+    fn tombstones_are_compacted() {
+        let mut map = IdMap::default();
         for id in 0..100_000 {
             map.insert(id, ());
             if id >= 100 {

@@ -8,13 +8,13 @@ use super::key::Key;
 /// A set of half-open key ranges. Both ends of a range are in the same table, and ranges neither overlap nor
 /// touch.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Cleared {
+pub(super) struct DeletedRanges {
     ranges: BTreeMap<Key, Key>,
     /// A bitmap of the tables that have ranges. Most lookups are in other tables and return early.
     tables: u128,
 }
 
-impl Cleared {
+impl DeletedRanges {
     pub(super) fn is_empty(&self) -> bool {
         self.tables == 0
     }
@@ -29,7 +29,7 @@ impl Cleared {
 
     /// Adds a range and merges it with the ranges that it overlaps or touches.
     pub(super) fn add(&mut self, mut from: Key, mut to: Key) {
-        self.tables |= bit(from.tag());
+        self.tables |= table_bit(from.tag());
         while let Some((start, end)) = self.ranges.range(..=&to).next_back()
             && *end >= from
         {
@@ -42,7 +42,7 @@ impl Cleared {
     }
 
     /// Returns the ranges that overlap `from..to`, in reverse order.
-    pub(super) fn touching<'a>(
+    pub(super) fn overlapping<'a>(
         &'a self,
         from: &'a Key,
         to: &Key,
@@ -50,13 +50,13 @@ impl Cleared {
         self.ranges.range(..to).rev().take_while(move |(_, end)| *end > from)
     }
 
-    pub(super) fn has(&self, key: &Key) -> bool {
+    pub(super) fn contains(&self, key: &Key) -> bool {
         self.range_of(key).is_some()
     }
 
     /// Returns the range that contains the key.
     pub(super) fn range_of(&self, key: &Key) -> Option<(&Key, &Key)> {
-        if self.tables & bit(key.tag()) == 0 {
+        if self.tables & table_bit(key.tag()) == 0 {
             return None;
         }
         self.ranges.range(..=key).next_back().filter(|(_, to)| key < *to)
@@ -64,7 +64,7 @@ impl Cleared {
 }
 
 /// Returns the bit of a table in a bitmap of tables. Tags are small enough to fit.
-pub(super) fn bit(table: u8) -> u128 {
+pub(super) fn table_bit(table: u8) -> u128 {
     1 << table
 }
 
@@ -81,25 +81,25 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_has_what_any_of_its_ranges_has(
+        fn contains_the_union_of_its_ranges(
             ranges in prop::collection::vec((0_u64..60, 1_u64..9), 0..20),
         ) {
-            let mut cleared = Cleared::default();
-            let mut gone = std::collections::BTreeSet::new();
+            let mut deleted = DeletedRanges::default();
+            let mut expected = std::collections::BTreeSet::new();
             for (from, count) in ranges {
-                cleared.add(job(from), job(from + count));
-                gone.extend(from..from + count);
+                deleted.add(job(from), job(from + count));
+                expected.extend(from..from + count);
             }
             for id in 0..70 {
-                prop_assert_eq!(cleared.has(&job(id)), gone.contains(&id), "{}", id);
-                prop_assert!(!cleared.has(&Key::Periodic(JobId::from_u64(id))), "a key of another table is not deleted");
+                prop_assert_eq!(deleted.contains(&job(id)), expected.contains(&id), "{}", id);
+                prop_assert!(!deleted.contains(&Key::Periodic(JobId::from_u64(id))), "a key of another table is not deleted");
             }
             for from in (0..70).step_by(7) {
                 let (start, end) = (job(from), job(from + 5));
-                let has = |id: &u64| cleared.touching(&start, &end).any(|(from, to)| (from..to).contains(&&job(*id)));
-                prop_assert!((from..from + 5).all(|id| has(&id) == gone.contains(&id)), "from {}", from);
+                let has = |id: &u64| deleted.overlapping(&start, &end).any(|(from, to)| (from..to).contains(&&job(*id)));
+                prop_assert!((from..from + 5).all(|id| has(&id) == expected.contains(&id)), "from {}", from);
             }
-            let ends: Vec<_> = cleared.iter().collect();
+            let ends: Vec<_> = deleted.iter().collect();
             prop_assert!(ends.windows(2).all(|pair| pair[0].1 < pair[1].0), "{:?}", ends);
         }
     }

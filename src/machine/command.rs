@@ -8,11 +8,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::alarm::{AlarmNews, AlarmReading};
+use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
-use super::depth::Depth;
+use super::depth::QueueDepth;
 use super::guard::Guard;
-use super::limits::{FORGET_MAX, Limits};
+use super::limits::{Limits, PURGE_MAX};
 use super::stats::{Histogram, JobTrackerStats, TrackerStats};
 use super::token::SetToken;
 use crate::domain::{
@@ -35,10 +35,10 @@ pub enum Command {
     Cancel(Cancel),
     Terminate(Terminate),
     Retry(Retry),
-    Suspend(OnJob),
-    Resume(OnJob),
-    Trigger(OnJob),
-    Delete(OnJob),
+    Suspend(JobOperation),
+    Resume(JobOperation),
+    Trigger(JobOperation),
+    Delete(JobOperation),
     Update(Update),
     TrackerOnline(TrackerOnline),
     TrackerOffline(TrackerOffline),
@@ -52,7 +52,7 @@ pub enum Command {
     BizLog(BizLog),
     Expire,
     SetLimits(SetLimits),
-    FeedbackHeard(FeedbackHeard),
+    AckFeedback(AckFeedback),
     FeedbackFailed(FeedbackFailed),
     FeedbackRetry(FeedbackRetry),
     FeedbackDrop(FeedbackDrop),
@@ -64,15 +64,15 @@ pub enum Command {
     SetSlots(SetSlots),
     Stats(Stats),
     SetAlarms(SetAlarms),
-    AlarmsTold(AlarmsTold),
+    AlarmsNotified(AlarmsNotified),
     SilenceAlarm(SilenceAlarm),
     RaiseLevel(RaiseLevel),
-    Once(Once),
+    Deduplicated(Deduplicated),
     SetToken(SetToken),
-    By(By),
+    Audited(Audited),
     Guarded(Guarded),
     Note(Note),
-    Forget(Forget),
+    Purge(Purge),
     Dismiss(Dismiss),
 }
 
@@ -82,9 +82,9 @@ pub enum RequestKey {
     /// No key: a resent request counts as a new request.
     None,
     /// A client session and a sequence number.
-    Session { client: ClientId, sequence: u64, asks: Fingerprint },
+    Session { client: ClientId, sequence: u64, fingerprint: Fingerprint },
     /// An id that the caller chose. It is recognised within the request window.
-    Id { id: RequestId, asks: Fingerprint },
+    Id { id: RequestId, fingerprint: Fingerprint },
 }
 
 /// A hash of a request's content. A retry has the same fingerprint as the original request.
@@ -93,8 +93,8 @@ pub struct Fingerprint(u64);
 
 impl Fingerprint {
     /// Hashes the name of a call and its encoded request without the idempotency key.
-    pub fn of(call: &str, sent: &[u8]) -> Fingerprint {
-        Fingerprint(xxh3_64_with_seed(sent, xxh3_64(call.as_bytes())))
+    pub fn of(call: &str, request: &[u8]) -> Fingerprint {
+        Fingerprint(xxh3_64_with_seed(request, xxh3_64(call.as_bytes())))
     }
 
     /// Returns the raw hash, so that it can be forwarded to another JobTracker.
@@ -129,7 +129,7 @@ pub struct Submit {
     /// The positions in the request, in ascending order, of the jobs that failed validation before the
     /// command was proposed. `jobs` holds the other jobs in request order. The positions are recorded because
     /// a cron expression that is rejected now may have been accepted when the request was first sent.
-    pub refused: Vec<u32>,
+    pub rejected: Vec<u32>,
 }
 
 /// Cancels a job.
@@ -154,14 +154,14 @@ pub struct Terminate {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retry {
     pub request: RequestKey,
-    pub of: RetryOf,
+    pub target: RetryTarget,
     /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
 }
 
 /// Selects the run to retry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RetryOf {
+pub enum RetryTarget {
     Run(RunId),
     /// The last dead run of a job.
     LastDead(JobRef),
@@ -188,7 +188,7 @@ pub enum RunRef {
 
 /// The arguments of an operation on one job: Suspend, Resume, Trigger or Delete.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OnJob {
+pub struct JobOperation {
     pub request: RequestKey,
     pub job: JobRef,
     /// The command is rejected unless the job has this revision. 0 matches any revision.
@@ -257,14 +257,14 @@ pub struct TrackerOnline {
     pub node_group: NodeGroup,
     pub identity: Identity,
     /// A random incarnation id, generated once per process start. The same incarnation keeps its session.
-    pub start: u64,
+    pub incarnation: u64,
     /// The TaskTracker's concurrency, from 1 to [`super::limits::CAPACITY_MAX`].
     pub capacity: u32,
     /// The job kinds that the TaskTracker accepts. An empty list accepts all kinds.
     pub kinds: Vec<Kind>,
     /// The executions that the TaskTracker is running or whose results are unacknowledged. All other
     /// executions of its previous session are reclaimed.
-    pub holds: Vec<ExecutionId>,
+    pub held_executions: Vec<ExecutionId>,
 }
 
 /// Why a TaskTracker is offline.
@@ -289,7 +289,7 @@ pub struct TrackerOffline {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dispatch {
     pub session: SessionId,
-    pub want: u32,
+    pub runs_max: u32,
 }
 
 /// A [`Dispatch`] in a node group that has suspected poison jobs: runs that lost their TaskTracker twice and
@@ -299,14 +299,14 @@ pub struct Dispatch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DispatchOnly {
     pub dispatch: Dispatch,
-    pub only: RunClass,
+    pub class: RunClass,
 }
 
 /// Distinguishes ordinary runs from suspected poison jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunClass {
     Ordinary,
-    Suspect,
+    SuspectedPoison,
 }
 
 /// Executions that a TaskTracker returns. Their runs become ready again, and no retry or reclaim is counted.
@@ -315,7 +315,7 @@ pub struct Return {
     pub executions: Vec<ExecutionId>,
     /// Whether user code had started. If so, each execution counts as an attempt. Otherwise the TaskTracker
     /// could not accept the executions when they were pushed.
-    pub began: bool,
+    pub started: bool,
 }
 
 /// Reports the outcomes of executions.
@@ -379,7 +379,7 @@ pub struct JobPlan {
     /// Past occurrences that the misfire policy drops, as one range before `scheduled_times`.
     pub skipped: Option<SkippedRange>,
     /// Strictly increasing, and later than both `after` and the skipped range.
-    pub instants: Vec<Timestamp>,
+    pub scheduled_times: Vec<Timestamp>,
     /// Whether the cron expression has no further occurrences after these.
     pub ended: bool,
 }
@@ -433,7 +433,7 @@ pub struct GroupSample {
 
 impl GroupSample {
     /// Creates a sample with the queue depths at `now` and empty histograms.
-    pub fn of(node_group: NodeGroup, now: Timestamp, depth: &Depth) -> GroupSample {
+    pub fn of(node_group: NodeGroup, now: Timestamp, depth: &QueueDepth) -> GroupSample {
         GroupSample {
             node_group,
             waiting: depth.waiting,
@@ -472,7 +472,7 @@ pub struct SetLimits {
     pub limits: Limits,
     /// Compare-and-swap: the command is rejected if the current limits differ from these. This prevents lost
     /// updates when two operators change different limits at once.
-    pub instead_of: Option<Box<Limits>>,
+    pub expected: Option<Box<Limits>>,
 }
 
 /// Raises the feature level, which enables the features that depend on it. See [`super::level`].
@@ -484,35 +484,35 @@ pub struct RaiseLevel {
 /// Adds an idempotency key to a command that has none of its own. The command is applied once, and a retry
 /// gets the original reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Once {
+pub struct Deduplicated {
     pub id: RequestId,
-    pub asks: Fingerprint,
+    pub fingerprint: Fingerprint,
     /// A command for which [`Command::is_deduplicated_by_wrapper`] is true.
-    pub act: Box<Command>,
+    pub inner: Box<Command>,
 }
 
 /// Adds the caller's identity to a command, for the audit log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct By {
+pub struct Audited {
     pub actor: Actor,
     /// A command for which [`Command::is_auditable`] is true.
-    pub act: Box<Command>,
+    pub inner: Box<Command>,
 }
 
 /// Adds the caller's token scope to a job command. [`Audited`] wraps it, never the other way round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Guarded {
     pub guard: Guard,
-    pub act: Box<Command>,
+    pub inner: Box<Command>,
 }
 
 impl Command {
     /// The command inside all wrappers.
     pub fn innermost(&self) -> &Command {
         match self {
-            Command::Once(Once { act, .. })
-            | Command::By(By { act, .. })
-            | Command::Guarded(Guarded { act, .. }) => act.innermost(),
+            Command::Deduplicated(Deduplicated { inner, .. })
+            | Command::Audited(Audited { inner, .. })
+            | Command::Guarded(Guarded { inner, .. }) => inner.innermost(),
             plain => plain,
         }
     }
@@ -520,7 +520,7 @@ impl Command {
 
 /// Acknowledges feedback that the JobClients of a group have handled, so that it is not delivered again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FeedbackHeard {
+pub struct AckFeedback {
     pub client_group: NodeGroup,
     /// At most [`super::limits::FEEDBACK_BATCH_MAX`].
     pub runs: Vec<RunId>,
@@ -547,19 +547,19 @@ pub struct FeedbackFailure {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackRetry {
     pub client_group: NodeGroup,
-    pub which: FeedbackWhich,
+    pub selector: FeedbackSelector,
 }
 
 /// Discards feedback without delivering it, at an operator's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackDrop {
     pub client_group: NodeGroup,
-    pub which: FeedbackWhich,
+    pub selector: FeedbackSelector,
 }
 
 /// Selects feedback of a group. One command affects at most [`super::limits::FEEDBACK_BATCH_MAX`] items.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FeedbackWhich {
+pub enum FeedbackSelector {
     Runs(Vec<RunId>),
     /// All dead letters, the oldest jobs first.
     Dead,
@@ -575,22 +575,22 @@ pub struct DeleteGroup {
 
 /// Like `Expire`, but includes the jobs to purge, which the leader has looked up in advance.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Forget {
+pub struct Purge {
     /// The index of the last applied entry when the leader looked up the jobs.
-    pub seen: u64,
-    /// The number of oldest runs to purge in each node group, sorted by group name. At most [`FORGET_MAX`] in
+    pub as_of_index: u64,
+    /// The number of oldest runs to purge in each node group, sorted by group name. At most [`PURGE_MAX`] in
     /// total.
     pub runs: Vec<(NodeGroup, u32)>,
     /// The jobs to purge, sorted by id.
-    pub jobs: Vec<Stretch>,
+    pub jobs: Vec<JobIdRange>,
     /// The task keys that these jobs hold.
-    pub tasks: Vec<FreeTasks>,
+    pub tasks: Vec<PurgedTaskKeys>,
 }
 
 /// The id range `from..to`, which contains exactly `jobs` jobs. All of them are simple: each ran once, its
 /// run is being purged, and it has no lines in the job log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stretch {
+pub struct JobIdRange {
     pub from: JobId,
     pub to: JobId,
     pub jobs: u32,
@@ -598,30 +598,30 @@ pub struct Stretch {
 
 /// The task keys of one node group that a [`Purge`] deletes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FreeTasks {
+pub struct PurgedTaskKeys {
     pub node_group: NodeGroup,
     /// Sorted half-open ranges. No other job holds a key within them.
     pub ranges: Vec<(TaskId, TaskId)>,
-    pub alone: Vec<TaskId>,
+    pub single_keys: Vec<TaskId>,
 }
 
-impl Forget {
+impl Purge {
     /// Whether the job is in one of the id ranges.
-    pub(super) fn has(&self, job: JobId) -> bool {
-        let stretch = self.jobs.get(self.jobs.partition_point(|stretch| stretch.to <= job));
-        stretch.is_some_and(|stretch| stretch.from <= job)
+    pub(super) fn contains_job(&self, job: JobId) -> bool {
+        let range = self.jobs.get(self.jobs.partition_point(|range| range.to <= job));
+        range.is_some_and(|range| range.from <= job)
     }
 
     /// Whether the command satisfies the ordering and size rules documented on its fields.
-    pub(super) fn is_in_order(&self) -> bool {
-        let tasks_ascend = |free: &FreeTasks| {
-            free.ranges.iter().all(|(from, to)| from < to)
-                && free.ranges.is_sorted_by(|one, next| one.1 <= next.0)
+    pub(super) fn is_well_formed(&self) -> bool {
+        let tasks_ascend = |keys: &PurgedTaskKeys| {
+            keys.ranges.iter().all(|(from, to)| from < to)
+                && keys.ranges.is_sorted_by(|one, next| one.1 <= next.0)
         };
         self.runs.is_sorted_by(|(one, _), (next, _)| one < next)
             && self.runs.iter().all(|(_, runs)| *runs > 0)
-            && self.runs.iter().map(|(_, runs)| u64::from(*runs)).sum::<u64>() <= FORGET_MAX as u64
-            && self.jobs.iter().flat_map(|stretch| [stretch.from, stretch.to]).is_sorted()
+            && self.runs.iter().map(|(_, runs)| u64::from(*runs)).sum::<u64>() <= PURGE_MAX as u64
+            && self.jobs.iter().flat_map(|range| [range.from, range.to]).is_sorted()
             && self.tasks.iter().all(tasks_ascend)
     }
 }
@@ -648,19 +648,19 @@ pub enum AlarmState {
 
 /// Records that targets were notified of alarms.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AlarmsTold {
+pub struct AlarmsNotified {
     /// At most [`super::limits::ALARM_CHANGES_MAX`].
-    pub told: Vec<AlarmTold>,
+    pub deliveries: Vec<AlarmDelivery>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AlarmTold {
+pub struct AlarmDelivery {
     pub rule: AlarmRule,
     pub subject: AlarmSubject,
     /// Identifies the occasion on which the alarm was raised.
     pub id: AlarmId,
     pub target: AlarmTarget,
-    pub news: AlarmNews,
+    pub transition: AlarmTransition,
 }
 
 /// Suppresses the notifications of an alarm until a given time. The command is idempotent.

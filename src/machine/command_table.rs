@@ -1,8 +1,8 @@
 //! The properties of every command, in one table. A command without a line does not compile.
 
 use super::Command;
-use super::command::{RequestKey, Retry, RetryOf, SetAlarms, Update};
-use super::level::{AUDIT, EXTENSIONS, FIRST, FORGET, ONCE, TOKENS};
+use super::command::{RequestKey, Retry, RetryTarget, SetAlarms, Update};
+use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, PURGE, TOKENS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
 use crate::domain::extension::Extension;
@@ -28,7 +28,7 @@ macro_rules! command_table {
                 match self {
                     $(CommandKind::$name => Properties {
                         level: $level,
-                        lane: Lane::$lane,
+                        admission_queue: AdmissionQueue::$lane,
                         deduplication: Deduplication::$deduplication,
                         audit: Audit::$audit,
                     },)*
@@ -54,23 +54,23 @@ command_table! {
     Cancel          3    FIRST       Request  OwnKey         Yes;
     Terminate       4    FIRST       Request  OwnKey         Yes;
     Retry           5    FIRST       Request  OwnKey         Yes;
-    TrackerOnline   6    FIRST       Drain    Unneeded       No;
-    TrackerOffline  7    FIRST       Drain    Unneeded       No;
-    Dispatch        8    FIRST       Drain    Unneeded       No;
-    Return          9    FIRST       Drain    Unneeded       No;
-    Complete        10   FIRST       Drain    Unneeded       No;
-    Reclaim         11   FIRST       Drain    Unneeded       No;
-    Plan            12   FIRST       Drain    Unneeded       No;
-    Tick            13   FIRST       Drain    Unneeded       No;
+    TrackerOnline   6    FIRST       Completion    Unneeded       No;
+    TrackerOffline  7    FIRST       Completion    Unneeded       No;
+    Dispatch        8    FIRST       Completion    Unneeded       No;
+    Return          9    FIRST       Completion    Unneeded       No;
+    Complete        10   FIRST       Completion    Unneeded       No;
+    Reclaim         11   FIRST       Completion    Unneeded       No;
+    Plan            12   FIRST       Completion    Unneeded       No;
+    Tick            13   FIRST       Completion    Unneeded       No;
     BizLog          14   FIRST       Log      Unneeded       No;
-    Expire          15   FIRST       Drain    Unneeded       No;
+    Expire          15   FIRST       Completion    Unneeded       No;
     SetLimits       16   FIRST       Request  Wrapped        Yes;
     Suspend         20   FIRST       Request  OwnKey         Yes;
     Resume          21   FIRST       Request  OwnKey         Yes;
     Trigger         22   FIRST       Request  OwnKey         Yes;
     Delete          23   FIRST       Request  OwnKey         Yes;
-    FeedbackHeard   26   FIRST       Drain    Unneeded       No;
-    FeedbackFailed  27   FIRST       Drain    Unneeded       No;
+    AckFeedback   26   FIRST       Completion    Unneeded       No;
+    FeedbackFailed  27   FIRST       Completion    Unneeded       No;
     FeedbackRetry   28   FIRST       Request  Wrapped        Yes;
     FeedbackDrop    29   FIRST       Request  Wrapped        Yes;
     DeleteGroup     30   FIRST       Request  Wrapped        Yes;
@@ -81,28 +81,28 @@ command_table! {
     Drain           37   FIRST       Request  Wrapped        Yes;
     Undrain         38   FIRST       Request  Wrapped        Yes;
     SetSlots        39   FIRST       Request  Wrapped        Yes;
-    SetAlarms       40   FIRST       Drain    Unneeded       No;
-    AlarmsTold      41   FIRST       Drain    Unneeded       No;
+    SetAlarms       40   FIRST       Completion    Unneeded       No;
+    AlarmsNotified      41   FIRST       Completion    Unneeded       No;
     SilenceAlarm    42   FIRST       Request  Wrapped        Yes;
     // Nodes look for this command before they apply an entry, so it is never wrapped. A node that cannot read it must stop.
     RaiseLevel      43   FIRST       Request  Unneeded       No;
     // `Deduplicated` is audited if the command that it wraps is.
-    Once            44   ONCE        Request  OwnKey         No;
+    Deduplicated            44   DEDUP        Request  OwnKey         No;
     SetToken        45   TOKENS      Request  Wrapped        Yes;
-    By              46   AUDIT       Request  Unneeded       No;
+    Audited              46   AUDIT       Request  Unneeded       No;
     Note            47   AUDIT       Request  Unneeded       Yes;
-    Forget          48   FORGET      Drain    Unneeded       No;
+    Purge          48   PURGE      Completion    Unneeded       No;
     Dismiss         49   EXTENSIONS  Request  OwnKey         Yes;
     // `Guarded` is audited if the command that it wraps is.
     Guarded         55   EXTENSIONS  Request  OwnKey         No;
-    DispatchOnly    60   EXTENSIONS  Drain    Unneeded       No;
+    DispatchOnly    60   EXTENSIONS  Completion    Unneeded       No;
 }
 
 /// The leader's admission queues, the most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lane {
+pub enum AdmissionQueue {
     /// Results, sessions, plans and reclaims: commands that free resources or advance time.
-    Drain,
+    Completion,
     /// Requests from clients.
     Request,
     /// Log lines and statistics, which may wait and are dropped first.
@@ -112,7 +112,7 @@ pub enum Lane {
 struct Properties {
     /// The feature level that introduced the command.
     level: u32,
-    lane: Lane,
+    admission_queue: AdmissionQueue,
     deduplication: Deduplication,
     audit: Audit,
 }
@@ -139,27 +139,29 @@ impl Command {
         let audit_if = |is_used: bool| if is_used { AUDIT } else { FIRST };
         let of_fields = match self {
             Command::Submit(submit) => {
-                let levels =
-                    submit.jobs.iter().map(|job| audit_if(job.has_grown()).max(job.extension.level()));
+                let levels = submit
+                    .jobs
+                    .iter()
+                    .map(|job| audit_if(job.uses_level_4_fields()).max(job.extension.level()));
                 levels.max().unwrap_or(FIRST)
             }
             Command::Update(Update { patch: Some(patch), .. }) => {
                 audit_if(patch.secret_params.is_some()).max(patch.extension.level())
             }
             Command::SetLimits(set) => {
-                set.limits.level().max(set.instead_of.as_ref().map_or(FIRST, |limits| limits.level()))
+                set.limits.level().max(set.expected.as_ref().map_or(FIRST, |limits| limits.level()))
             }
             Command::SilenceAlarm(silence) => level_of_rule(silence.rule),
             Command::SetAlarms(SetAlarms { changes }) => {
                 changes.iter().map(|change| level_of_rule(change.rule)).max().unwrap_or(FIRST)
             }
-            Command::AlarmsTold(told) => {
-                told.told.iter().map(|told| level_of_rule(told.rule)).max().unwrap_or(FIRST)
+            Command::AlarmsNotified(notified) => {
+                notified.deliveries.iter().map(|notified| level_of_rule(notified.rule)).max().unwrap_or(FIRST)
             }
-            Command::Guarded(guarded) => guarded.act.level(),
-            Command::Retry(Retry { of: RetryOf::Unresolved(_), .. }) => EXTENSIONS,
-            Command::Once(once) => once.act.level(),
-            Command::By(by) => by.act.level(),
+            Command::Guarded(guarded) => guarded.inner.level(),
+            Command::Retry(Retry { target: RetryTarget::Unresolved(_), .. }) => EXTENSIONS,
+            Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
+            Command::Audited(audited) => audited.inner.level(),
             _ => FIRST,
         };
         self.kind().properties().level.max(of_fields)
@@ -177,9 +179,14 @@ impl Command {
             Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
                 &it.request
             }
-            Command::Once(once) => return Some(RequestKey::Id { id: once.id.clone(), asks: once.asks }),
-            Command::By(by) => return by.act.request_key(),
-            Command::Guarded(guarded) => return guarded.act.request_key(),
+            Command::Deduplicated(deduplicated) => {
+                return Some(RequestKey::Id {
+                    id: deduplicated.id.clone(),
+                    fingerprint: deduplicated.fingerprint,
+                });
+            }
+            Command::Audited(audited) => return audited.inner.request_key(),
+            Command::Guarded(guarded) => return guarded.inner.request_key(),
             _ => {
                 let deduplication = self.kind().properties().deduplication;
                 debug_assert!(!matches!(deduplication, Deduplication::OwnKey), "{:?} has a key", self.kind());
@@ -190,20 +197,20 @@ impl Command {
     }
 
     /// The admission queue in which the command waits at the leader.
-    pub const fn lane(&self) -> Lane {
-        self.kind().properties().lane
+    pub const fn admission_queue(&self) -> AdmissionQueue {
+        self.kind().properties().admission_queue
     }
 
     /// Whether [`Command::Deduplicated`] may wrap the command.
-    pub const fn takes_once(&self) -> bool {
+    pub const fn is_deduplicated_by_wrapper(&self) -> bool {
         matches!(self.kind().properties().deduplication, Deduplication::Wrapped)
     }
 
     /// Whether [`Command::Audited`] may wrap the command.
     pub fn is_auditable(&self) -> bool {
         match self {
-            Command::Once(once) => once.act.is_auditable(),
-            Command::Guarded(guarded) => guarded.act.is_auditable(),
+            Command::Deduplicated(deduplicated) => deduplicated.inner.is_auditable(),
+            Command::Guarded(guarded) => guarded.inner.is_auditable(),
             // The JobTracker records a token's last use by itself.
             Command::SetToken(SetToken::Used(_)) => false,
             _ => matches!(self.kind().properties().audit, Audit::Yes),

@@ -34,11 +34,12 @@ impl DeadRuns {
     }
 
     /// The runs that ended before `oldest`, and the oldest runs of groups that have more than `runs_max`.
-    pub(super) fn beyond(&self, oldest: Timestamp, runs_max: u64) -> impl Iterator<Item = RunId> {
+    pub(super) fn over_limit(&self, oldest: Timestamp, runs_max: u64) -> impl Iterator<Item = RunId> {
         self.0.values().flat_map(move |runs| {
             let excess = (runs.len() as u64).saturating_sub(runs_max);
-            let beyond = (0..).zip(runs).take_while(move |(at, (ended, _))| *at < excess || *ended < oldest);
-            beyond.map(|(_, (_, run))| *run)
+            let over_limit =
+                (0..).zip(runs).take_while(move |(at, (ended, _))| *at < excess || *ended < oldest);
+            over_limit.map(|(_, (_, run))| *run)
         })
     }
 }

@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 /// The capacity of a chunk: large enough to keep the tree of chunks small, and small enough to shift on each
 /// insert or removal.
-const CHUNK: usize = 128;
+const CHUNK_LEN: usize = 128;
 
 #[derive(Debug)]
 pub(super) struct DenseSet<T> {
@@ -25,9 +25,9 @@ impl<T> Default for DenseSet<T> {
 
 impl<T: Copy + Ord> DenseSet<T> {
     /// Builds a set from sorted values without duplicates.
-    pub(super) fn of_sorted(all: &[T]) -> DenseSet<T> {
+    pub(super) fn from_sorted(all: &[T]) -> DenseSet<T> {
         DenseSet {
-            chunks: all.chunks(CHUNK).map(|chunk| (chunk[0], chunk.to_vec())).collect(),
+            chunks: all.chunks(CHUNK_LEN).map(|chunk| (chunk[0], chunk.to_vec())).collect(),
             len: all.len(),
         }
     }
@@ -40,23 +40,23 @@ impl<T: Copy + Ord> DenseSet<T> {
     pub(super) fn insert(&mut self, new: T) -> bool {
         let Some((_, chunk)) = self.chunks.range_mut(..=new).next_back() else {
             let mut chunk = self.chunks.pop_first().map_or_else(Vec::new, |(_, chunk)| chunk);
-            let rest = if chunk.len() == CHUNK { chunk.split_off(CHUNK / 2) } else { Vec::new() };
+            let rest = if chunk.len() == CHUNK_LEN { chunk.split_off(CHUNK_LEN / 2) } else { Vec::new() };
             chunk.insert(0, new);
             self.put([chunk, rest]);
             self.len += 1;
             return true;
         };
-        let Err(place) = chunk.binary_search(&new) else { return false };
+        let Err(position) = chunk.binary_search(&new) else { return false };
         self.len += 1;
-        if chunk.len() < CHUNK {
-            chunk.insert(place, new);
-        } else if place == CHUNK {
+        if chunk.len() < CHUNK_LEN {
+            chunk.insert(position, new);
+        } else if position == CHUNK_LEN {
             self.put([vec![new]]);
         } else {
-            let mut rest = chunk.split_off(CHUNK / 2);
-            match place.checked_sub(CHUNK / 2) {
-                Some(place) => rest.insert(place, new),
-                None => chunk.insert(place, new),
+            let mut rest = chunk.split_off(CHUNK_LEN / 2);
+            match position.checked_sub(CHUNK_LEN / 2) {
+                Some(position) => rest.insert(position, new),
+                None => chunk.insert(position, new),
             }
             self.put([rest]);
         }
@@ -70,8 +70,8 @@ impl<T: Copy + Ord> DenseSet<T> {
     /// Removes a value. Returns true if it was in the set.
     pub(super) fn remove(&mut self, old: &T) -> bool {
         let Some((first, chunk)) = self.chunks.range_mut(..=*old).next_back() else { return false };
-        let Ok(place) = chunk.binary_search(old) else { return false };
-        chunk.remove(place);
+        let Ok(position) = chunk.binary_search(old) else { return false };
+        chunk.remove(position);
         self.len -= 1;
         if chunk.is_empty() {
             let first = *first;
@@ -83,8 +83,8 @@ impl<T: Copy + Ord> DenseSet<T> {
     /// Iterates in order over all values, or over those greater than `after`.
     pub(super) fn after(&self, after: Option<T>) -> impl Iterator<Item = T> {
         let chunk = after.and_then(|after| self.chunks.range(..=after).next_back());
-        let rest =
-            chunk.map_or(&[][..], |(_, chunk)| &chunk[chunk.partition_point(|one| Some(*one) <= after)..]);
+        let rest = chunk
+            .map_or(&[][..], |(_, chunk)| &chunk[chunk.partition_point(|value| Some(*value) <= after)..]);
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         rest.iter().chain(self.chunks.range((from, Bound::Unbounded)).flat_map(|(_, chunk)| chunk)).copied()
     }
@@ -109,23 +109,23 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_like_a_tree_whatever_comes_and_goes(
+        fn behaves_like_a_btree_set(
             first in prop::collection::btree_set(0_u32..2_000, 0..600),
             steps in prop::collection::vec((0_u32..2_000, any::<bool>()), 0..1_500),
-            way in 0..3,
+            pattern in 0..3,
         ) {
-            let mut set = DenseSet::of_sorted(&first.iter().copied().collect::<Vec<_>>());
+            let mut set = DenseSet::from_sorted(&first.iter().copied().collect::<Vec<_>>());
             let mut tree = first;
-            for (step, (one, comes)) in (0..).zip(steps) {
-                let one = match way {
-                    0 => one,
+            for (step, (value, is_insert)) in (0..).zip(steps) {
+                let value = match pattern {
+                    0 => value,
                     1 => 2_000 + step,
                     _ => 2_000 - step,
                 };
-                if comes || way > 0 && step % 5 > 0 {
-                    prop_assert_eq!(set.insert(one), tree.insert(one));
+                if is_insert || pattern > 0 && step % 5 > 0 {
+                    prop_assert_eq!(set.insert(value), tree.insert(value));
                 } else {
-                    prop_assert_eq!(set.remove(&one), tree.remove(&one));
+                    prop_assert_eq!(set.remove(&value), tree.remove(&value));
                 }
                 prop_assert_eq!(set.len(), tree.len());
             }
@@ -133,19 +133,19 @@ mod tests {
             for after in (0..4_000).step_by(97) {
                 prop_assert!(set.after(Some(after)).eq(tree.range(after + 1..).copied()), "after {}", after);
             }
-            let again = DenseSet::of_sorted(&tree.iter().copied().collect::<Vec<_>>());
+            let again = DenseSet::from_sorted(&tree.iter().copied().collect::<Vec<_>>());
             prop_assert!(set == again);
         }
     }
 
     #[test]
-    fn what_comes_in_order_fills_its_chunks() {
+    fn ascending_inserts_fill_chunks() {
         let mut set = DenseSet::default();
-        (0..100 * CHUNK).for_each(|one| assert!(set.insert(one)));
+        (0..100 * CHUNK_LEN).for_each(|value| assert!(set.insert(value)));
         assert_eq!(set.chunks.len(), 100);
-        assert!(set.chunks.values().all(|chunk| chunk.capacity() == CHUNK));
-        assert_eq!(BTreeSet::from_iter(set.after(None)).len(), 100 * CHUNK);
-        (0..100 * CHUNK).for_each(|one| assert!(set.remove(&one)));
+        assert!(set.chunks.values().all(|chunk| chunk.capacity() == CHUNK_LEN));
+        assert_eq!(BTreeSet::from_iter(set.after(None)).len(), 100 * CHUNK_LEN);
+        (0..100 * CHUNK_LEN).for_each(|value| assert!(set.remove(&value)));
         assert!(set.chunks.is_empty());
     }
 }

@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use super::base::BaseError;
 use super::index::{ReadyGroup, ReadyRank};
 use super::key::Key;
-use super::row::{LiveState, Row};
+use super::row::{ActiveState, Row};
 use super::rows::Rows;
 use super::tables::Tables;
 use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
 
 /// The number of runs examined per kind and priority. A run that is ready again for a retry is dispatched
 /// before younger runs, so the run that has been ready longest is not always the first.
-const HEADS: usize = 16;
+const SAMPLED_RUNS: usize = 16;
 /// The number of priorities examined per kind.
-const PRIORITIES: usize = 64;
+const SAMPLED_PRIORITIES: usize = 64;
 
 /// The queue depths of one node group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Depth {
+pub struct QueueDepth {
     /// Runs that are not due yet or are waiting for a retry. Future occurrences of cron and repeat jobs are
     /// not runs yet.
     pub waiting: u64,
@@ -30,7 +30,7 @@ pub struct Depth {
 
 /// The in-memory part of the queue depths: the queue lengths and the candidates for the oldest ready run.
 #[derive(Clone, Debug, Default)]
-pub struct Heads(BTreeMap<NodeGroup, (Depth, Vec<RunId>)>);
+pub struct QueueHeads(BTreeMap<NodeGroup, (QueueDepth, Vec<RunId>)>);
 
 impl Tables {
     /// Returns the depths of every node group that has an active run. The cost is proportional to the number
@@ -38,8 +38,8 @@ impl Tables {
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn depths(&self) -> Result<BTreeMap<NodeGroup, Depth>, BaseError> {
-        self.rows.depths_of(self.heads())
+    pub fn depths(&self) -> Result<BTreeMap<NodeGroup, QueueDepth>, BaseError> {
+        self.rows.depths_of(self.queue_heads())
     }
 
     /// Returns the number of waiting and ready runs of each node group, without reading the disk.
@@ -54,21 +54,21 @@ impl Tables {
 
     /// Returns the input of [`Rows::depths_of`] without reading the disk, for a reader that holds the rows of
     /// this moment.
-    pub fn heads(&self) -> Heads {
-        let mut heads = BTreeMap::<NodeGroup, (Depth, Vec<RunId>)>::new();
+    pub fn queue_heads(&self) -> QueueHeads {
+        let mut heads = BTreeMap::<NodeGroup, (QueueDepth, Vec<RunId>)>::new();
         let indexes = self.indexes();
         for (group, waiting) in indexes.waiting_runs() {
             heads.entry(group.clone()).or_default().0.waiting = waiting as u64;
         }
         for (group, ready) in indexes.ready_groups() {
             let (depth, first) = heads.entry(group.clone()).or_default();
-            (depth.ready, *first) = (ready.len() as u64, first_of(ready));
+            (depth.ready, *first) = (ready.len() as u64, head_runs(ready));
         }
         for (session, executing) in indexes.executing_by_session() {
             let Some((group, _)) = indexes.session(session) else { continue };
             heads.entry(group.clone()).or_default().0.executing += executing as u64;
         }
-        Heads(heads)
+        QueueHeads(heads)
     }
 }
 
@@ -77,41 +77,46 @@ impl Rows<'_> {
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn depths_of(&self, heads: Heads) -> Result<BTreeMap<NodeGroup, Depth>, BaseError> {
-        let depth = |(group, (depth, first)): (NodeGroup, (Depth, Vec<RunId>))| {
-            Ok((group, Depth { ready_since: self.ready_since(first)?, ..depth }))
+    pub fn depths_of(&self, heads: QueueHeads) -> Result<BTreeMap<NodeGroup, QueueDepth>, BaseError> {
+        let depth = |(group, (depth, first)): (NodeGroup, (QueueDepth, Vec<RunId>))| {
+            Ok((group, QueueDepth { ready_since: self.ready_since(first)?, ..depth }))
         };
         heads.0.into_iter().map(depth).collect()
     }
 
     fn ready_since(&self, runs: Vec<RunId>) -> Result<Option<Timestamp>, BaseError> {
-        let keys: Vec<Key> = runs.into_iter().map(Key::Live).collect();
+        let keys: Vec<Key> = runs.into_iter().map(Key::Active).collect();
         let since = |row: Option<Row>| match row {
-            Some(Row::Live(live)) => match live.state {
-                LiveState::Ready { since } => Some(since),
-                LiveState::Waiting { .. } | LiveState::Executing { .. } | LiveState::Suspended { .. } => None,
+            Some(Row::Active(active)) => match active.state {
+                ActiveState::Ready { since } => Some(since),
+                ActiveState::Waiting { .. }
+                | ActiveState::Executing { .. }
+                | ActiveState::Suspended { .. } => None,
             },
             Some(_) | None => None,
         };
-        Ok(self.get_together(&keys)?.into_iter().filter_map(since).min())
+        Ok(self.get_many(&keys)?.into_iter().filter_map(since).min())
     }
 }
 
 /// Returns the first runs of each kind and priority.
-fn first_of(ready: &ReadyGroup) -> Vec<RunId> {
+fn head_runs(ready: &ReadyGroup) -> Vec<RunId> {
     let mut first_runs = Vec::new();
     for (_, ranks) in ready.kinds() {
         let mut from: Option<ReadyRank> = ranks.first().copied();
-        for _ in 0..PRIORITIES {
+        for _ in 0..SAMPLED_PRIORITIES {
             let Some(first) = from else { break };
             let (priority, ..) = first;
-            let same = ranks.range(first..).take_while(|(of, ..)| *of == priority).take(HEADS);
+            let same = ranks.range(first..).take_while(|(of, ..)| *of == priority).take(SAMPLED_RUNS);
             first_runs.extend(same.map(|(_, _, run)| *run));
-            from = ranks.range((priority, Timestamp::MAX, LAST)..).find(|(of, ..)| *of > priority).copied();
+            from = ranks
+                .range((priority, Timestamp::MAX, MAX_RUN_ID)..)
+                .find(|(of, ..)| *of > priority)
+                .copied();
         }
     }
     first_runs
 }
 
 /// An upper bound for the runs with the same priority and due time.
-const LAST: RunId = RunId { job: JobId(Position::MAX), number: u64::MAX };
+const MAX_RUN_ID: RunId = RunId { job: JobId(Position::MAX), number: u64::MAX };

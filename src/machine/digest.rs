@@ -37,7 +37,7 @@ impl Digest {
     }
 
     /// Adds the deletion of the range `from..to`.
-    pub(super) fn clear(&mut self, from: &Key, to: &Key) {
+    pub(super) fn add_range_deletion(&mut self, from: &Key, to: &Key) {
         self.is_empty = false;
         from.hash(&mut self.mixer);
         // The hash of a row never starts with this marker.
@@ -97,9 +97,9 @@ mod tests {
     }
 
     #[test]
-    fn what_differs_in_anything_has_another_digest() {
+    fn any_difference_changes_the_digest() {
         let run = |number| RunId { job: JobId(Position::new(1, 0)), number };
-        let key = |number| Key::Ledger(run(number));
+        let key = |number| Key::History(run(number));
         let task = |job| Some(Row::TaskKey(JobId(Position::new(job, 0))));
         let written: [&[_]; 6] = [
             &[(key(1), task(1))],

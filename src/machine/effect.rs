@@ -11,7 +11,7 @@ pub enum Effect {
     Terminate { session: SessionId, execution: ExecutionId, run: RunId },
     /// An operator changed how many runs the session's TaskTracker may get, and the TaskTracker must be
     /// notified.
-    Held(SessionId),
+    SlotsChanged(SessionId),
     /// The cron job has too few planned occurrences.
     NeedsPlan(JobId),
     /// The run reached its final state. The maximum run number stands for the end of the job itself.
@@ -21,5 +21,5 @@ pub enum Effect {
     /// More rows have expired than one `Expire` may remove.
     MoreToExpire,
     /// The jobs that the leader looked up for `Purge` were unusable, so each replica did its own lookup.
-    NotAsFound,
+    PurgeHintUnusable,
 }

@@ -6,7 +6,7 @@ use crate::domain::{Millis, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
-    pub struct LiveExtension {
+    pub struct ActiveRunExtension {
         /// For a manual retry: the planned time of the run that it retries.
         [tag 1, level 7] planned: Option<Timestamp> = None,
         /// The number of the run that this one resolves, provided that it starts.
@@ -16,7 +16,7 @@ extension! {
 
 extension! {
     /// Further fields of a [`HistoryRow`](super::row::HistoryRow).
-    pub struct LedgerExtension {
+    pub struct HistoryExtension {
         /// For a manual retry: the planned time of the run that it retried.
         [tag 1, level 7] planned: Option<Timestamp> = None,
         /// The number of the latest run that retried this one.

@@ -11,8 +11,8 @@ use std::collections::VecDeque;
 
 use super::base::BaseError;
 use super::key::Key;
-use super::query::{LogView, LogWhat};
-use super::row::{Attempt, LedgerRow, LiveRun, Row, Stop};
+use super::query::{LogEvent, LogView};
+use super::row::{ActiveRun, Attempt, HistoryRow, Row, StopReason};
 use super::rows::Rows;
 use super::writes::Write;
 use crate::domain::{ExecutionId, Position, RunId};
@@ -36,9 +36,9 @@ enum Line {
     Received,
     Sent(ExecutionId),
     Ended(ExecutionId),
-    StopRequested(Stop),
+    StopRequested(StopReason),
     Resent(ExecutionId),
-    Fate,
+    FinalState,
     Written(Position),
 }
 
@@ -67,7 +67,7 @@ pub struct Cursor {
 
 /// The result of one read from the feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fed {
+pub struct FeedBatch {
     pub lines: Vec<LineRef>,
     pub cursor: Cursor,
     /// The number of lines that were dropped before the reader got to them.
@@ -94,7 +94,7 @@ impl Feed {
     }
 
     /// Reads up to `limit` lines. `applied` is the index of the last applied entry.
-    pub fn read(&self, cursor: Cursor, applied: u64, limit: usize) -> Fed {
+    pub fn read(&self, cursor: Cursor, applied: u64, limit: usize) -> FeedBatch {
         // The values differ if a snapshot has replaced the state machine since the cursor was created.
         let is_same = cursor.opened == self.opened;
         let (cursor, has_gap) = if is_same { (cursor, false) } else { self.seek(cursor.number) };
@@ -108,49 +108,49 @@ impl Feed {
             Some(last) => last.number,
             None => cursor.number,
         };
-        Fed { lines, cursor: Cursor { read, number, ..cursor }, missed, has_gap }
+        FeedBatch { lines, cursor: Cursor { read, number, ..cursor }, missed, has_gap }
     }
 
     /// Returns an observer for the writes of one command of the entry `index`.
-    pub(super) fn watch(&mut self, index: u64) -> Watch<'_> {
-        Watch { feed: self, index, executed: Vec::new() }
+    pub(super) fn observer(&mut self, index: u64) -> WriteObserver<'_> {
+        WriteObserver { feed: self, index, executed: Vec::new() }
     }
 
-    fn live(&mut self, index: u64, run: RunId, old: Option<&LiveRun>, new: &LiveRun) {
+    fn record_active(&mut self, index: u64, run: RunId, old: Option<&ActiveRun>, new: &ActiveRun) {
         let Some(old) = old else {
             self.push(index, run, Line::Received);
-            return self.sent(index, run, None, new);
+            return self.record_sent(index, run, None, new);
         };
         let ended = new.attempts.last().map(|attempt| attempt.execution);
         if ended.is_some() && ended != old.attempts.last().map(|attempt| attempt.execution) {
             ended.into_iter().for_each(|execution| self.push(index, run, Line::Ended(execution)));
         }
-        self.resent(index, run, &old.attempts, &new.attempts);
+        self.record_resent(index, run, &old.attempts, &new.attempts);
         if let Some(stop) = new.stop.filter(|_| old.stop.is_none()) {
             self.push(index, run, Line::StopRequested(stop));
         }
-        self.sent(index, run, old.execution().map(|it| it.0), new);
+        self.record_sent(index, run, old.execution().map(|it| it.0), new);
     }
 
-    fn sent(&mut self, index: u64, run: RunId, old: Option<ExecutionId>, new: &LiveRun) {
+    fn record_sent(&mut self, index: u64, run: RunId, old: Option<ExecutionId>, new: &ActiveRun) {
         match new.execution() {
             Some((execution, _)) if Some(execution) != old => self.push(index, run, Line::Sent(execution)),
             Some(_) | None => {}
         }
     }
 
-    fn ended(&mut self, index: u64, run: RunId, row: &LedgerRow, executed: Option<ExecutionId>) {
+    fn record_finished(&mut self, index: u64, run: RunId, row: &HistoryRow, executed: Option<ExecutionId>) {
         let last = row.attempts.last().map(|attempt| attempt.execution);
         if executed.is_some() && executed == last {
             last.into_iter().for_each(|execution| self.push(index, run, Line::Ended(execution)));
-            self.resent(index, run, &[], row.attempts.last().map_or(&[], std::slice::from_ref));
+            self.record_resent(index, run, &[], row.attempts.last().map_or(&[], std::slice::from_ref));
         }
-        self.push(index, run, Line::Fate);
+        self.push(index, run, Line::FinalState);
     }
 
-    fn resent(&mut self, index: u64, run: RunId, old: &[Attempt], new: &[Attempt]) {
-        let was_told = |of: &Attempt| old.iter().any(|old| old.execution == of.execution && old.resent);
-        for attempt in new.iter().filter(|attempt| attempt.resent && !was_told(attempt)) {
+    fn record_resent(&mut self, index: u64, run: RunId, old: &[Attempt], new: &[Attempt]) {
+        let was_recorded = |of: &Attempt| old.iter().any(|old| old.execution == of.execution && old.resent);
+        for attempt in new.iter().filter(|attempt| attempt.resent && !was_recorded(attempt)) {
             self.push(index, run, Line::Resent(attempt.execution));
         }
     }
@@ -170,30 +170,30 @@ impl Feed {
 
 /// Derives feed lines from the writes of one command, in their order.
 #[derive(Debug)]
-pub(super) struct Watch<'a> {
+pub(super) struct WriteObserver<'a> {
     feed: &'a mut Feed,
     index: u64,
     /// The executions of runs whose active row was deleted and whose history row has not been seen yet.
     executed: Vec<(RunId, ExecutionId)>,
 }
 
-impl Watch<'_> {
-    pub(super) fn see(&mut self, key: &Key, write: &Write) {
+impl WriteObserver<'_> {
+    pub(super) fn observe(&mut self, key: &Key, write: &Write) {
         let index = self.index;
         match (key, &write.old, &write.new) {
-            (Key::Live(run), old, Some(Row::Live(new))) => {
-                let old = if let Some(Row::Live(old)) = old { Some(old.as_ref()) } else { None };
-                self.feed.live(index, *run, old, new);
+            (Key::Active(run), old, Some(Row::Active(new))) => {
+                let old = if let Some(Row::Active(old)) = old { Some(old.as_ref()) } else { None };
+                self.feed.record_active(index, *run, old, new);
             }
-            (Key::Live(run), Some(Row::Live(old)), None) => {
+            (Key::Active(run), Some(Row::Active(old)), None) => {
                 self.executed.extend(old.execution().map(|(execution, _)| (*run, execution)));
             }
-            (Key::Ledger(run), Some(Row::Ledger(old)), Some(Row::Ledger(row))) => {
-                self.feed.resent(index, *run, &old.attempts, &row.attempts);
+            (Key::History(run), Some(Row::History(old)), Some(Row::History(row))) => {
+                self.feed.record_resent(index, *run, &old.attempts, &row.attempts);
             }
-            (Key::Ledger(run), _, Some(Row::Ledger(row))) => {
+            (Key::History(run), _, Some(Row::History(row))) => {
                 let ended = self.take_executed(*run);
-                self.feed.ended(index, *run, row, ended);
+                self.feed.record_finished(index, *run, row, ended);
             }
             (Key::JobLog(run, position), _, Some(_)) => self.feed.push(index, *run, Line::Written(*position)),
             _ => {}
@@ -201,8 +201,8 @@ impl Watch<'_> {
     }
 
     fn take_executed(&mut self, run: RunId) -> Option<ExecutionId> {
-        let place = self.executed.iter().rposition(|(of, _)| *of == run)?;
-        Some(self.executed.swap_remove(place).1)
+        let position = self.executed.iter().rposition(|(of, _)| *of == run)?;
+        Some(self.executed.swap_remove(position).1)
     }
 }
 
@@ -221,15 +221,15 @@ impl Rows<'_> {
             true => self.job_log(of.run.job)?,
             false => self.run_log(of.run)?,
         };
-        let is_meant = |line: &LogView| match (of.line, &line.what) {
+        let is_match = |line: &LogView| match (of.line, &line.event) {
             (Line::Written(position), _) => line.position == Some(position),
-            (Line::Received, LogWhat::Received) | (Line::Fate, LogWhat::Fate(..)) => true,
-            (Line::Sent(execution), LogWhat::Sent)
-            | (Line::Ended(execution), LogWhat::Ended(..))
-            | (Line::Resent(execution), LogWhat::Resent) => line.execution == Some(execution),
-            (Line::StopRequested(stop), LogWhat::StopRequested(is)) => stop == *is,
+            (Line::Received, LogEvent::Received) | (Line::FinalState, LogEvent::FinalState(..)) => true,
+            (Line::Sent(execution), LogEvent::Sent)
+            | (Line::Ended(execution), LogEvent::Ended(..))
+            | (Line::Resent(execution), LogEvent::Resent) => line.execution == Some(execution),
+            (Line::StopRequested(stop), LogEvent::StopRequested(is)) => stop == *is,
             _ => false,
         };
-        Ok(lines.into_iter().find(is_meant))
+        Ok(lines.into_iter().find(is_match))
     }
 }

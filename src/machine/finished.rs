@@ -7,7 +7,7 @@ use super::row::Row;
 use crate::domain::{RunId, Timestamp};
 
 #[derive(Clone, Debug)]
-pub(super) struct Finished {
+pub(super) struct FinishedBatch {
     pub(super) at: Timestamp,
     /// The run in the row's key. It may since have been removed from `runs`.
     pub(super) first: RunId,
@@ -15,11 +15,11 @@ pub(super) struct Finished {
     pub(super) runs: Vec<RunId>,
 }
 
-impl Finished {
+impl FinishedBatch {
     /// Returns `None` for a row of another table.
-    pub(super) fn read((key, row): (Key, Row)) -> Option<Finished> {
+    pub(super) fn read((key, row): (Key, Row)) -> Option<FinishedBatch> {
         let (Key::Finished(_, at, first), Row::Finished(runs)) = (key, row) else { return None };
-        Some(Finished { at, first, runs: runs_of(first, runs) })
+        Some(FinishedBatch { at, first, runs: runs_of(first, runs) })
     }
 }
 

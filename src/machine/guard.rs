@@ -6,8 +6,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::base::BaseError;
-use super::command::{JobRef, RetryOf, RunRef, Update};
-use super::reply::Refusal;
+use super::command::{JobRef, RetryTarget, RunRef, Update};
+use super::reply::Rejection;
 use super::{Command, JobState, Rows};
 use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId};
 
@@ -21,7 +21,7 @@ pub struct Guard {
 
 impl Guard {
     /// Checks the node groups and kinds that the command itself names. The result does not depend on any state.
-    pub fn check_request(&self, command: &Command) -> Option<Refusal> {
+    pub fn check_request(&self, command: &Command) -> Option<Rejection> {
         match command.innermost() {
             Command::Submit(submit) => submit.jobs.iter().find_map(|job| {
                 self.check_group(&job.node_group)
@@ -54,25 +54,25 @@ impl Guard {
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn check_state(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Refusal>, BaseError> {
+    pub fn check_state(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Rejection>, BaseError> {
         let command = command.innermost();
-        let refusal = match (command, target(command)) {
+        let rejection = match (command, target(command)) {
             (Command::Submit(submit), _) => {
                 submit.jobs.iter().find_map(|job| self.check_submit(rows, job).transpose()).transpose()?
             }
             (_, Some(job)) => self.check_target(rows, &job, command)?,
             (_, None) => None,
         };
-        let Some(refusal) = refusal else { return Ok(None) };
+        let Some(rejection) = rejection else { return Ok(None) };
         let first_reply = command.request_key().map(|key| rows.first_reply(&key)).transpose()?.flatten();
-        Ok(first_reply.is_none().then_some(refusal))
+        Ok(first_reply.is_none().then_some(rejection))
     }
 
-    fn check_submit(&self, rows: &Rows<'_>, job: &JobSpec) -> Result<Option<Refusal>, BaseError> {
+    fn check_submit(&self, rows: &Rows<'_>, job: &JobSpec) -> Result<Option<Rejection>, BaseError> {
         let replaces = job.on_conflict == OnConflict::Replace;
-        let is_closed =
+        let is_forbidden =
             |kind: &Kind| !self.scope.has_kind(kind) || replaces && self.script_kinds.contains(kind);
-        check_holder(rows, &job.node_group, &job.task_id, is_closed)
+        check_holder(rows, &job.node_group, &job.task_id, is_forbidden)
     }
 
     /// A job outside the scope is rejected exactly like one that does not exist.
@@ -81,7 +81,7 @@ impl Guard {
         rows: &Rows<'_>,
         job: &JobRef,
         command: &Command,
-    ) -> Result<Option<Refusal>, BaseError> {
+    ) -> Result<Option<Rejection>, BaseError> {
         let id = match job {
             JobRef::Id(id) => Some(*id),
             JobRef::Key(group, task) => rows.find_job(group, task)?,
@@ -91,7 +91,7 @@ impl Guard {
             (Some(row), Command::Update(update)) => self.check_update(rows, &row.spec, update),
             (Some(_), _) => Ok(None),
             (None, _) if self.scope.is_all() => Ok(None),
-            (None, _) => Ok(Some(Refusal::NoJobInScope(match job {
+            (None, _) => Ok(Some(Rejection::NoJobInScope(match job {
                 JobRef::Id(id) => id.to_string(),
                 JobRef::Key(_, task) => task.to_string(),
             }))),
@@ -103,16 +103,16 @@ impl Guard {
         rows: &Rows<'_>,
         job: &JobSpec,
         update: &Update,
-    ) -> Result<Option<Refusal>, BaseError> {
-        if let Some(refusal) = self.check_kind(&job.kind) {
-            return Ok(Some(refusal));
+    ) -> Result<Option<Rejection>, BaseError> {
+        if let Some(rejection) = self.check_kind(&job.kind) {
+            return Ok(Some(rejection));
         }
         let Some(patch) = &update.patch else { return Ok(None) };
         let client_group = patch.submit_node_group.as_ref().unwrap_or(&job.submit_node_group).as_ref();
         let feedback_group = client_group.filter(|_| patch.need_feedback.unwrap_or(job.need_feedback));
         let redirected = feedback_group.filter(|group| Some(*group) != job.feedback_group());
-        if let Some(refusal) = redirected.and_then(|group| self.check_feedback_group(group)) {
-            return Ok(Some(refusal));
+        if let Some(rejection) = redirected.and_then(|group| self.check_feedback_group(group)) {
+            return Ok(Some(rejection));
         }
         match &patch.node_group {
             Some(group) => check_holder(rows, group, &job.task_id, |kind| !self.scope.has_kind(kind)),
@@ -120,25 +120,25 @@ impl Guard {
         }
     }
 
-    fn check_group(&self, group: &NodeGroup) -> Option<Refusal> {
+    fn check_group(&self, group: &NodeGroup) -> Option<Rejection> {
         (!self.scope.has_group(group))
-            .then(|| Refusal::OutOfScope(format!("the token is not for node group {group}")))
+            .then(|| Rejection::OutOfScope(format!("the token is not for node group {group}")))
     }
 
-    fn check_feedback_group(&self, group: &NodeGroup) -> Option<Refusal> {
+    fn check_feedback_group(&self, group: &NodeGroup) -> Option<Rejection> {
         (!self.scope.has_group(group)).then(|| {
-            Refusal::OutOfScope(format!(
+            Rejection::OutOfScope(format!(
                 "the token may not send feedback to node group {group}; use a token that also names this group"
             ))
         })
     }
 
-    fn check_kind(&self, kind: &Kind) -> Option<Refusal> {
+    fn check_kind(&self, kind: &Kind) -> Option<Rejection> {
         if !self.scope.has_kind(kind) {
-            return Some(Refusal::OutOfScope(format!("the token is not for kind {kind}")));
+            return Some(Rejection::OutOfScope(format!("the token is not for kind {kind}")));
         }
         self.script_kinds.contains(kind).then(|| {
-            Refusal::OutOfScope(format!(
+            Rejection::OutOfScope(format!(
                 "kind {kind} runs scripts; use an admin token or one that names this kind"
             ))
         })
@@ -154,9 +154,9 @@ fn target(command: &Command) -> Option<JobRef> {
             RunRef::Id(run) => JobRef::Id(run.job),
             RunRef::LastDead(job) => job.clone(),
         },
-        Command::Retry(retry) => match &retry.of {
-            RetryOf::Run(run) | RetryOf::Unresolved(run) => JobRef::Id(run.job),
-            RetryOf::LastDead(job) => job.clone(),
+        Command::Retry(retry) => match &retry.target {
+            RetryTarget::Run(run) | RetryTarget::Unresolved(run) => JobRef::Id(run.job),
+            RetryTarget::LastDead(job) => job.clone(),
         },
         Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
             on.job.clone()
@@ -172,15 +172,15 @@ fn check_holder(
     rows: &Rows<'_>,
     group: &NodeGroup,
     task: &TaskId,
-    is_closed: impl Fn(&Kind) -> bool,
-) -> Result<Option<Refusal>, BaseError> {
+    is_forbidden: impl Fn(&Kind) -> bool,
+) -> Result<Option<Rejection>, BaseError> {
     let Some(id) = rows.find_job(group, task)? else { return Ok(None) };
-    if !rows.job_row(id)?.is_some_and(|row| is_closed(&row.spec.kind)) {
+    if !rows.job_row(id)?.is_some_and(|row| is_forbidden(&row.spec.kind)) {
         return Ok(None);
     }
-    let is_live = rows.job_view(id)?.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));
-    Ok(is_live.then(|| {
-        Refusal::OutOfScope(format!(
+    let is_active = rows.job_view(id)?.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));
+    Ok(is_active.then(|| {
+        Rejection::OutOfScope(format!(
             "task id {task} in node group {group} belongs to a job of a kind that the token is not for; \
              use another task id"
         ))

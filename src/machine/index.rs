@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::by_id::ById;
+use super::by_id::IdMap;
 use super::command::RunClass;
 use super::dead_runs::DeadRuns;
 use super::key::Key;
 use super::limits::PLAN_AHEAD_MIN;
-use super::row::{FeedbackRow, FeedbackState, LiveRun, LiveState, PeriodicRow, Rhythm, Row};
+use super::row::{ActiveRun, ActiveState, FeedbackRow, FeedbackState, PeriodicRow, Recurrence, Row};
 use super::token::TokenRow;
-use super::waiting::{FirstRun, Ripening, Waiting};
+use super::waiting::{FirstRun, WaitingEntry, WaitingIndex};
 use crate::domain::{
     ExecutionId, Identity, JobId, Kind, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId,
 };
@@ -26,35 +26,35 @@ use crate::planted::{self, Bug};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Waiter {
     Run(RunId),
-    Instant(JobId),
+    Occurrence(JobId),
 }
 
 impl Waiter {
     pub fn job(self) -> JobId {
         match self {
             Waiter::Run(run) => run.job,
-            Waiter::Instant(job) => job,
+            Waiter::Occurrence(job) => job,
         }
     }
 }
 
 /// A run that was reclaimed this often is a suspected poison job: it may be crashing its TaskTrackers, so the
 /// leader dispatches it alone.
-const SUSPECT_RECLAIMS: u32 = 2;
+const POISON_RECLAIMS: u32 = 2;
 
 /// The dispatch order within a kind: priority, due time, run id.
 pub type ReadyRank = (i32, Timestamp, RunId);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Indexes {
-    waiting: Waiting,
+    waiting: WaitingIndex,
     /// The number of waiting runs of each node group.
     waiting_runs: BTreeMap<NodeGroup, usize>,
     ready: BTreeMap<NodeGroup, ReadyGroup>,
     /// The ready runs that have a start deadline, by that deadline.
     start_by: BTreeSet<(Timestamp, RunId)>,
-    executing: ById<ExecutionId, (RunId, SessionId)>,
-    by_session: BTreeMap<SessionId, ById<ExecutionId, ()>>,
+    executing: IdMap<ExecutionId, (RunId, SessionId)>,
+    by_session: BTreeMap<SessionId, IdMap<ExecutionId, ()>>,
     /// The number of suspected poison jobs that each session is executing.
     suspects: BTreeMap<SessionId, usize>,
     sessions: BTreeMap<SessionId, (NodeGroup, Identity)>,
@@ -67,7 +67,7 @@ pub struct Indexes {
     tokens: BTreeMap<TokenId, Arc<TokenRow>>,
     needs_plan: BTreeSet<JobId>,
     /// Per-group counts of the active runs and jobs that no other index counts by group.
-    by_group: BTreeMap<NodeGroup, OfGroup>,
+    by_group: BTreeMap<NodeGroup, GroupCounters>,
     feedback: BTreeMap<NodeGroup, FeedbackGroup>,
     /// All feedback by the end time of its run, for expiry.
     feedback_ages: BTreeSet<(Timestamp, NodeGroup, RunId)>,
@@ -104,7 +104,7 @@ impl FeedbackGroup {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct OfGroup {
+struct GroupCounters {
     waiting: u64,
     suspended: u64,
     cron: u64,
@@ -132,7 +132,7 @@ pub struct GroupCounts {
 
 impl GroupCounts {
     /// The total of active runs and periodic jobs. It is 0 if the group has no active job.
-    pub fn live(&self) -> u64 {
+    pub fn active(&self) -> u64 {
         let runs = self.waiting + self.ready + self.executing + self.suspended;
         runs + self.cron + self.repeat + self.ending
     }
@@ -144,7 +144,7 @@ pub struct ReadyGroup {
     kinds: BTreeMap<Kind, BTreeSet<ReadyRank>>,
     count: usize,
     /// The scheduled occurrences of periodic jobs that have not started, by due time.
-    instants: BTreeSet<(Timestamp, RunId)>,
+    occurrences: BTreeSet<(Timestamp, RunId)>,
     /// The suspected poison jobs among `kinds`.
     suspects: BTreeMap<Kind, BTreeSet<ReadyRank>>,
 }
@@ -170,8 +170,8 @@ impl ReadyGroup {
     }
 
     /// Returns the earliest occurrence of a periodic job that is ready and has not started.
-    pub fn first_instant(&self) -> Option<(Timestamp, RunId)> {
-        self.instants.first().copied()
+    pub fn first_occurrence(&self) -> Option<(Timestamp, RunId)> {
+        self.occurrences.first().copied()
     }
 
     /// Whether any ready run is a suspected poison job.
@@ -183,7 +183,7 @@ impl ReadyGroup {
     /// and whether there is such a job. An empty set means all kinds.
     pub fn before_suspect(&self, kinds: &BTreeSet<Kind>) -> (usize, bool) {
         let taken = || self.kinds.iter().filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
-        match self.first(kinds, RunClass::Suspect) {
+        match self.first(kinds, RunClass::SuspectedPoison) {
             Some(first) => (taken().map(|(_, ranks)| ranks.range(..first).count()).sum(), true),
             None => (taken().map(|(_, ranks)| ranks.len()).sum(), false),
         }
@@ -206,7 +206,7 @@ impl ReadyGroup {
         &self,
         only: Option<RunClass>,
     ) -> impl Iterator<Item = (&Kind, impl Iterator<Item = &ReadyRank>)> {
-        let kinds = if only == Some(RunClass::Suspect) { &self.suspects } else { &self.kinds };
+        let kinds = if only == Some(RunClass::SuspectedPoison) { &self.suspects } else { &self.kinds };
         kinds.iter().map(move |(kind, ranks)| {
             let skipped = self.suspects.get(kind).filter(|_| only == Some(RunClass::Ordinary));
             (kind, ranks.iter().filter(move |rank| skipped.is_none_or(|skipped| !skipped.contains(rank))))
@@ -222,9 +222,9 @@ impl ReadyGroup {
 impl Indexes {
     /// The earliest time at which a `Tick` would change something.
     pub fn next_due(&self) -> Option<Timestamp> {
-        let ripens = self.waiting.after(None).next().map(|(at, _, _)| at);
+        let becomes_due = self.waiting.after(None).next().map(|(at, _, _)| at);
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
-        [ripens, expires].into_iter().flatten().min()
+        [becomes_due, expires].into_iter().flatten().min()
     }
 
     /// The ready runs that can no longer start at `now`, in order.
@@ -265,11 +265,11 @@ impl Indexes {
 
     /// The executions of a session, oldest first.
     pub fn executions_of(&self, session: SessionId) -> impl Iterator<Item = ExecutionId> {
-        self.by_session.get(&session).into_iter().flat_map(ById::iter).map(|(execution, ())| *execution)
+        self.by_session.get(&session).into_iter().flat_map(IdMap::iter).map(|(execution, ())| *execution)
     }
 
     pub fn executing_on(&self, session: SessionId) -> usize {
-        self.by_session.get(&session).map_or(0, ById::len)
+        self.by_session.get(&session).map_or(0, IdMap::len)
     }
 
     /// Whether the session is executing a suspected poison job.
@@ -288,11 +288,11 @@ impl Indexes {
 
     /// The current session of every known TaskTracker, online or not.
     pub fn sessions(&self) -> impl Iterator<Item = (SessionId, &(NodeGroup, Identity))> {
-        self.sessions.iter().map(|(session, who)| (*session, who))
+        self.sessions.iter().map(|(session, tracker)| (*session, tracker))
     }
 
     /// Returns the waiting runs and occurrences after `after`, in the order in which they become due.
-    pub(super) fn waiting_after(&self, after: Option<Ripening>) -> impl Iterator<Item = Ripening> {
+    pub(super) fn waiting_after(&self, after: Option<WaitingEntry>) -> impl Iterator<Item = WaitingEntry> {
         self.waiting.after(after)
     }
 
@@ -349,13 +349,13 @@ impl Indexes {
     pub fn group(&self, group: &NodeGroup) -> GroupCounts {
         let sessions = self.sessions.iter().filter(|(_, (of, _))| of == group);
         let executing = sessions.map(|(session, _)| self.executing_on(*session) as u64).sum();
-        GroupCounts { executing, ..self.group_but_for_executing(group) }
+        GroupCounts { executing, ..self.group_without_executing(group) }
     }
 
     /// Like [`Indexes::group`], but faster because it reports `executing` as 0.
-    pub fn group_but_for_executing(&self, group: &NodeGroup) -> GroupCounts {
+    pub fn group_without_executing(&self, group: &NodeGroup) -> GroupCounts {
         let of = self.by_group.get(group).copied().unwrap_or_default();
-        let OfGroup { waiting, suspended, cron, repeat, ending } = of;
+        let GroupCounters { waiting, suspended, cron, repeat, ending } = of;
         let ready = self.ready.get(group).map_or(0, ReadyGroup::len) as u64;
         GroupCounts { waiting, ready, executing: 0, suspended, cron, repeat, ending }
     }
@@ -440,10 +440,10 @@ impl Indexes {
     }
 
     /// Whether the row with this key is indexed. A change to such a row must supply the old row.
-    pub fn watches(key: &Key) -> bool {
+    pub fn is_indexed(key: &Key) -> bool {
         matches!(
             key,
-            Key::Live(_)
+            Key::Active(_)
                 | Key::Periodic(_)
                 | Key::Tracker(..)
                 | Key::Paused(_)
@@ -456,12 +456,12 @@ impl Indexes {
     /// Updates the indexes after a row changed from `old` to `new`.
     pub fn update(&mut self, key: &Key, old: Option<&Row>, new: Option<&Row>) {
         match key {
-            Key::Live(run) => {
-                if let Some(Row::Live(live)) = old {
-                    self.remove_live(*run, live);
+            Key::Active(run) => {
+                if let Some(Row::Active(active)) = old {
+                    self.remove_active(*run, active);
                 }
-                if let Some(Row::Live(live)) = new {
-                    self.insert_live(*run, live);
+                if let Some(Row::Active(active)) = new {
+                    self.insert_active(*run, active);
                 }
             }
             Key::Periodic(job) => {
@@ -510,17 +510,17 @@ impl Indexes {
                 Some(_) => self.dead_runs.insert(group, *ended, *run),
                 None => self.dead_runs.remove(group, *ended, *run),
             },
-            Key::Mark(_)
+            Key::RaftMeta(_)
             | Key::Meta
             | Key::Job(_)
-            | Key::Body(..)
+            | Key::OldSpec(..)
             | Key::TaskKey(..)
-            | Key::Ledger(_)
+            | Key::History(_)
             | Key::Finished(..)
             | Key::JobLog(..)
             | Key::Group(_)
             | Key::Client(_)
-            | Key::Answer(..)
+            | Key::SessionReply(..)
             | Key::Request(_)
             | Key::RequestAge(..)
             | Key::FeedbackGroup(_)
@@ -537,35 +537,35 @@ impl Indexes {
         }
     }
 
-    fn insert_live(&mut self, run: RunId, live: &LiveRun) {
-        match &live.state {
-            LiveState::Waiting { until } => {
-                self.waiting.insert((*until, live.priority, Waiter::Run(run)));
-                self.count_waiting(&live.node_group, 1);
+    fn insert_active(&mut self, run: RunId, active: &ActiveRun) {
+        match &active.state {
+            ActiveState::Waiting { until } => {
+                self.waiting.insert((*until, active.priority, Waiter::Run(run)));
+                self.count_waiting(&active.node_group, 1);
             }
-            LiveState::Ready { .. } => {
-                let group = self.ready.entry(live.node_group.clone()).or_default();
-                let ranks = group.kinds.entry(live.kind.clone()).or_default();
-                group.count += usize::from(ranks.insert((live.priority, live.due, run)));
-                if live.is_fresh_instant() {
-                    group.instants.insert((live.due, run));
+            ActiveState::Ready { .. } => {
+                let group = self.ready.entry(active.node_group.clone()).or_default();
+                let ranks = group.kinds.entry(active.kind.clone()).or_default();
+                group.count += usize::from(ranks.insert((active.priority, active.due, run)));
+                if active.is_unstarted_occurrence() {
+                    group.occurrences.insert((active.due, run));
                 }
-                if live.is_suspect() {
-                    group.suspects.entry(live.kind.clone()).or_default().insert((
-                        live.priority,
-                        live.due,
+                if active.is_suspected_poison() {
+                    group.suspects.entry(active.kind.clone()).or_default().insert((
+                        active.priority,
+                        active.due,
                         run,
                     ));
                 }
-                if let Some(start_by) = live.may_start_by() {
+                if let Some(start_by) = active.may_start_by() {
                     self.start_by.insert((start_by, run));
                 }
             }
-            LiveState::Suspended { .. } => self.count(&live.node_group, |of| of.suspended += 1),
-            LiveState::Executing { execution, session, .. } => {
+            ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended += 1),
+            ActiveState::Executing { execution, session, .. } => {
                 self.executing.insert(*execution, (run, *session));
                 self.by_session.entry(*session).or_default().insert(*execution, ());
-                if live.is_suspect() {
+                if active.is_suspected_poison() {
                     *self.suspects.entry(*session).or_default() += 1;
                 }
             }
@@ -583,22 +583,22 @@ impl Indexes {
         *self.waiting_runs.entry(group.clone()).or_default() += runs;
     }
 
-    fn remove_live(&mut self, run: RunId, live: &LiveRun) {
-        match &live.state {
-            LiveState::Waiting { until } => {
-                self.waiting.remove((*until, live.priority, Waiter::Run(run)));
-                self.count(&live.node_group, |of| of.waiting -= 1);
-                if let Some(count) = self.waiting_runs.get_mut(&live.node_group) {
+    fn remove_active(&mut self, run: RunId, active: &ActiveRun) {
+        match &active.state {
+            ActiveState::Waiting { until } => {
+                self.waiting.remove((*until, active.priority, Waiter::Run(run)));
+                self.count(&active.node_group, |of| of.waiting -= 1);
+                if let Some(count) = self.waiting_runs.get_mut(&active.node_group) {
                     *count -= 1;
                     if *count == 0 {
-                        self.waiting_runs.remove(&live.node_group);
+                        self.waiting_runs.remove(&active.node_group);
                     }
                 }
             }
-            LiveState::Ready { .. } if planted::is(Bug::ReadyEntryStays) => {}
-            LiveState::Ready { .. } => self.remove_ready(run, live),
-            LiveState::Suspended { .. } => self.count(&live.node_group, |of| of.suspended -= 1),
-            LiveState::Executing { execution, session, .. } => {
+            ActiveState::Ready { .. } if planted::is(Bug::ReadyEntryStays) => {}
+            ActiveState::Ready { .. } => self.remove_ready(run, active),
+            ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended -= 1),
+            ActiveState::Executing { execution, session, .. } => {
                 if !planted::is(Bug::StaleExecutionIndex) {
                     self.executing.remove(execution);
                 }
@@ -608,7 +608,7 @@ impl Indexes {
                         self.by_session.remove(session);
                     }
                 }
-                if live.is_suspect()
+                if active.is_suspected_poison()
                     && let Some(count) = self.suspects.get_mut(session)
                 {
                     *count -= 1;
@@ -620,29 +620,29 @@ impl Indexes {
         }
     }
 
-    fn remove_ready(&mut self, run: RunId, live: &LiveRun) {
-        if let Some(start_by) = live.may_start_by() {
+    fn remove_ready(&mut self, run: RunId, active: &ActiveRun) {
+        if let Some(start_by) = active.may_start_by() {
             self.start_by.remove(&(start_by, run));
         }
-        let Some(group) = self.ready.get_mut(&live.node_group) else { return };
-        let Some(ranks) = group.kinds.get_mut(&live.kind) else { return };
-        group.count -= usize::from(ranks.remove(&(live.priority, live.due, run)));
-        if live.is_fresh_instant() {
-            group.instants.remove(&(live.due, run));
+        let Some(group) = self.ready.get_mut(&active.node_group) else { return };
+        let Some(ranks) = group.kinds.get_mut(&active.kind) else { return };
+        group.count -= usize::from(ranks.remove(&(active.priority, active.due, run)));
+        if active.is_unstarted_occurrence() {
+            group.occurrences.remove(&(active.due, run));
         }
-        if live.is_suspect()
-            && let Some(suspects) = group.suspects.get_mut(&live.kind)
+        if active.is_suspected_poison()
+            && let Some(suspects) = group.suspects.get_mut(&active.kind)
         {
-            suspects.remove(&(live.priority, live.due, run));
+            suspects.remove(&(active.priority, active.due, run));
             if suspects.is_empty() {
-                group.suspects.remove(&live.kind);
+                group.suspects.remove(&active.kind);
             }
         }
         if ranks.is_empty() {
-            group.kinds.remove(&live.kind);
+            group.kinds.remove(&active.kind);
         }
         if group.count == 0 {
-            self.ready.remove(&live.node_group);
+            self.ready.remove(&active.node_group);
         }
     }
 
@@ -667,21 +667,21 @@ impl Indexes {
         }
     }
 
-    fn count(&mut self, group: &NodeGroup, change: impl FnOnce(&mut OfGroup)) {
+    fn count(&mut self, group: &NodeGroup, change: impl FnOnce(&mut GroupCounters)) {
         if !self.by_group.contains_key(group) {
-            self.by_group.insert(group.clone(), OfGroup::default());
+            self.by_group.insert(group.clone(), GroupCounters::default());
         }
         let Some(of) = self.by_group.get_mut(group) else { return };
         change(of);
-        if *of == OfGroup::default() {
+        if *of == GroupCounters::default() {
             self.by_group.remove(group);
         }
     }
 
     fn insert_periodic(&mut self, job: JobId, row: &PeriodicRow) {
-        self.count(&row.node_group, |of| *of.of_rhythm(&row.rhythm) += 1);
-        if let Some(at) = row.ripens_at() {
-            self.waiting.insert((at, 0, Waiter::Instant(job)));
+        self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) += 1);
+        if let Some(at) = row.due_at() {
+            self.waiting.insert((at, 0, Waiter::Occurrence(job)));
         }
         if row.needs_plan() {
             self.needs_plan.insert(job);
@@ -689,72 +689,76 @@ impl Indexes {
     }
 
     fn remove_periodic(&mut self, job: JobId, row: &PeriodicRow) {
-        self.count(&row.node_group, |of| *of.of_rhythm(&row.rhythm) -= 1);
-        if let Some(at) = row.ripens_at() {
-            self.waiting.remove((at, 0, Waiter::Instant(job)));
+        self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) -= 1);
+        if let Some(at) = row.due_at() {
+            self.waiting.remove((at, 0, Waiter::Occurrence(job)));
         }
         self.needs_plan.remove(&job);
     }
 }
 
-impl OfGroup {
-    fn of_rhythm(&mut self, rhythm: &Rhythm) -> &mut u64 {
-        match rhythm {
-            Rhythm::Planned { .. } => &mut self.cron,
-            Rhythm::Grid { .. } => &mut self.repeat,
-            Rhythm::Stopped { .. } => &mut self.ending,
+impl GroupCounters {
+    fn counter_for(&mut self, recurrence: &Recurrence) -> &mut u64 {
+        match recurrence {
+            Recurrence::Planned { .. } => &mut self.cron,
+            Recurrence::Grid { .. } => &mut self.repeat,
+            Recurrence::Stopped { .. } => &mut self.ending,
         }
     }
 }
 
-impl LiveRun {
-    fn is_suspect(&self) -> bool {
-        self.reclaims >= SUSPECT_RECLAIMS
+impl ActiveRun {
+    fn is_suspected_poison(&self) -> bool {
+        self.reclaims >= POISON_RECLAIMS
     }
 }
 
 impl PeriodicRow {
     /// When the next occurrence becomes due, if one is known and the plan is not stalled.
-    pub fn ripens_at(&self) -> Option<Timestamp> {
-        match &self.rhythm {
-            Rhythm::Planned { stalled: true, .. } => None,
-            Rhythm::Planned { .. } | Rhythm::Grid { .. } | Rhythm::Stopped { .. } => self.next_instant(),
+    pub fn due_at(&self) -> Option<Timestamp> {
+        match &self.recurrence {
+            Recurrence::Planned { stalled: true, .. } => None,
+            Recurrence::Planned { .. } | Recurrence::Grid { .. } | Recurrence::Stopped { .. } => {
+                self.next_scheduled_time()
+            }
         }
     }
 
     /// The next scheduled time, if one is known and the job is not suspended.
-    pub fn next_instant(&self) -> Option<Timestamp> {
-        match &self.rhythm {
+    pub fn next_scheduled_time(&self) -> Option<Timestamp> {
+        match &self.recurrence {
             _ if self.suspended => None,
-            Rhythm::Planned { ahead, .. } => ahead.front().copied(),
-            Rhythm::Grid { remaining: Some(0), .. } | Rhythm::Stopped { .. } => None,
-            Rhythm::Grid { next, .. } => Some(*next),
+            Recurrence::Planned { ahead, .. } => ahead.front().copied(),
+            Recurrence::Grid { remaining: Some(0), .. } | Recurrence::Stopped { .. } => None,
+            Recurrence::Grid { next, .. } => Some(*next),
         }
     }
 
     /// Whether the leader should plan more occurrences.
     pub fn needs_plan(&self) -> bool {
-        match &self.rhythm {
+        match &self.recurrence {
             _ if self.suspended => false,
-            Rhythm::Planned { ahead, ended, stalled } => !ended && (*stalled || ahead.len() < PLAN_AHEAD_MIN),
-            Rhythm::Grid { .. } | Rhythm::Stopped { .. } => false,
+            Recurrence::Planned { ahead, ended, stalled } => {
+                !ended && (*stalled || ahead.len() < PLAN_AHEAD_MIN)
+            }
+            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => false,
         }
     }
 
     /// The scheduled time after which the next plan continues.
     pub fn planned_until(&self) -> Timestamp {
-        match &self.rhythm {
-            Rhythm::Planned { ahead, .. } => ahead.back().copied().unwrap_or(self.settled),
-            Rhythm::Grid { .. } | Rhythm::Stopped { .. } => self.settled,
+        match &self.recurrence {
+            Recurrence::Planned { ahead, .. } => ahead.back().copied().unwrap_or(self.settled),
+            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => self.settled,
         }
     }
 
     /// Whether the job has no occurrences left.
     pub fn is_exhausted(&self) -> bool {
-        match &self.rhythm {
-            Rhythm::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
-            Rhythm::Grid { remaining, .. } => *remaining == Some(0),
-            Rhythm::Stopped { .. } => true,
+        match &self.recurrence {
+            Recurrence::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
+            Recurrence::Grid { remaining, .. } => *remaining == Some(0),
+            Recurrence::Stopped { .. } => true,
         }
     }
 }

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::base::BaseError;
 use super::codec;
 use super::key::tag;
-use super::row::{LiveState, Row};
+use super::row::{ActiveState, Row};
 use crate::domain::NodeGroup;
 
 /// The summary of all tables and queues.
@@ -49,12 +49,12 @@ impl Inventory {
 
 /// Builds an [`Inventory`] row by row.
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct InventoryBuilder {
     tables: BTreeMap<u8, (u64, u64, u64)>,
     queues: BTreeMap<NodeGroup, QueueContent>,
 }
 
-impl Tally {
+impl InventoryBuilder {
     /// Adds the next row.
     ///
     /// # Errors
@@ -68,23 +68,23 @@ impl Tally {
         // digest.
         let seed = xxh3_64_with_seed(key, *digest).wrapping_add(key.len() as u64);
         *digest = xxh3_64_with_seed(row, seed);
-        let wrong = |problem: codec::CodecError| BaseError::Corrupt {
+        let corrupt = |problem: codec::CodecError| BaseError::Corrupt {
             key: format!("{key:02x?}"),
             problem: problem.to_string(),
         };
         match table {
-            tag::LIVE => {
-                let (group, _, state) = codec::decode_live_head(row).map_err(wrong)?;
+            tag::ACTIVE => {
+                let (group, _, state) = codec::decode_active_head(row).map_err(corrupt)?;
                 let queue = self.queues.entry(group).or_default();
                 *match state {
-                    LiveState::Waiting { .. } => &mut queue.waiting,
-                    LiveState::Ready { .. } => &mut queue.ready,
-                    LiveState::Executing { .. } => &mut queue.executing,
-                    LiveState::Suspended { .. } => &mut queue.suspended,
+                    ActiveState::Waiting { .. } => &mut queue.waiting,
+                    ActiveState::Ready { .. } => &mut queue.ready,
+                    ActiveState::Executing { .. } => &mut queue.executing,
+                    ActiveState::Suspended { .. } => &mut queue.suspended,
                 } += 1;
             }
             tag::PERIODIC => {
-                if let Row::Periodic(row) = codec::decode_row(Bytes::copy_from_slice(row)).map_err(wrong)? {
+                if let Row::Periodic(row) = codec::decode_row(Bytes::copy_from_slice(row)).map_err(corrupt)? {
                     self.queues.entry(row.node_group.clone()).or_default().periodic += 1;
                 }
             }
@@ -93,7 +93,7 @@ impl Tally {
         Ok(())
     }
 
-    pub fn inventory(self) -> Inventory {
+    pub fn finish(self) -> Inventory {
         let table = |(tag, (rows, bytes, digest))| {
             (table_name(tag), TableContent { rows, bytes, digest: format!("{digest:016x}") })
         };
@@ -108,18 +108,18 @@ fn table_name(table: u8) -> String {
     match table {
         tag::META => "meta",
         tag::JOB => "jobs",
-        tag::BODY => "old_revisions",
+        tag::OLD_SPEC => "old_revisions",
         tag::TASK_KEY => "task_ids",
-        tag::LIVE => "live_runs",
+        tag::ACTIVE => "live_runs",
         tag::PERIODIC => "schedules",
-        tag::LEDGER => "finished_runs",
+        tag::HISTORY => "finished_runs",
         tag::FINISHED => "finished_index",
         tag::DEAD_RUN => "dead_runs",
         tag::JOB_LOG => "job_log",
         tag::TRACKER => "tasktrackers",
         tag::GROUP => "node_groups",
         tag::CLIENT => "clients",
-        tag::ANSWER => "answers",
+        tag::SESSION_REPLY => "answers",
         tag::REQUEST => "requests",
         tag::TOKEN => "tokens",
         tag::AUDIT => "audit",
@@ -137,13 +137,14 @@ mod tests {
     use super::*;
 
     fn of(rows: &[(&[u8], &[u8])]) -> Inventory {
-        let mut tally = Tally::default();
-        rows.iter().for_each(|(key, row)| tally.add(key, row).expect("rows of these tables are not decoded"));
-        tally.inventory()
+        let mut builder = InventoryBuilder::default();
+        rows.iter()
+            .for_each(|(key, row)| builder.add(key, row).expect("rows of these tables are not decoded"));
+        builder.finish()
     }
 
     #[test]
-    fn rows_that_differ_in_anything_have_another_inventory() {
+    fn any_difference_changes_the_inventory() {
         let sets: [&[(&[u8], &[u8])]; 5] = [
             &[(b"\x03ab", b"c")],
             &[(b"\x03a", b"bc")],
@@ -151,9 +152,9 @@ mod tests {
             &[(b"\x03ab", b"c"), (b"\x03b", b"c")],
             &[(b"\x05ab", b"c")],
         ];
-        for (place, set) in sets.iter().enumerate() {
+        for (position, set) in sets.iter().enumerate() {
             assert_eq!(of(set), of(set));
-            assert!(sets[..place].iter().all(|other| of(other) != of(set)), "{set:?}");
+            assert!(sets[..position].iter().all(|other| of(other) != of(set)), "{set:?}");
         }
     }
 }

@@ -12,10 +12,10 @@ use crate::domain::{Position, RunId, Timestamp};
 const LINE_BYTES: u64 = 64;
 
 /// Returns the size that a line counts towards `Limits::job_log_bytes_max`.
-pub(super) fn cost(row: &JobLogRow) -> u64 {
-    let text = match &row.what {
+pub(super) fn line_bytes(row: &JobLogRow) -> u64 {
+    let text = match &row.kind {
         JobLogKind::Biz { text, .. } => text.len() as u64,
-        JobLogKind::Act { why, .. } => why.reason.len() as u64,
+        JobLogKind::Operation { requester, .. } => requester.reason.len() as u64,
         JobLogKind::BizDropped { .. } | JobLogKind::StaleCompletion { .. } => 0,
     };
     LINE_BYTES + text
@@ -23,27 +23,27 @@ pub(super) fn cost(row: &JobLogRow) -> u64 {
 
 /// Writes the lines of one command about one run. They share a retention record and expire together.
 #[derive(Debug)]
-pub(super) struct Lines {
+pub(super) struct LineWriter {
     run: RunId,
     /// The positions of the first and the last line.
     written: Option<(Position, Position)>,
 }
 
-impl Lines {
-    pub(super) fn about(run: RunId) -> Lines {
-        Lines { run, written: None }
+impl LineWriter {
+    pub(super) fn for_run(run: RunId) -> LineWriter {
+        LineWriter { run, written: None }
     }
 
     pub(super) fn add(&mut self, change: &mut Change<'_>, row: JobLogRow) -> Position {
         let position = change.new_id();
-        *change.job_log_bytes() += cost(&row);
+        *change.job_log_bytes() += line_bytes(&row);
         change.put_new(Key::JobLog(self.run, position), Row::JobLog(Box::new(row)));
         let first = self.written.map_or(position, |(first, _)| first);
         self.written = Some((first, position));
         position
     }
 
-    pub(super) fn done(self, change: &mut Change<'_>) {
+    pub(super) fn finish(self, change: &mut Change<'_>) {
         if let Some((first, last)) = self.written {
             let row = LogAgeRow { at: change.now(), last };
             change.put_new(Key::LogAge(first, self.run), Row::LogAge(row));
@@ -53,9 +53,9 @@ impl Lines {
 
 /// Writes one line.
 pub(super) fn write(change: &mut Change<'_>, run: RunId, row: JobLogRow) -> Position {
-    let mut lines = Lines::about(run);
+    let mut lines = LineWriter::for_run(run);
     let position = lines.add(change, row);
-    lines.done(change);
+    lines.finish(change);
     position
 }
 
@@ -67,15 +67,15 @@ pub(super) fn rewrite(
     row: &JobLogRow,
 ) -> Result<bool, BaseError> {
     let Some(old) = change.job_log(run, position)? else { return Ok(false) };
-    *change.job_log_bytes() += cost(row);
-    *change.job_log_bytes() -= cost(&old);
-    change.put_plain(Key::JobLog(run, position), Row::JobLog(Box::new(row.clone())))?;
+    *change.job_log_bytes() += line_bytes(row);
+    *change.job_log_bytes() -= line_bytes(&old);
+    change.put_untyped(Key::JobLog(run, position), Row::JobLog(Box::new(row.clone())))?;
     Ok(true)
 }
 
 /// Whether the job log has any line in the key range that covers these runs and their jobs. One scan of the
 /// range costs as much as a scan for a single run.
-pub(super) fn is_about_some(change: &Change<'_>, runs: &[RunId]) -> Result<bool, BaseError> {
+pub(super) fn has_lines_in_range(change: &Change<'_>, runs: &[RunId]) -> Result<bool, BaseError> {
     let (Some(first), Some(last)) = (runs.iter().min(), runs.iter().max()) else { return Ok(false) };
     let (from, to) =
         (Key::JobLog(*first, Position::MIN), Key::JobLog(RunId::of_whole(last.job), Position::MAX));
@@ -83,7 +83,7 @@ pub(super) fn is_about_some(change: &Change<'_>, runs: &[RunId]) -> Result<bool,
 }
 
 /// Purges at most `limit` lines about a run and returns their number.
-pub(super) fn forget(
+pub(super) fn purge(
     change: &mut Change<'_>,
     run: RunId,
     from: Position,
@@ -91,21 +91,21 @@ pub(super) fn forget(
     limit: usize,
 ) -> Result<usize, BaseError> {
     let lines = change.scan(&Key::JobLog(run, from), &Key::JobLog(run, to), limit)?;
-    let forgotten = lines.len();
+    let purged = lines.len();
     for (key, row) in lines {
         if let Row::JobLog(row) = row {
-            *change.job_log_bytes() -= cost(&row);
+            *change.job_log_bytes() -= line_bytes(&row);
         }
         change.delete(key)?;
     }
-    Ok(forgotten)
+    Ok(purged)
 }
 
 /// Purges the oldest lines until none is older than `oldest_retained` and the rest fit in `bytes_max`.
 /// Returns false if it used up `budget` row deletions.
-pub(super) fn forget_old(
+pub(super) fn purge_old(
     change: &mut Change<'_>,
-    oldest_kept: Timestamp,
+    oldest_retained: Timestamp,
     bytes_max: u64,
     mut budget: usize,
 ) -> Result<bool, BaseError> {
@@ -113,17 +113,17 @@ pub(super) fn forget_old(
         (Key::LogAge(Position::MIN, RunId::default()), Key::LogAge(Position::MAX, RunId::default()));
     // Fast path: this runs many times per second while runs are being purged, and the oldest line usually
     // stays.
-    let is_old = |(_, row): &(Key, Row)| matches!(row, Row::LogAge(row) if row.at < oldest_kept);
+    let is_old = |(_, row): &(Key, Row)| matches!(row, Row::LogAge(row) if row.at < oldest_retained);
     if *change.job_log_bytes() <= bytes_max && !change.scan(&from, &to, 1)?.iter().any(is_old) {
         return Ok(true);
     }
     for (key, row) in change.scan(&from, &to, budget)? {
         let (Key::LogAge(first, run), Row::LogAge(row)) = (&key, row) else { continue };
-        if row.at >= oldest_kept && *change.job_log_bytes() <= bytes_max {
+        if row.at >= oldest_retained && *change.job_log_bytes() <= bytes_max {
             return Ok(true);
         }
         let end = Position::from_u64(row.last.as_u64().saturating_add(1));
-        budget -= forget(change, *run, *first, end, budget)?;
+        budget -= purge(change, *run, *first, end, budget)?;
         if budget == 0 {
             return Ok(false);
         }

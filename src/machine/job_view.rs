@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::base::BaseError;
 use super::key::Key;
 use super::query::{RunState, RunView};
-use super::row::{Fate, JobRow, LiveRun, LiveState, PeriodicRow, Row};
+use super::row::{ActiveRun, ActiveState, FinalState, JobRow, PeriodicRow, Row};
 use super::rows::Rows;
 use crate::domain::{JobId, RunId};
 
@@ -18,7 +18,7 @@ pub enum JobState {
     Executing,
     /// No run is dispatched until the job is resumed. Executing runs continue.
     Suspended,
-    Ended(Fate),
+    Ended(FinalState),
 }
 
 /// A job with its state, schedule and current run.
@@ -47,7 +47,7 @@ impl Rows<'_> {
     /// Returns one view per job, in the same order.
     pub(super) fn job_views(&self, jobs: Vec<(JobId, Arc<JobRow>)>) -> Result<Vec<JobView>, BaseError> {
         let periodic = self.periodic_rows(jobs.iter().map(|(id, _)| *id))?;
-        let runs = self.newest_runs(&jobs, &periodic)?;
+        let runs = self.current_runs(&jobs, &periodic)?;
         let jobs = jobs.into_iter().zip(periodic).zip(runs);
         Ok(jobs.map(|(((id, row), periodic), run)| JobView::of(id, row, periodic, run)).collect())
     }
@@ -57,42 +57,42 @@ impl Rows<'_> {
         &self,
         jobs: impl Iterator<Item = JobId>,
     ) -> Result<Vec<Option<Arc<PeriodicRow>>>, BaseError> {
-        let rows = self.get_together(&jobs.map(Key::Periodic).collect::<Vec<_>>())?;
+        let rows = self.get_many(&jobs.map(Key::Periodic).collect::<Vec<_>>())?;
         let periodic = |row| if let Some(Row::Periodic(row)) = row { Some(row) } else { None };
         Ok(rows.into_iter().map(periodic).collect())
     }
 
     /// Returns each job's oldest active run or, if it has none, its last finished run.
-    fn newest_runs(
+    fn current_runs(
         &self,
         jobs: &[(JobId, Arc<JobRow>)],
         periodic: &[Option<Arc<PeriodicRow>>],
     ) -> Result<Vec<Option<RunView>>, BaseError> {
         let mut runs = vec![None; jobs.len()];
         let mut last = Vec::new();
-        for (place, ((id, row), periodic)) in jobs.iter().zip(periodic).enumerate() {
-            if periodic.as_ref().is_some_and(|row| row.live > 0) {
-                runs[place] = self.first_live(*id)?;
+        for (position, ((id, row), periodic)) in jobs.iter().zip(periodic).enumerate() {
+            if periodic.as_ref().is_some_and(|row| row.active_runs > 0) {
+                runs[position] = self.first_active_run(*id)?;
             }
             let next = periodic.as_ref().map_or(row.next_number, |row| row.next_number);
-            if let (None, Some(number)) = (&runs[place], next.checked_sub(1)) {
-                last.push((place, RunId { job: *id, number }));
+            if let (None, Some(number)) = (&runs[position], next.checked_sub(1)) {
+                last.push((position, RunId { job: *id, number }));
             }
         }
         // A job without a periodic row has at most one active run, which is its last run.
-        for key in [Key::Live, Key::Ledger] {
+        for key in [Key::Active, Key::History] {
             let keys: Vec<Key> = last.iter().map(|(_, run)| key(*run)).collect();
-            let rows = self.get_together(&keys)?;
-            for ((place, _), found) in last.iter().zip(keys.into_iter().zip(rows)) {
-                runs[*place] = found.1.and_then(|row| RunView::of((found.0, row)));
+            let rows = self.get_many(&keys)?;
+            for ((position, _), found) in last.iter().zip(keys.into_iter().zip(rows)) {
+                runs[*position] = found.1.and_then(|row| RunView::of((found.0, row)));
             }
-            last.retain(|(place, _)| runs[*place].is_none());
+            last.retain(|(position, _)| runs[*position].is_none());
         }
         Ok(runs)
     }
 
-    fn first_live(&self, job: JobId) -> Result<Option<RunView>, BaseError> {
-        let (from, to) = (Key::Live(RunId { job, number: 0 }), Key::Live(RunId::of_whole(job)));
+    fn first_active_run(&self, job: JobId) -> Result<Option<RunView>, BaseError> {
+        let (from, to) = (Key::Active(RunId { job, number: 0 }), Key::Active(RunId::of_whole(job)));
         let first = self.scan(Bound::Included(&from), &to).next().transpose()?;
         Ok(first.and_then(RunView::of))
     }
@@ -100,29 +100,29 @@ impl Rows<'_> {
 
 impl JobView {
     /// The number of runs created so far, including purged ones.
-    pub fn runs_made(&self) -> u64 {
+    pub fn runs_created(&self) -> u64 {
         self.periodic.as_ref().map_or(self.row.next_number, |row| row.next_number)
     }
 
     fn of(id: JobId, row: Arc<JobRow>, periodic: Option<Arc<PeriodicRow>>, run: Option<RunView>) -> JobView {
         let state = match (&run, &periodic) {
             _ if row.suspended.is_some() => JobState::Suspended,
-            (Some(RunView { state: RunState::Live(live), .. }), _) => JobState::of_live(live),
+            (Some(RunView { state: RunState::Active(active), .. }), _) => JobState::of_active(active),
             (_, Some(_)) => JobState::Waiting,
-            (Some(RunView { state: RunState::Ended(row), .. }), None) => JobState::Ended(row.fate),
-            (None, None) => JobState::Ended(Fate::Cancelled),
+            (Some(RunView { state: RunState::Ended(row), .. }), None) => JobState::Ended(row.final_state),
+            (None, None) => JobState::Ended(FinalState::Cancelled),
         };
         JobView { id, row, state, periodic, run }
     }
 }
 
 impl JobState {
-    pub(super) fn of_live(live: &LiveRun) -> JobState {
-        match live.state {
-            LiveState::Waiting { .. } => JobState::Waiting,
-            LiveState::Ready { .. } => JobState::Ready,
-            LiveState::Executing { .. } => JobState::Executing,
-            LiveState::Suspended { .. } => JobState::Suspended,
+    pub(super) fn of_active(active: &ActiveRun) -> JobState {
+        match active.state {
+            ActiveState::Waiting { .. } => JobState::Waiting,
+            ActiveState::Ready { .. } => JobState::Ready,
+            ActiveState::Executing { .. } => JobState::Executing,
+            ActiveState::Suspended { .. } => JobState::Suspended,
         }
     }
 }

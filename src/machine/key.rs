@@ -13,15 +13,15 @@ use crate::domain::{
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {
     /// Opaque metadata that the Raft module stores with the tables.
-    Mark(u8),
+    RaftMeta(u8),
     Meta,
     Job(JobId),
     /// The specification of an older job revision that an active run still uses.
-    Body(JobId, u32),
+    OldSpec(JobId, u32),
     TaskKey(NodeGroup, TaskId),
-    Live(RunId),
+    Active(RunId),
     Periodic(JobId),
-    Ledger(RunId),
+    History(RunId),
     /// The retention index: finished runs by end time. The run id is the first of the runs that one command
     /// finished. The maximum run number stands for the end of the job itself.
     Finished(NodeGroup, Timestamp, RunId),
@@ -30,7 +30,7 @@ pub enum Key {
     Tracker(NodeGroup, Identity),
     Group(NodeGroup),
     Client(ClientId),
-    Answer(ClientId, u64),
+    SessionReply(ClientId, u64),
     Request(RequestId),
     RequestAge(Timestamp, RequestId),
     /// A tombstone for a deleted or purged job, kept while any of the job's rows remain.
@@ -64,20 +64,20 @@ pub enum Key {
 
 /// The stored tag of each table.
 pub(crate) mod tag {
-    pub(crate) const MARK: u8 = 1;
+    pub(crate) const RAFT_META: u8 = 1;
     pub(crate) const META: u8 = 2;
     pub(crate) const JOB: u8 = 3;
-    pub(crate) const BODY: u8 = 4;
+    pub(crate) const OLD_SPEC: u8 = 4;
     pub(crate) const TASK_KEY: u8 = 5;
-    pub(crate) const LIVE: u8 = 6;
+    pub(crate) const ACTIVE: u8 = 6;
     pub(crate) const PERIODIC: u8 = 7;
-    pub(crate) const LEDGER: u8 = 8;
+    pub(crate) const HISTORY: u8 = 8;
     pub(crate) const FINISHED: u8 = 9;
     pub(crate) const JOB_LOG: u8 = 10;
     pub(crate) const TRACKER: u8 = 11;
     pub(crate) const GROUP: u8 = 12;
     pub(crate) const CLIENT: u8 = 13;
-    pub(crate) const ANSWER: u8 = 14;
+    pub(crate) const SESSION_REPLY: u8 = 14;
     pub(crate) const REQUEST: u8 = 15;
     pub(crate) const REQUEST_AGE: u8 = 16;
     pub(crate) const DELETED: u8 = 20;
@@ -100,20 +100,20 @@ pub(crate) mod tag {
 impl Key {
     pub const fn tag(&self) -> u8 {
         match self {
-            Key::Mark(_) => tag::MARK,
+            Key::RaftMeta(_) => tag::RAFT_META,
             Key::Meta => tag::META,
             Key::Job(_) => tag::JOB,
-            Key::Body(..) => tag::BODY,
+            Key::OldSpec(..) => tag::OLD_SPEC,
             Key::TaskKey(..) => tag::TASK_KEY,
-            Key::Live(_) => tag::LIVE,
+            Key::Active(_) => tag::ACTIVE,
             Key::Periodic(_) => tag::PERIODIC,
-            Key::Ledger(_) => tag::LEDGER,
+            Key::History(_) => tag::HISTORY,
             Key::Finished(..) => tag::FINISHED,
             Key::JobLog(..) => tag::JOB_LOG,
             Key::Tracker(..) => tag::TRACKER,
             Key::Group(_) => tag::GROUP,
             Key::Client(_) => tag::CLIENT,
-            Key::Answer(..) => tag::ANSWER,
+            Key::SessionReply(..) => tag::SESSION_REPLY,
             Key::Request(_) => tag::REQUEST,
             Key::RequestAge(..) => tag::REQUEST_AGE,
             Key::Deleted(_) => tag::DELETED,
@@ -144,10 +144,10 @@ impl Key {
     pub fn write(&self, out: &mut Vec<u8>) {
         out.push(self.tag());
         match self {
-            Key::Mark(which) => out.push(*which),
+            Key::RaftMeta(slot) => out.push(*slot),
             Key::Meta => {}
             Key::Job(job) | Key::Periodic(job) | Key::Deleted(job) => number(out, job.as_u64()),
-            Key::Body(job, revision) => {
+            Key::OldSpec(job, revision) => {
                 number(out, job.as_u64());
                 out.extend_from_slice(&revision.to_be_bytes());
             }
@@ -155,7 +155,7 @@ impl Key {
                 name(out, group.as_str());
                 name(out, task.as_str());
             }
-            Key::Live(run) | Key::Ledger(run) => run_id(out, *run),
+            Key::Active(run) | Key::History(run) => run_id(out, *run),
             Key::Finished(group, at, run) | Key::DeadRun(group, at, run) => {
                 name(out, group.as_str());
                 number(out, at.as_millis());
@@ -173,7 +173,7 @@ impl Key {
                 name(out, group.as_str())
             }
             Key::Client(client) => number(out, client.as_u64()),
-            Key::Answer(client, sequence) => {
+            Key::SessionReply(client, sequence) => {
                 number(out, client.as_u64());
                 number(out, *sequence);
             }
@@ -200,9 +200,9 @@ impl Key {
                 name(out, group.as_str());
                 name(out, identity.as_str());
             }
-            Key::JobTrackerStats(minute, who) => {
+            Key::JobTrackerStats(minute, identity) => {
                 number(out, minute.as_millis());
-                name(out, who.as_str());
+                name(out, identity.as_str());
             }
             Key::Alarm(rule, subject) => {
                 out.push(rule.number());
@@ -218,7 +218,7 @@ impl Key {
     }
 
     /// Returns the half-open range of encoded keys that contains all task keys of a group.
-    pub(super) fn task_keys(group: &NodeGroup) -> (Vec<u8>, Vec<u8>) {
+    pub(super) fn encoded_task_key_range(group: &NodeGroup) -> (Vec<u8>, Vec<u8>) {
         let mut from = vec![tag::TASK_KEY];
         name(&mut from, group.as_str());
         // No byte of a UTF-8 name is 0xff.
@@ -234,7 +234,7 @@ impl Key {
     }
 
     /// Returns the half-open range of a group's task keys.
-    pub(super) fn task_keys_of(group: &NodeGroup) -> (Key, Key) {
+    pub(super) fn task_key_range(group: &NodeGroup) -> (Key, Key) {
         let key = |task| Key::TaskKey(group.clone(), TaskId::new(task).expect("the task id is printable"));
         (key("\u{20}"), key("\u{10ffff}"))
     }
@@ -243,11 +243,11 @@ impl Key {
     /// parts are about equally large if jobs were submitted evenly up to the log index `last`.
     pub(super) fn indexed_halves(last: u64) -> [Vec<(Key, Key)>; 2] {
         let run = |job| RunId { job: JobId(job), number: 0 };
-        let middle = Key::Live(run(Position::new(last / 2, 0)));
+        let middle = Key::Active(run(Position::new(last / 2, 0)));
         [
-            vec![(Key::Live(run(Position::MIN)), middle.clone())],
+            vec![(Key::Active(run(Position::MIN)), middle.clone())],
             vec![
-                (middle, Key::Live(run(Position::MAX))),
+                (middle, Key::Active(run(Position::MAX))),
                 (Key::Periodic(JobId(Position::MIN)), Key::Periodic(JobId(Position::MAX))),
                 (Key::first_tracker(), Key::first_group()),
                 (Key::first_feedback(), Key::first_feedback_group()),
@@ -312,11 +312,11 @@ impl Key {
     pub fn first_stats(minute: Timestamp) -> [Key; 3] {
         let first = "\u{20}";
         let group = NodeGroup::new(first).expect("a space is printable");
-        let who = Identity::new(first).expect("a space is printable");
+        let identity = Identity::new(first).expect("a space is printable");
         [
             Key::GroupStats(minute, group.clone()),
-            Key::TrackerStats(minute, group, who.clone()),
-            Key::JobTrackerStats(minute, who),
+            Key::TrackerStats(minute, group, identity.clone()),
+            Key::JobTrackerStats(minute, identity),
         ]
     }
 
@@ -363,16 +363,16 @@ impl Key {
         let (tag, rest) = bytes.split_first()?;
         let mut rest = Reader(rest);
         let key = match *tag {
-            tag::MARK => Key::Mark(rest.byte()?),
+            tag::RAFT_META => Key::RaftMeta(rest.byte()?),
             tag::META => Key::Meta,
             tag::JOB => Key::Job(JobId::from_u64(rest.number()?)),
-            tag::BODY => Key::Body(JobId::from_u64(rest.number()?), rest.revision()?),
+            tag::OLD_SPEC => Key::OldSpec(JobId::from_u64(rest.number()?), rest.revision()?),
             tag::TASK_KEY => {
                 Key::TaskKey(NodeGroup::new(rest.name()?).ok()?, TaskId::new(rest.name()?).ok()?)
             }
-            tag::LIVE => Key::Live(rest.run_id()?),
+            tag::ACTIVE => Key::Active(rest.run_id()?),
             tag::PERIODIC => Key::Periodic(JobId::from_u64(rest.number()?)),
-            tag::LEDGER => Key::Ledger(rest.run_id()?),
+            tag::HISTORY => Key::History(rest.run_id()?),
             tag::FINISHED => {
                 let group = NodeGroup::new(rest.name()?).ok()?;
                 Key::Finished(group, rest.time()?, rest.run_id()?)
@@ -383,7 +383,7 @@ impl Key {
             }
             tag::GROUP => Key::Group(NodeGroup::new(rest.name()?).ok()?),
             tag::CLIENT => Key::Client(ClientId::from_u64(rest.number()?)),
-            tag::ANSWER => Key::Answer(ClientId::from_u64(rest.number()?), rest.number()?),
+            tag::SESSION_REPLY => Key::SessionReply(ClientId::from_u64(rest.number()?), rest.number()?),
             tag::REQUEST => Key::Request(RequestId::new(rest.name()?).ok()?),
             tag::REQUEST_AGE => Key::RequestAge(rest.time()?, RequestId::new(rest.name()?).ok()?),
             tag::DELETED => Key::Deleted(JobId::from_u64(rest.number()?)),
@@ -502,16 +502,17 @@ mod tests {
     fn any_key() -> impl Strategy<Value = Key> {
         let named = (any_name(), any_name());
         prop_oneof![
-            any::<u8>().prop_map(Key::Mark),
+            any::<u8>().prop_map(Key::RaftMeta),
             Just(Key::Meta),
             any::<u64>().prop_map(|id| Key::Job(JobId::from_u64(id))),
-            (any::<u64>(), any::<u32>()).prop_map(|(id, revision)| Key::Body(JobId::from_u64(id), revision)),
+            (any::<u64>(), any::<u32>())
+                .prop_map(|(id, revision)| Key::OldSpec(JobId::from_u64(id), revision)),
             named
                 .clone()
                 .prop_map(|(g, t)| Key::TaskKey(NodeGroup::new(g).unwrap(), TaskId::new(t).unwrap())),
-            any_run().prop_map(Key::Live),
+            any_run().prop_map(Key::Active),
             any::<u64>().prop_map(|id| Key::Periodic(JobId::from_u64(id))),
-            any_run().prop_map(Key::Ledger),
+            any_run().prop_map(Key::History),
             (any_name(), any_time(), any_run()).prop_map(|(g, at, run)| Key::Finished(
                 NodeGroup::new(g).unwrap(),
                 at,
@@ -521,7 +522,7 @@ mod tests {
             named.prop_map(|(g, i)| Key::Tracker(NodeGroup::new(g).unwrap(), Identity::new(i).unwrap())),
             any_name().prop_map(|g| Key::Group(NodeGroup::new(g).unwrap())),
             any::<u64>().prop_map(|id| Key::Client(ClientId::from_u64(id))),
-            (any::<u64>(), any::<u64>()).prop_map(|(id, seq)| Key::Answer(ClientId::from_u64(id), seq)),
+            (any::<u64>(), any::<u64>()).prop_map(|(id, seq)| Key::SessionReply(ClientId::from_u64(id), seq)),
             any_name().prop_map(|r| Key::Request(RequestId::new(r).unwrap())),
             (any_time(), any_name()).prop_map(|(at, r)| Key::RequestAge(at, RequestId::new(r).unwrap())),
             any::<u64>().prop_map(|id| Key::Deleted(JobId::from_u64(id))),
@@ -551,17 +552,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_key_reads_back_from_its_bytes(key in any_key()) {
+        fn key_round_trips_through_bytes(key in any_key()) {
             prop_assert_eq!(Key::from_bytes(&key.to_bytes()), Some(key));
         }
 
         #[test]
-        fn bytes_sort_as_keys_do(a in any_key(), b in any_key()) {
+        fn encoded_keys_sort_like_keys(a in any_key(), b in any_key()) {
             prop_assert_eq!(a.to_bytes().cmp(&b.to_bytes()), a.cmp(&b));
         }
 
         #[test]
-        fn any_bytes_are_a_key_or_none(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
+        fn arbitrary_bytes_round_trip_or_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
             if let Some(key) = Key::from_bytes(&bytes) {
                 prop_assert_eq!(key.to_bytes(), bytes);
             }

@@ -9,8 +9,8 @@ use std::sync::OnceLock;
 
 use bytes::{Bytes, BytesMut};
 
-use super::catalogue::{Found, Signs};
-use super::cleared::Cleared;
+use super::catalogue::{IndexSegment, SegmentBuilder};
+use super::cleared::DeletedRanges;
 use super::codec;
 use super::key::Key;
 use super::key_map::KeyMap;
@@ -20,74 +20,77 @@ use crate::planted::{self, Bug};
 
 /// A set of changes. Each change stores or deletes a row.
 #[derive(Debug, Default)]
-pub struct Layer {
-    rows: KeyMap<Slot>,
+pub struct WriteBuffer {
+    rows: KeyMap<BufferedRow>,
     /// Range deletions. They apply to older buffers and the disk; the entries in `rows` are newer and take
     /// precedence.
-    cleared: Cleared,
+    deleted_ranges: DeletedRanges,
     /// The index of the last log entry whose changes are in this buffer.
     last_index: u64,
     /// The approximate size in memory and on disk.
     bytes: usize,
     /// The number of entries in `rows` that are cached reads rather than changes.
-    kept: usize,
+    cached_rows: usize,
     /// The secondary index keys of the changed jobs, computed on first use.
-    signs: OnceLock<Signs>,
+    index_segment: OnceLock<IndexSegment>,
 }
 
 #[derive(Clone, Debug)]
-enum Slot {
+enum BufferedRow {
     /// A new row whose key exists neither in an older buffer nor on disk.
-    Born(Row),
+    Created(Row),
     Changed(Row),
     Deleted,
     /// An unchanged row read from disk. It is cached because a row that was read is often needed again soon.
-    Kept(Row),
+    Cached(Row),
 }
 
-impl Slot {
+impl BufferedRow {
     fn row(&self) -> Option<&Row> {
         match self {
-            Slot::Born(row) | Slot::Changed(row) | Slot::Kept(row) => Some(row),
-            Slot::Deleted => None,
+            BufferedRow::Created(row) | BufferedRow::Changed(row) | BufferedRow::Cached(row) => Some(row),
+            BufferedRow::Deleted => None,
         }
     }
 
-    fn adds(&self) -> bool {
-        matches!(self, Slot::Born(_) | Slot::Changed(_))
+    fn is_upsert(&self) -> bool {
+        matches!(self, BufferedRow::Created(_) | BufferedRow::Changed(_))
     }
 
     fn is_change(&self) -> bool {
-        !matches!(self, Slot::Kept(_))
+        !matches!(self, BufferedRow::Cached(_))
     }
 }
 
 /// The estimated size of a row without its variable-length parts. Only the order of magnitude matters.
 const ROW_BYTES: usize = 160;
 
-impl Layer {
+impl WriteBuffer {
     /// Builds a buffer from changes, for tests of the code that flushes buffers.
     #[cfg(all(test, feature = "server"))]
-    pub(crate) fn of(last_index: u64, changes: impl Iterator<Item = (Key, Option<Row>)>) -> Layer {
-        let mut layer = Layer::default();
-        changes.for_each(|(key, row)| layer.put(last_index, key, row, false));
-        layer
+    pub(crate) fn from_changes(
+        last_index: u64,
+        changes: impl Iterator<Item = (Key, Option<Row>)>,
+    ) -> WriteBuffer {
+        let mut buffer = WriteBuffer::default();
+        changes.for_each(|(key, row)| buffer.put(last_index, key, row, false));
+        buffer
     }
 
     /// Adds range deletions that precede the buffer's changes.
     #[cfg(all(test, feature = "server"))]
-    pub(crate) fn with_cleared(mut self, ranges: impl IntoIterator<Item = (Key, Key)>) -> Layer {
-        ranges.into_iter().for_each(|(from, to)| self.cleared.add(from, to));
+    pub(crate) fn with_deleted_ranges(mut self, ranges: impl IntoIterator<Item = (Key, Key)>) -> WriteBuffer {
+        ranges.into_iter().for_each(|(from, to)| self.deleted_ranges.add(from, to));
         self
     }
 
     pub fn is_empty(&self) -> bool {
-        self.rows.is_empty() && self.cleared.is_empty()
+        self.rows.is_empty() && self.deleted_ranges.is_empty()
     }
 
     /// The number of changed rows.
     pub fn len(&self) -> usize {
-        self.rows.len() - self.kept
+        self.rows.len() - self.cached_rows
     }
 
     /// The number of rows in memory, including cached ones.
@@ -111,13 +114,13 @@ impl Layer {
     }
 
     /// The half-open ranges of encoded keys to delete from disk before the changes are written.
-    pub fn cleared(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
-        self.cleared.iter().map(|(from, to)| (from.to_bytes(), to.to_bytes()))
+    pub fn deleted_ranges(&self) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> + '_ {
+        self.deleted_ranges.iter().map(|(from, to)| (from.to_bytes(), to.to_bytes()))
     }
 
     /// Whether the buffer creates or changes any row in the range.
-    pub(super) fn adds_some(&self, from: &Key, to: &Key) -> bool {
-        self.rows.any(from, to, Slot::adds)
+    pub(super) fn has_upserts_in(&self, from: &Key, to: &Key) -> bool {
+        self.rows.any(from, to, BufferedRow::is_upsert)
     }
 
     /// Returns the task ids of a node group's task keys in the range that the buffer creates or changes, in
@@ -128,12 +131,12 @@ impl Layer {
         from: &TaskId,
         to: &TaskId,
     ) -> impl Iterator<Item = &'a TaskId> + use<'a> {
-        self.rows.tasks_of(group, from, to).filter(|(_, slot)| slot.adds()).map(|(task, _)| task)
+        self.rows.tasks_of(group, from, to).filter(|(_, slot)| slot.is_upsert()).map(|(task, _)| task)
     }
 
     /// The range deletions.
-    pub(super) fn ranges(&self) -> &Cleared {
-        &self.cleared
+    pub(super) fn deleted_range_set(&self) -> &DeletedRanges {
+        &self.deleted_ranges
     }
 
     /// Returns the encoded changes in key order. `None` deletes the row.
@@ -144,15 +147,15 @@ impl Layer {
     /// Like [`WriteBuffer::encoded`], but passes each change to `visit` in a reused buffer and stops when
     /// `visit` fails. It also computes the secondary index keys, because a second pass would load each row
     /// into the CPU cache again.
-    pub fn each_encoded<E>(
+    pub fn for_each_encoded<E>(
         &self,
-        mut tell: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), E>,
+        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), E>,
     ) -> Result<(), E> {
         let (mut key_bytes, mut row_bytes) = (Vec::new(), BytesMut::new());
-        let mut found = self.signs.get().is_none().then(Found::default);
+        let mut collector = self.index_segment.get().is_none().then(SegmentBuilder::default);
         self.written().try_for_each(|(key, row)| {
-            if let Some(found) = &mut found {
-                found.change(&key, row);
+            if let Some(collector) = &mut collector {
+                collector.add_change(&key, row);
             }
             key_bytes.clear();
             key.write(&mut key_bytes);
@@ -160,10 +163,10 @@ impl Layer {
             if let Some(row) = row {
                 codec::put_row(&mut row_bytes, row);
             }
-            tell(&key_bytes, row.map(|_| &row_bytes[..]))
+            visit(&key_bytes, row.map(|_| &row_bytes[..]))
         })?;
-        if let Some(found) = found {
-            self.signs.get_or_init(|| found.with_ranges(&self.cleared));
+        if let Some(collector) = collector {
+            self.index_segment.get_or_init(|| collector.finish_with_deleted_ranges(&self.deleted_ranges));
         }
         Ok(())
     }
@@ -174,8 +177,8 @@ impl Layer {
     }
 
     /// The secondary index keys of the changed jobs, which job listings use.
-    pub(super) fn signs(&self) -> &Signs {
-        self.signs.get_or_init(|| Signs::of(self))
+    pub(super) fn index_segment(&self) -> &IndexSegment {
+        self.index_segment.get_or_init(|| IndexSegment::of(self))
     }
 
     /// Returns the greatest task id of each node group among the buffer's task keys.
@@ -187,7 +190,7 @@ impl Layer {
     pub(super) fn get(&self, key: &Key) -> Option<Option<&Row>> {
         match self.rows.get(key) {
             Some(slot) => Some(slot.row()),
-            None => self.cleared.has(key).then_some(None),
+            None => self.deleted_ranges.contains(key).then_some(None),
         }
     }
 
@@ -202,36 +205,37 @@ impl Layer {
     /// Stores or deletes a row. `is_new` means that the key exists neither in an older buffer nor on disk.
     pub(super) fn put(&mut self, index: u64, key: Key, row: Option<Row>, is_new: bool) {
         self.last_index = index;
-        self.signs.take();
-        let (bytes, kept) = (&mut self.bytes, &mut self.kept);
+        self.index_segment.take();
+        let (bytes, cached_rows) = (&mut self.bytes, &mut self.cached_rows);
         self.rows.replace(key, |old| {
-            let is_new = is_new || matches!(old, Some(Slot::Born(_)));
+            let is_new = is_new || matches!(old, Some(BufferedRow::Created(_)));
             let slot = match (row, is_new) {
-                (Some(row), true) => Some(Slot::Born(row)),
-                (Some(row), false) => Some(Slot::Changed(row)),
+                (Some(row), true) => Some(BufferedRow::Created(row)),
+                (Some(row), false) => Some(BufferedRow::Changed(row)),
                 (None, true) => None,
-                (None, false) => Some(Slot::Deleted),
+                (None, false) => Some(BufferedRow::Deleted),
             };
-            *kept -= usize::from(matches!(old, Some(Slot::Kept(_))));
-            *bytes = (*bytes + slot.as_ref().map_or(0, cost)).saturating_sub(old.map_or(0, cost));
+            *cached_rows -= usize::from(matches!(old, Some(BufferedRow::Cached(_))));
+            *bytes = (*bytes + slot.as_ref().map_or(0, estimated_bytes))
+                .saturating_sub(old.map_or(0, estimated_bytes));
             slot
         });
     }
 
     /// Deletes all rows in the range `from..to`.
-    pub(super) fn clear(&mut self, index: u64, from: Key, to: Key) {
+    pub(super) fn delete_range(&mut self, index: u64, from: Key, to: Key) {
         let own: Vec<Key> = self.rows.range(Bound::Included(&from), &to).map(|(key, _)| key).collect();
         // The range deletion covers these keys, so they need no tombstones of their own.
         own.into_iter().for_each(|key| self.put(index, key, None, true));
         (self.last_index, self.bytes) = (index, self.bytes + ROW_BYTES);
-        self.signs.take();
-        self.cleared.add(from, to);
+        self.index_segment.take();
+        self.deleted_ranges.add(from, to);
     }
 
     /// Returns a copy of the changes so far, for a reader that runs while further changes are applied.
-    pub(super) fn changes(&self) -> Layer {
-        let cleared = self.cleared.clone();
-        let mut copy = Layer { cleared, last_index: self.last_index, ..Layer::default() };
+    pub(super) fn clone_changes(&self) -> WriteBuffer {
+        let deleted_ranges = self.deleted_ranges.clone();
+        let mut copy = WriteBuffer { deleted_ranges, last_index: self.last_index, ..WriteBuffer::default() };
         for (key, slot) in self.rows.iter().filter(|(_, slot)| slot.is_change()) {
             copy.rows.replace(key, |_| Some(slot.clone()));
         }
@@ -239,25 +243,25 @@ impl Layer {
     }
 
     /// Caches a row that was read from disk and is in no write buffer.
-    pub(super) fn keep(&mut self, key: Key, row: Row) {
-        let slot = Slot::Kept(row);
-        self.bytes += cost(&slot);
-        self.kept += 1;
+    pub(super) fn cache(&mut self, key: Key, row: Row) {
+        let slot = BufferedRow::Cached(row);
+        self.bytes += estimated_bytes(&slot);
+        self.cached_rows += 1;
         self.rows.replace(key, |_| Some(slot));
     }
 }
 
-fn cost(slot: &Slot) -> usize {
+fn estimated_bytes(slot: &BufferedRow) -> usize {
     ROW_BYTES + slot.row().map_or(0, payload_bytes)
 }
 
 /// Always true, unless a planted bug is enabled.
 fn is_written(key: &Key, row: Option<&Row>) -> bool {
-    let is_answer = matches!(key, Key::Request(_) | Key::Answer(..));
-    let executes = matches!(row, Some(Row::Live(live)) if live.execution().is_some());
+    let is_reply = matches!(key, Key::Request(_) | Key::SessionReply(..));
+    let is_executing = matches!(row, Some(Row::Active(active)) if active.execution().is_some());
     let is_feedback = matches!(key, Key::Feedback(..));
-    !(is_answer && planted::is(Bug::AnswersNotFlushed)
-        || executes && planted::is(Bug::FlushOmitsExecuting)
+    !(is_reply && planted::is(Bug::AnswersNotFlushed)
+        || is_executing && planted::is(Bug::FlushOmitsExecuting)
         || is_feedback && planted::is(Bug::FeedbackNotFlushed))
 }
 
@@ -265,30 +269,30 @@ fn is_written(key: &Key, row: Option<&Row>) -> bool {
 fn payload_bytes(row: &Row) -> usize {
     match row {
         Row::Job(job) => job.spec.payload.len(),
-        Row::Body(old) => old.spec.payload.len(),
-        Row::Ledger(ledger) => ledger.result.len() + ledger.error.len(),
-        Row::JobLog(line) => match &line.what {
+        Row::OldSpec(old) => old.spec.payload.len(),
+        Row::History(history) => history.result.len() + history.error.len(),
+        Row::JobLog(line) => match &line.kind {
             super::row::JobLogKind::Biz { text, .. } => text.len(),
-            super::row::JobLogKind::Act { why, .. } => why.reason.len(),
+            super::row::JobLogKind::Operation { requester, .. } => requester.reason.len(),
             super::row::JobLogKind::BizDropped { .. } | super::row::JobLogKind::StaleCompletion { .. } => 0,
         },
-        Row::Answer(row) => match &row.answer {
-            super::row::Answer::Submitted(answers) => answers.len() * 16,
-            super::row::Answer::Cancelled(_)
-            | super::row::Answer::Terminating(_)
-            | super::row::Answer::Retried(_)
-            | super::row::Answer::Acted(_)
-            | super::row::Answer::Updated(_)
-            | super::row::Answer::Refused(_)
-            | super::row::Answer::Done
-            | super::row::Answer::Switched(_)
-            | super::row::Answer::FeedbackMoved(_) => 0,
+        Row::SessionReply(row) => match &row.reply {
+            super::row::StoredReply::Submitted(results) => results.len() * 16,
+            super::row::StoredReply::Cancelled(_)
+            | super::row::StoredReply::Terminating(_)
+            | super::row::StoredReply::Retried(_)
+            | super::row::StoredReply::Operation(_)
+            | super::row::StoredReply::Updated(_)
+            | super::row::StoredReply::Rejected(_)
+            | super::row::StoredReply::Done
+            | super::row::StoredReply::Changed(_)
+            | super::row::StoredReply::FeedbackMoved(_) => 0,
         },
         Row::Finished(runs) => runs.len() * 16,
-        Row::Audit(row) => row.reason.len() + row.signed.len(),
+        Row::Audit(row) => row.reason.len() + row.signed_by.len(),
         Row::Feedback(row) => row.result.len() + row.error.len() + row.handler_error.len(),
         Row::TaskKey(_)
-        | Row::Live(_)
+        | Row::Active(_)
         | Row::Periodic(_)
         | Row::Tracker(_)
         | Row::Group(_)
@@ -308,7 +312,7 @@ fn payload_bytes(row: &Row) -> usize {
         | Row::Silence(_)
         | Row::Token(_)
         | Row::Meta(_)
-        | Row::Mark(_)
+        | Row::RaftMeta(_)
         | Row::FeedbackGroup(_) => 0,
     }
 }

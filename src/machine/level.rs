@@ -20,16 +20,16 @@
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
 /// `Command::Deduplicated` may be in the log.
-pub const ONCE: u32 = 2;
+pub const DEDUP: u32 = 2;
 /// `Command::SetToken` may be in the log.
 pub const TOKENS: u32 = 3;
 /// `Command::Audited`, `Command::Note`, the audit limits, and the submitter and secret params of a job may be
 /// in the log.
 pub const AUDIT: u32 = 4;
 /// `Expire` purges jobs with range deletions.
-pub const TOGETHER: u32 = 5;
+pub const RANGE_PURGE: u32 = 5;
 /// `Command::Purge` may be in the log.
-pub const FORGET: u32 = 6;
+pub const PURGE: u32 = 6;
 /// Commands and rows may carry extension blocks.
 pub const EXTENSIONS: u32 = 7;
 /// The highest level that this release supports.

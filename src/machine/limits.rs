@@ -13,7 +13,7 @@ use crate::domain::{FieldError, Millis};
 
 /// The maximum number of runs that become ready in one log entry. 100,000 runs that are due in the same
 /// second take 25 entries.
-pub const RIPEN_MAX: usize = 4096;
+pub const DUE_PER_ENTRY_MAX: usize = 4096;
 /// The maximum concurrency is also the maximum number of runs that one `Dispatch` may start.
 pub use crate::domain::limits::CAPACITY_MAX;
 /// The maximum number of jobs in one `Submit`.
@@ -25,11 +25,11 @@ pub const PLAN_AHEAD_MAX: usize = 1100;
 /// A cron job with fewer planned occurrences than this needs a new plan.
 pub const PLAN_AHEAD_MIN: usize = 4;
 /// The maximum number of active runs of a job whose cycles may overlap. Further occurrences are skipped.
-pub const LIVE_RUNS_MAX: u32 = 1024;
+pub const ACTIVE_RUNS_MAX: u32 = 1024;
 /// The number of most recent runs that a retry searches for a job's last dead run.
-pub const LAST_RUNS_SEEN: u64 = 256;
+pub const DEAD_RUN_LOOKBACK: u64 = 256;
 /// The number of finished attempts that a run stores. Older attempts are only counted.
-pub const ATTEMPTS_KEPT: usize = 16;
+pub const ATTEMPTS_RETAINED: usize = 16;
 /// The maximum length of the reason given for an operation, in characters.
 pub const REASON_CHARS_MAX: usize = 256;
 /// The maximum number of job log lines about a job itself. The oldest lines are dropped, because a periodic
@@ -41,13 +41,13 @@ pub const CLIENT_WINDOW: u64 = 1024;
 pub const EXPIRE_MAX: usize = 1024;
 /// The maximum number of runs that one `Expire` may purge with range deletions, which takes a millisecond or
 /// two.
-pub const EXPIRE_TOGETHER_MAX: usize = 2 * EXPIRE_MAX;
+pub const EXPIRE_RANGE_RUNS_MAX: usize = 2 * EXPIRE_MAX;
 /// The maximum number of runs that one `Purge` may purge. It exceeds the number of runs that finish while a
 /// `Purge` is prepared and committed.
-pub const FORGET_MAX: usize = 16 * EXPIRE_MAX;
+pub const PURGE_MAX: usize = 16 * EXPIRE_MAX;
 /// The minimum number of adjacent rows for a range deletion; fewer rows are deleted individually. It is small
 /// in tests so that they use ranges often.
-pub(super) const TOGETHER_MIN: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 32 };
+pub(super) const RANGE_DELETE_ROWS_MIN: usize = if cfg!(any(test, feature = "simulation")) { 2 } else { 32 };
 
 /// The maximum number of feedback items in one command.
 pub const FEEDBACK_BATCH_MAX: usize = 1024;
@@ -65,10 +65,10 @@ pub const ALARM_CHANGES_MAX: usize = 256;
 /// The maximum number of targets whose last notification an alarm records.
 pub const ALARM_TARGETS_MAX: usize = 32;
 /// How long a recovered alarm is retained.
-pub const ALARM_KEPT: Millis = Millis::from_secs(7 * 24 * 3600);
+pub const ALARM_RETENTION: Millis = Millis::from_secs(7 * 24 * 3600);
 /// How long after its recovery an alarm is still reported to a target that was not notified when it was
 /// raised.
-pub const ALARM_TOLD_WITHIN: Millis = Millis::from_secs(3600);
+pub const ALARM_NOTIFY_WITHIN: Millis = Millis::from_secs(3600);
 /// The maximum length of an alarm's text, in bytes.
 pub const ALARM_TEXT_BYTES_MAX: usize = 512;
 
@@ -188,7 +188,7 @@ pub struct LimitField {
     pub name: &'static str,
     pub unit: LimitUnit,
     /// A self-contained description for the manual and the CLI.
-    pub meaning: &'static str,
+    pub description: &'static str,
     get: fn(&Limits) -> u64,
     set: fn(&mut Limits, u64),
 }
@@ -198,56 +198,56 @@ pub const FIELDS: &[LimitField] = &[
     LimitField {
         name: "reclaims_max",
         unit: LimitUnit::Count,
-        meaning: "how many times a run may be reclaimed; one more reclaim makes it dead",
+        description: "how many times a run may be reclaimed; one more reclaim makes it dead",
         get: |limits| limits.reclaims_max.into(),
         set: |limits, value| limits.reclaims_max = u32::try_from(value).unwrap_or(u32::MAX),
     },
     LimitField {
         name: "request_window",
         unit: LimitUnit::Millis,
-        meaning: "how long a request id is remembered to deduplicate retries",
+        description: "how long a request id is remembered to deduplicate retries",
         get: |limits| limits.request_window.get(),
         set: |limits, value| limits.request_window = Millis::new(value),
     },
     LimitField {
         name: "finished_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long a finished run is retained",
+        description: "how long a finished run is retained",
         get: |limits| limits.finished_kept.get(),
         set: |limits, value| limits.finished_kept = Millis::new(value),
     },
     LimitField {
         name: "finished_runs_max",
         unit: LimitUnit::Count,
-        meaning: "maximum number of finished runs retained per node group; the oldest are purged first",
+        description: "maximum number of finished runs retained per node group; the oldest are purged first",
         get: |limits| limits.finished_runs_max,
         set: |limits, value| limits.finished_runs_max = value,
     },
     LimitField {
         name: "offline_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long an offline TaskTracker stays listed",
+        description: "how long an offline TaskTracker stays listed",
         get: |limits| limits.offline_kept.get(),
         set: |limits, value| limits.offline_kept = Millis::new(value),
     },
     LimitField {
         name: "client_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long an unused client session is retained",
+        description: "how long an unused client session is retained",
         get: |limits| limits.client_kept.get(),
         set: |limits, value| limits.client_kept = Millis::new(value),
     },
     LimitField {
         name: "biz_log_bytes_max",
         unit: LimitUnit::Bytes,
-        meaning: "maximum size of the log output of one execution; further lines are counted and dropped",
+        description: "maximum size of the log output of one execution; further lines are counted and dropped",
         get: |limits| limits.biz_log_bytes_max.into(),
         set: |limits, value| limits.biz_log_bytes_max = u32::try_from(value).unwrap_or(u32::MAX),
     },
     LimitField {
         name: "feedback_max",
         unit: LimitUnit::Count,
-        meaning: "maximum number of pending feedback items, and of dead letters, per JobClient group; \
+        description: "maximum number of pending feedback items, and of dead letters, per JobClient group; \
          the excess is dropped",
         get: |limits| limits.feedback_max,
         set: |limits, value| limits.feedback_max = value,
@@ -255,42 +255,42 @@ pub const FIELDS: &[LimitField] = &[
     LimitField {
         name: "feedback_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long unacknowledged feedback is retained",
+        description: "how long unacknowledged feedback is retained",
         get: |limits| limits.feedback_kept.get(),
         set: |limits, value| limits.feedback_kept = Millis::new(value),
     },
     LimitField {
         name: "feedback_tries_max",
         unit: LimitUnit::Count,
-        meaning: "number of handler failures after which feedback becomes a dead letter",
+        description: "number of handler failures after which feedback becomes a dead letter",
         get: |limits| limits.feedback_tries_max.into(),
         set: |limits, value| limits.feedback_tries_max = u32::try_from(value).unwrap_or(u32::MAX),
     },
     LimitField {
         name: "job_log_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long a stored job log line is retained",
+        description: "how long a stored job log line is retained",
         get: |limits| limits.job_log_kept.get(),
         set: |limits, value| limits.job_log_kept = Millis::new(value),
     },
     LimitField {
         name: "job_log_bytes_max",
         unit: LimitUnit::Bytes,
-        meaning: "maximum total size of the stored job log lines; the oldest are purged first",
+        description: "maximum total size of the stored job log lines; the oldest are purged first",
         get: |limits| limits.job_log_bytes_max,
         set: |limits, value| limits.job_log_bytes_max = value,
     },
     LimitField {
         name: "node_events_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long the record of a node connecting or disconnecting is retained",
+        description: "how long the record of a node connecting or disconnecting is retained",
         get: |limits| limits.node_events_kept.get(),
         set: |limits, value| limits.node_events_kept = Millis::new(value),
     },
     LimitField {
         name: "node_events_max",
         unit: LimitUnit::Count,
-        meaning: "maximum number of records of nodes connecting or disconnecting; the oldest are purged \
+        description: "maximum number of records of nodes connecting or disconnecting; the oldest are purged \
          first",
         get: |limits| limits.node_events_max,
         set: |limits, value| limits.node_events_max = value,
@@ -298,14 +298,14 @@ pub const FIELDS: &[LimitField] = &[
     LimitField {
         name: "stats_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long per-minute statistics are retained",
+        description: "how long per-minute statistics are retained",
         get: |limits| limits.stats_kept.get(),
         set: |limits, value| limits.stats_kept = Millis::new(value),
     },
     LimitField {
         name: "stats_rows_max",
         unit: LimitUnit::Count,
-        meaning: "maximum number of statistics rows; each node group, TaskTracker and JobTracker adds \
+        description: "maximum number of statistics rows; each node group, TaskTracker and JobTracker adds \
          one per minute",
         get: |limits| limits.stats_rows_max,
         set: |limits, value| limits.stats_rows_max = value,
@@ -313,49 +313,49 @@ pub const FIELDS: &[LimitField] = &[
     LimitField {
         name: "audit_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long an audit record is retained",
+        description: "how long an audit record is retained",
         get: |limits| limits.audit_kept.get(),
         set: |limits, value| limits.audit_kept = Millis::new(value),
     },
     LimitField {
         name: "audit_max",
         unit: LimitUnit::Count,
-        meaning: "maximum number of audit records; the oldest are purged first",
+        description: "maximum number of audit records; the oldest are purged first",
         get: |limits| limits.audit_max,
         set: |limits, value| limits.audit_max = value,
     },
     LimitField {
         name: "group_submits_max",
         unit: LimitUnit::Count,
-        meaning: "rate limit for submissions to one node group, in jobs per second; 0 means unlimited",
+        description: "rate limit for submissions to one node group, in jobs per second; 0 means unlimited",
         get: |limits| limits.group_submits_max,
         set: |limits, value| limits.group_submits_max = value,
     },
     LimitField {
         name: "token_submits_max",
         unit: LimitUnit::Count,
-        meaning: "rate limit for submissions with one API token, in jobs per second; 0 means unlimited",
+        description: "rate limit for submissions with one API token, in jobs per second; 0 means unlimited",
         get: |limits| limits.token_submits_max,
         set: |limits, value| limits.token_submits_max = value,
     },
     LimitField {
         name: "group_waiting_max",
         unit: LimitUnit::Count,
-        meaning: "number of waiting and ready runs at which a node group rejects new jobs; 0 means unlimited",
+        description: "number of waiting and ready runs at which a node group rejects new jobs; 0 means unlimited",
         get: |limits| limits.group_waiting_max,
         set: |limits, value| limits.group_waiting_max = value,
     },
     LimitField {
         name: "dead_kept",
         unit: LimitUnit::Millis,
-        meaning: "how long a run in the dead queue is exempt from the retention limits for finished runs",
+        description: "how long a run in the dead queue is exempt from the retention limits for finished runs",
         get: |limits| limits.extension.dead_kept.get(),
         set: |limits, value| limits.extension.dead_kept = Millis::new(value),
     },
     LimitField {
         name: "dead_runs_max",
         unit: LimitUnit::Count,
-        meaning: "how many runs in a node group's dead queue are exempt from the retention limits for \
+        description: "how many runs in a node group's dead queue are exempt from the retention limits for \
          finished runs",
         get: |limits| limits.extension.dead_runs_max,
         set: |limits, value| limits.extension.dead_runs_max = value,
@@ -380,26 +380,27 @@ impl Limits {
     /// # Errors
     /// Returns one error for each limit that would break a guarantee.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
-        let mut wrong = Vec::new();
+        let mut errors = Vec::new();
         if self.reclaims_max > 1000 {
-            wrong.push(FieldError::new("reclaims_max", format!("is {}; at most 1000", self.reclaims_max)));
+            errors.push(FieldError::new("reclaims_max", format!("is {}; at most 1000", self.reclaims_max)));
         }
         if self.biz_log_bytes_max > 1 << 20 {
-            wrong.push(FieldError::new(
+            errors.push(FieldError::new(
                 "biz_log_bytes_max",
                 format!("is {}; at most 1 MiB", self.biz_log_bytes_max),
             ));
         }
         if self.feedback_tries_max > 1000 {
             let problem = format!("is {}; at most 1000", self.feedback_tries_max);
-            wrong.push(FieldError::new("feedback_tries_max", problem));
+            errors.push(FieldError::new("feedback_tries_max", problem));
         }
         for (field, span) in [("request_window", self.request_window), ("client_kept", self.client_kept)] {
             if span < Millis::from_secs(60) {
-                wrong.push(FieldError::new(field, format!("is {span}; at least 60s, or a retry runs twice")));
+                errors
+                    .push(FieldError::new(field, format!("is {span}; at least 60s, or a retry runs twice")));
             }
         }
-        if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 }
 
@@ -439,7 +440,7 @@ impl Limits {
         (added != AddedLimits::default()).then_some(added)
     }
 
-    pub(super) fn with(self, added: AddedLimits) -> Limits {
+    pub(super) fn with_added(self, added: AddedLimits) -> Limits {
         Limits {
             audit_kept: added.audit_kept,
             audit_max: added.audit_max,
@@ -482,11 +483,11 @@ mod tests {
         let mut changed = Limits::default();
         FIELDS.iter().for_each(|field| field.set(&mut changed, 999));
         let shown = format!("{changed:?}").replace("extension: ", "");
-        for (place, field) in FIELDS.iter().enumerate() {
+        for (position, field) in FIELDS.iter().enumerate() {
             assert!(shown.contains(&format!("{}: ", field.name)), "{} is missing from {shown}", field.name);
             let mut limits = Limits::default();
-            field.set(&mut limits, 1000 + place as u64);
-            assert_eq!(field.get(&limits), 1000 + place as u64, "{}", field.name);
+            field.set(&mut limits, 1000 + position as u64);
+            assert_eq!(field.get(&limits), 1000 + position as u64, "{}", field.name);
             let others = FIELDS.iter().filter(|other| other.name != field.name);
             others.for_each(|other| assert_eq!(other.get(&limits), other.get(&Limits::default())));
         }

@@ -68,36 +68,37 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use base::{Base, BaseError, NoBase, RawRow, Told};
-pub use catalogue::Catalogue;
+pub use base::{BaseError, BaseStore, EmptyBaseStore, RawRow, RowVisitor};
+pub use catalogue::SecondaryIndex;
 pub use check::Violation;
 pub use command::{Command, LogEntry};
-pub use depth::{Depth, Heads};
+pub use depth::{QueueDepth, QueueHeads};
 pub use effect::Effect;
-pub use feed::{Cursor, Fed, Feed, LineNumber, LineRef};
+pub use feed::{Cursor, Feed, FeedBatch, LineNumber, LineRef};
 pub use index::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
-pub use inventory::{Inventory, QueueContent, TableContent, Tally};
+pub use inventory::{Inventory, InventoryBuilder, QueueContent, TableContent};
 pub use job_view::{JobState, JobView};
 pub use key::Key;
-pub use layer::Layer;
+pub use layer::WriteBuffer;
 pub use listing::{
-    AuditFilter, AuditView, Busy, Counted, Entry, GroupView, JobFilter, JobList, LogFilter, LogLine, LogOf,
-    LogPlace, NodeEventFilter, NodeEventView, Noted, Order, Place, Queue, Span, TrackerView,
+    AuditFilter, AuditView, CountsSnapshot, GroupView, JobFilter, JobListRequest, ListCursor, ListEntry,
+    ListSnapshot, LoadSnapshot, LogCursor, LogFilter, LogLine, LogScope, NodeEventFilter, NodeEventView,
+    Order, Queue, TimeRange, TrackerView,
 };
-pub use overdue::{Overdue, Was};
-pub use query::{LogView, LogWhat, Page, RunState, RunView};
+pub use overdue::{Overdue, SnapshotState};
+pub use query::{LogEvent, LogView, Page, RunState, RunView};
 pub use reply::Reply;
 pub use resolution::Resolution;
-pub use restore::{IdFloor, Missed, NoIdsLeft, Restore};
+pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore};
 pub use rows::Rows;
-pub use search::search;
+pub use search::find_purge;
 pub use tables::Tables;
 
 use crate::domain::Timestamp;
-use change::{Change, Ids};
+use change::{Change, IdGenerator};
 use digest::Digest;
 use row::{MetaRow, Row};
-use writes::Writes;
+use writes::WriteSet;
 
 /// The upper limit of cluster time. It is below the maximum timestamp, so that the maximum is an exclusive
 /// upper bound for all events.
@@ -105,12 +106,12 @@ const CLOCK_MAX: Timestamp = Timestamp::from_millis(Timestamp::MAX.as_millis() -
 
 /// The tables, together with the only interface that changes them.
 #[derive(Debug)]
-pub struct Machine {
+pub struct StateMachine {
     tables: Tables,
     feed: Feed,
     /// The write set that every command reuses. It is empty between commands and keeps its capacity to avoid
     /// allocations.
-    writes: Writes,
+    writes: WriteSet,
 }
 
 /// The result of applying one log entry.
@@ -122,16 +123,16 @@ pub struct Applied {
     pub effects: Vec<Effect>,
 }
 
-impl Machine {
+impl StateMachine {
     /// Opens the tables on disk and rebuilds the in-memory indexes. The time this takes is proportional to
     /// the number of active runs.
     ///
     /// # Errors
     /// Fails if the disk fails or contains data that this version cannot read.
-    pub fn open(base: Arc<dyn Base>) -> Result<Machine, BaseError> {
+    pub fn open(base: Arc<dyn BaseStore>) -> Result<StateMachine, BaseError> {
         let tables = Tables::open(base)?;
         let feed = Feed::since(tables.meta().applied);
-        Ok(Machine { tables, feed, writes: Writes::default() })
+        Ok(StateMachine { tables, feed, writes: WriteSet::default() })
     }
 
     /// Applies the commands of one log entry in order, each atomically.
@@ -144,39 +145,39 @@ impl Machine {
     pub fn apply(&mut self, index: u64, entry: &LogEntry) -> Result<Applied, BaseError> {
         self.advance(index);
         self.tables.rows.meta.now = self.tables.meta.now.max(entry.at.min(CLOCK_MAX));
-        let mut ids = Ids::of_entry(self.tables.meta.id_base, index);
+        let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);
         let mut applied =
             Applied { index, replies: Vec::with_capacity(entry.commands.len()), effects: Vec::new() };
         let mut digest = Digest::new(self.tables.meta.digest, index);
         for command in &entry.commands {
             let mut change = Change::new(&self.tables, &mut ids, &mut applied.effects, &mut self.writes);
             applied.replies.push(apply::apply(&mut change, command)?);
-            let (meta, found) = change.finish();
-            self.take_over(index, meta, found, &mut digest);
+            let (meta, disk_reads) = change.finish();
+            self.commit_command(index, meta, disk_reads, &mut digest);
         }
         self.tables.rows.meta.digest = digest.finish();
         Ok(applied)
     }
 
     /// Commits the writes of one command to the tables and caches the rows that it read from disk.
-    fn take_over(
+    fn commit_command(
         &mut self,
         index: u64,
         meta: Option<MetaRow>,
-        found: impl Iterator<Item = (Key, Row)>,
+        disk_reads: impl Iterator<Item = (Key, Row)>,
         digest: &mut Digest,
     ) {
-        for (key, row) in found.filter(|(key, _)| self.writes.get(key).is_none()) {
-            self.tables.keep(key, row);
+        for (key, row) in disk_reads.filter(|(key, _)| self.writes.get(key).is_none()) {
+            self.tables.cache(key, row);
         }
-        for (from, to) in self.writes.take_cleared() {
-            digest.clear(&from, &to);
-            self.tables.clear(index, from, to);
+        for (from, to) in self.writes.take_deleted_ranges() {
+            digest.add_range_deletion(&from, &to);
+            self.tables.delete_range(index, from, to);
         }
-        let mut watch = self.feed.watch(index);
+        let mut watch = self.feed.observer(index);
         for (key, write) in self.writes.drain() {
             digest.add(&key, write.new.as_ref());
-            watch.see(&key, &write);
+            watch.observe(&key, &write);
             self.tables.commit(index, key, write);
         }
         if let Some(meta) = meta {
@@ -228,17 +229,17 @@ impl Machine {
     }
 
     /// Stores opaque Raft metadata in the same write buffer as the rows that it describes.
-    pub fn put_mark(&mut self, which: u8, bytes: Bytes) {
-        self.tables.put_unindexed(self.tables.meta.applied, Key::Mark(which), Row::Mark(bytes));
+    pub fn put_raft_meta(&mut self, slot: u8, bytes: Bytes) {
+        self.tables.put_unindexed(self.tables.meta.applied, Key::RaftMeta(slot), Row::RaftMeta(bytes));
     }
 
     /// Reads metadata stored by [`StateMachine::put_raft_meta`].
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn mark(&self, which: u8) -> Result<Option<Bytes>, BaseError> {
-        match self.tables.get(&Key::Mark(which))? {
-            Some(Row::Mark(bytes)) => Ok(Some(bytes)),
+    pub fn raft_meta(&self, slot: u8) -> Result<Option<Bytes>, BaseError> {
+        match self.tables.get(&Key::RaftMeta(slot))? {
+            Some(Row::RaftMeta(bytes)) => Ok(Some(bytes)),
             Some(_) | None => Ok(None),
         }
     }
@@ -249,12 +250,12 @@ impl Machine {
     }
 
     /// The number of sealed write buffers that have not been flushed yet.
-    pub fn sealed_layers(&self) -> usize {
-        self.tables.sealed_layers()
+    pub fn sealed_buffers(&self) -> usize {
+        self.tables.sealed_buffers()
     }
 
     /// Seals the active write buffer so that it can be flushed. Returns `None` if nothing changed.
-    pub fn seal(&mut self) -> Option<Arc<Layer>> {
+    pub fn seal(&mut self) -> Option<Arc<WriteBuffer>> {
         self.tables.seal()
     }
 
@@ -262,7 +263,7 @@ impl Machine {
     ///
     /// # Panics
     /// Panics if `buffer` is not the oldest sealed buffer.
-    pub fn flushed(&mut self, layer: &Arc<Layer>) {
-        self.tables.flushed(layer);
+    pub fn flushed(&mut self, buffer: &Arc<WriteBuffer>) {
+        self.tables.flushed(buffer);
     }
 }

@@ -15,29 +15,30 @@ pub(super) fn write(change: &mut Change<'_>, event: NodeEventRow) {
 
 /// Purges the oldest events until none is older than `oldest_retained` and at most `events_max` remain.
 /// Returns false if it used up `budget` deletions.
-pub(super) fn forget_old(
+pub(super) fn purge_old(
     change: &mut Change<'_>,
-    oldest_kept: Timestamp,
-    most: u64,
+    oldest_retained: Timestamp,
+    events_max: u64,
     budget: usize,
 ) -> Result<bool, BaseError> {
     let (from, to) = (Key::NodeEvent(Position::MIN), Key::NodeEvent(Position::MAX));
-    let is_old = |row: &Row| matches!(row, Row::NodeEvent(event) if event.at < oldest_kept);
+    let is_old = |row: &Row| matches!(row, Row::NodeEvent(event) if event.at < oldest_retained);
     // Fast path: this runs many times per second while runs are being purged, and the oldest event usually
     // stays.
-    if *change.node_events() <= most && !change.scan(&from, &to, 1)?.iter().any(|(_, row)| is_old(row)) {
+    if *change.node_events() <= events_max && !change.scan(&from, &to, 1)?.iter().any(|(_, row)| is_old(row))
+    {
         return Ok(true);
     }
     let events = change.scan(&from, &to, budget)?;
     let all = events.len();
-    let mut forgotten = 0;
+    let mut purged = 0;
     for (key, row) in events {
-        if !is_old(&row) && *change.node_events() <= most {
+        if !is_old(&row) && *change.node_events() <= events_max {
             return Ok(true);
         }
         *change.node_events() -= 1;
         change.delete(key)?;
-        forgotten += 1;
+        purged += 1;
     }
-    Ok(forgotten < budget || all < budget)
+    Ok(purged < budget || all < budget)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::base::BaseError;
 use super::codec;
 use super::key::{Key, tag};
-use super::row::{LiveState, Row};
+use super::row::{ActiveState, Row};
 use crate::domain::{NodeGroup, RunId, Timestamp};
 
 /// A run or schedule that was in flight when the snapshot was taken, or has become due since.
@@ -16,12 +16,12 @@ pub struct Overdue {
     pub run: RunId,
     pub node_group: NodeGroup,
     pub due: Timestamp,
-    pub was: Was,
+    pub state: SnapshotState,
 }
 
 /// The state at the time of the snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Was {
+pub enum SnapshotState {
     Executing,
     Ready,
     /// Waiting for its due time or for a retry.
@@ -36,27 +36,33 @@ impl Overdue {
     /// # Errors
     /// Fails if the row cannot be decoded.
     pub fn of(key: &[u8], row: &[u8], now: Timestamp) -> Result<Option<Overdue>, BaseError> {
-        if !matches!(key.first(), Some(&(tag::LIVE | tag::PERIODIC))) {
+        if !matches!(key.first(), Some(&(tag::ACTIVE | tag::PERIODIC))) {
             return Ok(None);
         }
-        let wrong = |problem: String| BaseError::Corrupt { key: format!("{key:02x?}"), problem };
-        let row = codec::decode_row(Bytes::copy_from_slice(row)).map_err(|error| wrong(error.to_string()))?;
+        let corrupt = |problem: String| BaseError::Corrupt { key: format!("{key:02x?}"), problem };
+        let row =
+            codec::decode_row(Bytes::copy_from_slice(row)).map_err(|error| corrupt(error.to_string()))?;
         Ok(match (Key::from_bytes(key), row) {
-            (Some(Key::Live(run)), Row::Live(live)) => {
-                let was = match live.state {
-                    LiveState::Executing { .. } => Some(Was::Executing),
-                    LiveState::Ready { .. } => Some(Was::Ready),
-                    LiveState::Waiting { until } => Some(Was::Waiting).filter(|_| until <= now),
-                    LiveState::Suspended { .. } => None,
+            (Some(Key::Active(run)), Row::Active(active)) => {
+                let state = match active.state {
+                    ActiveState::Executing { .. } => Some(SnapshotState::Executing),
+                    ActiveState::Ready { .. } => Some(SnapshotState::Ready),
+                    ActiveState::Waiting { until } => Some(SnapshotState::Waiting).filter(|_| until <= now),
+                    ActiveState::Suspended { .. } => None,
                 };
-                was.map(|was| Overdue { run, node_group: live.node_group.clone(), due: live.due, was })
+                state.map(|state| Overdue {
+                    run,
+                    node_group: active.node_group.clone(),
+                    due: active.due,
+                    state,
+                })
             }
             (Some(Key::Periodic(job)), Row::Periodic(row)) => {
                 let (run, node_group) = (RunId::of_whole(job), row.node_group.clone());
-                let due = row.next_instant().filter(|next| *next <= now);
-                due.map(|due| Overdue { run, node_group, due, was: Was::Scheduled })
+                let due = row.next_scheduled_time().filter(|next| *next <= now);
+                due.map(|due| Overdue { run, node_group, due, state: SnapshotState::Scheduled })
             }
-            _ => return Err(wrong("the row belongs to a different table than its key".into())),
+            _ => return Err(corrupt("the row belongs to a different table than its key".into())),
         })
     }
 }

@@ -8,8 +8,9 @@ use super::base::BaseError;
 use super::key::Key;
 use super::listing::Order;
 use super::row::{
-    Attempt, AttemptEnd, Fate, FeedbackGroupRow, FeedbackRow, FeedbackState, Hold, JobAct, JobLogKind,
-    JobRow, LedgerRow, LiveRun, LiveState, PeriodicRow, Row, Stop, TrackerRow, Why,
+    ActiveRun, ActiveState, Attempt, AttemptEnd, FeedbackGroupRow, FeedbackRow, FeedbackState, FinalState,
+    HistoryRow, Hold, JobLogKind, JobRow, LoggedOperation, PeriodicRow, Requester, Row, StopReason,
+    TrackerRow,
 };
 use super::rows::Rows;
 use crate::domain::{
@@ -20,7 +21,7 @@ use crate::domain::{
 /// matches are rare.
 const SCANNED_MAX: usize = 20_000;
 /// The number of lines of other runs that a scan reads before it seeks to the next wanted run.
-const OTHERS_MAX: usize = 64;
+const SKIPPED_LINES_MAX: usize = 64;
 
 /// One page of results and the cursor for the next page.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,8 +40,8 @@ pub struct RunView {
 
 #[derive(Clone, Debug)]
 pub enum RunState {
-    Live(Arc<LiveRun>),
-    Ended(Arc<LedgerRow>),
+    Active(Arc<ActiveRun>),
+    Ended(Arc<HistoryRow>),
 }
 
 /// A line of the job log, either stored or derived from a run's row.
@@ -52,24 +53,24 @@ pub struct LogView {
     pub tracker: Option<Identity>,
     /// The log position of a stored line. `None` for a derived line.
     pub position: Option<Position>,
-    pub what: LogWhat,
+    pub event: LogEvent,
 }
 
 /// The event that a job log line reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum LogWhat {
+pub enum LogEvent {
     Received,
     Sent,
     Ended(AttemptEnd, String),
-    StopRequested(Stop),
-    Fate(Fate, String),
+    StopRequested(StopReason),
+    FinalState(FinalState, String),
     Biz(BizLogLevel, String),
     BizDropped(u64),
     /// The result was delivered more than once, or arrived only when it was resent.
     Resent,
     Stale,
     /// A user performed an operation on the job or the run.
-    Act(JobAct, Why),
+    Operation(LoggedOperation, Requester),
 }
 
 impl Rows<'_> {
@@ -101,9 +102,9 @@ impl Rows<'_> {
     pub fn tracker_row(
         &self,
         group: &NodeGroup,
-        who: &Identity,
+        identity: &Identity,
     ) -> Result<Option<Arc<TrackerRow>>, BaseError> {
-        match self.get(&Key::Tracker(group.clone(), who.clone()))? {
+        match self.get(&Key::Tracker(group.clone(), identity.clone()))? {
             Some(Row::Tracker(row)) => Ok(Some(row)),
             Some(_) | None => Ok(None),
         }
@@ -171,21 +172,21 @@ impl Rows<'_> {
         Ok(groups)
     }
 
-    pub fn live_run(&self, run: RunId) -> Result<Option<Arc<LiveRun>>, BaseError> {
-        match self.get(&Key::Live(run))? {
-            Some(Row::Live(row)) => Ok(Some(row)),
+    pub fn active_run(&self, run: RunId) -> Result<Option<Arc<ActiveRun>>, BaseError> {
+        match self.get(&Key::Active(run))? {
+            Some(Row::Active(row)) => Ok(Some(row)),
             Some(_) | None => Ok(None),
         }
     }
 
     pub fn run(&self, id: RunId) -> Result<Option<RunView>, BaseError> {
-        if let Some(live) = self.live_run(id)? {
-            return Ok(Some(RunView { id, state: RunState::Live(live) }));
+        if let Some(active) = self.active_run(id)? {
+            return Ok(Some(RunView { id, state: RunState::Active(active) }));
         }
-        match self.get(&Key::Ledger(id))? {
+        match self.get(&Key::History(id))? {
             // The rows of a deleted job remain for a while.
-            Some(Row::Ledger(_)) if self.job_row(id.job)?.is_none() => Ok(None),
-            Some(Row::Ledger(row)) => Ok(Some(RunView { id, state: RunState::Ended(row) })),
+            Some(Row::History(_)) if self.job_row(id.job)?.is_none() => Ok(None),
+            Some(Row::History(row)) => Ok(Some(RunView { id, state: RunState::Ended(row) })),
             Some(_) | None => Ok(None),
         }
     }
@@ -194,14 +195,14 @@ impl Rows<'_> {
     pub fn spec_of(
         &self,
         run: RunId,
-        live: &LiveRun,
+        active: &ActiveRun,
     ) -> Result<Option<Arc<crate::domain::JobSpec>>, BaseError> {
         let newest = self.job_row(run.job)?;
-        if let Some(job) = newest.filter(|job| job.revision == live.revision) {
+        if let Some(job) = newest.filter(|job| job.revision == active.revision) {
             return Ok(Some(Arc::clone(&job.spec)));
         }
-        match self.get(&Key::Body(run.job, live.revision))? {
-            Some(Row::Body(old)) => Ok(Some(old.spec)),
+        match self.get(&Key::OldSpec(run.job, active.revision))? {
+            Some(Row::OldSpec(old)) => Ok(Some(old.spec)),
             Some(_) | None => Ok(None),
         }
     }
@@ -220,7 +221,7 @@ impl Rows<'_> {
             (Order::Newest, after) => (run(0), after.map_or(RunId::of_whole(job), run)),
         };
         let mut rows = Vec::new();
-        for (from, to) in [(Key::Live(first), Key::Live(end)), (Key::Ledger(first), Key::Ledger(end))] {
+        for (from, to) in [(Key::Active(first), Key::Active(end)), (Key::History(first), Key::History(end))] {
             let found: Box<dyn Iterator<Item = Result<(Key, Row), BaseError>>> = match order {
                 Order::Oldest => Box::new(self.scan(Bound::Included(&from), &to)),
                 Order::Newest => Box::new(self.scan_back(&from, &to)),
@@ -240,22 +241,22 @@ impl Rows<'_> {
     }
 
     /// Counts a job's occurrences by final state, over its first [`SCANNED_MAX`] retained runs.
-    pub fn fates(&self, job: JobId) -> Result<BTreeMap<&'static str, u64>, BaseError> {
+    pub fn final_state_counts(&self, job: JobId) -> Result<BTreeMap<&'static str, u64>, BaseError> {
         let (from, to) =
-            (Key::Ledger(RunId { job, number: 0 }), Key::Ledger(RunId { job, number: u64::MAX }));
-        let mut fates = BTreeMap::new();
+            (Key::History(RunId { job, number: 0 }), Key::History(RunId { job, number: u64::MAX }));
+        let mut counts = BTreeMap::new();
         for row in self.scan(Bound::Included(&from), &to).take(SCANNED_MAX) {
-            let (_, Row::Ledger(row)) = row? else { continue };
-            let (name, count) = match row.fate {
-                Fate::Succeeded => ("succeeded", 1),
-                Fate::Failed => ("failed", 1),
-                Fate::Dead => ("dead", 1),
-                Fate::Cancelled => ("cancelled", 1),
-                Fate::Skipped { count, .. } => ("skipped", count),
+            let (_, Row::History(row)) = row? else { continue };
+            let (name, count) = match row.final_state {
+                FinalState::Succeeded => ("succeeded", 1),
+                FinalState::Failed => ("failed", 1),
+                FinalState::Dead => ("dead", 1),
+                FinalState::Cancelled => ("cancelled", 1),
+                FinalState::Skipped { count, .. } => ("skipped", count),
             };
-            *fates.entry(name).or_default() += count;
+            *counts.entry(name).or_default() += count;
         }
-        Ok(fates)
+        Ok(counts)
     }
 
     /// Returns who paused a node group and why, if it is paused.
@@ -270,44 +271,41 @@ impl Rows<'_> {
     /// stored lines.
     pub fn run_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
         let Some(run) = self.run(id)? else { return Ok(Vec::new()) };
-        Ok(run.log(self.written_log(id)?))
+        Ok(run.log(self.stored_log(id)?))
     }
 
     /// Returns the operations on a job itself, oldest first. For its runs, see [`Rows::run_log`].
     pub fn job_log(&self, job: JobId) -> Result<Vec<LogView>, BaseError> {
-        self.written_log(RunId::of_whole(job))
+        self.stored_log(RunId::of_whole(job))
     }
 
     /// Returns the stored lines about a run.
-    fn written_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
+    fn stored_log(&self, id: RunId) -> Result<Vec<LogView>, BaseError> {
         let (from, to) = (Key::JobLog(id, Position::MIN), Key::JobLog(id, Position::MAX));
         let lines = self.scan(Bound::Included(&from), &to);
-        lines.filter_map(|row| row.map(written).transpose()).collect()
+        lines.filter_map(|row| row.map(stored_line).transpose()).collect()
     }
 
     /// Returns the stored lines of many runs, which must be sorted by id. A seek costs more than reading a
     /// few lines, so the scan reads through the lines between two wanted runs unless there are many.
-    pub(super) fn written_logs(
-        &self,
-        mut runs: &[RunId],
-    ) -> Result<BTreeMap<RunId, Vec<LogView>>, BaseError> {
+    pub(super) fn stored_logs(&self, mut runs: &[RunId]) -> Result<BTreeMap<RunId, Vec<LogView>>, BaseError> {
         let mut lines = BTreeMap::<RunId, Vec<LogView>>::new();
         while let [first, ..] = runs {
             let to = Key::JobLog(*runs.last().unwrap_or(first), Position::MAX);
             let mut others = 0;
             for row in self.scan(Bound::Included(&Key::JobLog(*first, Position::MIN)), &to) {
-                let Some(line) = written(row?) else { continue };
+                let Some(line) = stored_line(row?) else { continue };
                 runs = &runs[runs.partition_point(|run| *run < line.run)..];
                 if runs.first() == Some(&line.run) {
                     lines.entry(line.run).or_default().push(line);
                     continue;
                 }
                 others += 1;
-                if others == OTHERS_MAX {
+                if others == SKIPPED_LINES_MAX {
                     break;
                 }
             }
-            if others < OTHERS_MAX {
+            if others < SKIPPED_LINES_MAX {
                 break;
             }
         }
@@ -316,36 +314,44 @@ impl Rows<'_> {
 }
 
 /// Converts a stored line. The caller fills in the TaskTracker from the run's attempts.
-fn written(row: (Key, Row)) -> Option<LogView> {
+fn stored_line(row: (Key, Row)) -> Option<LogView> {
     let (Key::JobLog(run, position), Row::JobLog(row)) = row else { return None };
-    let what = match row.what {
-        JobLogKind::Biz { level, text } => LogWhat::Biz(level, text),
-        JobLogKind::BizDropped { lines } => LogWhat::BizDropped(lines),
-        JobLogKind::StaleCompletion { .. } => LogWhat::Stale,
-        JobLogKind::Act { act, why } => LogWhat::Act(act, why),
+    let event = match row.kind {
+        JobLogKind::Biz { level, text } => LogEvent::Biz(level, text),
+        JobLogKind::BizDropped { lines } => LogEvent::BizDropped(lines),
+        JobLogKind::StaleCompletion { .. } => LogEvent::Stale,
+        JobLogKind::Operation { operation, requester } => LogEvent::Operation(operation, requester),
     };
-    Some(LogView { at: row.at, run, execution: row.execution, tracker: None, position: Some(position), what })
+    Some(LogView {
+        at: row.at,
+        run,
+        execution: row.execution,
+        tracker: None,
+        position: Some(position),
+        event,
+    })
 }
 
 impl RunView {
     /// Returns the job log of this run, merged with its stored lines.
-    pub(super) fn log(&self, mut written: Vec<LogView>) -> Vec<LogView> {
+    pub(super) fn log(&self, mut stored: Vec<LogView>) -> Vec<LogView> {
         let mut lines = match &self.state {
-            RunState::Live(live) => live_log(self.id, live),
-            RunState::Ended(row) => ended_log(self.id, row),
+            RunState::Active(active) => active_run_log(self.id, active),
+            RunState::Ended(row) => finished_run_log(self.id, row),
         };
-        let who = |execution| lines.iter().find(|line| line.execution == Some(execution))?.tracker.clone();
-        written.iter_mut().for_each(|line| line.tracker = line.execution.and_then(who));
-        lines.extend(written);
-        lines.sort_by_key(LogView::key);
+        let identity =
+            |execution| lines.iter().find(|line| line.execution == Some(execution))?.tracker.clone();
+        stored.iter_mut().for_each(|line| line.tracker = line.execution.and_then(identity));
+        lines.extend(stored);
+        lines.sort_by_key(LogView::sort_key);
         lines
     }
 
     /// Returns `None` for a row that is not a run.
     pub(super) fn of(row: (Key, Row)) -> Option<RunView> {
         match row {
-            (Key::Live(id), Row::Live(live)) => Some(RunView { id, state: RunState::Live(live) }),
-            (Key::Ledger(id), Row::Ledger(row)) => Some(RunView { id, state: RunState::Ended(row) }),
+            (Key::Active(id), Row::Active(active)) => Some(RunView { id, state: RunState::Active(active) }),
+            (Key::History(id), Row::History(row)) => Some(RunView { id, state: RunState::Ended(row) }),
             _ => None,
         }
     }
@@ -354,36 +360,36 @@ impl RunView {
 impl LogView {
     /// The sort key among the lines of a run. It orders by time and does not change when other lines are
     /// written.
-    pub(super) fn key(&self) -> (Timestamp, u8, u64) {
+    pub(super) fn sort_key(&self) -> (Timestamp, u8, u64) {
         let only = self.position.or(self.execution.map(|execution| execution.0));
         (self.at, self.rank(), only.map_or(0, Position::as_u64))
     }
 
     /// The order among lines of the same millisecond.
     fn rank(&self) -> u8 {
-        match self.what {
-            LogWhat::Received => 0,
-            LogWhat::Sent => 1,
-            LogWhat::Biz(..) | LogWhat::BizDropped(_) => 2,
-            LogWhat::StopRequested(_) | LogWhat::Act(..) => 3,
-            LogWhat::Ended(..) => 4,
-            LogWhat::Fate(..) => 5,
-            LogWhat::Stale | LogWhat::Resent => 6,
+        match self.event {
+            LogEvent::Received => 0,
+            LogEvent::Sent => 1,
+            LogEvent::Biz(..) | LogEvent::BizDropped(_) => 2,
+            LogEvent::StopRequested(_) | LogEvent::Operation(..) => 3,
+            LogEvent::Ended(..) => 4,
+            LogEvent::FinalState(..) => 5,
+            LogEvent::Stale | LogEvent::Resent => 6,
         }
     }
 }
 
-fn live_log(run: RunId, live: &LiveRun) -> Vec<LogView> {
-    let mut lines = attempts_log(run, &live.attempts);
+fn active_run_log(run: RunId, active: &ActiveRun) -> Vec<LogView> {
+    let mut lines = attempts_log(run, &active.attempts);
     lines.push(LogView {
-        at: live.created,
+        at: active.created,
         run,
         execution: None,
         tracker: None,
         position: None,
-        what: LogWhat::Received,
+        event: LogEvent::Received,
     });
-    if let LiveState::Executing { execution, tracker, since, .. } = &live.state {
+    if let ActiveState::Executing { execution, tracker, since, .. } = &active.state {
         let (execution, tracker) = (Some(*execution), Some(tracker.clone()));
         lines.push(LogView {
             at: *since,
@@ -391,23 +397,23 @@ fn live_log(run: RunId, live: &LiveRun) -> Vec<LogView> {
             execution,
             tracker: tracker.clone(),
             position: None,
-            what: LogWhat::Sent,
+            event: LogEvent::Sent,
         });
-        if let Some(stop) = live.stop {
+        if let Some(stop) = active.stop {
             lines.push(LogView {
                 at: *since,
                 run,
                 execution,
                 tracker,
                 position: None,
-                what: LogWhat::StopRequested(stop),
+                event: LogEvent::StopRequested(stop),
             });
         }
     }
     lines
 }
 
-fn ended_log(run: RunId, row: &LedgerRow) -> Vec<LogView> {
+fn finished_run_log(run: RunId, row: &HistoryRow) -> Vec<LogView> {
     let mut lines = attempts_log(run, &row.attempts);
     lines.push(LogView {
         at: row.due.min(row.ended),
@@ -415,22 +421,22 @@ fn ended_log(run: RunId, row: &LedgerRow) -> Vec<LogView> {
         execution: None,
         tracker: None,
         position: None,
-        what: LogWhat::Received,
+        event: LogEvent::Received,
     });
-    let what = LogWhat::Fate(row.fate, row.error.clone());
-    lines.push(LogView { at: row.ended, run, execution: None, tracker: None, position: None, what });
+    let event = LogEvent::FinalState(row.final_state, row.error.clone());
+    lines.push(LogView { at: row.ended, run, execution: None, tracker: None, position: None, event });
     lines
 }
 
 fn attempts_log(run: RunId, attempts: &[Attempt]) -> Vec<LogView> {
-    let line = |attempt: &Attempt, at, what| {
+    let line = |attempt: &Attempt, at, event| {
         let (execution, tracker) = (Some(attempt.execution), Some(attempt.tracker.clone()));
-        LogView { at, run, execution, tracker, position: None, what }
+        LogView { at, run, execution, tracker, position: None, event }
     };
     let of_attempt = |attempt: &Attempt| {
-        let ended = LogWhat::Ended(attempt.end, attempt.error.clone());
-        let lines = [line(attempt, attempt.started, LogWhat::Sent), line(attempt, attempt.ended, ended)];
-        let resent = attempt.resent.then(|| line(attempt, attempt.ended, LogWhat::Resent));
+        let ended = LogEvent::Ended(attempt.end, attempt.error.clone());
+        let lines = [line(attempt, attempt.started, LogEvent::Sent), line(attempt, attempt.ended, ended)];
+        let resent = attempt.resent.then(|| line(attempt, attempt.ended, LogEvent::Resent));
         lines.into_iter().chain(resent)
     };
     attempts.iter().flat_map(of_attempt).collect()

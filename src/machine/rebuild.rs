@@ -8,11 +8,11 @@ use std::sync::mpsc::{self, SyncSender};
 
 use bytes::Bytes;
 
-use super::base::{Base, BaseError};
+use super::base::{BaseError, BaseStore};
 use super::codec;
 use super::index::Indexes;
 use super::key::Key;
-use super::row::{LiveState, Row};
+use super::row::{ActiveState, Row};
 use super::tables::{decode, read_key};
 use super::waiting::FirstRun;
 use crate::domain::{NodeGroup, RunId};
@@ -21,10 +21,10 @@ use crate::domain::{NodeGroup, RunId};
 const READ_ROWS: usize = 1024;
 const READ_AHEAD: usize = 16;
 
-type Rows = Vec<(Key, Row)>;
+type RowBatch = Vec<(Key, Row)>;
 
 /// Builds the indexes from the rows on disk, which reflect the log entries up to `last`.
-pub(super) fn indexes(base: &dyn Base, last: u64) -> Result<Indexes, BaseError> {
+pub(super) fn indexes(base: &dyn BaseStore, last: u64) -> Result<Indexes, BaseError> {
     let mut indexes = Indexes::default();
     std::thread::scope(|scope| {
         let (sender, rows) = mpsc::sync_channel(READ_AHEAD);
@@ -52,24 +52,24 @@ struct Reader {
     /// The waiting first runs, and their number per node group.
     first_runs: Vec<FirstRun>,
     by_group: BTreeMap<NodeGroup, usize>,
-    others: Rows,
-    others_to: SyncSender<Rows>,
+    others: RowBatch,
+    sender: SyncSender<RowBatch>,
 }
 
 impl Reader {
-    fn new(others_to: SyncSender<Rows>) -> Reader {
-        Reader { first_runs: Vec::new(), by_group: BTreeMap::new(), others: Vec::new(), others_to }
+    fn new(sender: SyncSender<RowBatch>) -> Reader {
+        Reader { first_runs: Vec::new(), by_group: BTreeMap::new(), others: Vec::new(), sender }
     }
 
     fn read(
         mut self,
-        base: &dyn Base,
+        base: &dyn BaseStore,
         ranges: Vec<(Key, Key)>,
     ) -> Result<(Vec<FirstRun>, BTreeMap<NodeGroup, usize>), BaseError> {
         for (from, to) in ranges {
-            base.each(&from.to_bytes(), &to.to_bytes(), &mut |key, row| self.row(key, row))?;
+            base.for_each(&from.to_bytes(), &to.to_bytes(), &mut |key, row| self.row(key, row))?;
         }
-        self.tell_others();
+        self.send_others();
         // Sort in parallel with the other reader. Merging two sorted halves is fast.
         self.first_runs.sort_unstable();
         Ok((self.first_runs, self.by_group))
@@ -77,8 +77,8 @@ impl Reader {
 
     fn row(&mut self, key: &[u8], bytes: &[u8]) -> Result<(), BaseError> {
         let key = read_key(key)?;
-        if let Key::Live(RunId { job, number: 0 }) = key
-            && let Ok((group, priority, LiveState::Waiting { until })) = codec::decode_live_head(bytes)
+        if let Key::Active(RunId { job, number: 0 }) = key
+            && let Ok((group, priority, ActiveState::Waiting { until })) = codec::decode_active_head(bytes)
         {
             self.first_runs.push((until, priority, job));
             *self.by_group.entry(group).or_default() += 1;
@@ -87,13 +87,13 @@ impl Reader {
         let row = decode(&key, Bytes::copy_from_slice(bytes))?;
         self.others.push((key, row));
         if self.others.len() == READ_ROWS {
-            self.tell_others();
+            self.send_others();
         }
         Ok(())
     }
 
-    fn tell_others(&mut self) {
+    fn send_others(&mut self) {
         let others = std::mem::take(&mut self.others);
-        self.others_to.send(others).expect("the receiver lives until all readers have finished");
+        self.sender.send(others).expect("the receiver lives until all readers have finished");
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::limits::{LAST_RUNS_SEEN, LIVE_RUNS_MAX};
-use super::row::Fate;
+use super::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
+use super::row::FinalState;
 use crate::domain::{
     ClientId, ExecutionId, FieldError, Identity, JobId, JobSpec, NodeGroup, RunId, SessionId, Timestamp,
 };
@@ -18,41 +18,41 @@ pub enum Reply {
     Done,
     ClientOpened(ClientId),
     /// One result per job of the request, in request order.
-    Submitted(Vec<SubmitAnswer>),
-    Cancelled(CancelAnswer),
+    Submitted(Vec<SubmitReply>),
+    Cancelled(CancelReply),
     Terminating(ExecutionId),
     Retried(RunId),
     /// The result of Suspend, Resume, Trigger, Delete or Dismiss.
-    Acted(ActAnswer),
-    Updated(UpdateAnswer),
+    Operation(OperationReply),
+    Updated(UpdateReply),
     /// Whether a command such as a pause, a drain or a concurrency override changed anything. False means
     /// that the state was already as requested.
-    Switched(bool),
+    Changed(bool),
     Online(SessionId),
     Dispatched(Dispatched),
     /// One result per completion, in request order.
-    Completed(Vec<CompleteAnswer>),
+    Completed(Vec<CompleteReply>),
     /// The number of feedback items that were retried or dropped. Less than a full batch means that none are
     /// left.
     FeedbackMoved(u32),
-    Refused(Refusal),
+    Rejected(Rejection),
     /// The original reply to a retried request. The retry itself changed nothing.
-    Again(Box<Reply>),
+    Duplicate(Box<Reply>),
 }
 
 impl Reply {
     /// Returns the reply itself or, for a retried request, the original reply.
-    pub fn answer(&self) -> &Reply {
+    pub fn original(&self) -> &Reply {
         match self {
-            Reply::Again(first) => first,
-            now => now,
+            Reply::Duplicate(first) => first,
+            reply => reply,
         }
     }
 }
 
 /// The result of submitting one job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum SubmitAnswer {
+pub enum SubmitReply {
     Accepted(JobId),
     /// An active job has this task key. Nothing changed.
     Exists(JobId),
@@ -61,27 +61,27 @@ pub enum SubmitAnswer {
     /// An active job has this task key, and the submitter asked for a new job.
     Conflict(JobId),
     /// The job failed validation before the command entered the log.
-    Refused,
+    Rejected,
     /// The active periodic job already has this specification, as this revision. Nothing changed.
     Unchanged(JobId, u32),
 }
 
 /// The result of cancelling a job. It distinguishes the cases that LTS reports as "job may be running".
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum CancelAnswer {
+pub enum CancelReply {
     /// No run of the job was or will be dispatched.
     Cancelled(JobId),
     /// A run is executing, or was executed and is waiting for a retry. It is asked to stop and gets no
     /// further attempt.
     CancelRequested(JobId),
     /// The job had already finished in this state.
-    AlreadyFinished(JobId, Fate),
+    AlreadyFinished(JobId, FinalState),
     NotFound,
 }
 
 /// The result of an operation on a job. docs/guides/jobs.md shows when each one occurs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum ActAnswer {
+pub enum OperationReply {
     /// Executing runs finish, but no other run of the job is dispatched until it is resumed.
     Suspended(JobId),
     AlreadySuspended(JobId),
@@ -103,7 +103,7 @@ pub enum ActAnswer {
     /// The job was already cancelled, and its executing runs were asked to stop. Nothing changed.
     CancelRequested(JobId),
     /// The job had already finished in this state. Nothing changed.
-    AlreadyFinished(JobId, Fate),
+    AlreadyFinished(JobId, FinalState),
     NotFound,
     /// This dead run has left the dead queue.
     Dismissed(RunId),
@@ -111,13 +111,13 @@ pub enum ActAnswer {
 
 /// The result of updating a job. It distinguishes the cases that LTS reports as "deleted or running".
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum UpdateAnswer {
+pub enum UpdateReply {
     /// The job now has this revision.
     Updated(JobId, u32),
     /// The job has this revision instead of the expected one. Nothing changed.
     RevisionConflict(JobId, u32),
     /// The job had already finished in this state.
-    AlreadyFinished(JobId, Fate),
+    AlreadyFinished(JobId, FinalState),
     NotFound,
     /// This active job has the same task id in the target node group.
     KeyTaken(JobId),
@@ -125,13 +125,13 @@ pub enum UpdateAnswer {
     /// job.
     TypeDiffers(JobId),
     /// The updated job would be invalid; the text explains why.
-    Wrong(String),
+    Invalid(String),
     /// The patch failed validation before the command entered the log.
-    Refused,
+    Rejected,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CompleteAnswer {
+pub enum CompleteReply {
     /// The outcome is recorded, either by this command or by an earlier delivery.
     Accepted,
     /// The execution is not the run's current one. The completion is acknowledged and changes nothing.
@@ -164,7 +164,7 @@ pub struct Push {
 
 /// The reason why a command changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum Rejection {
     /// The client session was never opened or has expired.
     UnknownClient(ClientId),
     /// The request is older than the session's deduplication window. It may or may not have been applied.
@@ -180,7 +180,7 @@ pub enum Refusal {
     /// The run has no execution that could be terminated.
     NotExecuting(RunId),
     /// The run is still active.
-    StillLive(RunId),
+    StillActive(RunId),
     /// An active job holds the task key.
     KeyTaken(JobId),
     /// The plan does not match the job's current state.
@@ -188,7 +188,7 @@ pub enum Refusal {
     /// The sequence number or request id was already used for a different request.
     RequestMismatch,
     /// The new limits are invalid; the text explains why.
-    BadLimits(String),
+    InvalidLimits(String),
     /// The job has this revision, not the expected one.
     RevisionDiffers {
         job: JobId,
@@ -199,15 +199,15 @@ pub enum Refusal {
     /// The job was never accepted, or it was purged or deleted.
     UnknownJob,
     /// The job has too many active runs to add a manual one.
-    TooManyLive(JobId),
+    TooManyActive(JobId),
     /// The current limits differ from the limits that the command expected to replace.
     LimitsChanged,
     UnknownGroup(NodeGroup),
     /// The node group has active jobs, retained finished runs or online TaskTrackers.
     GroupInUse {
         node_group: NodeGroup,
-        live: u64,
-        kept: u64,
+        active: u64,
+        retained: u64,
         online: u64,
     },
     /// The node group is paused.
@@ -226,65 +226,69 @@ pub enum Refusal {
     AlreadyDismissed(RunId),
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Refusal::UnknownClient(client) => write!(f, "client session {client} is unknown or expired"),
-            Refusal::RequestTooOld { client, sequence } => {
+            Rejection::UnknownClient(client) => write!(f, "client session {client} is unknown or expired"),
+            Rejection::RequestTooOld { client, sequence } => {
                 write!(
                     f,
                     "request {sequence} of client session {client} is too old to know whether it was applied"
                 )
             }
-            Refusal::UnknownSession(session) => {
+            Rejection::UnknownSession(session) => {
                 write!(f, "session {session} is not the current session of a TaskTracker")
             }
-            Refusal::Draining(session) => write!(f, "session {session} is draining"),
-            Refusal::Paused(group) => write!(f, "node group {group} is paused"),
-            Refusal::UnknownTracker(group, who) => {
-                write!(f, "TaskTracker {who} of node group {group} is unknown or expired")
+            Rejection::Draining(session) => write!(f, "session {session} is draining"),
+            Rejection::Paused(group) => write!(f, "node group {group} is paused"),
+            Rejection::UnknownTracker(group, identity) => {
+                write!(f, "TaskTracker {identity} of node group {group} is unknown or expired")
             }
-            Refusal::TrackerOffline(group, who) => {
-                write!(f, "TaskTracker {who} of node group {group} is not online")
+            Rejection::TrackerOffline(group, identity) => {
+                write!(f, "TaskTracker {identity} of node group {group} is not online")
             }
-            Refusal::UnknownRun(run) => write!(f, "run {run} is unknown or expired"),
-            Refusal::NotExecuting(run) => write!(f, "run {run} is not executing"),
-            Refusal::StillLive(run) => write!(f, "run {run} has not finished"),
-            Refusal::NotDead(run) => write!(f, "run {run} is not dead"),
-            Refusal::AlreadyRetried(run) => write!(f, "run {run} was already retried"),
-            Refusal::AlreadyDismissed(run) => write!(f, "run {run} was already dismissed"),
-            Refusal::KeyTaken(job) => write!(f, "active job {job} has the same task id"),
-            Refusal::PlanOutdated(job) => write!(f, "the plan of job {job} is outdated"),
-            Refusal::RequestMismatch => {
+            Rejection::UnknownRun(run) => write!(f, "run {run} is unknown or expired"),
+            Rejection::NotExecuting(run) => write!(f, "run {run} is not executing"),
+            Rejection::StillActive(run) => write!(f, "run {run} has not finished"),
+            Rejection::NotDead(run) => write!(f, "run {run} is not dead"),
+            Rejection::AlreadyRetried(run) => write!(f, "run {run} was already retried"),
+            Rejection::AlreadyDismissed(run) => write!(f, "run {run} was already dismissed"),
+            Rejection::KeyTaken(job) => write!(f, "active job {job} has the same task id"),
+            Rejection::PlanOutdated(job) => write!(f, "the plan of job {job} is outdated"),
+            Rejection::RequestMismatch => {
                 f.write_str("the sequence number or request id was already used for another request")
             }
-            Refusal::RevisionDiffers { job, revision } => {
+            Rejection::RevisionDiffers { job, revision } => {
                 write!(f, "job {job} has revision {revision}, not the expected one")
             }
-            Refusal::NoDeadRun(job) => {
-                write!(f, "none of the last {LAST_RUNS_SEEN} runs of job {job} is dead")
+            Rejection::NoDeadRun(job) => {
+                write!(f, "none of the last {DEAD_RUN_LOOKBACK} runs of job {job} is dead")
             }
-            Refusal::OutOfScope(problem) => f.write_str(problem),
-            Refusal::NoJobInScope(job) => {
+            Rejection::OutOfScope(problem) => f.write_str(problem),
+            Rejection::NoJobInScope(job) => {
                 write!(f, "job {job} is not known, or not in a node group of this token")
             }
-            Refusal::UnknownJob => f.write_str("job not found"),
-            Refusal::TooManyLive(job) => write!(f, "job {job} already has the maximum of {LIVE_RUNS_MAX} active runs"),
-            Refusal::BadLimits(problem) => write!(f, "invalid limits: {problem}"),
-            Refusal::LimitsChanged => f.write_str("the limits were changed by another request; read them again and retry"),
-            Refusal::UnknownGroup(group) => write!(f, "node group {group} not found"),
-            Refusal::GroupInUse { node_group, live, kept, online } => write!(
+            Rejection::UnknownJob => f.write_str("job not found"),
+            Rejection::TooManyActive(job) => {
+                write!(f, "job {job} already has the maximum of {ACTIVE_RUNS_MAX} active runs")
+            }
+            Rejection::InvalidLimits(problem) => write!(f, "invalid limits: {problem}"),
+            Rejection::LimitsChanged => {
+                f.write_str("the limits were changed by another request; read them again and retry")
+            }
+            Rejection::UnknownGroup(group) => write!(f, "node group {group} not found"),
+            Rejection::GroupInUse { node_group, active, retained, online } => write!(
                 f,
-                "node group {node_group} is in use: {live} active jobs, {kept} retained \
+                "node group {node_group} is in use: {active} active jobs, {retained} retained \
                  finished runs, {online} online TaskTrackers"
             ),
         }
     }
 }
 
-impl From<Vec<FieldError>> for Refusal {
-    fn from(wrong: Vec<FieldError>) -> Refusal {
-        let problems: Vec<String> = wrong.iter().map(ToString::to_string).collect();
-        Refusal::BadLimits(problems.join("; "))
+impl From<Vec<FieldError>> for Rejection {
+    fn from(errors: Vec<FieldError>) -> Rejection {
+        let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        Rejection::InvalidLimits(problems.join("; "))
     }
 }

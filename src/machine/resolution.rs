@@ -2,9 +2,9 @@
 
 use super::base::BaseError;
 use super::key::Key;
-use super::limits::LAST_RUNS_SEEN;
+use super::limits::DEAD_RUN_LOOKBACK;
 use super::query::RunState;
-use super::row::{Fate, JobAct, JobLogKind, LedgerRow, Row};
+use super::row::{FinalState, HistoryRow, JobLogKind, LoggedOperation, Row};
 use super::rows::Rows;
 use crate::domain::{JobId, Position, RunId};
 
@@ -18,7 +18,7 @@ pub enum Resolution {
     Dismissed,
 }
 
-impl LedgerRow {
+impl HistoryRow {
     /// The resolution that the row itself records. A dead run without one is in the dead queue.
     pub fn resolution(&self) -> Option<Resolution> {
         let retried = self.extension.retried_by.map(|_| Resolution::Retried);
@@ -33,14 +33,14 @@ impl Rows<'_> {
     /// # Errors
     /// Fails if the disk fails.
     pub fn resolution(&self, run: RunId) -> Result<Option<Resolution>, BaseError> {
-        let Some(Row::Ledger(row)) = self.get(&Key::Ledger(run))? else { return Ok(None) };
+        let Some(Row::History(row)) = self.get(&Key::History(run))? else { return Ok(None) };
         if row.resolution().is_some() || row.extension.retry_withdrawn {
             return Ok(row.resolution());
         }
         Ok((self.has_manual_successor(run)? || self.logs_a_retry(run)?).then_some(Resolution::Retried))
     }
 
-    /// The newest dead run among the job's last [`LAST_RUNS_SEEN`] runs.
+    /// The newest dead run among the job's last [`DEAD_RUN_LOOKBACK`] runs.
     ///
     /// # Errors
     /// Fails if the disk fails.
@@ -50,9 +50,10 @@ impl Rows<'_> {
             (_, Some(row)) => row.next_number,
             (_, None) => return Ok(None),
         };
-        for number in (next.saturating_sub(LAST_RUNS_SEEN)..next).rev() {
+        for number in (next.saturating_sub(DEAD_RUN_LOOKBACK)..next).rev() {
             let run = RunId { job, number };
-            if matches!(self.get(&Key::Ledger(run))?, Some(Row::Ledger(row)) if row.fate == Fate::Dead) {
+            if matches!(self.get(&Key::History(run))?, Some(Row::History(row)) if row.final_state == FinalState::Dead)
+            {
                 return Ok(Some(run));
             }
         }
@@ -66,8 +67,8 @@ impl Rows<'_> {
         }
         let next = self.run(RunId { number: run.number.saturating_add(1), ..run })?;
         Ok(next.is_some_and(|next| match next.state {
-            RunState::Live(live) => live.by_hand,
-            RunState::Ended(row) => row.by_hand,
+            RunState::Active(active) => active.manual,
+            RunState::Ended(row) => row.manual,
         }))
     }
 
@@ -75,7 +76,7 @@ impl Rows<'_> {
         let (from, to) = (Key::JobLog(run, Position::MIN), Key::JobLog(run, Position::MAX));
         for line in self.scan_back(&from, &to).take(LINES_MAX) {
             if let (_, Row::JobLog(line)) = line?
-                && let JobLogKind::Act { act: JobAct::Retried(_), .. } = line.what
+                && let JobLogKind::Operation { operation: LoggedOperation::Retried(_), .. } = line.kind
             {
                 return Ok(true);
             }

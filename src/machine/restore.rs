@@ -5,17 +5,17 @@
 //! All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
 //! the resulting tables.
 
-use super::Machine;
+use super::StateMachine;
 use super::base::BaseError;
-use super::change::{Change, Ids};
+use super::change::{Change, IdGenerator};
 use super::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::digest::Digest;
 use super::index::Waiter;
 use super::key::Key;
-use super::limits::RIPEN_MAX;
-use super::queue::end::{self, End};
+use super::limits::DUE_PER_ENTRY_MAX;
+use super::queue::end::{self, RunEnd};
 use super::queue::instant;
-use super::row::{Fate, LiveRun, PeriodicRow, Rhythm, Row, SkipReason};
+use super::row::{ActiveRun, FinalState, PeriodicRow, Recurrence, Row, SkipReason};
 use crate::domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
 
 /// The time at which the schedule of id indexes starts: 2026-01-01T00:00:00Z, before the first release.
@@ -27,7 +27,7 @@ const CLOCK_ERROR_MAX: Millis = Millis::from_secs(24 * 3600);
 /// Fencing tokens must fit a signed 64-bit integer, which leaves 43 bits for the index. The schedule gets there in 2053.
 const INDEX_MAX: u64 = Position::MAX.index() / 2;
 /// The number of TaskTrackers that one step disconnects. Each may have thousands of executions.
-const SESSIONS_A_STEP: usize = 16;
+const SESSIONS_PER_STEP: usize = 16;
 
 /// The range of ids is exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -51,7 +51,7 @@ impl From<Timestamp> for IdFloor {
 
 /// How to handle runs that were in flight at the snapshot or became due between the snapshot and the restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Missed {
+pub enum MissedPolicy {
     /// None of them runs. Runs that had not started are skipped, and runs that had started become dead.
     Skip,
     /// They are treated as after an outage. Runs that had started run again, and misfire policies decide
@@ -59,7 +59,7 @@ pub enum Missed {
     RunLate,
 }
 
-impl Machine {
+impl StateMachine {
     /// Moves all future ids, and so all fencing tokens, above those of every earlier cluster. Returns the index at which they
     /// continue.
     ///
@@ -71,7 +71,7 @@ impl Machine {
     /// Fails if the index would leave the range of fencing tokens.
     pub fn raise_ids(&mut self, floor: IdFloor) -> Result<u64, NoIdsLeft> {
         let meta = &mut self.tables.rows.meta;
-        let entries_in = |span: Millis| span.get().saturating_mul(ENTRIES_PER_MS);
+        let entries_in = |duration: Millis| duration.get().saturating_mul(ENTRIES_PER_MS);
         let scheduled = |at: Timestamp| entries_in(at.since(SCHEDULE_START));
         let known = meta.id_base.saturating_add(meta.applied);
         let on_schedule = known <= scheduled(meta.now) && meta.now < floor.now;
@@ -90,21 +90,21 @@ impl Machine {
     }
 
     /// Applies `operation` to the tables as if it were a log entry of its own.
-    fn act<T>(
+    fn apply_unlogged<T>(
         &mut self,
         at: Timestamp,
-        act: impl FnOnce(&mut Change<'_>) -> Result<T, BaseError>,
+        operation: impl FnOnce(&mut Change<'_>) -> Result<T, BaseError>,
     ) -> Result<T, BaseError> {
         let index = self.tables.meta.applied + 1;
         self.advance(index);
         self.tables.rows.meta.now = self.tables.meta.now.max(at);
-        let mut ids = Ids::of_entry(self.tables.meta.id_base, index);
+        let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);
         let mut digest = Digest::new(self.tables.meta.digest, index);
         let mut effects = Vec::new();
         let mut change = Change::new(&self.tables, &mut ids, &mut effects, &mut self.writes);
-        let done = act(&mut change)?;
-        let (meta, found) = change.finish();
-        self.take_over(index, meta, found, &mut digest);
+        let done = operation(&mut change)?;
+        let (meta, disk_reads) = change.finish();
+        self.commit_command(index, meta, disk_reads, &mut digest);
         self.tables.rows.meta.digest = digest.finish();
         Ok(done)
     }
@@ -114,12 +114,12 @@ impl Machine {
 #[derive(Debug)]
 pub struct Restore {
     at: Timestamp,
-    missed: Missed,
-    next: Part,
+    missed: MissedPolicy,
+    next: Phase,
 }
 
 #[derive(Debug)]
-enum Part {
+enum Phase {
     Begin,
     Sessions(Vec<SessionId>),
     Ready,
@@ -131,72 +131,74 @@ enum Part {
 
 impl Restore {
     /// Starts a restore at the time `at`. Runs that are due later do not count as missed.
-    pub fn new(at: Timestamp, missed: Missed) -> Restore {
-        Restore { at, missed, next: Part::Begin }
+    pub fn new(at: Timestamp, missed: MissedPolicy) -> Restore {
+        Restore { at, missed, next: Phase::Begin }
     }
 
     /// Performs a bounded part of the work. Returns false once the restore is complete.
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn go_on(&mut self, machine: &mut Machine) -> Result<bool, BaseError> {
+    pub fn step(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
         let at = self.at.max(machine.now());
-        self.next = match std::mem::replace(&mut self.next, Part::Done) {
-            Part::Begin => Part::Sessions(online(machine)?),
-            Part::Sessions(mut left) if !left.is_empty() => {
-                let gone = left.split_off(left.len().saturating_sub(SESSIONS_A_STEP));
-                part_with(machine, at, gone)?;
-                Part::Sessions(left)
+        self.next = match std::mem::replace(&mut self.next, Phase::Done) {
+            Phase::Begin => Phase::Sessions(online(machine)?),
+            Phase::Sessions(mut left) if !left.is_empty() => {
+                let sessions = left.split_off(left.len().saturating_sub(SESSIONS_PER_STEP));
+                disconnect(machine, at, sessions)?;
+                Phase::Sessions(left)
             }
-            Part::Sessions(_) if self.missed == Missed::RunLate => Part::Done,
-            Part::Sessions(_) => Part::Ready,
-            Part::Ready => {
+            Phase::Sessions(_) if self.missed == MissedPolicy::RunLate => Phase::Done,
+            Phase::Sessions(_) => Phase::Ready,
+            Phase::Ready => {
                 let indexes = machine.tables.indexes();
                 let groups = indexes.ready_groups();
                 let runs = groups.flat_map(|(group, _)| indexes.ready_after(group, None).map(|rank| rank.2));
-                let runs: Vec<RunId> = runs.take(RIPEN_MAX).collect();
-                machine.act(at, |change| {
-                    change.read_runs_ahead(runs.iter().copied())?;
-                    runs.iter().try_for_each(|run| give_up(change, *run))
+                let runs: Vec<RunId> = runs.take(DUE_PER_ENTRY_MAX).collect();
+                machine.apply_unlogged(at, |change| {
+                    change.prefetch_runs(runs.iter().copied())?;
+                    runs.iter().try_for_each(|run| finish_missed_run(change, *run))
                 })?;
-                if runs.is_empty() { Part::Due } else { Part::Ready }
+                if runs.is_empty() { Phase::Due } else { Phase::Ready }
             }
-            Part::Due => {
-                let due: Vec<Waiter> = machine.tables.indexes().due(at).take(RIPEN_MAX).collect();
-                machine.act(at, |change| {
-                    change.read_runs_ahead(due.iter().filter_map(|waiter| match waiter {
+            Phase::Due => {
+                let due: Vec<Waiter> = machine.tables.indexes().due(at).take(DUE_PER_ENTRY_MAX).collect();
+                machine.apply_unlogged(at, |change| {
+                    change.prefetch_runs(due.iter().filter_map(|waiter| match waiter {
                         Waiter::Run(run) => Some(*run),
-                        Waiter::Instant(_) => None,
+                        Waiter::Occurrence(_) => None,
                     }))?;
                     due.iter().try_for_each(|waiter| match waiter {
-                        Waiter::Run(run) => give_up(change, *run),
-                        Waiter::Instant(job) => rest(change, *job),
+                        Waiter::Run(run) => finish_missed_run(change, *run),
+                        Waiter::Occurrence(job) => skip_missed_occurrences(change, *job),
                     })
                 })?;
                 match (due.is_empty(), machine.tables.indexes().ready_groups().next()) {
-                    (false, _) => Part::Due,
+                    (false, _) => Phase::Due,
                     // Finishing a run may have started a newer revision of its job.
-                    (true, Some(_)) => Part::Ready,
-                    (true, None) => Part::Planned(JobId::default()),
+                    (true, Some(_)) => Phase::Ready,
+                    (true, None) => Phase::Planned(JobId::default()),
                 }
             }
-            Part::Planned(after) => {
+            Phase::Planned(after) => {
                 let jobs = machine.tables.indexes().needs_plan().filter(|job| *job > after);
-                let jobs: Vec<JobId> = jobs.take(RIPEN_MAX).collect();
-                machine.act(at, |change| jobs.iter().try_for_each(|job| rest(change, *job)))?;
-                jobs.last().map_or(Part::Done, |last| Part::Planned(*last))
+                let jobs: Vec<JobId> = jobs.take(DUE_PER_ENTRY_MAX).collect();
+                machine.apply_unlogged(at, |change| {
+                    jobs.iter().try_for_each(|job| skip_missed_occurrences(change, *job))
+                })?;
+                jobs.last().map_or(Phase::Done, |last| Phase::Planned(*last))
             }
-            Part::Done => Part::Done,
+            Phase::Done => Phase::Done,
         };
-        Ok(!matches!(self.next, Part::Done))
+        Ok(!matches!(self.next, Phase::Done))
     }
 }
 
 /// Returns the sessions of the TaskTrackers that were online in the old cluster.
-fn online(machine: &Machine) -> Result<Vec<SessionId>, BaseError> {
+fn online(machine: &StateMachine) -> Result<Vec<SessionId>, BaseError> {
     let mut online = Vec::new();
-    for (session, (group, who)) in machine.tables.indexes().sessions() {
-        let key = Key::Tracker(group.clone(), who.clone());
+    for (session, (group, identity)) in machine.tables.indexes().sessions() {
+        let key = Key::Tracker(group.clone(), identity.clone());
         if let Some(Row::Tracker(row)) = machine.tables.get(&key)?
             && row.is_online()
         {
@@ -207,44 +209,44 @@ fn online(machine: &Machine) -> Result<Vec<SessionId>, BaseError> {
 }
 
 /// Marks these sessions offline. Their executions are reclaimed as if the TaskTrackers had gone silent.
-fn part_with(machine: &mut Machine, at: Timestamp, gone: Vec<SessionId>) -> Result<(), BaseError> {
+fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId>) -> Result<(), BaseError> {
     let offline =
         |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
-    let entry = LogEntry { at, commands: gone.into_iter().map(offline).collect() };
+    let entry = LogEntry { at, commands: sessions.into_iter().map(offline).collect() };
     machine.apply(machine.applied_index() + 1, &entry).map(drop)
 }
 
 /// Finishes a missed run. The error texts are stored in the run's row, so they must not change.
-fn give_up(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
-    let Some(live) = change.live(run)? else { return Ok(()) };
-    let (fate, why) = if live.executions == 0 {
-        let skipped = Fate::Skipped { reason: SkipReason::Suspended, last: live.due, count: 1 };
+fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let Some(active) = change.active_run(run)? else { return Ok(()) };
+    let (final_state, error) = if active.executions == 0 {
+        let skipped = FinalState::Skipped { reason: SkipReason::Suspended, last: active.due, count: 1 };
         (skipped, "it was due before its cluster was restored from a snapshot")
     } else {
-        (Fate::Dead, "it was under way when the snapshot was made from which its cluster was restored")
+        (FinalState::Dead, "it was under way when the snapshot was made from which its cluster was restored")
     };
-    end::run(change, run, LiveRun::clone(&live), End::without_result(fate, why))
+    end::end_run(change, run, ActiveRun::clone(&active), RunEnd::without_result(final_state, error))
 }
 
 /// Makes a periodic job continue from now, as if it had been suspended since the snapshot. The occurrences up
 /// to now become one skipped range, which is counted here for a repeat job and by the leader's next plan for
 /// a cron job.
-fn rest(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+fn skip_missed_occurrences(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
     let now = change.now();
-    if row.suspended || row.next_instant().is_some_and(|next| next > now) {
+    if row.suspended || row.next_scheduled_time().is_some_and(|next| next > now) {
         return Ok(());
     }
     let mut row = PeriodicRow::clone(&row);
-    match &mut row.rhythm {
-        Rhythm::Planned { ahead, ended, stalled } => {
+    match &mut row.recurrence {
+        Recurrence::Planned { ahead, ended, stalled } => {
             *ended &= ahead.is_empty();
             ahead.clear();
             *stalled = false;
             row.resumed = Some(now).filter(|_| !*ended);
         }
-        Rhythm::Grid { .. } => instant::skip_suspended(change, id, &job.spec, &mut row)?,
-        Rhythm::Stopped { .. } => {}
+        Recurrence::Grid { .. } => instant::skip_suspended(change, id, &job.spec, &mut row)?,
+        Recurrence::Stopped { .. } => {}
     }
-    end::settle_or_end(change, id, row)
+    end::store_or_end_recurrence(change, id, row)
 }

@@ -8,11 +8,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::alarm::{AlarmRow, SilenceRow};
-use super::audit::{AuditRow, AuditSpan};
+use super::audit::{AuditRange, AuditRow};
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
-use super::extension::{LedgerExtension, LiveExtension, MetaExtension};
+use super::extension::{ActiveRunExtension, HistoryExtension, MetaExtension};
 use super::limits::{AddedLimits, Limits};
-use super::reply::{ActAnswer, CancelAnswer, Refusal, SubmitAnswer, UpdateAnswer};
+use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, UpdateReply};
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
 use super::token::TokenRow;
 use crate::domain::{
@@ -27,19 +27,19 @@ use crate::domain::{
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Row {
     Job(Arc<JobRow>),
-    Body(BodyRow),
+    OldSpec(OldSpecRow),
     /// The job that holds, or last held, a task key.
     TaskKey(JobId),
-    Live(Arc<LiveRun>),
+    Active(Arc<ActiveRun>),
     Periodic(Arc<PeriodicRow>),
-    Ledger(Arc<LedgerRow>),
+    History(Arc<HistoryRow>),
     /// The runs that one command finished in a node group. An empty list stands for only the run in the key.
     Finished(Vec<RunId>),
     JobLog(Box<JobLogRow>),
     Tracker(Arc<TrackerRow>),
     Group(Box<GroupRow>),
     Client(ClientRow),
-    Answer(Box<AnswerRow>),
+    SessionReply(Box<SessionReplyRow>),
     Request(Box<RequestRow>),
     RequestAge,
     /// The node group of a deleted or purged job, kept while any of the job's rows remain.
@@ -57,7 +57,7 @@ pub enum Row {
     Meta(Box<MetaRow>),
     /// Opaque Raft metadata. It is stored here so that it is flushed together with the rows that it
     /// describes.
-    Mark(Bytes),
+    RaftMeta(Bytes),
     Feedback(Arc<FeedbackRow>),
     FeedbackGroup(Box<FeedbackGroupRow>),
     // The digest includes the variant's index, so new variants must be added at the end.
@@ -81,7 +81,7 @@ pub struct JobRow {
     pub suspended: Option<Timestamp>,
     /// The job's own entry in the index of finished runs. It is set if the job ended without a run through
     /// which retention would find it.
-    pub end_marked: Option<(NodeGroup, Timestamp)>,
+    pub end_marker: Option<(NodeGroup, Timestamp)>,
     /// The revision that set the schedule and misfire policy. Updating other fields does not affect the job's
     /// plan.
     pub schedule_revision: u32,
@@ -100,15 +100,15 @@ pub(super) type JobFields = (
     Option<(NodeGroup, Timestamp)>,
     u32,
     Timestamp,
-    (TaskId, NodeGroup, Unread, Unread, Vec<(Unread, Unread)>, i32, Schedule),
+    (TaskId, NodeGroup, SkippedString, SkippedString, Vec<(SkippedString, SkippedString)>, i32, Schedule),
 );
 
 /// A stored string that is skipped during decoding.
-pub(super) struct Unread;
+pub(super) struct SkippedString;
 
-impl<'de> Deserialize<'de> for Unread {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Unread, D::Error> {
-        <&[u8]>::deserialize(deserializer).map(|_| Unread)
+impl<'de> Deserialize<'de> for SkippedString {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<SkippedString, D::Error> {
+        <&[u8]>::deserialize(deserializer).map(|_| SkippedString)
     }
 }
 
@@ -136,7 +136,7 @@ impl JobRow {
 
 /// The specification of an older revision that executing runs still use.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct BodyRow {
+pub struct OldSpecRow {
     /// The number of runs that use this revision. The last of them deletes the row.
     pub users: u32,
     pub spec: Arc<JobSpec>,
@@ -144,7 +144,7 @@ pub struct BodyRow {
 
 /// A run that has not finished.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LiveRun {
+pub struct ActiveRun {
     pub node_group: NodeGroup,
     pub kind: Kind,
     pub priority: i32,
@@ -161,16 +161,16 @@ pub struct LiveRun {
     /// Whether the run is counted in the job's [`PeriodicRow`].
     pub periodic: bool,
     /// Whether an operator requested the run, in which case it is not a scheduled occurrence.
-    pub by_hand: bool,
+    pub manual: bool,
     /// Whether the job was replaced while the run was executing. The run then gets no further attempt.
     pub superseded: bool,
     /// The JobClient group that receives feedback when the run finishes.
     pub feedback_to: Option<NodeGroup>,
-    pub state: LiveState,
+    pub state: ActiveState,
     pub retries: u32,
     pub reclaims: u32,
     /// Set by Cancel and Terminate. The run then gets no further attempt.
-    pub stop: Option<Stop>,
+    pub stop: Option<StopReason>,
     /// Whether the run was requested manually while its job was suspended. The suspension then does not apply
     /// to it.
     pub despite_suspend: bool,
@@ -185,18 +185,18 @@ pub struct LiveRun {
     /// The position of the job log line that counts the current execution's dropped lines, and that count.
     pub log_dropped: Option<(Position, u64)>,
     #[serde(skip)]
-    pub extension: LiveExtension,
+    pub extension: ActiveRunExtension,
 }
 
-impl LiveRun {
+impl ActiveRun {
     /// Returns the start deadline, or `None` if the run has none or has already started once.
     pub fn may_start_by(&self) -> Option<Timestamp> {
         self.start_by.filter(|_| self.executions == 0)
     }
 
     /// Whether the run is a scheduled occurrence of a periodic job and has not started.
-    pub fn is_fresh_instant(&self) -> bool {
-        self.periodic && !self.by_hand && self.executions == 0
+    pub fn is_unstarted_occurrence(&self) -> bool {
+        self.periodic && !self.manual && self.executions == 0
     }
 
     pub fn is_too_late(&self, now: Timestamp) -> bool {
@@ -205,7 +205,7 @@ impl LiveRun {
 }
 
 /// The leading fields of a stored [`ActiveRun`], up to and including its state.
-pub(super) type LiveHead = (
+pub(super) type ActiveRunHead = (
     NodeGroup,
     Kind,
     i32,
@@ -218,11 +218,11 @@ pub(super) type LiveHead = (
     bool,
     bool,
     Option<NodeGroup>,
-    LiveState,
+    ActiveState,
 );
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum LiveState {
+pub enum ActiveState {
     /// Not yet due, or waiting for a retry.
     Waiting {
         until: Timestamp,
@@ -246,7 +246,7 @@ pub enum LiveState {
 
 /// Why a run gets no further attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Stop {
+pub enum StopReason {
     Cancel,
     Terminate,
 }
@@ -279,14 +279,14 @@ pub struct PeriodicRow {
     pub node_group: NodeGroup,
     /// The revision that set the schedule.
     pub revision: u32,
-    pub rhythm: Rhythm,
+    pub recurrence: Recurrence,
     /// The last scheduled time that has a run or a final state. Initially it is the time from which planning
     /// starts.
     pub settled: Timestamp,
     /// The number of the next run or skipped range.
     pub next_number: u64,
     /// The number of active runs.
-    pub live: u32,
+    pub active_runs: u32,
     /// The run number and reason of the last history row, if that row is a skipped range. The next skip
     /// extends the range.
     pub last_skip: Option<(u64, SkipReason)>,
@@ -298,7 +298,7 @@ pub struct PeriodicRow {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Rhythm {
+pub enum Recurrence {
     /// A cron schedule, for which the leader plans ahead.
     ///
     /// `stalled` means that the next occurrences are late and that the misfire policy cannot decide about
@@ -314,16 +314,16 @@ pub enum Rhythm {
 
 /// An entry of the run history: a finished run, or a range of skipped occurrences.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LedgerRow {
+pub struct HistoryRow {
     pub revision: u32,
     /// The revision whose schedule produced this run.
     pub schedule_revision: u32,
     /// Whether an operator requested the run, in which case it is not a scheduled occurrence.
-    pub by_hand: bool,
+    pub manual: bool,
     /// The scheduled time. For a skipped range, it is the first one.
     pub due: Timestamp,
     pub ended: Timestamp,
-    pub fate: Fate,
+    pub final_state: FinalState,
     pub retries: u32,
     pub reclaims: u32,
     pub executions: u32,
@@ -333,12 +333,12 @@ pub struct LedgerRow {
     /// Why the run did not succeed.
     pub error: String,
     #[serde(skip)]
-    pub extension: LedgerExtension,
+    pub extension: HistoryExtension,
 }
 
 /// The final state of a run. Each occurrence gets exactly one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Fate {
+pub enum FinalState {
     Succeeded,
     /// The runner reported a failure, or an operator terminated the run. It is not retried.
     Failed,
@@ -356,7 +356,7 @@ pub enum Fate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SkipReason {
     /// Another run of the job was active, and the job relies on its previous cycle.
-    PreviousStillLive,
+    PreviousStillActive,
     /// The occurrence became due too late, and the misfire policy dropped it.
     Misfired,
     /// The run could not start before its start deadline.
@@ -364,7 +364,7 @@ pub enum SkipReason {
     /// The job got a newer revision before the run started.
     Superseded,
     /// The job had too many active runs.
-    TooManyLive,
+    TooManyActive,
     /// The job was suspended.
     Suspended,
 }
@@ -376,7 +376,7 @@ pub struct JobLogRow {
     pub at: Timestamp,
     /// None when the line is about the job or about a run as a whole.
     pub execution: Option<ExecutionId>,
-    pub what: JobLogKind,
+    pub kind: JobLogKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -394,15 +394,15 @@ pub enum JobLogKind {
         action: Action,
     },
     /// A user performed an operation on the job or on one of its runs.
-    Act {
-        act: JobAct,
-        why: Why,
+    Operation {
+        operation: LoggedOperation,
+        requester: Requester,
     },
 }
 
 /// A manual operation on a job, as recorded in the job log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum JobAct {
+pub enum LoggedOperation {
     /// The job now has this revision.
     Updated(u32),
     Cancelled,
@@ -420,20 +420,20 @@ pub enum JobAct {
 
 /// The client that requested an operation, and its reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Why {
+pub struct Requester {
     /// The client session, if the request used one.
     pub by: Option<ClientId>,
     /// The caller's reason; may be empty.
     pub reason: String,
 }
 
-impl Why {
-    pub fn of(request: &RequestKey, reason: &str) -> Why {
+impl Requester {
+    pub fn of(request: &RequestKey, reason: &str) -> Requester {
         let by = match request {
             RequestKey::Session { client, .. } => Some(*client),
             RequestKey::None | RequestKey::Id { .. } => None,
         };
-        Why { by, reason: reason.to_owned() }
+        Requester { by, reason: reason.to_owned() }
     }
 }
 
@@ -441,7 +441,7 @@ impl Why {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TrackerRow {
     pub session: SessionId,
-    pub start: u64,
+    pub incarnation: u64,
     pub state: TrackerState,
     /// When the TaskTracker entered this state.
     pub since: Timestamp,
@@ -533,7 +533,7 @@ pub struct GroupRow {
     /// in transit.
     pub log_lines_dropped: u64,
     /// The number of finished runs that are currently retained.
-    pub kept: u64,
+    pub retained: u64,
 }
 
 /// The feedback for one finished run, stored until a JobClient of the group acknowledges it. The run id
@@ -549,7 +549,7 @@ pub struct FeedbackRow {
     pub revision: u32,
     pub due: Timestamp,
     pub ended: Timestamp,
-    pub fate: Fate,
+    pub final_state: FinalState,
     pub executions: u32,
     /// The last execution, if there was one.
     pub execution: Option<ExecutionId>,
@@ -576,12 +576,12 @@ pub enum FeedbackState {
 /// other fields except `failed`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FeedbackGroupRow {
-    pub made: u64,
+    pub created: u64,
     /// Currently waiting for delivery.
     pub pending: u64,
     /// Currently dead letters.
     pub dead: u64,
-    pub heard: u64,
+    pub acknowledged: u64,
     /// Dropped because a list was full.
     pub dropped: u64,
     /// Dropped because no JobClient acknowledged it in time.
@@ -596,40 +596,40 @@ pub struct FeedbackGroupRow {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ClientRow {
     /// The highest sequence number seen.
-    pub high: u64,
+    pub highest_sequence: u64,
     /// Rounded down to the minute, so that it rarely changes.
     pub last_used: Timestamp,
 }
 
 /// The original reply to a request, stored so that retries get the same reply.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Answer {
-    Submitted(Vec<SubmitAnswer>),
-    Cancelled(CancelAnswer),
+pub enum StoredReply {
+    Submitted(Vec<SubmitReply>),
+    Cancelled(CancelReply),
     Terminating(ExecutionId),
     Retried(RunId),
-    Refused(Refusal),
-    Acted(ActAnswer),
-    Updated(UpdateAnswer),
+    Rejected(Rejection),
+    Operation(OperationReply),
+    Updated(UpdateReply),
     /// This variant and the following ones exist from feature level 2 on.
     Done,
-    Switched(bool),
+    Changed(bool),
     FeedbackMoved(u32),
 }
 
 /// A stored reply, keyed by client session and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct AnswerRow {
-    pub asks: Fingerprint,
-    pub answer: Answer,
+pub struct SessionReplyRow {
+    pub fingerprint: Fingerprint,
+    pub reply: StoredReply,
 }
 
 /// A stored reply, keyed by request id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestRow {
     pub at: Timestamp,
-    pub asks: Fingerprint,
-    pub answer: Answer,
+    pub fingerprint: Fingerprint,
+    pub reply: StoredReply,
 }
 
 /// The global state of the state machine.
@@ -657,7 +657,7 @@ pub struct MetaRow {
     pub stats_rows: u64,
     /// The range of retained audit records. It exists from feature level 4 on; see [`MetaRow::added`].
     #[serde(skip)]
-    pub audit: AuditSpan,
+    pub audit: AuditRange,
     #[serde(skip)]
     pub extension: MetaExtension,
 }
@@ -675,25 +675,25 @@ impl Default for MetaRow {
             node_events: 0,
             job_log_bytes: 0,
             stats_rows: 0,
-            audit: AuditSpan::default(),
+            audit: AuditRange::default(),
             extension: MetaExtension::default(),
         }
     }
 }
 
 /// The fields that feature level 4 added. They are stored separately from the other fields.
-pub(super) type AddedToMeta = (AddedLimits, AuditSpan);
+pub(super) type AddedToMeta = (AddedLimits, AuditRange);
 
 impl MetaRow {
     /// Returns the fields added by feature level 4, or `None` while they are unused, so that the stored bytes
     /// stay unchanged.
     pub(super) fn added(&self) -> Option<AddedToMeta> {
-        let is_used = self.limits.added().is_some() || self.audit != AuditSpan::default();
+        let is_used = self.limits.added().is_some() || self.audit != AuditRange::default();
         is_used.then(|| (self.limits.added().unwrap_or_default(), self.audit))
     }
 
-    pub(super) fn with(self, (limits, audit): AddedToMeta) -> MetaRow {
-        MetaRow { limits: self.limits.with(limits), audit, ..self }
+    pub(super) fn with_added(self, (limits, audit): AddedToMeta) -> MetaRow {
+        MetaRow { limits: self.limits.with_added(limits), audit, ..self }
     }
 }
 
@@ -705,7 +705,7 @@ impl Hash for MetaRow {
         (id_base, applied, now, digest).hash(state);
         (limits, feature_level, clients_swept).hash(state);
         (self.node_events, self.job_log_bytes, self.stats_rows).hash(state);
-        if self.audit != AuditSpan::default() {
+        if self.audit != AuditRange::default() {
             self.audit.hash(state);
         }
         self.extension.hash(state);
@@ -714,7 +714,7 @@ impl Hash for MetaRow {
 
 impl GroupRow {
     /// Combines each counter with the same counter of `other`. `retained` is a gauge and keeps its value.
-    fn with(self, other: &GroupRow, join: impl Fn(u64, u64) -> u64) -> GroupRow {
+    fn combine(self, other: &GroupRow, join: impl Fn(u64, u64) -> u64) -> GroupRow {
         GroupRow {
             submitted: join(self.submitted, other.submitted),
             dispatched: join(self.dispatched, other.dispatched),
@@ -731,22 +731,22 @@ impl GroupRow {
             exe_later: join(self.exe_later, other.exe_later),
             exe_exception: join(self.exe_exception, other.exe_exception),
             log_lines_dropped: join(self.log_lines_dropped, other.log_lines_dropped),
-            kept: self.kept,
+            retained: self.retained,
         }
     }
 
     /// Returns the increase of each counter since `earlier`.
     pub fn since(self, earlier: &GroupRow) -> GroupRow {
-        self.with(earlier, u64::saturating_sub)
+        self.combine(earlier, u64::saturating_sub)
     }
 
     /// Adds two sets of counter increases.
     pub fn plus(self, other: &GroupRow) -> GroupRow {
-        self.with(other, u64::saturating_add)
+        self.combine(other, u64::saturating_add)
     }
 
     /// Counts an execution by the action that its runner reported.
-    pub(crate) fn executed(&mut self, action: Action) {
+    pub(crate) fn count_execution(&mut self, action: Action) {
         match action {
             Action::ExecuteSuccess => self.exe_success += 1,
             Action::ExecuteFailed => self.exe_failed += 1,
@@ -756,7 +756,7 @@ impl GroupRow {
     }
 }
 
-impl LiveRun {
+impl ActiveRun {
     /// Resets the log counters, so that the next execution starts with an empty log.
     pub(super) fn reset_log(&mut self) {
         (self.log_lines, self.log_bytes, self.log_dropped) = (0, 0, None);
@@ -775,12 +775,12 @@ impl TrackerRow {
     }
 }
 
-impl LiveRun {
+impl ActiveRun {
     /// The current execution with its session.
     pub fn execution(&self) -> Option<(ExecutionId, SessionId)> {
         match &self.state {
-            LiveState::Executing { execution, session, .. } => Some((*execution, *session)),
-            LiveState::Waiting { .. } | LiveState::Ready { .. } | LiveState::Suspended { .. } => None,
+            ActiveState::Executing { execution, session, .. } => Some((*execution, *session)),
+            ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => None,
         }
     }
 }

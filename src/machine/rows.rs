@@ -10,45 +10,56 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::base::{Base, BaseError};
-use super::catalogue::Signs;
-use super::cleared::Cleared;
-use super::command::Stretch;
+use super::base::{BaseError, BaseStore};
+use super::catalogue::IndexSegment;
+use super::cleared::DeletedRanges;
+use super::command::JobIdRange;
 use super::key::Key;
-use super::layer::Layer;
+use super::layer::WriteBuffer;
 use super::row::{MetaRow, Row};
-use super::scan::{Newest, Scan};
+use super::scan::{Scan, ScannedRow};
 use super::tables::decode;
-use super::task_ends::TaskEnds;
+use super::task_ends::TaskKeyBounds;
 use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 
 /// All rows, either current or as of one point in time.
 #[derive(Debug)]
 pub struct Rows<'a> {
-    pub(super) base: Arc<dyn Base + 'a>,
-    pub(super) active: Layer,
+    pub(super) base: Arc<dyn BaseStore + 'a>,
+    pub(super) active: WriteBuffer,
     /// Oldest first.
-    pub(super) sealed: VecDeque<Arc<Layer>>,
-    pub(super) task_ends: TaskEnds,
+    pub(super) sealed: VecDeque<Arc<WriteBuffer>>,
+    pub(super) task_key_bounds: TaskKeyBounds,
     pub(super) meta: MetaRow,
     /// The secondary index of the jobs on disk, once it has been fully built.
-    pub(super) signs: Option<Arc<Signs>>,
+    pub(super) index_segments: Option<Arc<IndexSegment>>,
 }
 
 impl Rows<'static> {
-    pub(super) fn on(base: Arc<dyn Base>) -> Rows<'static> {
-        let (active, sealed) = (Layer::default(), VecDeque::new());
-        let (task_ends, meta) = (TaskEnds::default(), MetaRow::default());
-        Rows { base, active, sealed, task_ends, meta, signs: None }
+    pub(super) fn new(base: Arc<dyn BaseStore>) -> Rows<'static> {
+        let (active, sealed) = (WriteBuffer::default(), VecDeque::new());
+        let (task_key_bounds, meta) = (TaskKeyBounds::default(), MetaRow::default());
+        Rows { base, active, sealed, task_key_bounds, meta, index_segments: None }
     }
 }
 
 impl Rows<'_> {
     /// Returns a point-in-time snapshot. `base` must be a snapshot of the disk at the same moment. The active
     /// write buffer is copied, so it should be small.
-    pub(super) fn frozen<'a>(&self, base: Arc<dyn Base + 'a>, signs: Option<Arc<Signs>>) -> Rows<'a> {
-        let (active, sealed) = (self.active.changes(), self.sealed.clone());
-        Rows { base, active, sealed, task_ends: TaskEnds::default(), meta: self.meta, signs }
+    pub(super) fn snapshot<'a>(
+        &self,
+        base: Arc<dyn BaseStore + 'a>,
+        index_segments: Option<Arc<IndexSegment>>,
+    ) -> Rows<'a> {
+        let (active, sealed) = (self.active.clone_changes(), self.sealed.clone());
+        Rows {
+            base,
+            active,
+            sealed,
+            task_key_bounds: TaskKeyBounds::default(),
+            meta: self.meta,
+            index_segments,
+        }
     }
 
     pub fn meta(&self) -> &MetaRow {
@@ -56,20 +67,20 @@ impl Rows<'_> {
     }
 
     pub fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
-        match self.in_layers(key) {
+        match self.in_buffers(key) {
             Some(row) => Ok(row.cloned()),
             None => self.on_disk(key),
         }
     }
 
     /// Returns `None` if no write buffer has an entry for the key, and `Some(None)` if the row is deleted.
-    pub(super) fn in_layers(&self, key: &Key) -> Option<Option<&Row>> {
-        self.newest_first().find_map(|layer| layer.get(key))
+    pub(super) fn in_buffers(&self, key: &Key) -> Option<Option<&Row>> {
+        self.newest_first().find_map(|buffer| buffer.get(key))
     }
 
     pub(super) fn on_disk(&self, key: &Key) -> Result<Option<Row>, BaseError> {
         if let Key::TaskKey(group, task) = key
-            && self.task_ends.is_beyond(self.base.as_ref(), group, task)?
+            && self.task_key_bounds.is_beyond(self.base.as_ref(), group, task)?
         {
             return Ok(None);
         }
@@ -77,11 +88,11 @@ impl Rows<'_> {
     }
 
     /// Reads from disk, in one batch, the keys for which no write buffer has an entry.
-    pub(super) fn on_disk_together(
+    pub(super) fn on_disk_many(
         &self,
         keys: impl Iterator<Item = Key>,
     ) -> Result<Vec<(Key, Option<Row>)>, BaseError> {
-        let keys: Vec<Key> = keys.filter(|key| self.in_layers(key).is_none()).collect();
+        let keys: Vec<Key> = keys.filter(|key| self.in_buffers(key).is_none()).collect();
         let stored = self.base.get_many(keys.iter().map(Key::to_bytes).collect())?;
         let rows = keys.into_iter().zip(stored);
         rows.map(|(key, bytes)| {
@@ -92,18 +103,18 @@ impl Rows<'_> {
     }
 
     /// Returns the rows in the order of `keys`. The rows on disk are read in one batch.
-    pub(super) fn get_together(&self, keys: &[Key]) -> Result<Vec<Option<Row>>, BaseError> {
+    pub(super) fn get_many(&self, keys: &[Key]) -> Result<Vec<Option<Row>>, BaseError> {
         let mut rows = vec![None; keys.len()];
         let mut stored = Vec::new();
-        for (place, key) in keys.iter().enumerate() {
-            match self.in_layers(key) {
-                Some(row) => rows[place] = row.cloned(),
-                None => stored.push(place),
+        for (position, key) in keys.iter().enumerate() {
+            match self.in_buffers(key) {
+                Some(row) => rows[position] = row.cloned(),
+                None => stored.push(position),
             }
         }
-        let found = self.base.get_many(stored.iter().map(|place| keys[*place].to_bytes()).collect())?;
-        for (place, bytes) in stored.into_iter().zip(found) {
-            rows[place] = bytes.map(|bytes| decode(&keys[place], Bytes::from(bytes))).transpose()?;
+        let found = self.base.get_many(stored.iter().map(|position| keys[*position].to_bytes()).collect())?;
+        for (position, bytes) in stored.into_iter().zip(found) {
+            rows[position] = bytes.map(|bytes| decode(&keys[position], Bytes::from(bytes))).transpose()?;
         }
         Ok(rows)
     }
@@ -115,28 +126,28 @@ impl Rows<'_> {
         from: Bound<&Key>,
         to: &Key,
     ) -> impl Iterator<Item = Result<(Key, Row), BaseError>> + use<'a> {
-        self.newest(from, to).map(whole)
+        self.scan_undecoded(from, to).map(decode_scanned)
     }
 
     /// Like [`Rows::scan`], but without decoding the rows.
-    pub(super) fn newest<'a>(&'a self, from: Bound<&Key>, to: &Key) -> Scan<'a> {
+    pub(super) fn scan_undecoded<'a>(&'a self, from: Bound<&Key>, to: &Key) -> Scan<'a> {
         Scan::forward(self.newest_first(), self.base.as_ref(), from, to)
     }
 
     /// Returns the parts of a range that no range deletion covers. Their rows are the same as on disk, except
     /// for [individually deleted rows](Self::deleted_keys). Returns `None` if a write buffer creates or
     /// changes a row in the range.
-    pub(super) fn left_on_disk(&self, from: &Key, to: &Key) -> Option<Vec<(Key, Key)>> {
-        if self.newest_first().any(|layer| layer.adds_some(from, to)) {
+    pub(super) fn unchanged_disk_ranges(&self, from: &Key, to: &Key) -> Option<Vec<(Key, Key)>> {
+        if self.newest_first().any(|buffer| buffer.has_upserts_in(from, to)) {
             return None;
         }
-        let mut cleared = Cleared::default();
-        for layer in self.newest_first() {
-            let ranges = layer.ranges().touching(from, to);
-            ranges.for_each(|(start, end)| cleared.add(start.clone(), end.clone()));
+        let mut deleted = DeletedRanges::default();
+        for buffer in self.newest_first() {
+            let ranges = buffer.deleted_range_set().overlapping(from, to);
+            ranges.for_each(|(start, end)| deleted.add(start.clone(), end.clone()));
         }
         let (mut left, mut at) = (Vec::new(), from.clone());
-        for (start, end) in cleared.into_ranges() {
+        for (start, end) in deleted.into_ranges() {
             if at < start {
                 left.push((at.clone(), start));
             }
@@ -149,32 +160,33 @@ impl Rows<'_> {
     }
 
     /// Whether a write buffer creates or changes a job in the id range, or a job log line about such a job.
-    pub(super) fn adds_to_jobs(&self, Stretch { from, to, .. }: &Stretch) -> bool {
+    pub(super) fn has_job_upserts(&self, JobIdRange { from, to, .. }: &JobIdRange) -> bool {
         let line = |job: &JobId| Key::JobLog(RunId { job: *job, number: 0 }, Position::MIN);
         let ranges = [(Key::Job(*from), Key::Job(*to)), (line(from), line(to))];
-        self.newest_first().any(|layer| ranges.iter().any(|(from, to)| layer.adds_some(from, to)))
+        self.newest_first().any(|buffer| ranges.iter().any(|(from, to)| buffer.has_upserts_in(from, to)))
     }
 
     /// For each range of a node group's task keys, returns whether a write buffer creates or changes a key in
     /// it. The ranges must be sorted.
-    pub(super) fn adds_to_tasks(&self, group: &NodeGroup, ranges: &[(TaskId, TaskId)]) -> Vec<bool> {
+    pub(super) fn task_key_upserts(&self, group: &NodeGroup, ranges: &[(TaskId, TaskId)]) -> Vec<bool> {
         let mut adds = vec![false; ranges.len()];
         let (Some((first, _)), Some((_, end))) = (ranges.first(), ranges.last()) else { return adds };
-        for task in self.newest_first().flat_map(|layer| layer.added_tasks(group, first, end)) {
-            let place = ranges.partition_point(|(_, to)| to <= task);
-            if ranges.get(place).is_some_and(|(from, _)| from <= task) {
-                adds[place] = true;
+        for task in self.newest_first().flat_map(|buffer| buffer.added_tasks(group, first, end)) {
+            let position = ranges.partition_point(|(_, to)| to <= task);
+            if ranges.get(position).is_some_and(|(from, _)| from <= task) {
+                adds[position] = true;
             }
         }
         adds
     }
 
     /// Returns the encoded keys in a range that the write buffers delete individually, in order.
-    pub(super) fn gone(&self, from: &Key, to: &Key) -> Vec<Vec<u8>> {
-        let rows = self.newest_first().flat_map(|layer| layer.range(Bound::Included(from), to));
-        let mut gone: Vec<_> = rows.filter(|(_, row)| row.is_none()).map(|(key, _)| key.to_bytes()).collect();
-        gone.sort_unstable();
-        gone
+    pub(super) fn deleted_keys(&self, from: &Key, to: &Key) -> Vec<Vec<u8>> {
+        let rows = self.newest_first().flat_map(|buffer| buffer.range(Bound::Included(from), to));
+        let mut deleted: Vec<_> =
+            rows.filter(|(_, row)| row.is_none()).map(|(key, _)| key.to_bytes()).collect();
+        deleted.sort_unstable();
+        deleted
     }
 
     /// Iterates over the range `from..to` in reverse key order. The caller must limit how many rows it takes.
@@ -183,17 +195,17 @@ impl Rows<'_> {
         from: &Key,
         to: &Key,
     ) -> impl Iterator<Item = Result<(Key, Row), BaseError>> + use<'a> {
-        Scan::back(self.newest_first(), self.base.as_ref(), from, to).map(whole)
+        Scan::back(self.newest_first(), self.base.as_ref(), from, to).map(decode_scanned)
     }
 
     /// Returns the secondary indexes of each write buffer and of the disk, or `None` while the disk's index
     /// is being built.
-    pub(super) fn signs(&self) -> Option<Vec<&Signs>> {
-        let on_disk = self.signs.as_deref()?;
-        Some(self.newest_first().map(Layer::signs).chain([on_disk]).collect())
+    pub(super) fn index_segments(&self) -> Option<Vec<&IndexSegment>> {
+        let on_disk = self.index_segments.as_deref()?;
+        Some(self.newest_first().map(WriteBuffer::index_segment).chain([on_disk]).collect())
     }
 
-    fn newest_first(&self) -> impl Iterator<Item = &Layer> {
+    fn newest_first(&self) -> impl Iterator<Item = &WriteBuffer> {
         std::iter::once(&self.active).chain(self.sealed.iter().rev().map(Arc::as_ref))
     }
 
@@ -209,7 +221,7 @@ impl Rows<'_> {
     }
 }
 
-fn whole(newest: Result<(Key, Newest<'_>), BaseError>) -> Result<(Key, Row), BaseError> {
+fn decode_scanned(newest: Result<(Key, ScannedRow<'_>), BaseError>) -> Result<(Key, Row), BaseError> {
     let (key, row) = newest?;
     let row = row.read(&key)?;
     Ok((key, row))

@@ -7,10 +7,10 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::base::{Base, BaseError, RawRow, after};
-use super::cleared::Cleared;
+use super::base::{BaseError, BaseStore, RawRow, successor_key};
+use super::cleared::DeletedRanges;
 use super::key::Key;
-use super::layer::Layer;
+use super::layer::WriteBuffer;
 use super::row::Row;
 use super::tables::{decode, read_key};
 
@@ -20,119 +20,125 @@ const SCAN_CHUNK: usize = 256;
 const SCAN_FIRST: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Direction {
     Forward,
     Back,
 }
 
-impl Way {
+impl Direction {
     /// Compares two keys in scan order.
     fn order(self, one: &Key, other: &Key) -> Ordering {
         match self {
-            Way::Forward => one.cmp(other),
-            Way::Back => other.cmp(one),
+            Direction::Forward => one.cmp(other),
+            Direction::Back => other.cmp(one),
         }
     }
 }
 
-type LayerRows<'a> = Box<dyn Iterator<Item = (Key, Option<&'a Row>)> + 'a>;
+type BufferRows<'a> = Box<dyn Iterator<Item = (Key, Option<&'a Row>)> + 'a>;
 
 /// One write buffer's rows in the range, and its range deletions, which hide older rows.
-struct Part<'a> {
-    rows: Peekable<LayerRows<'a>>,
-    cleared: &'a Cleared,
+struct BufferScan<'a> {
+    rows: Peekable<BufferRows<'a>>,
+    deleted_ranges: &'a DeletedRanges,
 }
 
-impl<'a> Part<'a> {
-    fn new(layer: &'a Layer, rows: LayerRows<'a>) -> Part<'a> {
-        Part { rows: rows.peekable(), cleared: layer.ranges() }
+impl<'a> BufferScan<'a> {
+    fn new(buffer: &'a WriteBuffer, rows: BufferRows<'a>) -> BufferScan<'a> {
+        BufferScan { rows: rows.peekable(), deleted_ranges: buffer.deleted_range_set() }
     }
 }
 
 /// A scan that merges the write buffers, newest first, with the disk.
 pub(super) struct Scan<'a> {
-    way: Way,
-    layers: Vec<Part<'a>>,
+    direction: Direction,
+    buffers: Vec<BufferScan<'a>>,
     disk: Peekable<DiskScan<'a>>,
 }
 
 impl<'a> Scan<'a> {
     pub(super) fn forward(
-        layers: impl Iterator<Item = &'a Layer>,
-        base: &'a dyn Base,
+        buffers: impl Iterator<Item = &'a WriteBuffer>,
+        base: &'a dyn BaseStore,
         from: Bound<&Key>,
         to: &Key,
     ) -> Scan<'a> {
-        let part = |layer: &'a Layer| Part::new(layer, Box::new(layer.range(from, to)));
-        Scan::over(layers.map(part).collect(), DiskScan::new(base, Way::Forward, from, to))
+        let buffer_scan = |buffer: &'a WriteBuffer| BufferScan::new(buffer, Box::new(buffer.range(from, to)));
+        Scan::over(buffers.map(buffer_scan).collect(), DiskScan::new(base, Direction::Forward, from, to))
     }
 
     pub(super) fn back(
-        layers: impl Iterator<Item = &'a Layer>,
-        base: &'a dyn Base,
+        buffers: impl Iterator<Item = &'a WriteBuffer>,
+        base: &'a dyn BaseStore,
         from: &Key,
         to: &Key,
     ) -> Scan<'a> {
         // An inverted range would panic.
         let from = from.min(to);
-        let part =
-            |layer: &'a Layer| Part::new(layer, Box::new(layer.range(Bound::Included(from), to).rev()));
-        Scan::over(layers.map(part).collect(), DiskScan::new(base, Way::Back, Bound::Included(from), to))
+        let buffer_scan = |buffer: &'a WriteBuffer| {
+            BufferScan::new(buffer, Box::new(buffer.range(Bound::Included(from), to).rev()))
+        };
+        Scan::over(
+            buffers.map(buffer_scan).collect(),
+            DiskScan::new(base, Direction::Back, Bound::Included(from), to),
+        )
     }
 
-    fn over(layers: Vec<Part<'a>>, mut disk: DiskScan<'a>) -> Scan<'a> {
-        disk.cleared = layers.iter().map(|layer| layer.cleared).filter(|ranges| !ranges.is_empty()).collect();
-        Scan { way: disk.way, layers, disk: disk.peekable() }
+    fn over(buffers: Vec<BufferScan<'a>>, mut disk: DiskScan<'a>) -> Scan<'a> {
+        disk.deleted_ranges =
+            buffers.iter().map(|buffer| buffer.deleted_ranges).filter(|ranges| !ranges.is_empty()).collect();
+        Scan { direction: disk.direction, buffers, disk: disk.peekable() }
     }
 }
 
 /// The newest version of a row, which is still encoded if it is on disk.
-pub(super) enum Newest<'a> {
-    InLayer(&'a Row),
+pub(super) enum ScannedRow<'a> {
+    InBuffer(&'a Row),
     OnDisk(Vec<u8>),
 }
 
-impl Newest<'_> {
+impl ScannedRow<'_> {
     /// Returns the decoded row.
     pub(super) fn read(self, key: &Key) -> Result<Row, BaseError> {
         match self {
-            Newest::InLayer(row) => Ok(row.clone()),
-            Newest::OnDisk(bytes) => decode(key, Bytes::from(bytes)),
+            ScannedRow::InBuffer(row) => Ok(row.clone()),
+            ScannedRow::OnDisk(bytes) => decode(key, Bytes::from(bytes)),
         }
     }
 }
 
 impl<'a> Iterator for Scan<'a> {
-    type Item = Result<(Key, Newest<'a>), BaseError>;
+    type Item = Result<(Key, ScannedRow<'a>), BaseError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let way = self.way;
-            let in_layers = self.layers.iter_mut().filter_map(|layer| layer.rows.peek().map(|(key, _)| key));
-            let in_layers = in_layers.min_by(|one, other| way.order(one, other)).cloned();
-            let (key, is_on_disk) = match (in_layers, self.disk.peek()) {
+            let direction = self.direction;
+            let in_buffers =
+                self.buffers.iter_mut().filter_map(|buffer| buffer.rows.peek().map(|(key, _)| key));
+            let in_buffers = in_buffers.min_by(|one, other| direction.order(one, other)).cloned();
+            let (key, is_on_disk) = match (in_buffers, self.disk.peek()) {
                 (Some(key), None) => (key, false),
-                (Some(key), Some(Ok((other, _)))) if way.order(&key, other).is_le() => {
+                (Some(key), Some(Ok((other, _)))) if direction.order(&key, other).is_le() => {
                     let is_on_disk = key == *other;
                     (key, is_on_disk)
                 }
                 (None | Some(_), _) => {
-                    return self.disk.next().map(|row| row.map(|(key, row)| (key, Newest::OnDisk(row))));
+                    return self.disk.next().map(|row| row.map(|(key, row)| (key, ScannedRow::OnDisk(row))));
                 }
             };
             if is_on_disk {
                 self.disk.next();
             }
             let mut newest = None;
-            for layer in self.layers.iter_mut().rev() {
-                if let Some((_, row)) = layer.rows.next_if(|(other, _)| *other == key) {
+            for buffer in self.buffers.iter_mut().rev() {
+                if let Some((_, row)) = buffer.rows.next_if(|(other, _)| *other == key) {
                     newest = row;
-                } else if newest.is_some() && layer.cleared.has(&key) {
+                } else if newest.is_some() && buffer.deleted_ranges.contains(&key) {
                     newest = None;
                 }
             }
             if let Some(row) = newest {
-                return Some(Ok((key, Newest::InLayer(row))));
+                return Some(Ok((key, ScannedRow::InBuffer(row))));
             }
         }
     }
@@ -140,8 +146,8 @@ impl<'a> Iterator for Scan<'a> {
 
 /// Scans the disk in bounded chunks, so that no storage iterator stays open for long.
 struct DiskScan<'a> {
-    base: &'a dyn Base,
-    way: Way,
+    base: &'a dyn BaseStore,
+    direction: Direction,
     /// The remaining part of the range.
     from: Vec<u8>,
     to: Vec<u8>,
@@ -149,39 +155,39 @@ struct DiskScan<'a> {
     chunk_rows: usize,
     ended: bool,
     /// The range deletions of the write buffers.
-    cleared: Vec<&'a Cleared>,
+    deleted_ranges: Vec<&'a DeletedRanges>,
 }
 
 impl<'a> DiskScan<'a> {
-    fn new(base: &'a dyn Base, way: Way, from: Bound<&Key>, to: &Key) -> DiskScan<'a> {
+    fn new(base: &'a dyn BaseStore, direction: Direction, from: Bound<&Key>, to: &Key) -> DiskScan<'a> {
         let from = match from {
             Bound::Included(key) => key.to_bytes(),
-            Bound::Excluded(key) => after(key.to_bytes()),
+            Bound::Excluded(key) => successor_key(key.to_bytes()),
             Bound::Unbounded => Vec::new(),
         };
         let chunk = Vec::new().into_iter();
         DiskScan {
             base,
-            way,
+            direction,
             from,
             to: to.to_bytes(),
             chunk,
             chunk_rows: SCAN_FIRST,
             ended: false,
-            cleared: Vec::new(),
+            deleted_ranges: Vec::new(),
         }
     }
 
     fn refill(&mut self) -> Result<(), BaseError> {
-        let rows = match self.way {
-            Way::Forward => self.base.scan(&self.from, &self.to, self.chunk_rows)?,
-            Way::Back => self.base.scan_back(&self.from, &self.to, self.chunk_rows)?,
+        let rows = match self.direction {
+            Direction::Forward => self.base.scan(&self.from, &self.to, self.chunk_rows)?,
+            Direction::Back => self.base.scan_back(&self.from, &self.to, self.chunk_rows)?,
         };
         self.ended = rows.len() < self.chunk_rows;
         self.chunk_rows = SCAN_CHUNK;
-        match (rows.last(), self.way) {
-            (Some((last, _)), Way::Forward) => self.from = after(last.clone()),
-            (Some((last, _)), Way::Back) => self.to = last.clone(),
+        match (rows.last(), self.direction) {
+            (Some((last, _)), Direction::Forward) => self.from = successor_key(last.clone()),
+            (Some((last, _)), Direction::Back) => self.to = last.clone(),
             (None, _) => {}
         }
         self.chunk = rows.into_iter();
@@ -202,7 +208,7 @@ impl<'a> DiskScan<'a> {
     }
 
     /// Skips a deleted range, of which the disk may still have thousands of rows.
-    fn pass_over(&mut self, from: &Key, to: &Key) {
+    fn skip_range(&mut self, from: &Key, to: &Key) {
         let (from, to) = (from.to_bytes(), to.to_bytes());
         let hidden = self.chunk.as_slice().iter().take_while(|(key, _)| (&from..&to).contains(&key)).count();
         if hidden < self.chunk.len() {
@@ -210,9 +216,9 @@ impl<'a> DiskScan<'a> {
             return;
         }
         self.chunk = Vec::new().into_iter();
-        match self.way {
-            Way::Forward => self.from = to.max(std::mem::take(&mut self.from)),
-            Way::Back => self.to = from.min(std::mem::take(&mut self.to)),
+        match self.direction {
+            Direction::Forward => self.from = to.max(std::mem::take(&mut self.from)),
+            Direction::Back => self.to = from.min(std::mem::take(&mut self.to)),
         }
         self.ended |= self.from >= self.to;
     }
@@ -227,8 +233,8 @@ impl Iterator for DiskScan<'_> {
                 Ok(stored) => stored,
                 Err(error) => return Some(Err(error)),
             };
-            match self.cleared.iter().find_map(|cleared| cleared.range_of(&key)) {
-                Some((from, to)) => self.pass_over(from, to),
+            match self.deleted_ranges.iter().find_map(|deleted_ranges| deleted_ranges.range_of(&key)) {
+                Some((from, to)) => self.skip_range(from, to),
                 None => return Some(Ok((key, row))),
             }
         }

@@ -18,8 +18,8 @@ pub const MINUTE: Millis = Millis::from_secs(60);
 pub const SAMPLES_MAX: usize = 512;
 /// The number of buckets per power of two. A bucket's upper bound is at most an eighth greater than any value
 /// in it.
-const STEPS: u64 = 8;
-const STEP_BITS: u32 = STEPS.ilog2();
+const BUCKETS_PER_POWER: u64 = 8;
+const STEP_BITS: u32 = BUCKETS_PER_POWER.ilog2();
 /// The bucket of `u64::MAX`.
 const LAST_BUCKET: u16 = 495;
 
@@ -33,8 +33,8 @@ pub fn minute_of(at: Timestamp) -> Timestamp {
 pub struct Histogram(BTreeMap<u16, u64>);
 
 impl Histogram {
-    pub fn add(&mut self, span: Millis) {
-        let count = self.0.entry(bucket(span.get())).or_default();
+    pub fn add(&mut self, duration: Millis) {
+        let count = self.0.entry(bucket(duration.get())).or_default();
         *count = count.saturating_add(1);
     }
 
@@ -62,7 +62,7 @@ impl Histogram {
         for (bucket, count) in &self.0 {
             seen = seen.saturating_add(*count);
             if seen >= rank {
-                return Some(Millis::new(upper(*bucket)));
+                return Some(Millis::new(upper_bound(*bucket)));
             }
         }
         None
@@ -73,17 +73,21 @@ impl Histogram {
 /// each power of two has eight buckets.
 fn bucket(ms: u64) -> u16 {
     let power = u64::from(ms.max(1).ilog2().saturating_sub(STEP_BITS));
-    let bucket = if ms < STEPS { ms } else { (power + 1) * STEPS + (ms >> power) - STEPS };
+    let bucket = if ms < BUCKETS_PER_POWER {
+        ms
+    } else {
+        (power + 1) * BUCKETS_PER_POWER + (ms >> power) - BUCKETS_PER_POWER
+    };
     u16::try_from(bucket).expect("64 powers of two with 8 buckets each fit in a u16")
 }
 
 /// Returns the longest duration in a bucket.
-fn upper(bucket: u16) -> u64 {
+fn upper_bound(bucket: u16) -> u64 {
     let bucket = u64::from(bucket.min(LAST_BUCKET));
-    if bucket < STEPS {
+    if bucket < BUCKETS_PER_POWER {
         return bucket;
     }
-    let (power, step) = (bucket / STEPS - 1, bucket % STEPS + STEPS);
+    let (power, step) = (bucket / BUCKETS_PER_POWER - 1, bucket % BUCKETS_PER_POWER + BUCKETS_PER_POWER);
     let next = (u128::from(step) + 1) << power;
     u64::try_from(next - 1).expect("the last bucket ends at u64::MAX")
 }
@@ -150,16 +154,16 @@ mod tests {
 
     use super::*;
 
-    fn of(spans: &[u64]) -> Histogram {
+    fn of(durations: &[u64]) -> Histogram {
         let mut histogram = Histogram::default();
-        spans.iter().for_each(|span| histogram.add(Millis::new(*span)));
+        durations.iter().for_each(|duration| histogram.add(Millis::new(*duration)));
         histogram
     }
 
     proptest! {
         #[test]
-        fn a_span_lies_below_its_bound_by_an_eighth_at_most(ms in prop_oneof![any::<u64>(), 0..5000_u64]) {
-            let bound = upper(bucket(ms));
+        fn bucket_bound_exceeds_a_duration_by_at_most_an_eighth(ms in prop_oneof![any::<u64>(), 0..5000_u64]) {
+            let bound = upper_bound(bucket(ms));
             prop_assert!(ms <= bound && bound - ms <= ms / 8, "{ms} in {} up to {bound}", bucket(ms));
             if let Some(next) = bound.checked_add(1) {
                 prop_assert_eq!(bucket(next), bucket(ms) + 1);
@@ -167,7 +171,7 @@ mod tests {
         }
 
         #[test]
-        fn quantiles_of_a_merge_are_those_of_all(
+        fn merged_histogram_has_the_quantiles_of_all_durations(
             a in proptest::collection::vec(0..100_000_u64, 1..40),
             b in proptest::collection::vec(0..100_000_u64, 0..40),
             percent in 0..=100_u64,
@@ -178,21 +182,21 @@ mod tests {
             prop_assert_eq!(&merged, &of(&all));
             all.sort();
             let rank = (all.len() * percent as usize).div_ceil(100).max(1);
-            prop_assert_eq!(merged.quantile(percent), Some(Millis::new(upper(bucket(all[rank - 1])))));
+            prop_assert_eq!(merged.quantile(percent), Some(Millis::new(upper_bound(bucket(all[rank - 1])))));
         }
     }
 
     #[test]
-    fn the_buckets_end_with_the_last_number() {
+    fn last_bucket_ends_at_u64_max() {
         assert_eq!(
-            (bucket(u64::MAX), upper(LAST_BUCKET), upper(u16::MAX)),
+            (bucket(u64::MAX), upper_bound(LAST_BUCKET), upper_bound(u16::MAX)),
             (LAST_BUCKET, u64::MAX, u64::MAX)
         );
         assert_eq!([0, 1, 7, 8, 9, 15, 16, 17, 18].map(bucket), [0, 1, 7, 8, 9, 15, 16, 16, 17]);
     }
 
     #[test]
-    fn quantiles_of_few_spans() {
+    fn quantiles_of_small_histograms() {
         assert_eq!(of(&[]).quantile(50), None);
         let hundred: Vec<u64> = (1..=100).collect();
         let quantiles = [0, 50, 90, 99, 100].map(|percent| of(&hundred).quantile(percent).map(Millis::get));
@@ -200,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minute_begins_at_its_beginning() {
+    fn minute_of_rounds_down() {
         assert_eq!(minute_of(Timestamp::from_millis(119_999)), Timestamp::from_millis(60_000));
         assert_eq!(minute_of(Timestamp::from_millis(60_000)), Timestamp::from_millis(60_000));
     }

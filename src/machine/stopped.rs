@@ -2,7 +2,7 @@
 
 use super::base::BaseError;
 use super::key::Key;
-use super::row::{JobAct, JobLogKind, Row, Stop};
+use super::row::{JobLogKind, LoggedOperation, Row, StopReason};
 use super::tables::Tables;
 use crate::domain::{ExecutionId, Position, RunId};
 
@@ -14,26 +14,27 @@ impl Tables {
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn why_stopped(&self, run: RunId, execution: ExecutionId) -> Result<String, BaseError> {
-        let live = self.live_run(run)?;
-        let live = live.filter(|live| live.execution().is_some_and(|(current, _)| current == execution));
-        let (about, act, otherwise) = match live.and_then(|live| live.stop) {
-            Some(Stop::Terminate) => (run, JobAct::Terminated(execution), "by an operator"),
-            Some(Stop::Cancel) => (RunId::of_whole(run.job), JobAct::Cancelled, "cancelled"),
+    pub fn stop_reason(&self, run: RunId, execution: ExecutionId) -> Result<String, BaseError> {
+        let active = self.active_run(run)?;
+        let active =
+            active.filter(|active| active.execution().is_some_and(|(current, _)| current == execution));
+        let (about, operation, otherwise) = match active.and_then(|active| active.stop) {
+            Some(StopReason::Terminate) => (run, LoggedOperation::Terminated(execution), "by an operator"),
+            Some(StopReason::Cancel) => (RunId::of_whole(run.job), LoggedOperation::Cancelled, "cancelled"),
             None => return Ok("reclaimed".to_owned()),
         };
-        let reason = self.last_reason(about, act)?.filter(|reason| !reason.is_empty());
+        let reason = self.last_reason(about, operation)?.filter(|reason| !reason.is_empty());
         Ok(reason.unwrap_or_else(|| otherwise.to_owned()))
     }
 
-    fn last_reason(&self, about: RunId, act: JobAct) -> Result<Option<String>, BaseError> {
+    fn last_reason(&self, about: RunId, operation: LoggedOperation) -> Result<Option<String>, BaseError> {
         let (from, to) = (Key::JobLog(about, Position::MIN), Key::JobLog(about, Position::MAX));
         for row in self.scan_back(&from, &to).take(LINES_MAX) {
             if let (_, Row::JobLog(row)) = row?
-                && let JobLogKind::Act { act: done, why } = row.what
-                && done == act
+                && let JobLogKind::Operation { operation: logged, requester } = row.kind
+                && logged == operation
             {
-                return Ok(Some(why.reason));
+                return Ok(Some(requester.reason));
             }
         }
         Ok(None)

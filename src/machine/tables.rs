@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::base::{Base, BaseError};
-use super::catalogue::Catalogue;
+use super::base::{BaseError, BaseStore};
+use super::catalogue::SecondaryIndex;
 use super::codec::{self, CodecError};
 use super::index::Indexes;
-use super::kept_runs::KeptRuns;
+use super::kept_runs::RetainedRuns;
 use super::key::Key;
-use super::layer::Layer;
+use super::layer::WriteBuffer;
 use super::level::NEWEST;
 use super::rebuild;
 use super::row::Row;
@@ -31,9 +31,9 @@ pub struct Tables {
     pub(super) rows: Rows<'static>,
     /// The disk contains the changes of all entries up to this index, and of no later entry.
     flushed: u64,
-    pub(super) kept_runs: KeptRuns,
+    pub(super) retained_runs: RetainedRuns,
     pub(super) indexes: Indexes,
-    catalogue: Arc<Catalogue>,
+    secondary_index: Arc<SecondaryIndex>,
 }
 
 /// Every read method of [`Rows`] works on the current tables as well as on a snapshot.
@@ -47,30 +47,31 @@ impl Deref for Tables {
 
 impl Tables {
     /// Reads the meta row and rebuilds the indexes from the active rows.
-    pub(super) fn open(base: Arc<dyn Base>) -> Result<Tables, BaseError> {
-        let (kept_runs, indexes) = (KeptRuns::default(), Indexes::default());
-        let catalogue = Arc::default();
-        let mut tables = Tables { rows: Rows::on(base), flushed: 0, kept_runs, indexes, catalogue };
+    pub(super) fn open(base: Arc<dyn BaseStore>) -> Result<Tables, BaseError> {
+        let (retained_runs, indexes) = (RetainedRuns::default(), Indexes::default());
+        let secondary_index = Arc::default();
+        let mut tables =
+            Tables { rows: Rows::new(base), flushed: 0, retained_runs, indexes, secondary_index };
         match tables.get(&Key::Meta)? {
             Some(Row::Meta(meta)) if meta.feature_level > NEWEST => {
-                return Err(BaseError::Level { is: meta.feature_level });
+                return Err(BaseError::UnsupportedLevel { level: meta.feature_level });
             }
             Some(Row::Meta(meta)) => (tables.rows.meta, tables.flushed) = (*meta, meta.applied),
-            Some(_) | None => tables.catalogue = Arc::new(Catalogue::empty()),
+            Some(_) | None => tables.secondary_index = Arc::new(SecondaryIndex::empty()),
         }
         tables.indexes = rebuild::indexes(tables.base.as_ref(), tables.meta.id_base + tables.meta.applied)?;
-        tables.kept_runs = tables.read_kept_runs()?;
+        tables.retained_runs = tables.read_retained_runs()?;
         Ok(tables)
     }
 
-    fn read_kept_runs(&self) -> Result<KeptRuns, BaseError> {
-        let mut kept = KeptRuns::default();
+    fn read_retained_runs(&self) -> Result<RetainedRuns, BaseError> {
+        let mut retained = RetainedRuns::default();
         for stored in self.scan(Bound::Included(&Key::first_group()), &Key::first_client()) {
             let (Key::Group(group), Row::Group(row)) = stored? else { continue };
             let since = self.first_finished(&group, Timestamp::ZERO)?;
-            kept.found(group, &row, since);
+            retained.load(group, &row, since);
         }
-        Ok(kept)
+        Ok(retained)
     }
 
     /// Whether the disk may have rows of this job, judging by its id. Most jobs that start were submitted so
@@ -80,7 +81,7 @@ impl Tables {
     }
 
     /// The base store below the write buffers.
-    pub fn base(&self) -> &Arc<dyn Base> {
+    pub fn base(&self) -> &Arc<dyn BaseStore> {
         &self.rows.base
     }
 
@@ -91,20 +92,20 @@ impl Tables {
     }
 
     /// Whether the active write buffer is small enough to copy for a snapshot.
-    pub fn can_be_frozen(&self) -> bool {
+    pub fn can_snapshot(&self) -> bool {
         self.active.rows() <= COPIED_MAX
     }
 
     /// Returns a point-in-time snapshot of the rows. `base` must be a snapshot of the disk at the same
     /// moment.
-    pub fn frozen<'a>(&self, base: Arc<dyn Base + 'a>) -> Rows<'a> {
-        self.rows.frozen(base, self.catalogue.whole())
+    pub fn snapshot<'a>(&self, base: Arc<dyn BaseStore + 'a>) -> Rows<'a> {
+        self.rows.snapshot(base, self.secondary_index.complete_snapshot())
     }
 
     /// The secondary index that job listings use. It must be [built](Catalogue::fill) after the state machine
     /// is opened.
-    pub fn catalogue(&self) -> &Arc<Catalogue> {
-        &self.catalogue
+    pub fn secondary_index(&self) -> &Arc<SecondaryIndex> {
+        &self.secondary_index
     }
 
     /// Whether a TaskTracker with this name has no right to report on the execution. That includes executions that have not started
@@ -122,7 +123,7 @@ impl Tables {
 
     /// How many runs of a node group count towards `finished_runs_max`.
     pub fn finished_runs(&self, group: &NodeGroup) -> u64 {
-        self.kept_runs.of(group, self.indexes.dead_runs())
+        self.retained_runs.count_towards_limit(group, self.indexes.dead_runs())
     }
 
     /// Whether this node group, or any, has reached `finished_runs_max`.
@@ -130,29 +131,32 @@ impl Tables {
         let Some(below) = self.meta.limits.finished_runs_max.checked_sub(1) else { return true };
         match group {
             Some(group) => self.finished_runs(group) > below,
-            None => !self.kept_runs.to_forget(Timestamp::ZERO, below, self.indexes.dead_runs()).is_empty(),
+            None => !self
+                .retained_runs
+                .groups_to_purge(Timestamp::ZERO, below, self.indexes.dead_runs())
+                .is_empty(),
         }
     }
 
     /// Commits one write of a command and updates the indexes.
     pub(super) fn commit(&mut self, index: u64, key: Key, write: Write) {
-        if Indexes::watches(&key) {
+        if Indexes::is_indexed(&key) {
             self.indexes.update(&key, write.old.as_ref(), write.new.as_ref());
         }
         if let Key::Group(group) = &key {
-            self.kept_runs.counted(group, write.new.as_ref(), self.meta.now);
+            self.retained_runs.update(group, write.new.as_ref(), self.meta.now);
         }
         self.rows.active.put(index, key, write.new, write.is_new);
     }
 
     /// Deletes all rows in the range `from..to`.
-    pub(super) fn clear(&mut self, index: u64, from: Key, to: Key) {
-        self.rows.active.clear(index, from, to);
+    pub(super) fn delete_range(&mut self, index: u64, from: Key, to: Key) {
+        self.rows.active.delete_range(index, from, to);
     }
 
     /// Caches a row that was read from disk, until the active write buffer is flushed.
-    pub(super) fn keep(&mut self, key: Key, row: Row) {
-        self.rows.active.keep(key, row);
+    pub(super) fn cache(&mut self, key: Key, row: Row) {
+        self.rows.active.cache(key, row);
     }
 
     pub(super) fn put_unindexed(&mut self, index: u64, key: Key, row: Row) {
@@ -163,33 +167,36 @@ impl Tables {
         self.active.bytes()
     }
 
-    pub(super) fn sealed_layers(&self) -> usize {
+    pub(super) fn sealed_buffers(&self) -> usize {
         self.sealed.len()
     }
 
-    pub(super) fn seal(&mut self) -> Option<Arc<Layer>> {
+    pub(super) fn seal(&mut self) -> Option<Arc<WriteBuffer>> {
         if self.active.is_empty() {
             return None;
         }
         let meta = self.meta;
         self.rows.active.put(meta.applied, Key::Meta, Some(Row::Meta(Box::new(meta))), false);
-        let layer = Arc::new(std::mem::take(&mut self.rows.active));
-        self.rows.sealed.push_back(Arc::clone(&layer));
-        Some(layer)
+        let buffer = Arc::new(std::mem::take(&mut self.rows.active));
+        self.rows.sealed.push_back(Arc::clone(&buffer));
+        Some(buffer)
     }
 
     /// Drops the oldest sealed write buffer after it was flushed.
     ///
     /// # Panics
     /// Panics if `buffer` is not the oldest sealed buffer, because buffers must be flushed in order.
-    pub(super) fn flushed(&mut self, layer: &Arc<Layer>) {
+    pub(super) fn flushed(&mut self, buffer: &Arc<WriteBuffer>) {
         let oldest = self.rows.sealed.pop_front().expect("a flushed write buffer was sealed before");
-        assert!(Arc::ptr_eq(&oldest, layer), "write buffers are flushed in the order in which they were sealed");
+        assert!(
+            Arc::ptr_eq(&oldest, buffer),
+            "write buffers are flushed in the order in which they were sealed"
+        );
         // Usually the flushing thread has already added the buffer to the index. The disk was just written
         // successfully, so a read error is not expected here.
-        let _ = self.catalogue.take_in(layer, self.rows.base.as_ref());
-        self.flushed = layer.last_index();
-        self.rows.task_ends.flushed(layer);
+        let _ = self.secondary_index.add_buffer(buffer, self.rows.base.as_ref());
+        self.flushed = buffer.last_index();
+        self.rows.task_key_bounds.flushed(buffer);
     }
 }
 
@@ -202,10 +209,10 @@ pub(super) fn unreadable(key: &Key, error: &CodecError) -> BaseError {
 }
 
 pub(super) fn read_key(key: &[u8]) -> Result<Key, BaseError> {
-    Key::from_bytes(key).ok_or_else(|| no_key(key))
+    Key::from_bytes(key).ok_or_else(|| invalid_key(key))
 }
 
-pub(super) fn no_key(key: &[u8]) -> BaseError {
+pub(super) fn invalid_key(key: &[u8]) -> BaseError {
     let problem = "the bytes are not a key that this version knows".to_owned();
     BaseError::Corrupt { key: format!("{key:02x?}"), problem }
 }

@@ -6,22 +6,22 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-use super::base::{Base, BaseError};
+use super::base::{BaseError, BaseStore};
 use super::key::Key;
-use super::layer::Layer;
+use super::layer::WriteBuffer;
 use crate::domain::{NodeGroup, TaskId};
 
 /// The maximum number of cached node groups. The cache is cleared when it is full.
 const GROUPS_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
-pub(super) struct TaskEnds(Mutex<BTreeMap<NodeGroup, Option<TaskId>>>);
+pub(super) struct TaskKeyBounds(Mutex<BTreeMap<NodeGroup, Option<TaskId>>>);
 
-impl TaskEnds {
+impl TaskKeyBounds {
     /// Whether the task key is greater than all of the group's keys on disk, and so cannot be there.
     pub(super) fn is_beyond(
         &self,
-        base: &dyn Base,
+        base: &dyn BaseStore,
         group: &NodeGroup,
         task: &TaskId,
     ) -> Result<bool, BaseError> {
@@ -38,9 +38,9 @@ impl TaskEnds {
     }
 
     /// Updates the bounds after this write buffer was flushed.
-    pub(super) fn flushed(&mut self, layer: &Layer) {
+    pub(super) fn flushed(&mut self, buffer: &WriteBuffer) {
         let ends = self.0.get_mut();
-        for (group, last) in layer.last_task_ids() {
+        for (group, last) in buffer.last_task_ids() {
             if let Some(end) = ends.get_mut(group)
                 && end.as_ref().is_none_or(|end| last > end)
             {
@@ -50,11 +50,14 @@ impl TaskEnds {
     }
 }
 
-fn last_on_disk(base: &dyn Base, group: &NodeGroup) -> Result<Option<TaskId>, BaseError> {
-    let (from, to) = Key::task_keys(group);
+fn last_on_disk(base: &dyn BaseStore, group: &NodeGroup) -> Result<Option<TaskId>, BaseError> {
+    let (from, to) = Key::encoded_task_key_range(group);
     let Some((key, _)) = base.scan_back(&from, &to, 1)?.pop() else { return Ok(None) };
     match Key::from_bytes(&key) {
         Some(Key::TaskKey(_, task)) => Ok(Some(task)),
-        _ => Err(BaseError::Corrupt { key: format!("{key:02x?}"), problem: "the key is not a task key".to_owned() }),
+        _ => Err(BaseError::Corrupt {
+            key: format!("{key:02x?}"),
+            problem: "the key is not a task key".to_owned(),
+        }),
     }
 }

@@ -12,26 +12,26 @@ use super::index::Waiter;
 use crate::domain::{JobId, Position, RunId, Timestamp};
 
 /// An entry of the index: the due time, the priority, and the run or occurrence.
-pub(super) type Ripening = (Timestamp, i32, Waiter);
+pub(super) type WaitingEntry = (Timestamp, i32, Waiter);
 
 /// The first run of a job: its due time, its priority and its job.
 pub(super) type FirstRun = (Timestamp, i32, JobId);
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Waiting {
+pub(super) struct WaitingIndex {
     first_runs: DenseSet<FirstRun>,
-    others: BTreeSet<Ripening>,
+    others: BTreeSet<WaitingEntry>,
 }
 
-impl Waiting {
+impl WaitingIndex {
     pub(super) fn len(&self) -> usize {
         self.first_runs.len() + self.others.len()
     }
 
-    pub(super) fn insert(&mut self, (at, priority, waiter): Ripening) {
+    pub(super) fn insert(&mut self, (at, priority, waiter): WaitingEntry) {
         match waiter {
             Waiter::Run(RunId { job, number: 0 }) => self.first_runs.insert((at, priority, job)),
-            Waiter::Run(_) | Waiter::Instant(_) => self.others.insert((at, priority, waiter)),
+            Waiter::Run(_) | Waiter::Occurrence(_) => self.others.insert((at, priority, waiter)),
         };
     }
 
@@ -39,23 +39,23 @@ impl Waiting {
     pub(super) fn insert_first_runs(&mut self, mut runs: Vec<FirstRun>) {
         runs.extend(self.first_runs.after(None));
         runs.sort();
-        self.first_runs = DenseSet::of_sorted(&runs);
+        self.first_runs = DenseSet::from_sorted(&runs);
     }
 
-    pub(super) fn remove(&mut self, (at, priority, waiter): Ripening) {
+    pub(super) fn remove(&mut self, (at, priority, waiter): WaitingEntry) {
         match waiter {
             Waiter::Run(RunId { job, number: 0 }) => self.first_runs.remove(&(at, priority, job)),
-            Waiter::Run(_) | Waiter::Instant(_) => self.others.remove(&(at, priority, waiter)),
+            Waiter::Run(_) | Waiter::Occurrence(_) => self.others.remove(&(at, priority, waiter)),
         };
     }
 
     /// Iterates in order over all entries, or over those after `after`.
-    pub(super) fn after(&self, after: Option<Ripening>) -> impl Iterator<Item = Ripening> {
+    pub(super) fn after(&self, after: Option<WaitingEntry>) -> impl Iterator<Item = WaitingEntry> {
         let after_run = after.map(|(at, priority, waiter)| {
             let job = match waiter {
                 Waiter::Run(run) => run.job,
                 // An occurrence sorts after all runs with the same time and priority.
-                Waiter::Instant(_) => JobId(Position::MAX),
+                Waiter::Occurrence(_) => JobId(Position::MAX),
             };
             (at, priority, job)
         });
@@ -78,26 +78,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_one_order_whoever_waits_and_goes_on_after_each() {
+    fn all_waiters_share_one_order_and_iteration_resumes_after_each() {
         let mut all = Vec::new();
         for at in 0..3 {
             for priority in [-1, 0] {
                 for job in (0..3).map(|ordinal| JobId(Position::new(7, ordinal))) {
                     let run = |number| Waiter::Run(RunId { job, number });
-                    let waiters = [run(0), run(1), run(2), Waiter::Instant(job)];
+                    let waiters = [run(0), run(1), run(2), Waiter::Occurrence(job)];
                     all.extend(waiters.map(|waiter| (Timestamp::from_millis(at), priority, waiter)));
                 }
             }
         }
-        let mut waiting = Waiting::default();
-        all.iter().rev().for_each(|one| waiting.insert(*one));
+        let mut waiting = WaitingIndex::default();
+        all.iter().rev().for_each(|entry| waiting.insert(*entry));
         all.sort();
         assert_eq!(waiting.len(), all.len());
         assert_eq!(waiting.after(None).collect::<Vec<_>>(), all);
-        for (place, one) in all.iter().enumerate() {
-            assert_eq!(waiting.after(Some(*one)).collect::<Vec<_>>(), all[place + 1..], "after {one:?}");
+        for (position, entry) in all.iter().enumerate() {
+            assert_eq!(
+                waiting.after(Some(*entry)).collect::<Vec<_>>(),
+                all[position + 1..],
+                "after {entry:?}"
+            );
         }
-        all.iter().for_each(|one| waiting.remove(*one));
-        assert_eq!(waiting, Waiting::default());
+        all.iter().for_each(|entry| waiting.remove(*entry));
+        assert_eq!(waiting, WaitingIndex::default());
     }
 }

@@ -9,12 +9,12 @@ use indexmap::IndexMap;
 use indexmap::map::Entry;
 use parking_lot::Mutex;
 
-use super::cleared::{Cleared, bit};
+use super::cleared::{DeletedRanges, table_bit};
 use super::key::Key;
 use super::row::Row;
 
 #[derive(Debug, Default)]
-pub(super) struct Writes {
+pub(super) struct WriteSet {
     rows: IndexMap<Key, Write, RandomState>,
     /// A bitmap of the tables that have writes.
     tables: u128,
@@ -22,7 +22,7 @@ pub(super) struct Writes {
     /// command that writes thousands of rows mostly scans other tables.
     sorted: Mutex<BTreeSet<Key>>,
     /// Range deletions. The entries in `rows` take precedence over them.
-    cleared: Cleared,
+    deleted_ranges: DeletedRanges,
 }
 
 /// The change to one key: the new row (`None` for a deletion), and the old row if an index needs it.
@@ -34,10 +34,10 @@ pub(super) struct Write {
     pub(super) is_new: bool,
 }
 
-impl Writes {
+impl WriteSet {
     pub(super) fn get(&self, key: &Key) -> Option<&Write> {
         // Most lookups are in tables that the command has not written to.
-        if self.tables & bit(key.tag()) == 0 { None } else { self.rows.get(key) }
+        if self.tables & table_bit(key.tag()) == 0 { None } else { self.rows.get(key) }
     }
 
     pub(super) fn get_mut(&mut self, key: &Key) -> Option<&mut Write> {
@@ -45,12 +45,12 @@ impl Writes {
     }
 
     /// Returns the position of a key in the write set. It stays valid until the command ends.
-    pub(super) fn place(&self, key: &Key) -> Option<usize> {
+    pub(super) fn position(&self, key: &Key) -> Option<usize> {
         self.rows.get_index_of(key)
     }
 
-    pub(super) fn at(&mut self, place: usize) -> Option<(&Key, &mut Write)> {
-        self.rows.get_index_mut(place)
+    pub(super) fn at(&mut self, position: usize) -> Option<(&Key, &mut Write)> {
+        self.rows.get_index_mut(position)
     }
 
     /// Sets the new row of a key. For the key's first write, `first` creates the entry.
@@ -62,33 +62,33 @@ impl Writes {
     ) -> Result<(), E> {
         match self.rows.entry(key) {
             Entry::Occupied(mut write) => write.get_mut().new = new,
-            Entry::Vacant(place) => {
-                let write = first(place.key(), new)?;
-                self.tables |= bit(place.key().tag());
-                place.insert(write);
+            Entry::Vacant(position) => {
+                let write = first(position.key(), new)?;
+                self.tables |= table_bit(position.key().tag());
+                position.insert(write);
             }
         }
         Ok(())
     }
 
     /// Deletes all rows in the range `from..to`. Both keys must be in the same table.
-    pub(super) fn clear(&mut self, from: Key, to: Key) {
-        self.cleared.add(from, to);
+    pub(super) fn delete_range(&mut self, from: Key, to: Key) {
+        self.deleted_ranges.add(from, to);
     }
 
     /// Whether the key is in a deleted range.
-    pub(super) fn clears(&self, key: &Key) -> bool {
-        self.cleared.has(key)
+    pub(super) fn is_range_deleted(&self, key: &Key) -> bool {
+        self.deleted_ranges.contains(key)
     }
 
     /// Removes and returns the deleted ranges, in key order.
-    pub(super) fn take_cleared(&mut self) -> impl Iterator<Item = (Key, Key)> + use<> {
-        std::mem::take(&mut self.cleared).into_ranges()
+    pub(super) fn take_deleted_ranges(&mut self) -> impl Iterator<Item = (Key, Key)> + use<> {
+        std::mem::take(&mut self.deleted_ranges).into_ranges()
     }
 
     /// Returns the writes in the range `from..to`, in key order.
     pub(super) fn range(&self, from: &Key, to: &Key) -> Vec<(&Key, &Write)> {
-        if (from.tag()..=to.tag()).all(|table| self.tables & bit(table) == 0) {
+        if (from.tag()..=to.tag()).all(|table| self.tables & table_bit(table) == 0) {
             return Vec::new();
         }
         let mut sorted = self.sorted.lock();

@@ -9,25 +9,25 @@ use http_body::{Body, Frame, SizeHint};
 use tonic::codegen::{Service, http};
 use tonic::server::NamedService;
 
-use super::connection::Origin;
-use super::places::{Call, Use};
+use super::connection::ConnectionInfo;
+use super::places::{Activity, RequestGuard};
 
 const HEALTH_WATCH: &str = "/grpc.health.v1.Health/Watch";
 
 /// Wraps a service to track its requests, if it is served on a [`Connection`](super::Connection).
 #[derive(Clone, Debug)]
-pub struct Counted<S>(pub S);
+pub struct TrackedService<S>(pub S);
 
-impl<S: NamedService> NamedService for Counted<S> {
+impl<S: NamedService> NamedService for TrackedService<S> {
     const NAME: &'static str = S::NAME;
 }
 
-impl<S, Asked, Answered> Service<http::Request<Asked>> for Counted<S>
+impl<S, RequestBody, ResponseBody> Service<http::Request<RequestBody>> for TrackedService<S>
 where
-    S: Service<http::Request<Asked>, Response = http::Response<Answered>>,
+    S: Service<http::Request<RequestBody>, Response = http::Response<ResponseBody>>,
     S::Future: Send + 'static,
 {
-    type Response = http::Response<Answer<Answered>>;
+    type Response = http::Response<TrackedBody<ResponseBody>>;
     type Error = S::Error;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, S::Error>> + Send>>;
 
@@ -38,21 +38,22 @@ where
     fn call(&mut self, request: http::Request<Asked>) -> Self::Future {
         // Any client may watch the health service forever, so that stream must not protect its connection
         // from eviction.
-        let origin = request.extensions().get::<Origin>().filter(|_| request.uri().path() != HEALTH_WATCH);
-        let call = origin.map(|origin| Use::begin(&origin.using));
-        let answering = self.0.call(request);
-        Box::pin(async move { Ok(answering.await?.map(|body| Answer { body, _call: call })) })
+        let origin =
+            request.extensions().get::<ConnectionInfo>().filter(|_| request.uri().path() != HEALTH_WATCH);
+        let call = origin.map(|origin| Activity::begin(&origin.activity));
+        let response = self.0.call(request);
+        Box::pin(async move { Ok(response.await?.map(|body| TrackedBody { body, _call: call })) })
     }
 }
 
 /// A response body that keeps its request counted as in flight until it is dropped.
 #[derive(Debug)]
-pub struct Answer<B> {
+pub struct TrackedBody<B> {
     body: B,
-    _call: Option<Call>,
+    _call: Option<RequestGuard>,
 }
 
-impl<B: Body + Unpin> Body for Answer<B> {
+impl<B: Body + Unpin> Body for TrackedBody<B> {
     type Data = B::Data;
     type Error = B::Error;
 

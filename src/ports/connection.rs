@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 use tonic::transport::server::Connected;
 
-use super::places::{Place, Upload, Use};
+use super::places::{Activity, ConnectionPermit, UploadGuard};
 use crate::tls::Incoming;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -25,47 +25,50 @@ pub struct Connection {
     incoming: Incoming,
     from: SocketAddr,
     /// `None` once the head has been read.
-    head: Option<Head>,
-    place: Place,
+    head: Option<PendingHead>,
+    permit: ConnectionPermit,
 }
 
 impl Connection {
     pub(super) fn new(
         incoming: Incoming,
         from: SocketAddr,
-        place: Place,
-        head_within: Duration,
+        permit: ConnectionPermit,
+        head_timeout: Duration,
     ) -> Connection {
-        let head = Some(Head { seen: Seen::default(), until: Box::pin(tokio::time::sleep(head_within)) });
-        Connection { incoming, from, head, place }
+        let head = Some(PendingHead {
+            scanner: HeadScanner::default(),
+            until: Box::pin(tokio::time::sleep(head_timeout)),
+        });
+        Connection { incoming, from, head, permit }
     }
 }
 
 /// The connection details that are attached to each request.
 #[derive(Clone, Debug)]
-pub struct Origin {
+pub struct ConnectionInfo {
     /// The client's address: that of the connection, or the one that a trusted proxy reported.
     pub from: SocketAddr,
-    pub(super) using: Use,
+    pub(super) activity: Activity,
 }
 
-impl Origin {
+impl ConnectionInfo {
     /// Marks a request as waiting for its body. At the connection limit, a connection with only stalled
     /// uploads can be evicted.
-    pub fn upload(&self) -> Upload {
-        self.using.upload()
+    pub fn upload(&self) -> UploadGuard {
+        self.activity.upload()
     }
 }
 
 #[derive(Debug)]
-struct Head {
-    seen: Seen,
+struct PendingHead {
+    scanner: HeadScanner,
     until: Pin<Box<Sleep>>,
 }
 
 /// Scans the first bytes of a connection for the end of the head.
 #[derive(Debug, Default)]
-struct Seen {
+struct HeadScanner {
     bytes: usize,
     /// Whether all bytes so far match the HTTP/2 preface.
     preface: bool,
@@ -73,7 +76,7 @@ struct Seen {
     matched: usize,
 }
 
-impl Seen {
+impl HeadScanner {
     /// Consumes `bytes` and returns whether the head or the preface is complete.
     fn read(&mut self, bytes: &[u8]) -> bool {
         if self.bytes == 0 {
@@ -108,7 +111,7 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let connection = self.get_mut();
-        if connection.place.using.poll_gives_way(context).is_ready() {
+        if connection.permit.activity.poll_evicted(context).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         let before = buffer.filled().len();
@@ -120,7 +123,7 @@ impl AsyncRead for Connection {
             return Poll::Pending;
         };
         if let Some(head) = &mut connection.head {
-            if head.seen.read(&buffer.filled()[before..]) {
+            if head.scanner.read(&buffer.filled()[before..]) {
                 connection.head = None;
             } else if head.until.as_mut().poll(context).is_ready() {
                 // The timeout also applies to a client that trickles bytes (Slowloris).
@@ -158,10 +161,10 @@ impl AsyncWrite for Connection {
 }
 
 impl Connected for Connection {
-    type ConnectInfo = Origin;
+    type ConnectInfo = ConnectionInfo;
 
-    fn connect_info(&self) -> Origin {
-        Origin { from: self.from, using: self.place.using.clone() }
+    fn connect_info(&self) -> ConnectionInfo {
+        ConnectionInfo { from: self.from, activity: self.permit.activity.clone() }
     }
 }
 
@@ -170,19 +173,27 @@ mod tests {
     use super::*;
 
     fn complete_after(bytes: &[u8], piece: usize) -> Option<usize> {
-        let mut seen = Seen::default();
-        bytes.chunks(piece).position(|chunk| seen.read(chunk)).map(|chunks| (chunks + 1) * piece)
+        let mut scanner = HeadScanner::default();
+        bytes.chunks(piece).position(|chunk| scanner.read(chunk)).map(|chunks| (chunks + 1) * piece)
     }
 
     #[test]
-    fn a_head_is_complete_with_its_empty_line_and_a_preface_with_its_last_byte() {
+    fn head_ends_at_empty_line_and_preface_at_its_last_byte() {
         let request = b"GET /livez HTTP/1.1\r\nhost: n1\r\n\r\n";
         assert_eq!(complete_after(request, 1), Some(request.len()));
         assert_eq!(complete_after(request, request.len()), Some(request.len()));
         assert_eq!(complete_after(&request[..request.len() - 1], 1), None);
         assert_eq!(complete_after(PREFACE, 1), Some(PREFACE.len()));
-        assert_eq!(complete_after(&PREFACE[..PREFACE.len() - 1], 1), None, "the empty line inside the preface does not end it");
-        assert_eq!(complete_after(b"PRI /x HTTP/1.1\r\n\r\n", 1), Some(19), "an HTTP/1 request that starts like the preface");
+        assert_eq!(
+            complete_after(&PREFACE[..PREFACE.len() - 1], 1),
+            None,
+            "the empty line inside the preface does not end it"
+        );
+        assert_eq!(
+            complete_after(b"PRI /x HTTP/1.1\r\n\r\n", 1),
+            Some(19),
+            "an HTTP/1 request that starts like the preface"
+        );
         assert_eq!(complete_after(b"a\r\r\n\r\n", 1), Some(6));
         assert_eq!(complete_after(b"\r\n\r", 1), None);
     }

@@ -18,15 +18,15 @@ use futures_util::Stream;
 use futures_util::stream::unfold;
 use tokio::net::{TcpListener, TcpStream};
 
-pub use calls::Counted;
-pub use connection::{Connection, Origin};
-pub use places::{Places, Upload};
+pub use calls::TrackedService;
+pub use connection::{Connection, ConnectionInfo};
+pub use places::{ConnectionLimiter, UploadGuard};
 pub use proxies::{Network, client_address};
 
 use crate::tls::Port;
 
 /// How long the listener waits after the system lacked the resources to accept a connection.
-const REST: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Returns the stream of accepted connections, within the limit. The stream never ends or yields an error,
 /// because either would stop the server. A connection is closed if it does not send a complete request head
@@ -34,11 +34,11 @@ const REST: Duration = Duration::from_millis(100);
 pub fn accept(
     listener: TcpListener,
     port: Port,
-    places: Places,
-    head_within: Duration,
+    limiter: ConnectionLimiter,
+    head_timeout: Duration,
 ) -> impl Stream<Item = io::Result<Connection>> {
-    unfold((listener, port, places), move |(listener, port, places)| async move {
-        let place = places.take().await;
+    unfold((listener, port, limiter), move |(listener, port, limiter)| async move {
+        let permit = limiter.acquire().await;
         let (tcp, from) = next(&listener).await;
         // tonic does not set TCP_NODELAY on listeners that it did not bind, which would add 43 ms to each
         // small response.
@@ -46,29 +46,29 @@ pub fn accept(
             tracing::debug!(%error, "cannot set TCP_NODELAY; the connection is already closed");
         }
         let incoming = port.incoming(tcp, from);
-        Some((Ok(Connection::new(incoming, from, place, head_within)), (listener, port, places)))
+        Some((Ok(Connection::new(incoming, from, permit, head_timeout)), (listener, port, limiter)))
     })
 }
 
 async fn next(listener: &TcpListener) -> (TcpStream, SocketAddr) {
-    let mut told = false;
+    let mut warned = false;
     loop {
         match listener.accept().await {
             Ok(accepted) => return accepted,
-            Err(error) if is_gone(&error) => {}
+            Err(error) if is_connection_error(&error) => {}
             Err(error) => {
-                if !told {
+                if !warned {
                     tracing::warn!(%error, "cannot accept connections; see open_files in `raftsman help alarms`");
-                    told = true;
+                    warned = true;
                 }
-                tokio::time::sleep(REST).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
 /// Returns whether the error affects only one connection, which failed before it was accepted.
-fn is_gone(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset, Interrupted};
     matches!(error.kind(), ConnectionAborted | ConnectionRefused | ConnectionReset | Interrupted)
 }
@@ -78,9 +78,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_that_is_gone_is_no_reason_to_rest() {
-        assert!(is_gone(&io::ErrorKind::ConnectionAborted.into()));
+    fn only_per_connection_errors_skip_the_backoff() {
+        assert!(is_connection_error(&io::ErrorKind::ConnectionAborted.into()));
         let too_many_files = io::Error::from_raw_os_error(rustix::io::Errno::MFILE.raw_os_error());
-        assert!(!is_gone(&too_many_files));
+        assert!(!is_connection_error(&too_many_files));
     }
 }

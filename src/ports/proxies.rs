@@ -17,7 +17,8 @@ impl FromStr for Network {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Network, String> {
-        let invalid = || format!("has {text:?}; expected IP addresses or CIDR ranges, such as 127.0.0.1 or 10.0.0.0/8");
+        let invalid =
+            || format!("has {text:?}; expected IP addresses or CIDR ranges, such as 127.0.0.1 or 10.0.0.0/8");
         let (address, prefix) =
             text.split_once('/').map_or((text, None), |(left, right)| (left, Some(right)));
         let address: IpAddr = address.parse().map_err(|_| invalid())?;

@@ -10,26 +10,26 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The standard mount point on hosts and in containers.
-const MOUNTED: &str = "/sys/fs/cgroup";
+const MOUNT_POINT: &str = "/sys/fs/cgroup";
 /// cgroup v1 represents "no limit" as a number close to the maximum.
 const NO_LIMIT: u64 = 1 << 60;
 
 /// The resources that are limited. `None` means no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Share {
-    pub(super) memory: Option<Memory>,
-    pub(super) processors: Option<Processors>,
+pub(super) struct CgroupLimits {
+    pub(super) memory: Option<MemoryLimit>,
+    pub(super) cpu: Option<CpuLimit>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Memory {
+pub(super) struct MemoryLimit {
     pub(super) limit: u64,
     /// The bytes still available under the limit, including reclaimable page cache.
     pub(super) available: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Processors {
+pub(super) struct CpuLimit {
     /// The CPU quota in cores, which may be fractional.
     pub(super) count: f64,
     /// The CPU time that all processes of the cgroup have used.
@@ -39,12 +39,12 @@ pub(super) struct Processors {
 }
 
 /// Returns the limits of this process.
-pub(super) fn share() -> Share {
+pub(super) fn limits() -> CgroupLimits {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    Tree { mounted: Path::new(MOUNTED), groups: &groups }.share()
+    Hierarchy { mounted: Path::new(MOUNT_POINT), groups: &groups }.limits()
 }
 
-struct Tree<'a> {
+struct Hierarchy<'a> {
     mounted: &'a Path,
     /// The content of /proc/self/cgroup.
     groups: &'a str,
@@ -62,9 +62,9 @@ enum Version {
     Two,
 }
 
-impl Tree<'_> {
-    fn share(&self) -> Share {
-        Share { memory: self.memory(), processors: self.processors() }
+impl Hierarchy<'_> {
+    fn limits(&self) -> CgroupLimits {
+        CgroupLimits { memory: self.memory(), cpu: self.cpu() }
     }
 
     /// Returns the cgroups for `controller`. In v1 each controller has its own hierarchy, while v2 has a
@@ -86,7 +86,7 @@ impl Tree<'_> {
         Groups { all, version }
     }
 
-    fn memory(&self) -> Option<Memory> {
+    fn memory(&self) -> Option<MemoryLimit> {
         let groups = self.groups("memory");
         let (limit, usage, cached) = match groups.version {
             Version::One => ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_inactive_file"),
@@ -96,17 +96,17 @@ impl Tree<'_> {
             let limit = number(group, limit).filter(|limit| *limit < NO_LIMIT)?;
             let cached = field(group, "memory.stat", cached).unwrap_or(0);
             let used = number(group, usage).unwrap_or(0).saturating_sub(cached);
-            Some(Memory { limit, available: limit.saturating_sub(used) })
+            Some(MemoryLimit { limit, available: limit.saturating_sub(used) })
         });
         // Take each minimum separately, because the least memory may be available in a large cgroup that
         // other processes have filled.
-        limits.reduce(|one, other| Memory {
+        limits.reduce(|one, other| MemoryLimit {
             limit: one.limit.min(other.limit),
             available: one.available.min(other.available),
         })
     }
 
-    fn processors(&self) -> Option<Processors> {
+    fn cpu(&self) -> Option<CpuLimit> {
         let groups = self.groups("cpu");
         let limits = groups.all.iter().filter_map(|group| Some((quota(group, groups.version)?, group)));
         let (count, group) = limits.min_by(|one, other| one.0.total_cmp(&other.0))?;
@@ -118,7 +118,7 @@ impl Tree<'_> {
             }
             Version::Two => Duration::from_micros(field(group, "cpu.stat", "usage_usec")?),
         };
-        Some(Processors { count, used, runnable: runnable(groups.all.first()?) })
+        Some(CpuLimit { count, used, runnable: runnable(groups.all.first()?) })
     }
 }
 
@@ -167,18 +167,18 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     /// Returns the limits for a cgroup hierarchy with these files.
-    fn share(groups: &str, files: &[(&str, &str)]) -> Share {
+    fn limits(groups: &str, files: &[(&str, &str)]) -> CgroupLimits {
         let mounted = tempfile::tempdir().unwrap();
         for (path, text) in files {
             let path = mounted.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        Tree { mounted: mounted.path(), groups }.share()
+        Hierarchy { mounted: mounted.path(), groups }.limits()
     }
 
     #[test]
-    fn a_container_has_what_its_group_may_take() {
+    fn container_limits_are_read_from_cgroup_v2() {
         let files = [
             ("memory.max", "536870912\n"),
             ("memory.current", "268435456\n"),
@@ -186,14 +186,14 @@ mod tests {
             ("cpu.max", "150000 100000\n"),
             ("cpu.stat", "usage_usec 2500000\nuser_usec 1\n"),
         ];
-        let share = share("0::/\n", &files);
-        assert_eq!(share.memory, Some(Memory { limit: 512 * MIB, available: 320 * MIB }));
-        let processors = share.processors.unwrap();
-        assert_eq!((processors.count, processors.used), (1.5, Duration::from_millis(2500)));
+        let share = limits("0::/\n", &files);
+        assert_eq!(share.memory, Some(MemoryLimit { limit: 512 * MIB, available: 320 * MIB }));
+        let cpu = share.cpu.unwrap();
+        assert_eq!((cpu.count, cpu.used), (1.5, Duration::from_millis(2500)));
     }
 
     #[test]
-    fn the_tightest_limit_counts_wherever_it_stands() {
+    fn tightest_limit_in_the_hierarchy_applies() {
         let files = [
             ("pod/memory.max", "1073741824"),
             ("pod/memory.current", "1063256064"),
@@ -203,9 +203,9 @@ mod tests {
             ("pod/one/memory.current", "1048576"),
             ("pod/one/cpu.max", "max 100000"),
         ];
-        let share = share("0::/pod/one\n", &files);
-        assert_eq!(share.memory, Some(Memory { limit: 256 * MIB, available: 10 * MIB }));
-        assert_eq!(share.processors.map(|processors| processors.count), Some(0.5));
+        let share = limits("0::/pod/one\n", &files);
+        assert_eq!(share.memory, Some(MemoryLimit { limit: 256 * MIB, available: 10 * MIB }));
+        assert_eq!(share.cpu.map(|cpu| cpu.count), Some(0.5));
     }
 
     #[test]
@@ -219,21 +219,21 @@ mod tests {
             ("cpuacct/cpuacct.usage", "3000000000"),
         ];
         // The CPU cgroup has its path on the host, while the container sees only its own cgroup.
-        let share = share("5:memory:/service\n4:cpu,cpuacct:/docker/3f2a\n0::/\n", &files);
-        assert_eq!(share.memory, Some(Memory { limit: 100 * MIB, available: 50 * MIB }));
-        let processors = share.processors.unwrap();
-        assert_eq!((processors.count, processors.used), (2.0, Duration::from_secs(3)));
+        let share = limits("5:memory:/service\n4:cpu,cpuacct:/docker/3f2a\n0::/\n", &files);
+        assert_eq!(share.memory, Some(MemoryLimit { limit: 100 * MIB, available: 50 * MIB }));
+        let cpu = share.cpu.unwrap();
+        assert_eq!((cpu.count, cpu.used), (2.0, Duration::from_secs(3)));
     }
 
     #[test]
-    fn without_limits_the_machine_is_ones_own() {
+    fn unlimited_cgroup_reports_no_limits() {
         let files = [("memory.max", "max"), ("cpu.max", "max 100000"), ("memory.current", "7")];
-        assert_eq!(share("0::/\n", &files), Share::default());
-        assert_eq!(share("", &[]), Share::default());
+        assert_eq!(limits("0::/\n", &files), CgroupLimits::default());
+        assert_eq!(limits("", &[]), CgroupLimits::default());
     }
 
     #[test]
-    fn who_counts_does_not_count_itself() {
+    fn runnable_count_tolerates_own_and_exited_processes() {
         let group = tempfile::tempdir().unwrap();
         fs::write(group.path().join("cgroup.procs"), format!("{}\n", std::process::id())).unwrap();
         let _others = runnable(group.path());

@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_holds_it_at_a_time() {
+    fn lock_is_exclusive() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("lock");
         let first = DirectoryLock::take(&path).unwrap().expect("the lock is free");
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn a_child_that_is_being_started_does_not_hold_it() {
+    fn forked_child_does_not_keep_the_lock() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("lock");
         let lock = DirectoryLock::take(&path).unwrap().expect("the lock is free");

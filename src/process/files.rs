@@ -20,7 +20,7 @@ pub struct FileShares {
 }
 
 /// The reserve for listeners, locks, pipes, outgoing connections and files that are being copied.
-const SUNDRY: u64 = 64;
+const OTHER_FILES: u64 = 64;
 
 impl FileShares {
     /// Returns the shares for this process's current limit.
@@ -30,11 +30,11 @@ impl FileShares {
 
     /// Returns the shares for the given limit. With a low limit, the databases keep fewer files open, which
     /// only makes them slower.
-    pub fn of(most: u64) -> FileShares {
-        let part = |divisor: u64, enough: u64| (most / divisor).min(enough);
+    pub fn of(limit: u64) -> FileShares {
+        let part = |divisor: u64, enough: u64| (limit / divisor).min(enough);
         let (log, state, peers) = (part(16, 256), part(8, 512), part(16, 256));
-        let own = log + 3 * state + peers + SUNDRY;
-        FileShares { log, state, peers, clients: most.saturating_sub(own) }
+        let own = log + 3 * state + peers + OTHER_FILES;
+        FileShares { log, state, peers, clients: limit.saturating_sub(own) }
     }
 }
 
@@ -43,12 +43,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_node_keeps_files_for_itself_however_few_there_are() {
+    fn node_reserves_descriptors_at_any_limit() {
         assert_eq!(FileShares::of(1_024), FileShares { log: 64, state: 128, peers: 64, clients: 448 });
         assert_eq!(FileShares::of(65_536), FileShares { log: 256, state: 512, peers: 256, clients: 63_424 });
-        for most in [256, 1_024, 4_096, 1 << 20] {
-            let FileShares { log, state, peers, clients } = FileShares::of(most);
-            assert_eq!(log + 3 * state + peers + clients + SUNDRY, most);
+        for limit in [256, 1_024, 4_096, 1 << 20] {
+            let FileShares { log, state, peers, clients } = FileShares::of(limit);
+            assert_eq!(log + 3 * state + peers + clients + OTHER_FILES, limit);
         }
     }
 }

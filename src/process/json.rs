@@ -7,7 +7,7 @@ use super::ProcessInfo;
 impl ProcessInfo {
     /// Returns the JSON that the HTTP commands respond with. Durations are in milliseconds.
     pub fn to_json(&self) -> Value {
-        let ms = |span: std::time::Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         json!({
             "time": self.at.to_string(),
             "pid": self.pid,

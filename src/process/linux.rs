@@ -7,7 +7,7 @@ use procfs::process::{LimitValue, Process};
 use procfs::{Current as _, CurrentSI as _, KernelStats, LoadAverage, Meminfo, Uptime};
 
 use super::Reading;
-use super::cgroup::{self, Share};
+use super::cgroup::{self, CgroupLimits};
 
 /// Takes a reading. Values that cannot be read stay 0; a container may hide some of them.
 pub(super) fn read() -> Reading {
@@ -30,18 +30,18 @@ pub(super) fn read() -> Reading {
         reading.machine_ticks = (busy, busy + waits);
     }
     let uptime = Uptime::current().map(|uptime| uptime.uptime_duration()).unwrap_or_default();
-    limit(&mut reading, &cgroup::share(), uptime);
+    apply_limits(&mut reading, &cgroup::limits(), uptime);
     reading
 }
 
-fn limit(reading: &mut Reading, share: &Share, uptime: Duration) {
-    if let Some(memory) = share.memory {
+fn apply_limits(reading: &mut Reading, limits: &CgroupLimits, uptime: Duration) {
+    if let Some(memory) = limits.memory {
         reading.machine_memory_bytes = reading.machine_memory_bytes.min(memory.limit);
         reading.machine_available_bytes = reading.machine_available_bytes.min(memory.available);
     }
-    if let Some(processors) = share.processors {
-        let could = uptime.mul_f64(processors.count);
-        reading.machine_ticks = (micros(processors.used), micros(could));
+    if let Some(processors) = limits.cpu {
+        let available_time = uptime.mul_f64(processors.count);
+        reading.machine_ticks = (micros(processors.used), micros(available_time));
         reading.runnable = Some(processors.runnable);
     }
 }
@@ -72,11 +72,11 @@ fn read_process(myself: &Process, reading: &mut Reading) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::cgroup::{Memory, Processors};
+    use super::super::cgroup::{CpuLimit, MemoryLimit};
     use super::*;
 
     #[test]
-    fn limits_stand_for_the_machine_where_there_are_any() {
+    fn cgroup_limits_replace_host_values() {
         let machine = Reading {
             machine_memory_bytes: 1_000,
             machine_available_bytes: 100,
@@ -84,16 +84,16 @@ mod tests {
             ..Reading::default()
         };
         let mut reading = machine;
-        limit(&mut reading, &Share::default(), Duration::from_secs(9));
+        apply_limits(&mut reading, &CgroupLimits::default(), Duration::from_secs(9));
         assert_eq!(
             (reading.machine_memory_bytes, reading.machine_ticks, reading.runnable),
             (1_000, (1, 2), None)
         );
-        let share = Share {
-            memory: Some(Memory { limit: 500, available: 200 }),
-            processors: Some(Processors { count: 1.5, used: Duration::from_secs(3), runnable: 7 }),
+        let limits = CgroupLimits {
+            memory: Some(MemoryLimit { limit: 500, available: 200 }),
+            cpu: Some(CpuLimit { count: 1.5, used: Duration::from_secs(3), runnable: 7 }),
         };
-        limit(&mut reading, &share, Duration::from_secs(10));
+        apply_limits(&mut reading, &limits, Duration::from_secs(10));
         assert_eq!((reading.machine_memory_bytes, reading.machine_available_bytes), (500, 100));
         assert_eq!((reading.machine_ticks, reading.runnable), ((3_000_000, 15_000_000), Some(7)));
     }

@@ -15,18 +15,18 @@ use tracing_subscriber::EnvFilter;
 const BYTES_MAX: usize = 1_000;
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
-static OF_THIS_PROCESS: OnceLock<Arc<LogFilter>> = OnceLock::new();
+static GLOBAL: OnceLock<Arc<LogFilter>> = OnceLock::new();
 
 /// A log filter that can be overridden at run time.
 pub struct LogFilter {
     configured: String,
     /// Installs a filter. Returns false if the subscriber no longer exists.
     reload: Box<dyn Fn(EnvFilter) -> bool + Send + Sync>,
-    changed: Mutex<Changed>,
+    changed: Mutex<Override>,
 }
 
 #[derive(Debug, Default)]
-struct Changed {
+struct Override {
     /// Numbers the overrides, so that the expiry of one does not end a later one.
     number: u64,
     to: Option<(String, Instant)>,
@@ -34,12 +34,12 @@ struct Changed {
 
 /// The current state of the log filter.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogFilterNow {
+pub struct LogFilterStatus {
     pub filter: String,
     /// The filter that applies without an override.
     pub configured: String,
     /// The time until the override expires, or `None` if there is no override.
-    pub stays: Option<Duration>,
+    pub remaining: Option<Duration>,
 }
 
 impl std::fmt::Debug for LogFilter {
@@ -59,14 +59,14 @@ impl LogFilter {
     }
 
     /// Registers this as the filter of the process. Only the first call has an effect.
-    pub fn keep(self: Arc<LogFilter>) {
-        let _there_is_one = OF_THIS_PROCESS.set(self);
+    pub fn install(self: Arc<LogFilter>) {
+        let _already_set = GLOBAL.set(self);
     }
 
     /// Returns the registered filter, or `None` if Raftsman does not manage the log, as when it is used as a
     /// library.
-    pub fn of_this_process() -> Option<Arc<LogFilter>> {
-        OF_THIS_PROCESS.get().cloned()
+    pub fn global() -> Option<Arc<LogFilter>> {
+        GLOBAL.get().cloned()
     }
 
     /// Validates `filter`. An empty string is valid and means the configured filter.
@@ -74,16 +74,16 @@ impl LogFilter {
     /// # Errors
     /// Returns the reason why the filter is invalid.
     pub fn check(filter: &str) -> Result<(), String> {
-        if filter.is_empty() { Ok(()) } else { read(filter).map(drop) }
+        if filter.is_empty() { Ok(()) } else { parse(filter).map(drop) }
     }
 
-    pub fn now(&self) -> LogFilterNow {
+    pub fn status(&self) -> LogFilterStatus {
         let changed = self.changed.lock();
         let to = changed.to.as_ref();
-        LogFilterNow {
+        LogFilterStatus {
             filter: to.map_or(&self.configured, |(filter, _)| filter).clone(),
             configured: self.configured.clone(),
-            stays: to.map(|(_, until)| until.saturating_duration_since(Instant::now())),
+            remaining: to.map(|(_, until)| until.saturating_duration_since(Instant::now())),
         }
     }
 
@@ -91,14 +91,14 @@ impl LogFilter {
     ///
     /// # Errors
     /// Fails if the filter is invalid or logging is not active.
-    pub fn change(self: &Arc<LogFilter>, filter: &str, stays: Duration) -> Result<(), String> {
-        let read = read(filter)?;
+    pub fn change(self: &Arc<LogFilter>, filter: &str, duration: Duration) -> Result<(), String> {
+        let parsed = parse(filter)?;
         let mut changed = self.changed.lock();
-        if !(self.reload)(read) {
+        if !(self.reload)(parsed) {
             return Err("logging is not active in this process".into());
         }
         changed.number += 1;
-        let (number, until) = (changed.number, Instant::now() + stays);
+        let (number, until) = (changed.number, Instant::now() + duration);
         changed.to = Some((filter.to_owned(), until));
         drop(changed);
         let own = Arc::clone(self);
@@ -129,9 +129,10 @@ impl LogFilter {
 
 /// Parses a filter from a user. A bare word must be a level, because `EnvFilter` would take a typo such as
 /// `dbug` for a module name and disable all other logging.
-fn read(filter: &str) -> Result<EnvFilter, String> {
-    let wrong =
-        |why: &str| Err(format!("{filter:?} {why}; expected a filter such as debug or info,raftsman::raft=debug"));
+fn parse(filter: &str) -> Result<EnvFilter, String> {
+    let wrong = |reason: &str| {
+        Err(format!("{filter:?} {reason}; expected a filter such as debug or info,raftsman::raft=debug"))
+    };
     if filter.len() > BYTES_MAX {
         return Err(format!("is longer than {BYTES_MAX} bytes"));
     }
@@ -154,9 +155,9 @@ mod tests {
     /// Returns a filter that only records the filters that are installed.
     fn log() -> (Arc<LogFilter>, Arc<Mutex<Vec<String>>>) {
         let seen = Arc::new(Mutex::new(Vec::new()));
-        let told = Arc::clone(&seen);
+        let recorded = Arc::clone(&seen);
         let reload = move |filter: EnvFilter| {
-            told.lock().push(filter.to_string());
+            recorded.lock().push(filter.to_string());
             true
         };
         (LogFilter::new("info".into(), reload), seen)
@@ -164,39 +165,42 @@ mod tests {
 
     /// tests/logs.rs checks the actual expiry against the binary.
     #[tokio::test]
-    async fn the_end_of_a_change_does_not_end_a_later_one() {
+    async fn expiry_of_an_override_does_not_end_a_later_one() {
         let (log, seen) = log();
         let hour = Duration::from_secs(3600);
         log.change("debug", hour).unwrap();
         log.change("raftsman::raft=trace", hour).unwrap();
         log.end(Some(1));
-        assert_eq!(log.now().filter, "raftsman::raft=trace");
-        assert!(log.now().stays.is_some_and(|stays| stays <= hour));
+        assert_eq!(log.status().filter, "raftsman::raft=trace");
+        assert!(log.status().remaining.is_some_and(|duration| duration <= hour));
         log.end(Some(2));
-        assert_eq!(log.now(), LogFilterNow { filter: "info".into(), configured: "info".into(), stays: None });
+        assert_eq!(
+            log.status(),
+            LogFilterStatus { filter: "info".into(), configured: "info".into(), remaining: None }
+        );
         assert_eq!(*seen.lock(), ["debug", "raftsman::raft=trace", "info"]);
     }
 
     #[tokio::test]
-    async fn it_can_be_ended_at_once_and_that_twice_is_no_change() {
+    async fn restore_is_immediate_and_idempotent() {
         let (log, seen) = log();
         log.restore();
         log.change("warn", Duration::from_secs(60)).unwrap();
         log.restore();
         log.restore();
         assert_eq!(*seen.lock(), ["warn", "info"]);
-        assert_eq!(log.now().filter, "info");
+        assert_eq!(log.status().filter, "info");
     }
 
     #[test]
-    fn a_word_that_is_no_level_is_refused_since_it_would_silence_all_else() {
-        for right in ["debug", "INFO", "info,openraft=warn", "off", "raftsman::raft=trace,warn"] {
-            read(right).unwrap_or_else(|error| panic!("{error}"));
+    fn bare_word_must_be_a_level() {
+        for valid in ["debug", "INFO", "info,openraft=warn", "off", "raftsman::raft=trace,warn"] {
+            parse(valid).unwrap_or_else(|error| panic!("{error}"));
         }
         for wrong in ["dbug", "", "raftsman", "info,", "raftsman=loud", "info,[job{run=x}]"] {
-            let error = read(wrong).expect_err(wrong);
+            let error = parse(wrong).expect_err(wrong);
             assert!(error.contains("such as debug"), "{error}");
         }
-        assert!(read(&"info,".repeat(300)).is_err());
+        assert!(parse(&"info,".repeat(300)).is_err());
     }
 }

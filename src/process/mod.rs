@@ -33,7 +33,7 @@ pub use files::FileShares;
 #[cfg(target_os = "linux")]
 use linux as system;
 #[cfg(feature = "cli")]
-pub use log_filter::{LogFilter, LogFilterNow};
+pub use log_filter::{LogFilter, LogFilterStatus};
 use parking_lot::Mutex;
 pub use runtime::runtime;
 
@@ -115,11 +115,11 @@ struct Reading {
 pub struct Probe {
     clock: Arc<dyn Clock>,
     began: Instant,
-    last: Mutex<Last>,
+    last: Mutex<PreviousSample>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Last {
+struct PreviousSample {
     at: Duration,
     cpu: Duration,
     machine_ticks: (u64, u64),
@@ -130,11 +130,11 @@ struct Last {
 }
 
 /// The periods of the three load averages, in seconds.
-const LOAD_OVER: [f64; 3] = [60.0, 300.0, 900.0];
+const LOAD_PERIODS: [f64; 3] = [60.0, 300.0, 900.0];
 
 /// Samples that are closer together than this reuse the previous rates, because CPU time has a resolution of
 /// only 10 ms.
-const RATE_OVER: Duration = Duration::from_millis(500);
+const RATE_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 impl fmt::Debug for Probe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -146,12 +146,16 @@ impl Probe {
     pub fn new(clock: Arc<dyn Clock>) -> Probe {
         let began = clock.monotonic();
         let reading = system::read();
-        let last = Last { cpu: reading.cpu, machine_ticks: reading.machine_ticks, ..Last::default() };
+        let last = PreviousSample {
+            cpu: reading.cpu,
+            machine_ticks: reading.machine_ticks,
+            ..PreviousSample::default()
+        };
         Probe { clock, began, last: Mutex::new(last) }
     }
 
     /// Takes a sample. Rates cover the time since the last sample that is at least half a second old.
-    pub fn look(&self) -> ProcessInfo {
+    pub fn sample(&self) -> ProcessInfo {
         let uptime = self.clock.monotonic().saturating_duration_since(self.began);
         let reading = system::read();
         let mut last = self.last.lock();
@@ -184,11 +188,11 @@ impl Probe {
     }
 }
 
-impl Last {
+impl PreviousSample {
     /// Returns the cores that this process uses and the utilization of all CPUs.
     fn rates(&mut self, now: Duration, reading: &Reading) -> (f64, f64) {
         let passed = now.saturating_sub(self.at);
-        if passed >= RATE_OVER {
+        if passed >= RATE_INTERVAL_MIN {
             self.cpu_cores = reading.cpu.saturating_sub(self.cpu).as_secs_f64() / passed.as_secs_f64();
             let (busy, all) = reading.machine_ticks;
             let all = all.saturating_sub(self.machine_ticks.1);
@@ -196,9 +200,9 @@ impl Last {
             // A cgroup can burst above its quota for a moment.
             self.cpu_busy = if all == 0 { 0.0 } else { (busy as f64 / all as f64).min(1.0) };
             let runnable = reading.runnable.unwrap_or(0) as f64;
-            for (load, over) in self.load.iter_mut().zip(LOAD_OVER) {
-                let stays = (-passed.as_secs_f64() / over).exp();
-                *load = *load * stays + runnable * (1.0 - stays);
+            for (load, over) in self.load.iter_mut().zip(LOAD_PERIODS) {
+                let decay = (-passed.as_secs_f64() / over).exp();
+                *load = *load * decay + runnable * (1.0 - decay);
             }
             (self.at, self.cpu, self.machine_ticks) = (now, reading.cpu, reading.machine_ticks);
         }
@@ -222,10 +226,10 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_process_knows_what_it_uses() {
+    fn sample_reports_plausible_usage() {
         let ballast = vec![7_u8; 32 << 20];
         let probe = Probe::new(Arc::new(SystemClock));
-        let info = probe.look();
+        let info = probe.sample();
         assert!(info.memory_bytes > ballast.len() as u64, "{info:?}");
         assert!(info.memory_peak_bytes >= info.memory_bytes, "{info:?}");
         assert!(info.memory_bytes < info.machine.memory_bytes, "{info:?}");
@@ -237,13 +241,13 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_of_the_time_between_two_looks() {
+    fn rates_cover_the_time_between_samples() {
         let reading = |cpu_ms, busy, all| Reading {
             cpu: Duration::from_millis(cpu_ms),
             machine_ticks: (busy, all),
             ..Reading::default()
         };
-        let mut last = Last::default();
+        let mut last = PreviousSample::default();
         let seconds = Duration::from_secs;
         assert_eq!(last.rates(seconds(2), &reading(3000, 300, 400)), (1.5, 0.75));
         let soon = Duration::from_millis(2400);
@@ -254,8 +258,8 @@ mod tests {
     }
 
     #[test]
-    fn the_load_of_a_group_nears_what_it_runs() {
-        let mut last = Last::default();
+    fn cgroup_load_converges_to_runnable_threads() {
+        let mut last = PreviousSample::default();
         let busy = Reading { runnable: Some(8), ..Reading::default() };
         for second in 1..=60 {
             last.rates(Duration::from_secs(second), &busy);
@@ -268,7 +272,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tasks_are_those_of_the_runtime_that_asks() {
+    async fn tasks_are_counted_in_the_current_runtime() {
         let before = tasks();
         let waiting = tokio::spawn(std::future::pending::<()>());
         assert_eq!(tasks(), before + 1);

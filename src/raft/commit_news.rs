@@ -17,24 +17,24 @@ use super::core::Append;
 
 /// The number of runtime scheduling rounds needed to send the jobs: one each for the leader's loop, the
 /// session and the connection.
-const TURNS: u32 = 3;
+const DELAY_ROUNDS: u32 = 3;
 
 /// Passes `appends` through, but delays an append without entries for a few rounds. If another append arrives
 /// in the meantime, it supersedes the delayed one.
-pub(super) fn last(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
+pub(super) fn delay_empty_appends(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
     let mut appends = appends.fuse();
-    let mut news: Option<(Append, u32)> = None;
+    let mut delayed: Option<(Append, u32)> = None;
     stream::poll_fn(move |context| {
-        if let Some((_, turns @ 1..)) = &mut news {
-            *turns -= 1;
+        if let Some((_, rounds @ 1..)) = &mut delayed {
+            *rounds -= 1;
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
         let next = appends.poll_next_unpin(context);
-        let waited = news.take();
+        let waited = delayed.take();
         match next {
             Poll::Ready(Some(append)) if append.entries.is_empty() && waited.is_none() => {
-                news = Some((append, TURNS));
+                delayed = Some((append, DELAY_ROUNDS));
                 context.waker().wake_by_ref();
                 Poll::Pending
             }
@@ -66,14 +66,14 @@ mod tests {
     }
 
     /// Returns an append's commit index and its number of entries.
-    fn told(append: Append) -> (u64, usize) {
+    fn commit_and_count(append: Append) -> (u64, usize) {
         (append.leader_commit.expect("the test append has a commit index").index(), append.entries.len())
     }
 
     #[tokio::test]
-    async fn entries_leave_at_once_and_news_after_some_turns_unless_something_overtakes_them() {
+    async fn commit_notification_is_delayed_or_superseded_but_entries_are_not() {
         let (sender, receiver) = mpsc::unbounded_channel();
-        let mut appends = last(UnboundedReceiverStream::new(receiver)).map(told);
+        let mut appends = delay_empty_appends(UnboundedReceiverStream::new(receiver)).map(commit_and_count);
         sender.send(append(4, 1)).unwrap();
         assert_eq!(appends.next().now_or_never(), Some(Some((4, 1))));
         sender.send(append(5, 0)).unwrap();
@@ -83,10 +83,18 @@ mod tests {
         assert_eq!(appends.next().now_or_never(), None);
         sender.send(append(6, 2)).unwrap();
         assert_eq!(appends.next().await, Some((6, 2)));
-        assert_eq!(appends.next().now_or_never(), None, "the append with entries must supersede the notification");
+        assert_eq!(
+            appends.next().now_or_never(),
+            None,
+            "the append with entries must supersede the notification"
+        );
         sender.send(append(9, 0)).unwrap();
         drop(sender);
-        assert_eq!(appends.next().await, Some((9, 0)), "the end of the stream must not drop a delayed notification");
+        assert_eq!(
+            appends.next().await,
+            Some((9, 0)),
+            "the end of the stream must not drop a delayed notification"
+        );
         assert_eq!(appends.next().await, None);
     }
 }

@@ -9,11 +9,11 @@ use crate::domain::{FieldError, Millis};
 
 /// The minimum number of heartbeats per election timeout, so that one lost heartbeat does not trigger an
 /// election.
-const HEARTBEATS_AN_ELECTION_MIN: u64 = 3;
+const HEARTBEATS_PER_ELECTION_MIN: u64 = 3;
 /// The maximum number of entries in one append. The log store also limits its size in bytes.
-const APPEND_ENTRIES: u64 = 300;
+const APPEND_ENTRIES_MAX: u64 = 300;
 /// The log is purged in batches of this many entries, because range deletions are expensive.
-const PURGE_ENTRIES: u64 = 1_024;
+const PURGE_BATCH_ENTRIES: u64 = 1_024;
 
 /// The Raft settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,9 +35,9 @@ pub struct RaftConfig {
     pub keep_entries: u64,
     /// Enables fast failover: when the leader's process has exited, a follower starts an election without
     /// waiting for the timeout.
-    pub hand_over: bool,
+    pub fast_failover: bool,
     /// During fast failover, how long each follower waits for the one ranked before it.
-    pub hand_over_step: Millis,
+    pub fast_failover_step: Millis,
     /// The maximum lag, in entries, at which a learner can be promoted.
     pub promote_lag_max: u64,
     /// How long a node with damaged files waits for a leader that can repair it.
@@ -53,8 +53,8 @@ impl Default for RaftConfig {
             snapshot_timeout: Millis::from_secs(600),
             snapshot_entries: 200_000,
             keep_entries: 50_000,
-            hand_over: true,
-            hand_over_step: Millis::new(50),
+            fast_failover: true,
+            fast_failover_step: Millis::new(50),
             promote_lag_max: 1_000,
             repair_timeout: Millis::from_secs(60),
         }
@@ -67,14 +67,14 @@ impl RaftConfig {
     /// # Errors
     /// One error per violated constraint, naming the offending setting.
     pub fn check(&self) -> Result<(), Vec<FieldError>> {
-        let shortest = self.heartbeat.get().saturating_mul(HEARTBEATS_AN_ELECTION_MIN);
+        let shortest = self.heartbeat.get().saturating_mul(HEARTBEATS_PER_ELECTION_MIN);
         let rules = [
             (!self.heartbeat.is_zero(), "raft.heartbeat", "must be at least 1ms".to_owned()),
             (
                 self.election_timeout_min.get() >= shortest,
                 "raft.election_timeout_min",
                 format!(
-                    "must be at least {HEARTBEATS_AN_ELECTION_MIN} heartbeats, {}",
+                    "must be at least {HEARTBEATS_PER_ELECTION_MIN} heartbeats, {}",
                     Millis::new(shortest)
                 ),
             ),
@@ -90,7 +90,7 @@ impl RaftConfig {
             ),
             (self.snapshot_entries > 0, "raft.snapshot_entries", "must be at least 1".to_owned()),
             (
-                !self.hand_over_step.is_zero() && self.hand_over_step < self.election_timeout_min,
+                !self.fast_failover_step.is_zero() && self.fast_failover_step < self.election_timeout_min,
                 "raft.fast_failover_step",
                 format!(
                     "must be at least 1ms and less than raft.election_timeout_min, {}; \
@@ -99,12 +99,12 @@ impl RaftConfig {
                 ),
             ),
         ];
-        let broken: Vec<FieldError> = rules
+        let errors: Vec<FieldError> = rules
             .into_iter()
             .filter(|(holds, _, _)| !holds)
             .map(|(_, field, problem)| FieldError::new(field, problem))
             .collect();
-        if broken.is_empty() { Ok(()) } else { Err(broken) }
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 
     /// The longest round trip between members at which replication is reliable with these timers.
@@ -131,13 +131,13 @@ impl RaftConfig {
             election_timeout_max: self.election_timeout_max.get(),
             // openraft's default of 200 ms is too short to install a snapshot of any real size.
             install_snapshot_timeout: self.snapshot_timeout.get(),
-            max_payload_entries: APPEND_ENTRIES,
+            max_payload_entries: APPEND_ENTRIES_MAX,
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_entries),
             // A follower that can catch up from the retained log must do so, because a snapshot would not
             // help it.
             replication_lag_threshold: self.snapshot_entries.saturating_mul(2),
             max_in_snapshot_log_to_keep: self.keep_entries,
-            purge_batch_size: PURGE_ENTRIES,
+            purge_batch_size: PURGE_BATCH_ENTRIES,
             enable_pre_vote: Some(true),
             // A node restored from an older copy of its directory has lost entries that it acknowledged. That
             // cannot be undone, and not letting it catch up would only prolong the inconsistency.
@@ -157,7 +157,7 @@ impl RaftConfig {
 mod tests {
     use super::*;
 
-    fn broken(change: impl FnOnce(&mut RaftConfig)) -> Vec<String> {
+    fn invalid_fields(change: impl FnOnce(&mut RaftConfig)) -> Vec<String> {
         let mut config = RaftConfig::default();
         change(&mut config);
         let fields = config.to_openraft("test").expect_err("the configuration must be rejected");
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_hold_together() {
+    fn defaults_are_valid() {
         let config = RaftConfig::default().to_openraft("test").expect("the defaults must be valid");
         assert_eq!((config.heartbeat_interval, config.election_timeout_min), (300, 500));
         assert_eq!(config.enable_leader_restore, Some(false));
@@ -173,12 +173,15 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_relation_names_its_field() {
-        assert_eq!(broken(|c| c.heartbeat = Millis::ZERO), ["raft.heartbeat"]);
-        assert_eq!(broken(|c| c.heartbeat = Millis::new(200)), ["raft.election_timeout_min"]);
-        assert_eq!(broken(|c| c.election_timeout_max = Millis::new(500)), ["raft.election_timeout_max"]);
-        assert_eq!(broken(|c| c.snapshot_timeout = Millis::new(200)), ["raft.snapshot_timeout"]);
-        assert_eq!(broken(|c| c.snapshot_entries = 0), ["raft.snapshot_entries"]);
-        assert_eq!(broken(|c| c.hand_over_step = Millis::new(500)), ["raft.fast_failover_step"]);
+    fn violated_constraint_names_its_setting() {
+        assert_eq!(invalid_fields(|c| c.heartbeat = Millis::ZERO), ["raft.heartbeat"]);
+        assert_eq!(invalid_fields(|c| c.heartbeat = Millis::new(200)), ["raft.election_timeout_min"]);
+        assert_eq!(
+            invalid_fields(|c| c.election_timeout_max = Millis::new(500)),
+            ["raft.election_timeout_max"]
+        );
+        assert_eq!(invalid_fields(|c| c.snapshot_timeout = Millis::new(200)), ["raft.snapshot_timeout"]);
+        assert_eq!(invalid_fields(|c| c.snapshot_entries = 0), ["raft.snapshot_entries"]);
+        assert_eq!(invalid_fields(|c| c.fast_failover_step = Millis::new(500)), ["raft.fast_failover_step"]);
     }
 }

@@ -20,7 +20,7 @@ use crate::store::{
 
 /// An invalid peer message, which no known JobTracker version sends.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Malformed {
+pub(super) enum MalformedMessage {
     #[error("{0} is missing")]
     Missing(&'static str),
     #[error("cannot decode a proposal: {0}")]
@@ -29,24 +29,28 @@ pub(super) enum Malformed {
     Membership(String),
 }
 
-fn required<T>(field: Option<T>, name: &'static str) -> Result<T, Malformed> {
-    field.ok_or(Malformed::Missing(name))
+fn required<T>(field: Option<T>, name: &'static str) -> Result<T, MalformedMessage> {
+    field.ok_or(MalformedMessage::Missing(name))
 }
 
-pub(super) fn ballot(vote: &Vote) -> pb::Ballot {
-    pb::Ballot { term: vote.leader_id.term, node_id: vote.leader_id.voted_for, committed: vote.committed }
-}
-
-pub(super) fn vote(ballot: &pb::Ballot) -> Vote {
-    if ballot.committed {
-        Vote::new_committed(ballot.term, ballot.node_id)
-    } else {
-        Vote::new(ballot.term, ballot.node_id)
+pub(super) fn vote_out(vote_in: &Vote) -> pb::Ballot {
+    pb::Ballot {
+        term: vote_in.leader_id.term,
+        node_id: vote_in.leader_id.voted_for,
+        committed: vote_in.committed,
     }
 }
 
-pub(super) fn required_vote(field: Option<pb::Ballot>) -> Result<Vote, Malformed> {
-    required(field, "a vote").map(|ballot| vote(&ballot))
+pub(super) fn vote_in(vote_out: &pb::Ballot) -> Vote {
+    if vote_out.committed {
+        Vote::new_committed(vote_out.term, vote_out.node_id)
+    } else {
+        Vote::new(vote_out.term, vote_out.node_id)
+    }
+}
+
+pub(super) fn required_vote(field: Option<pb::Ballot>) -> Result<Vote, MalformedMessage> {
+    required(field, "a vote").map(|vote_out| vote_in(&vote_out))
 }
 
 pub(super) fn log_id_out(id: &LogId) -> pb::LogId {
@@ -57,11 +61,11 @@ pub(super) fn log_id_in(id: pb::LogId) -> LogId {
     log_id(id.term, id.index)
 }
 
-pub(super) fn optional_out(id: Option<&LogId>) -> Option<pb::LogId> {
+pub(super) fn optional_log_id_out(id: Option<&LogId>) -> Option<pb::LogId> {
     id.map(log_id_out)
 }
 
-pub(super) fn optional_in(id: Option<pb::LogId>) -> Option<LogId> {
+pub(super) fn optional_log_id_in(id: Option<pb::LogId>) -> Option<LogId> {
     id.map(log_id_in)
 }
 
@@ -86,14 +90,15 @@ fn membership_out(membership: &Membership) -> pb::Membership {
     }
 }
 
-fn membership_in(membership: pb::Membership) -> Result<Membership, Malformed> {
+fn membership_in(membership: pb::Membership) -> Result<Membership, MalformedMessage> {
     let configs = membership.configs.into_iter().map(|config| config.ids.into_iter().collect()).collect();
     let nodes: std::collections::BTreeMap<u64, Node> =
         membership.nodes.into_iter().map(|(id, node)| (id, node_in(node))).collect();
     let membership =
-        Membership::new(configs, nodes).map_err(|error| Malformed::Membership(error.to_string()))?;
+        Membership::new(configs, nodes).map_err(|error| MalformedMessage::Membership(error.to_string()))?;
     // The membership will be stored in the log, so it must be within the limits of the log's decoder.
-    encoding::check_membership(&membership).map_err(|error| Malformed::Membership(error.to_string()))?;
+    encoding::check_membership(&membership)
+        .map_err(|error| MalformedMessage::Membership(error.to_string()))?;
     Ok(membership)
 }
 
@@ -106,7 +111,7 @@ fn entry_out(entry: &Entry) -> pb::Entry {
     pb::Entry { log_id: Some(log_id_out(&entry.log_id)), payload: Some(payload) }
 }
 
-fn entry_in(entry: pb::Entry) -> Result<Entry, Malformed> {
+fn entry_in(entry: pb::Entry) -> Result<Entry, MalformedMessage> {
     let payload = match required(entry.payload, "an entry's payload")? {
         pb::entry::Payload::Blank(pb::Blank {}) => Payload::Blank,
         pb::entry::Payload::Normal(bytes) => Payload::Normal(Proposal::from_bytes(bytes)?),
@@ -117,37 +122,39 @@ fn entry_in(entry: pb::Entry) -> Result<Entry, Malformed> {
 
 pub(super) fn append_out(request: &AppendEntriesRequest<Types>) -> pb::AppendRequest {
     pb::AppendRequest {
-        vote: Some(ballot(&request.vote)),
-        previous: optional_out(request.prev_log_id.as_ref()),
+        vote: Some(vote_out(&request.vote)),
+        previous: optional_log_id_out(request.prev_log_id.as_ref()),
         entries: request.entries.iter().map(entry_out).collect(),
-        leader_commit: optional_out(request.leader_commit.as_ref()),
+        leader_commit: optional_log_id_out(request.leader_commit.as_ref()),
     }
 }
 
-pub(super) fn append_in(request: pb::AppendRequest) -> Result<AppendEntriesRequest<Types>, Malformed> {
+pub(super) fn append_in(request: pb::AppendRequest) -> Result<AppendEntriesRequest<Types>, MalformedMessage> {
     Ok(AppendEntriesRequest {
         vote: required_vote(request.vote)?,
-        prev_log_id: optional_in(request.previous),
+        prev_log_id: optional_log_id_in(request.previous),
         entries: request.entries.into_iter().map(entry_in).collect::<Result<_, _>>()?,
-        leader_commit: optional_in(request.leader_commit),
+        leader_commit: optional_log_id_in(request.leader_commit),
     })
 }
 
 pub(super) fn stream_result_out(result: &StreamAppendResult<Types>) -> pb::append_response::Result {
     use pb::append_response::Result as Out;
     match result {
-        Ok(matched) => Out::Matched(pb::Matched { log_id: optional_out(matched.as_ref()) }),
+        Ok(matched) => Out::Matched(pb::Matched { log_id: optional_log_id_out(matched.as_ref()) }),
         Err(StreamAppendError::Conflict(at)) => Out::Conflict(log_id_out(at)),
-        Err(StreamAppendError::HigherVote(higher)) => Out::HigherVote(ballot(higher)),
+        Err(StreamAppendError::HigherVote(higher)) => Out::HigherVote(vote_out(higher)),
     }
 }
 
-pub(super) fn stream_result_in(response: pb::AppendResponse) -> Result<StreamAppendResult<Types>, Malformed> {
+pub(super) fn stream_result_in(
+    response: pb::AppendResponse,
+) -> Result<StreamAppendResult<Types>, MalformedMessage> {
     use pb::append_response::Result as In;
     Ok(match required(response.result, "the result of an append")? {
-        In::Matched(matched) => Ok(optional_in(matched.log_id)),
+        In::Matched(matched) => Ok(optional_log_id_in(matched.log_id)),
         In::Conflict(at) => Err(StreamAppendError::Conflict(log_id_in(at))),
-        In::HigherVote(higher) => Err(StreamAppendError::HigherVote(vote(&higher))),
+        In::HigherVote(higher) => Err(StreamAppendError::HigherVote(vote_in(&higher))),
     })
 }
 
@@ -163,50 +170,59 @@ pub(super) fn append_result_out(
 
 pub(super) fn append_result_in(
     response: pb::AppendResponse,
-) -> Result<AppendEntriesResponse<Types>, Malformed> {
+) -> Result<AppendEntriesResponse<Types>, MalformedMessage> {
     stream_result_in(response).map(AppendEntriesResponse::from)
 }
 
-pub(super) fn candidacy_out(request: &VoteRequest<Types>) -> pb::Candidacy {
+pub(super) fn vote_request_out(request: &VoteRequest<Types>) -> pb::Candidacy {
     pb::Candidacy {
-        vote: Some(ballot(&request.vote)),
-        last_log: optional_out(request.last_log_id.as_ref()),
+        vote: Some(vote_out(&request.vote)),
+        last_log: optional_log_id_out(request.last_log_id.as_ref()),
         leadership_transfer: request.leadership_transfer,
     }
 }
 
-pub(super) fn candidacy_in(candidacy: Option<pb::Candidacy>) -> Result<VoteRequest<Types>, Malformed> {
+pub(super) fn vote_request_in(
+    candidacy: Option<pb::Candidacy>,
+) -> Result<VoteRequest<Types>, MalformedMessage> {
     let candidacy = required(candidacy, "a vote request's candidacy")?;
-    let mut request = VoteRequest::new(required_vote(candidacy.vote)?, optional_in(candidacy.last_log));
+    let mut request =
+        VoteRequest::new(required_vote(candidacy.vote)?, optional_log_id_in(candidacy.last_log));
     request.leadership_transfer = candidacy.leadership_transfer;
     Ok(request)
 }
 
-pub(super) fn verdict_out(response: &VoteResponse<Types>) -> pb::Verdict {
+pub(super) fn vote_response_out(response: &VoteResponse<Types>) -> pb::Verdict {
     pb::Verdict {
-        vote: Some(ballot(&response.vote)),
+        vote: Some(vote_out(&response.vote)),
         granted: response.vote_granted,
-        last_log: optional_out(response.last_log_id.as_ref()),
+        last_log: optional_log_id_out(response.last_log_id.as_ref()),
     }
 }
 
-pub(super) fn verdict_in(verdict: Option<pb::Verdict>) -> Result<VoteResponse<Types>, Malformed> {
+pub(super) fn vote_response_in(
+    verdict: Option<pb::Verdict>,
+) -> Result<VoteResponse<Types>, MalformedMessage> {
     let verdict = required(verdict, "a vote response's verdict")?;
-    Ok(VoteResponse::new(required_vote(verdict.vote)?, optional_in(verdict.last_log), verdict.granted))
+    Ok(VoteResponse::new(required_vote(verdict.vote)?, optional_log_id_in(verdict.last_log), verdict.granted))
 }
 
 pub(super) fn transfer_out(request: &TransferLeaderRequest<Types>) -> pb::TransferLeaderRequest {
     pb::TransferLeaderRequest {
-        from: Some(ballot(request.from_leader())),
+        from: Some(vote_out(request.from_leader())),
         to: *request.to_node_id(),
-        last_log: optional_out(request.last_log_id()),
+        last_log: optional_log_id_out(request.last_log_id()),
     }
 }
 
 pub(super) fn transfer_in(
     request: pb::TransferLeaderRequest,
-) -> Result<TransferLeaderRequest<Types>, Malformed> {
-    Ok(TransferLeaderRequest::new(required_vote(request.from)?, request.to, optional_in(request.last_log)))
+) -> Result<TransferLeaderRequest<Types>, MalformedMessage> {
+    Ok(TransferLeaderRequest::new(
+        required_vote(request.from)?,
+        request.to,
+        optional_log_id_in(request.last_log),
+    ))
 }
 
 pub(super) fn transfer_result_out(
@@ -215,57 +231,59 @@ pub(super) fn transfer_result_out(
     use pb::transfer_leader_response::Refused;
     Some(match result.err()? {
         TransferLeaderError::VoteChanged { expected, actual } => Refused::VoteChanged(pb::VoteChanged {
-            expected: Some(ballot(&expected)),
-            actual: Some(ballot(&actual)),
+            expected: Some(vote_out(&expected)),
+            actual: Some(vote_out(&actual)),
         }),
         TransferLeaderError::LogNotFlushed { expected, actual } => {
             Refused::LogNotFlushed(pb::LogNotFlushed {
-                expected: optional_out(expected.as_ref()),
-                actual: optional_out(actual.as_ref()),
+                expected: optional_log_id_out(expected.as_ref()),
+                actual: optional_log_id_out(actual.as_ref()),
             })
         }
     })
 }
 
 pub(super) fn transfer_result_in(
-    refused: Option<pb::transfer_leader_response::Refused>,
-) -> Result<TransferLeaderResponse<Types>, Malformed> {
+    rejection: Option<pb::transfer_leader_response::Refused>,
+) -> Result<TransferLeaderResponse<Types>, MalformedMessage> {
     use pb::transfer_leader_response::Refused;
-    Ok(match refused {
+    Ok(match rejection {
         None => Ok(()),
         Some(Refused::VoteChanged(changed)) => Err(TransferLeaderError::VoteChanged {
             expected: required_vote(changed.expected)?,
             actual: required_vote(changed.actual)?,
         }),
         Some(Refused::LogNotFlushed(log)) => Err(TransferLeaderError::LogNotFlushed {
-            expected: optional_in(log.expected),
-            actual: optional_in(log.actual),
+            expected: optional_log_id_in(log.expected),
+            actual: optional_log_id_in(log.actual),
         }),
     })
 }
 
-pub(super) fn header_out(vote: &Vote, meta: &SnapshotMeta) -> pb::SnapshotHeader {
+pub(super) fn snapshot_header_out(vote_in: &Vote, meta: &SnapshotMeta) -> pb::SnapshotHeader {
     let membership = pb::StoredMembership {
-        log_id: optional_out(meta.last_membership.log_id().as_ref()),
+        log_id: optional_log_id_out(meta.last_membership.log_id().as_ref()),
         membership: Some(membership_out(meta.last_membership.membership())),
     };
     pb::SnapshotHeader {
-        vote: Some(ballot(vote)),
-        last_log: optional_out(meta.last_log_id.as_ref()),
+        vote: Some(vote_out(vote_in)),
+        last_log: optional_log_id_out(meta.last_log_id.as_ref()),
         membership: Some(membership),
         repair_ticket: 0,
     }
 }
 
-pub(super) fn header_in(header: pb::SnapshotHeader) -> Result<(Vote, SnapshotMeta), Malformed> {
-    let vote = required_vote(header.vote)?;
+pub(super) fn snapshot_header_in(
+    header: pb::SnapshotHeader,
+) -> Result<(Vote, SnapshotMeta), MalformedMessage> {
+    let vote_in = required_vote(header.vote)?;
     let stored = required(header.membership, "a snapshot's membership")?;
     let membership = membership_in(required(stored.membership, "a snapshot's membership")?)?;
     let meta = SnapshotMeta {
-        last_log_id: optional_in(header.last_log),
-        last_membership: StoredMembership::new(optional_in(stored.log_id), membership),
+        last_log_id: optional_log_id_in(header.last_log),
+        last_membership: StoredMembership::new(optional_log_id_in(stored.log_id), membership),
     };
-    Ok((vote, meta))
+    Ok((vote_in, meta))
 }
 
 #[cfg(test)]
@@ -285,7 +303,8 @@ mod tests {
             client_addr: format!("{name}:5870"),
         };
         let nodes = BTreeMap::from([(1, node("n1")), (2, node("n2")), (9, node("learner"))]);
-        Membership::new(vec![BTreeSet::from([1]), BTreeSet::from([1, 2])], nodes).expect("the membership is valid")
+        Membership::new(vec![BTreeSet::from([1]), BTreeSet::from([1, 2])], nodes)
+            .expect("the membership is valid")
     }
 
     fn proposal() -> Proposal {
@@ -296,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_survives_the_wire() {
+    fn append_request_round_trips() {
         let entry = |index, payload| Entry { log_id: log_id(3, index), payload };
         let request = AppendEntriesRequest::<Types> {
             vote: Vote::new_committed(3, 1),
@@ -319,31 +338,31 @@ mod tests {
     }
 
     #[test]
-    fn every_answer_to_an_append_survives_the_wire() {
-        let answers: [StreamAppendResult<Types>; 4] = [
+    fn append_results_round_trip() {
+        let results: [StreamAppendResult<Types>; 4] = [
             Ok(None),
             Ok(Some(log_id(3, 9))),
             Err(StreamAppendError::Conflict(log_id(2, 6))),
             Err(StreamAppendError::HigherVote(Vote::new(4, 2))),
         ];
-        for answer in answers {
-            let response = pb::AppendResponse { wall_ms: 1, result: Some(stream_result_out(&answer)) };
-            assert_eq!(stream_result_in(response), Ok(answer));
+        for result in results {
+            let response = pb::AppendResponse { wall_ms: 1, result: Some(stream_result_out(&result)) };
+            assert_eq!(stream_result_in(response), Ok(result));
         }
     }
 
     #[test]
-    fn a_candidacy_keeps_that_it_is_a_transfer() {
+    fn vote_request_preserves_leadership_transfer_flag() {
         let mut request = VoteRequest::<Types>::new(Vote::new(4, 2), Some(log_id(3, 9)));
         request.leadership_transfer = true;
-        assert_eq!(candidacy_in(Some(candidacy_out(&request))), Ok(request));
+        assert_eq!(vote_request_in(Some(vote_request_out(&request))), Ok(request));
         let response = VoteResponse::<Types>::new(Vote::new(4, 2), None, true);
-        assert_eq!(verdict_in(Some(verdict_out(&response))), Ok(response));
+        assert_eq!(vote_response_in(Some(vote_response_out(&response))), Ok(response));
     }
 
     #[test]
-    fn a_refused_transfer_says_why() {
-        let refused = [
+    fn transfer_rejections_round_trip() {
+        let rejection = [
             Ok(()),
             Err(TransferLeaderError::VoteChanged {
                 expected: Vote::new(1, 1),
@@ -351,39 +370,39 @@ mod tests {
             }),
             Err(TransferLeaderError::LogNotFlushed { expected: Some(log_id(1, 4)), actual: None }),
         ];
-        for result in refused {
+        for result in rejection {
             assert_eq!(transfer_result_in(transfer_result_out(result.clone())), Ok(result));
         }
     }
 
     #[test]
-    fn a_snapshot_header_survives_the_wire() {
+    fn snapshot_header_round_trips() {
         let meta = SnapshotMeta {
             last_log_id: Some(log_id(3, 9)),
             last_membership: StoredMembership::new(Some(log_id(2, 4)), membership()),
         };
-        let vote = Vote::new_committed(3, 1);
-        assert_eq!(header_in(header_out(&vote, &meta)), Ok((vote, meta)));
+        let vote_in = Vote::new_committed(3, 1);
+        assert_eq!(snapshot_header_in(snapshot_header_out(&vote_in, &meta)), Ok((vote_in, meta)));
     }
 
     #[test]
-    fn what_is_missing_or_cannot_be_read_is_named() {
+    fn errors_name_missing_or_undecodable_field() {
         let missing = append_in(pb::AppendRequest::default()).expect_err("the request has no vote");
         assert_eq!(missing.to_string(), "a vote is missing");
         let garbage = pb::entry::Payload::Normal(bytes::Bytes::from_static(b"\xff garbage, not an entry"));
         let entry = pb::Entry { log_id: Some(pb::LogId { term: 1, index: 1 }), payload: Some(garbage) };
-        assert!(matches!(entry_in(entry), Err(Malformed::Proposal(CodecError::Version(255)))));
+        assert!(matches!(entry_in(entry), Err(MalformedMessage::Proposal(CodecError::Version(255)))));
     }
 
     #[test]
-    fn a_membership_that_the_log_cannot_keep_is_refused() {
+    fn oversized_membership_is_rejected() {
         let node = |name: String| pb::Node { name, ..pb::Node::default() };
         let ids = |ids: std::ops::Range<u64>| vec![pb::NodeIds { ids: ids.collect() }];
         let long = [(1, node("n".repeat(70_000)))].into();
         let many = (0..2000).map(|id| (id, node(String::new()))).collect();
         for (nodes, configs) in [(long, ids(1..2)), (many, ids(0..2))] {
-            let refused = membership_in(pb::Membership { configs, nodes });
-            assert!(matches!(refused, Err(Malformed::Membership(_))), "{refused:?}");
+            let rejection = membership_in(pb::Membership { configs, nodes });
+            assert!(matches!(rejection, Err(MalformedMessage::Membership(_))), "{rejection:?}");
         }
         assert_eq!(membership_in(membership_out(&membership())), Ok(membership()));
     }

@@ -21,57 +21,60 @@ use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{ChangeMembers, Raft, ReadPolicy};
 use tokio::sync::watch;
 
-use super::snapshot::{SnapshotIntake, SnapshotReceiver};
+use super::snapshot::{SnapshotReceiver, SnapshotSink};
 use crate::store::{LogId, Node, NodeId, Proposal, SnapshotChunk, SnapshotMeta, Types, Vote};
 
-pub(super) type Stopped = Fatal<Types>;
-pub(super) type Change = ChangeMembers<NodeId, Node>;
+pub(super) type RaftStopped = Fatal<Types>;
+pub(super) type MembershipChange = ChangeMembers<NodeId, Node>;
 pub(super) type Append = AppendEntriesRequest<Types>;
 pub(super) type WriteError = RaftError<Types, ClientWriteError<Types>>;
 
 /// An incoming snapshot that is installed into Raft once it is complete.
-pub(super) trait Arriving: Send {
+pub(super) trait IncomingSnapshot: Send {
     fn push(&mut self, chunk: SnapshotChunk) -> io::Result<()>;
     /// Verifies the snapshot, which blocks, and returns a future that installs it.
-    fn finish(self: Box<Self>) -> io::Result<Install>;
+    fn finish(self: Box<Self>) -> io::Result<InstallFuture>;
 }
 
 /// A future that installs a verified snapshot and returns this node's current vote.
-pub(super) type Install = BoxFuture<'static, Result<Vote, Stopped>>;
+pub(super) type InstallFuture = BoxFuture<'static, Result<Vote, RaftStopped>>;
 
 /// The openraft operations that this module needs, independent of the storage types.
-pub(super) trait Core: Send + Sync + 'static {
-    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, Stopped>>;
+pub(super) trait RaftCore: Send + Sync + 'static {
+    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, RaftStopped>>;
     fn stream_append(
         &self,
         requests: BoxStream<'static, Append>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Stopped>>;
-    fn vote(&self, request: VoteRequest<Types>) -> BoxFuture<'_, Result<VoteResponse<Types>, Stopped>>;
-    fn pre_vote(&self, request: VoteRequest<Types>) -> BoxFuture<'_, Result<VoteResponse<Types>, Stopped>>;
-    fn begin_snapshot(&self, vote: Vote, meta: SnapshotMeta) -> io::Result<Box<dyn Arriving>>;
+    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, RaftStopped>>;
+    fn vote(&self, request: VoteRequest<Types>) -> BoxFuture<'_, Result<VoteResponse<Types>, RaftStopped>>;
+    fn pre_vote(
+        &self,
+        request: VoteRequest<Types>,
+    ) -> BoxFuture<'_, Result<VoteResponse<Types>, RaftStopped>>;
+    fn begin_snapshot(&self, vote: Vote, meta: SnapshotMeta) -> io::Result<Box<dyn IncomingSnapshot>>;
     fn handle_transfer(
         &self,
         request: TransferLeaderRequest<Types>,
-    ) -> BoxFuture<'_, Result<TransferLeaderResponse<Types>, Stopped>>;
+    ) -> BoxFuture<'_, Result<TransferLeaderResponse<Types>, RaftStopped>>;
 
     fn write(
         self: Arc<Self>,
         proposal: Proposal,
         responder: WriteResponderOf<Types>,
-    ) -> BoxFuture<'static, Result<(), Stopped>>;
+    ) -> BoxFuture<'static, Result<(), RaftStopped>>;
     fn read_index(&self) -> BoxFuture<'_, Result<u64, RaftError<Types, LinearizableReadError<Types>>>>;
-    fn vote_and_last_log(&self) -> BoxFuture<'_, Result<(Vote, Option<LogId>), Stopped>>;
+    fn vote_and_last_log(&self) -> BoxFuture<'_, Result<(Vote, Option<LogId>), RaftStopped>>;
 
     fn initialize(
         &self,
         members: BTreeMap<NodeId, Node>,
     ) -> BoxFuture<'_, Result<(), RaftError<Types, InitializeError<Types>>>>;
     fn add_learner(&self, id: NodeId, node: Node) -> BoxFuture<'_, Result<(), WriteError>>;
-    fn change_membership(&self, change: Change) -> BoxFuture<'_, Result<(), WriteError>>;
-    fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), Stopped>>;
-    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), Stopped>>;
-    fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), Stopped>>;
-    fn purge_log(&self, upto: u64) -> BoxFuture<'_, Result<(), Stopped>>;
+    fn change_membership(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), WriteError>>;
+    fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), RaftStopped>>;
+    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), RaftStopped>>;
+    fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), RaftStopped>>;
+    fn purge_log(&self, upto: u64) -> BoxFuture<'_, Result<(), RaftStopped>>;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
 
     fn metrics(&self) -> RaftMetrics<Types>;
@@ -82,20 +85,20 @@ pub(super) trait Core: Send + Sync + 'static {
 }
 
 /// Implements [`RaftCore`] with an openraft instance and the store that receives its snapshots.
-pub(super) struct Engine<SM, I>
+pub(super) struct OpenraftCore<SM, I>
 where
     SM: RaftStateMachine<Types>,
 {
     raft: Raft<Types, SM>,
-    intake: Arc<I>,
+    snapshot_sink: Arc<I>,
     applied: watch::Receiver<Option<LogId>>,
 }
 
-impl<SM, I> Engine<SM, I>
+impl<SM, I> OpenraftCore<SM, I>
 where
     SM: RaftStateMachine<Types>,
 {
-    pub(super) fn new(raft: Raft<Types, SM>, intake: Arc<I>) -> Engine<SM, I> {
+    pub(super) fn new(raft: Raft<Types, SM>, snapshot_sink: Arc<I>) -> OpenraftCore<SM, I> {
         let mut progress = raft.watch_apply_progress();
         let (sender, applied) = watch::channel(progress.get());
         tokio::spawn(async move {
@@ -103,43 +106,46 @@ where
                 sender.send_replace(progress.get());
             }
         });
-        Engine { raft, intake, applied }
+        OpenraftCore { raft, snapshot_sink, applied }
     }
 }
 
-impl<SM, I> Core for Engine<SM, I>
+impl<SM, I> RaftCore for OpenraftCore<SM, I>
 where
     SM: RaftStateMachine<Types>,
-    I: SnapshotIntake<Parcel = SM::SnapshotData>,
+    I: SnapshotSink<Snapshot = SM::SnapshotData>,
 {
-    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, Stopped>> {
+    fn append(&self, request: Append) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, RaftStopped>> {
         self.raft.append_entries(request).map(only_fatal).boxed()
     }
 
     fn stream_append(
         &self,
         requests: BoxStream<'static, Append>,
-    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, Stopped>> {
+    ) -> BoxStream<'static, Result<StreamAppendResult<Types>, RaftStopped>> {
         self.raft.stream_append(requests).boxed()
     }
 
-    fn vote(&self, request: VoteRequest<Types>) -> BoxFuture<'_, Result<VoteResponse<Types>, Stopped>> {
+    fn vote(&self, request: VoteRequest<Types>) -> BoxFuture<'_, Result<VoteResponse<Types>, RaftStopped>> {
         self.raft.vote(request).map(only_fatal).boxed()
     }
 
-    fn pre_vote(&self, request: VoteRequest<Types>) -> BoxFuture<'_, Result<VoteResponse<Types>, Stopped>> {
+    fn pre_vote(
+        &self,
+        request: VoteRequest<Types>,
+    ) -> BoxFuture<'_, Result<VoteResponse<Types>, RaftStopped>> {
         self.raft.pre_vote(request).map(only_fatal).boxed()
     }
 
-    fn begin_snapshot(&self, vote: Vote, meta: SnapshotMeta) -> io::Result<Box<dyn Arriving>> {
-        let receiver = self.intake.begin()?;
-        Ok(Box::new(Arrival { raft: self.raft.clone(), vote, meta, receiver }))
+    fn begin_snapshot(&self, vote: Vote, meta: SnapshotMeta) -> io::Result<Box<dyn IncomingSnapshot>> {
+        let receiver = self.snapshot_sink.begin()?;
+        Ok(Box::new(SnapshotInstaller { raft: self.raft.clone(), vote, meta, receiver }))
     }
 
     fn handle_transfer(
         &self,
         request: TransferLeaderRequest<Types>,
-    ) -> BoxFuture<'_, Result<TransferLeaderResponse<Types>, Stopped>> {
+    ) -> BoxFuture<'_, Result<TransferLeaderResponse<Types>, RaftStopped>> {
         self.raft.handle_transfer_leader(request).boxed()
     }
 
@@ -147,7 +153,7 @@ where
         self: Arc<Self>,
         proposal: Proposal,
         responder: WriteResponderOf<Types>,
-    ) -> BoxFuture<'static, Result<(), Stopped>> {
+    ) -> BoxFuture<'static, Result<(), RaftStopped>> {
         async move { self.raft.client_write_ff(proposal, Some(responder)).await }.boxed()
     }
 
@@ -159,7 +165,7 @@ where
         .boxed()
     }
 
-    fn vote_and_last_log(&self) -> BoxFuture<'_, Result<(Vote, Option<LogId>), Stopped>> {
+    fn vote_and_last_log(&self) -> BoxFuture<'_, Result<(Vote, Option<LogId>), RaftStopped>> {
         async {
             let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await?;
             Ok((vote, self.data_metrics().last_log))
@@ -178,23 +184,23 @@ where
         self.raft.add_learner(id, node, false).map(|done| done.map(drop)).boxed()
     }
 
-    fn change_membership(&self, change: Change) -> BoxFuture<'_, Result<(), WriteError>> {
+    fn change_membership(&self, change: MembershipChange) -> BoxFuture<'_, Result<(), WriteError>> {
         self.raft.change_membership(change, false).map(|done| done.map(drop)).boxed()
     }
 
-    fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), Stopped>> {
+    fn trigger_transfer(&self, to: NodeId) -> BoxFuture<'_, Result<(), RaftStopped>> {
         async move { self.raft.trigger().transfer_leader(to).await }.boxed()
     }
 
-    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), Stopped>> {
+    fn trigger_heartbeat(&self) -> BoxFuture<'_, Result<(), RaftStopped>> {
         async { self.raft.trigger().heartbeat().await }.boxed()
     }
 
-    fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), Stopped>> {
+    fn trigger_snapshot(&self) -> BoxFuture<'_, Result<(), RaftStopped>> {
         async { self.raft.trigger().snapshot().await }.boxed()
     }
 
-    fn purge_log(&self, upto: u64) -> BoxFuture<'_, Result<(), Stopped>> {
+    fn purge_log(&self, upto: u64) -> BoxFuture<'_, Result<(), RaftStopped>> {
         async move { self.raft.trigger().purge_log(upto).await }.boxed()
     }
 
@@ -222,21 +228,21 @@ where
 }
 
 /// Unwraps the fatal error, which is the only error that these protocol calls can return.
-fn only_fatal<T>(result: Result<T, RaftError<Types>>) -> Result<T, Stopped> {
+fn only_fatal<T>(result: Result<T, RaftError<Types>>) -> Result<T, RaftStopped> {
     result.map_err(|error| match error {
         RaftError::Fatal(fatal) => fatal,
         RaftError::APIError(never) => match never {},
     })
 }
 
-struct Arrival<SM: RaftStateMachine<Types>> {
+struct SnapshotInstaller<SM: RaftStateMachine<Types>> {
     raft: Raft<Types, SM>,
     vote: Vote,
     meta: SnapshotMeta,
     receiver: Box<dyn SnapshotReceiver<SM::SnapshotData>>,
 }
 
-impl<SM> Arriving for Arrival<SM>
+impl<SM> IncomingSnapshot for SnapshotInstaller<SM>
 where
     SM: RaftStateMachine<Types>,
 {
@@ -244,8 +250,8 @@ where
         self.receiver.push(chunk)
     }
 
-    fn finish(self: Box<Self>) -> io::Result<Install> {
-        let Arrival { raft, vote, meta, receiver } = *self;
+    fn finish(self: Box<Self>) -> io::Result<InstallFuture> {
+        let SnapshotInstaller { raft, vote, meta, receiver } = *self;
         let snapshot = Snapshot { meta, snapshot: receiver.finish()? };
         Ok(async move { raft.install_full_snapshot(vote, snapshot).await.map(|response| response.vote) }
             .boxed())

@@ -27,11 +27,11 @@ pub trait Socket: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Socket for T {}
 
-pub type Dialing = Pin<Box<dyn Future<Output = Result<Box<dyn Socket>, DialError>> + Send>>;
+pub type DialFuture = Pin<Box<dyn Future<Output = Result<Box<dyn Socket>, DialError>> + Send>>;
 
 /// Connects to `host:port`.
 pub trait Dial: fmt::Debug + Send + Sync + 'static {
-    fn dial(&self, address: &str) -> Dialing;
+    fn dial(&self, address: &str) -> DialFuture;
 
     /// Looks the host up ahead of a call whose deadline should not include DNS. The dial that follows reports a failure.
     fn resolve(&self, _address: &str) -> BoxFuture<'static, ()> {
@@ -45,8 +45,8 @@ pub enum DialError {
     /// The host is reachable, but no process listens on the port.
     #[error("{0} refused the connection")]
     Refused(String),
-    #[error("connecting to {address} timed out after {within:?}")]
-    Timeout { address: String, within: Duration },
+    #[error("connecting to {address} timed out after {timeout:?}")]
+    Timeout { address: String, timeout: Duration },
     #[error("connecting to {address} failed: {reason}")]
     Failed { address: String, reason: String },
 }
@@ -65,7 +65,7 @@ impl DialError {
 pub struct TcpDial;
 
 impl Dial for TcpDial {
-    fn dial(&self, address: &str) -> Dialing {
+    fn dial(&self, address: &str) -> DialFuture {
         TlsDial(Dialer::plain()).dial(address)
     }
 }
@@ -75,13 +75,13 @@ impl Dial for TcpDial {
 pub(crate) struct TlsDial(pub(crate) Dialer);
 
 impl Dial for TlsDial {
-    fn dial(&self, address: &str) -> Dialing {
+    fn dial(&self, address: &str) -> DialFuture {
         let (dialer, address) = (self.0.clone(), address.to_owned());
         Box::pin(async move {
             match dialer.connect(&address, CONNECT_TIMEOUT).await {
                 Ok(socket) => Ok(Box::new(socket) as Box<dyn Socket>),
                 Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                    Err(DialError::Timeout { address, within: CONNECT_TIMEOUT })
+                    Err(DialError::Timeout { address, timeout: CONNECT_TIMEOUT })
                 }
                 Err(error) => Err(DialError::from_io(&address, &error)),
             }

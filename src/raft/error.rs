@@ -26,8 +26,10 @@ impl fmt::Display for Member {
 }
 
 /// Describes the current leader, for use in a "not the leader" message.
-fn instead(leader: &Option<Member>) -> String {
-    leader.as_ref().map_or_else(|| "no leader is known".to_owned(), |leader| format!("the leader is {leader}"))
+fn leader_hint(leader: &Option<Member>) -> String {
+    leader
+        .as_ref()
+        .map_or_else(|| "no leader is known".to_owned(), |leader| format!("the leader is {leader}"))
 }
 
 /// The reason why a proposal returned no result.
@@ -36,7 +38,7 @@ pub enum ProposeError {
     /// The entry was not proposed, so it was definitely not applied. Retry at the leader, which may be
     /// unknown during an election. A leader that has not reached a majority for a long time also returns this
     /// error.
-    #[error("this node is not the leader; {}", instead(.leader))]
+    #[error("this node is not the leader; {}", leader_hint(.leader))]
     NotLeader { leader: Option<Member> },
     /// The entry was proposed, but leadership was lost before it was committed. It may or may not be applied.
     #[error("leadership was lost before the proposal was committed; its outcome is unknown")]
@@ -49,7 +51,7 @@ pub enum ProposeError {
 /// The reason why a linearizable read failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    #[error("this node is not the leader; {}", instead(.leader))]
+    #[error("this node is not the leader; {}", leader_hint(.leader))]
     NotLeader { leader: Option<Member> },
     #[error("no majority confirmed that this node is still the leader")]
     NoQuorum,
@@ -64,15 +66,17 @@ pub enum ReadError {
 /// The reason why a membership change or a leadership transfer failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    #[error("this node is not the leader; {}", instead(.leader))]
+    #[error("this node is not the leader; {}", leader_hint(.leader))]
     NotLeader { leader: Option<Member> },
     /// The caller should retry shortly.
     #[error("another membership change is in progress; retry shortly")]
     InProgress,
     #[error("node {0} is not a member")]
     UnknownNode(NodeId),
-    #[error("learner {node} is {lag} entries behind, and promotion allows at most {max}; wait for it \
-     to catch up")]
+    #[error(
+        "learner {node} is {lag} entries behind, and promotion allows at most {max}; wait for it \
+     to catch up"
+    )]
     Lagging { node: NodeId, lag: u64, max: u64 },
     #[error("node {to} did not become the leader within {within:?}")]
     TransferFailed { to: NodeId, within: Duration },
@@ -82,7 +86,7 @@ pub enum MembershipError {
     #[error("the cluster is already initialized")]
     AlreadyInitialized,
     #[error("membership change rejected: {0}")]
-    Refused(String),
+    Rejected(String),
     #[error("Raft has stopped on this node")]
     Stopped,
 }
@@ -100,7 +104,7 @@ pub enum StartError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotApplied {
     /// The target node is not the leader, is unreachable, or cannot decode the command.
-    Elsewhere,
+    LeaderUnavailable,
     /// The leader is overloaded.
     Busy { retry_after: Duration },
     /// The leader, or every possible majority, is short of disk space.
@@ -169,7 +173,7 @@ impl From<WriteError> for MembershipError {
                 error @ (ChangeMembershipError::EmptyMembership(_)
                 | ChangeMembershipError::UnsupportedMembershipTransition(_)
                 | ChangeMembershipError::NodeMetadataChanged(_)),
-            ) => MembershipError::Refused(error.to_string()),
+            ) => MembershipError::Rejected(error.to_string()),
         }
     }
 }
@@ -179,7 +183,7 @@ impl From<RaftError<Types, InitializeError<Types>>> for MembershipError {
         match error {
             RaftError::APIError(InitializeError::NotAllowed(_)) => MembershipError::AlreadyInitialized,
             RaftError::APIError(error @ InitializeError::NotInMembers(_)) => {
-                MembershipError::Refused(error.to_string())
+                MembershipError::Rejected(error.to_string())
             }
             RaftError::Fatal(_) => MembershipError::Stopped,
         }

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use super::error::{ForwardError, NotApplied};
 use super::pb;
 use super::pb::forward_response::Outcome;
-use super::peers::{CallError, Lane, Peers};
+use super::peers::{CallError, ConnectionKind, Peers};
 use crate::domain::{Actor, RequestId};
 use crate::machine::codec;
 use crate::machine::command::{Fingerprint, RequestKey};
@@ -45,7 +45,7 @@ pub trait ForwardTarget: Send + Sync + 'static {
     /// audited. The future is boxed because the target is chosen at run time.
     fn forward(
         &self,
-        request: RequestKey,
+        encode_request: RequestKey,
         actor: Option<Actor>,
         command: Command,
         deadline: Duration,
@@ -53,7 +53,7 @@ pub trait ForwardTarget: Send + Sync + 'static {
 
     /// Registers that a relayed request with this ticket will arrive on the client port, and that its
     /// original source address is `from`.
-    fn expect(&self, ticket: u64, from: IpAddr);
+    fn expect_relayed_request(&self, ticket: u64, from: IpAddr);
 
     /// The hash of the secret in the node's `admin-token` file, if it requires tokens.
     fn admin_secret_hash(&self) -> Option<[u8; 32]> {
@@ -68,39 +68,48 @@ pub trait ForwardTarget: Send + Sync + 'static {
     }
 }
 
-pub(super) fn request(
-    request: &RequestKey,
+pub(super) fn encode_request(
+    encode_request: &RequestKey,
     actor: Option<&Actor>,
     command: &Command,
     deadline: Duration,
 ) -> pb::ForwardRequest {
     let deadline_ms = u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX);
-    let (request_id, asks) = match request {
-        RequestKey::Id { id, asks } => (id.to_string(), asks.to_u64()),
+    let (request_id, fingerprint) = match encode_request {
+        RequestKey::Id { id, fingerprint } => (id.to_string(), fingerprint.to_u64()),
         // A client session's replies are deduplicated through the log, and its commands carry their own keys.
         RequestKey::None | RequestKey::Session { .. } => (String::new(), 0),
     };
     let (command, actor) = (codec::encode_command(command), actor.map(codec::encode_actor));
-    pb::ForwardRequest { command, deadline_ms, request_id, asks, actor: actor.unwrap_or_default() }
+    pb::ForwardRequest {
+        command,
+        deadline_ms,
+        request_id,
+        asks: fingerprint,
+        actor: actor.unwrap_or_default(),
+    }
 }
 
-fn read(request: pb::ForwardRequest) -> Result<(RequestKey, Option<Actor>, Command), String> {
-    let key = match request.request_id.as_str() {
+fn decode_request(
+    encode_request: pb::ForwardRequest,
+) -> Result<(RequestKey, Option<Actor>, Command), String> {
+    let key = match encode_request.request_id.as_str() {
         "" => RequestKey::None,
         id => {
             let id = RequestId::new(id).map_err(|error| error.to_string())?;
-            RequestKey::Id { id, asks: Fingerprint::from_u64(request.asks) }
+            RequestKey::Id { id, fingerprint: Fingerprint::from_u64(encode_request.asks) }
         }
     };
-    let actor = Some(&request.actor).filter(|actor| !actor.is_empty()).map(codec::decode_actor).transpose();
-    let command = codec::decode_command(request.command).map_err(|error| error.to_string())?;
+    let actor =
+        Some(&encode_request.actor).filter(|actor| !actor.is_empty()).map(codec::decode_actor).transpose();
+    let command = codec::decode_command(encode_request.command).map_err(|error| error.to_string())?;
     Ok((key, actor.map_err(|error| error.to_string())?, command))
 }
 
 /// Handles one forwarded request on the leader.
-pub(super) async fn serve(target: &dyn ForwardTarget, request: pb::ForwardRequest) -> Outcome {
-    let deadline = Duration::from_millis(request.deadline_ms);
-    let outcome = match read(request) {
+pub(super) async fn serve(target: &dyn ForwardTarget, encode_request: pb::ForwardRequest) -> Outcome {
+    let deadline = Duration::from_millis(encode_request.deadline_ms);
+    let outcome = match decode_request(encode_request) {
         Ok((key, actor, command)) => {
             match tokio::time::timeout(deadline, target.forward(key, actor, command, deadline)).await {
                 Ok(outcome) => outcome,
@@ -108,7 +117,7 @@ pub(super) async fn serve(target: &dyn ForwardTarget, request: pb::ForwardReques
             }
         }
         Err(error) => Err(ForwardError::NotApplied {
-            cause: NotApplied::Elsewhere,
+            cause: NotApplied::LeaderUnavailable,
             reason: format!("cannot decode the forwarded command: {error}"),
         }),
     };
@@ -130,7 +139,7 @@ fn outcome_out(outcome: Result<Forwarded, ForwardError>) -> Outcome {
 
 fn cause_out(cause: NotApplied) -> (pb::NotAppliedCause, u64) {
     match cause {
-        NotApplied::Elsewhere => (pb::NotAppliedCause::Unspecified, 0),
+        NotApplied::LeaderUnavailable => (pb::NotAppliedCause::Unspecified, 0),
         NotApplied::Busy { retry_after } => {
             (pb::NotAppliedCause::Busy, u64::try_from(retry_after.as_millis()).unwrap_or(u64::MAX))
         }
@@ -138,11 +147,11 @@ fn cause_out(cause: NotApplied) -> (pb::NotAppliedCause, u64) {
     }
 }
 
-fn cause_in(not: &pb::NotApplied) -> NotApplied {
-    match not.cause() {
-        pb::NotAppliedCause::Unspecified => NotApplied::Elsewhere,
+fn cause_in(not_applied: &pb::NotApplied) -> NotApplied {
+    match not_applied.cause() {
+        pb::NotAppliedCause::Unspecified => NotApplied::LeaderUnavailable,
         pb::NotAppliedCause::Busy => {
-            NotApplied::Busy { retry_after: Duration::from_millis(not.retry_after_ms) }
+            NotApplied::Busy { retry_after: Duration::from_millis(not_applied.retry_after_ms) }
         }
         pb::NotAppliedCause::DiskLow => NotApplied::DiskLow,
     }
@@ -153,11 +162,12 @@ pub(super) fn outcome_in(outcome: Option<Outcome>) -> Result<Forwarded, ForwardE
     match outcome.ok_or_else(|| unknown("the leader's response has no outcome".to_owned()))? {
         Outcome::Forwarded(pb::Forwarded { index, term, reply }) => {
             let reply = codec::decode_reply(reply);
-            let reply = reply.map_err(|error| unknown(format!("cannot decode the leader's reply: {error}")))?;
+            let reply =
+                reply.map_err(|error| unknown(format!("cannot decode the leader's reply: {error}")))?;
             Ok(Forwarded { index, term, reply })
         }
-        Outcome::NotApplied(not) => {
-            Err(ForwardError::NotApplied { cause: cause_in(&not), reason: not.reason })
+        Outcome::NotApplied(not_applied) => {
+            Err(ForwardError::NotApplied { cause: cause_in(&not_applied), reason: not_applied.reason })
         }
         Outcome::Unknown(outcome) => Err(unknown(outcome.reason)),
     }
@@ -165,10 +175,12 @@ pub(super) fn outcome_in(outcome: Option<Outcome>) -> Result<Forwarded, ForwardE
 
 /// Classifies a call error. A request that was never sent was definitely not applied; otherwise the outcome
 /// is unknown.
-fn failed(error: CallError) -> ForwardError {
+fn forward_error(error: CallError) -> ForwardError {
     let reason = error.to_string();
     match error {
-        CallError::Unreachable { .. } => ForwardError::NotApplied { cause: NotApplied::Elsewhere, reason },
+        CallError::Unreachable { .. } => {
+            ForwardError::NotApplied { cause: NotApplied::LeaderUnavailable, reason }
+        }
         CallError::Timeout { .. } | CallError::Failed { .. } => ForwardError::Unknown { reason },
     }
 }
@@ -178,12 +190,12 @@ pub(super) async fn send(
     peers: &Peers,
     leader: NodeId,
     address: &str,
-    request: pb::ForwardRequest,
+    encode_request: pb::ForwardRequest,
 ) -> Result<Forwarded, ForwardError> {
-    let deadline = Duration::from_millis(request.deadline_ms);
-    let mut client = peers.client(leader, address, Lane::Forward);
-    let call = client.forward(peers.request(leader, request));
-    let response = peers.call(leader, deadline, call).await.map_err(failed)?;
+    let deadline = Duration::from_millis(encode_request.deadline_ms);
+    let mut client = peers.client(leader, address, ConnectionKind::Forward);
+    let call = client.forward(peers.request(leader, encode_request));
+    let response = peers.call(leader, deadline, call).await.map_err(forward_error)?;
     outcome_in(response.outcome)
 }
 
@@ -192,16 +204,16 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::domain::Who;
+    use crate::domain::Principal;
 
     #[test]
-    fn every_outcome_survives_the_wire() {
+    fn outcomes_round_trip() {
         let not_applied = |cause| Err(ForwardError::NotApplied { cause, reason: "for people".into() });
         let outcomes = [
             Ok(Forwarded { index: 7, term: 3, reply: Reply::Done }),
             not_applied(NotApplied::Busy { retry_after: Duration::from_millis(20) }),
             not_applied(NotApplied::DiskLow),
-            not_applied(NotApplied::Elsewhere),
+            not_applied(NotApplied::LeaderUnavailable),
             Err(ForwardError::Unknown { reason: "lost".into() }),
         ];
         for outcome in outcomes {
@@ -210,17 +222,17 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_says_nothing_is_an_unknown_outcome() {
+    fn missing_or_undecodable_outcome_is_unknown() {
         let garbage = pb::Forwarded { index: 7, term: 3, reply: Bytes::from_static(b"?") };
-        for answer in [None, Some(Outcome::Forwarded(garbage))] {
-            assert!(matches!(outcome_in(answer), Err(ForwardError::Unknown { .. })));
+        for outcome in [None, Some(Outcome::Forwarded(garbage))] {
+            assert!(matches!(outcome_in(outcome), Err(ForwardError::Unknown { .. })));
         }
     }
 
     /// A target that must never receive a command.
-    struct Nobody;
+    struct UnreachableTarget;
 
-    impl ForwardTarget for Nobody {
+    impl ForwardTarget for UnreachableTarget {
         fn forward(
             &self,
             _: RequestKey,
@@ -231,7 +243,7 @@ mod tests {
             unreachable!("an undecodable command must not be forwarded")
         }
 
-        fn expect(&self, _: u64, _: IpAddr) {}
+        fn expect_relayed_request(&self, _: u64, _: IpAddr) {}
 
         fn digest(&self) -> Digest {
             Digest::default()
@@ -239,22 +251,29 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_known_again_at_the_leader() {
+    fn request_key_and_actor_round_trip() {
         let id = RequestId::new("r 1").unwrap();
-        let actor = Actor { who: Who::Owner, from: "::1".into() };
-        let named = RequestKey::Id { id, asks: Fingerprint::of("x", b"y") };
-        for (key, actor) in [(RequestKey::None, None), (named, Some(actor))] {
-            let sent = request(&key, actor.as_ref(), &Command::Tick, Duration::from_secs(1));
-            assert_eq!(read(sent), Ok((key, actor, Command::Tick)));
+        let actor = Actor { who: Principal::Owner, from: "::1".into() };
+        let with_id = RequestKey::Id { id, fingerprint: Fingerprint::of("x", b"y") };
+        for (key, actor) in [(RequestKey::None, None), (with_id, Some(actor))] {
+            let sent = encode_request(&key, actor.as_ref(), &Command::Tick, Duration::from_secs(1));
+            assert_eq!(decode_request(sent), Ok((key, actor, Command::Tick)));
         }
     }
 
     #[tokio::test]
-    async fn garbage_is_refused_before_anything_is_proposed() {
+    async fn undecodable_command_is_rejected_before_proposing() {
         let command = Bytes::from_static(b"garbage garbage");
-        let outcome =
-            serve(&Nobody, pb::ForwardRequest { command, deadline_ms: 1000, ..Default::default() }).await;
-        let Outcome::NotApplied(not) = outcome else { panic!("{outcome:?}") };
-        assert!(not.reason.starts_with("cannot decode the forwarded command"), "{}", not.reason);
+        let outcome = serve(
+            &UnreachableTarget,
+            pb::ForwardRequest { command, deadline_ms: 1000, ..Default::default() },
+        )
+        .await;
+        let Outcome::NotApplied(not_applied) = outcome else { panic!("{outcome:?}") };
+        assert!(
+            not_applied.reason.starts_with("cannot decode the forwarded command"),
+            "{}",
+            not_applied.reason
+        );
     }
 }

@@ -14,23 +14,26 @@ pub(crate) fn peer(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     match which % 9 {
         0 => append(rest),
-        1 => again(rest, |message: pb::VoteRequest| {
-            let candidacy = convert::candidacy_in(message.candidacy).ok()?;
-            Some(pb::VoteRequest { candidacy: Some(convert::candidacy_out(&candidacy)) })
+        1 => check_round_trip(rest, |message: pb::VoteRequest| {
+            let candidacy = convert::vote_request_in(message.candidacy).ok()?;
+            Some(pb::VoteRequest { candidacy: Some(convert::vote_request_out(&candidacy)) })
         }),
-        2 => again(rest, |message: pb::VoteResponse| {
-            let verdict = convert::verdict_in(message.verdict).ok()?;
-            Some(pb::VoteResponse { verdict: Some(convert::verdict_out(&verdict)), ..Default::default() })
+        2 => check_round_trip(rest, |message: pb::VoteResponse| {
+            let verdict = convert::vote_response_in(message.verdict).ok()?;
+            Some(pb::VoteResponse {
+                verdict: Some(convert::vote_response_out(&verdict)),
+                ..Default::default()
+            })
         }),
-        3 => again(rest, |message: pb::TransferLeaderRequest| {
+        3 => check_round_trip(rest, |message: pb::TransferLeaderRequest| {
             convert::transfer_in(message).ok().map(|transfer| convert::transfer_out(&transfer))
         }),
-        4 => again(rest, |message: pb::TransferLeaderResponse| {
+        4 => check_round_trip(rest, |message: pb::TransferLeaderResponse| {
             let result = convert::transfer_result_in(message.refused).ok()?;
             let refused = convert::transfer_result_out(result);
             Some(pb::TransferLeaderResponse { refused, ..Default::default() })
         }),
-        5 => again(rest, |message: pb::AppendResponse| {
+        5 => check_round_trip(rest, |message: pb::AppendResponse| {
             let result = convert::stream_result_in(message).ok()?;
             let result = Some(convert::stream_result_out(&result));
             Some(pb::AppendResponse { result, ..Default::default() })
@@ -46,13 +49,13 @@ pub(crate) fn peer(data: &[u8]) {
 }
 
 /// Checks that an accepted message converts to a form that is accepted again and converts to itself.
-fn again<M: Message + Default + Clone + PartialEq + std::fmt::Debug>(
+fn check_round_trip<M: Message + Default + Clone + PartialEq + std::fmt::Debug>(
     data: &[u8],
-    journey: impl Fn(M) -> Option<M>,
+    round_trip: impl Fn(M) -> Option<M>,
 ) {
     let Ok(message) = M::decode(data) else { return };
-    if let Some(out) = journey(message) {
-        assert_eq!(journey(out.clone()).as_ref(), Some(&out), "the message must round-trip");
+    if let Some(out) = round_trip(message) {
+        assert_eq!(round_trip(out.clone()).as_ref(), Some(&out), "the message must round-trip");
     }
 }
 
@@ -64,8 +67,8 @@ fn append(data: &[u8]) {
         assert_eq!(encoding::decode_entry(stored).as_ref(), Ok(entry), "an accepted entry must be storable");
     }
     let out = convert::append_out(&append);
-    let again = convert::append_in(out.clone()).expect("an outgoing append must be accepted");
-    assert_eq!(convert::append_out(&again), out, "the append must round-trip");
+    let decoded = convert::append_in(out.clone()).expect("an outgoing append must be accepted");
+    assert_eq!(convert::append_out(&decoded), out, "the append must round-trip");
 }
 
 fn snapshot_part(data: &[u8]) {
@@ -73,11 +76,15 @@ fn snapshot_part(data: &[u8]) {
     let Ok(message) = pb::InstallSnapshotRequest::decode(data) else { return };
     match message.part {
         Some(Part::Header(header)) => {
-            let Ok((vote, meta)) = convert::header_in(header) else { return };
+            let Ok((vote, meta)) = convert::snapshot_header_in(header) else { return };
             let stored = encoding::encode_snapshot_meta(&meta);
-            assert_eq!(encoding::decode_snapshot_meta(stored).as_ref(), Ok(&meta), "accepted snapshot metadata must be storable");
-            let again = convert::header_in(convert::header_out(&vote, &meta));
-            assert_eq!(again, Ok((vote, meta)), "the header must round-trip");
+            assert_eq!(
+                encoding::decode_snapshot_meta(stored).as_ref(),
+                Ok(&meta),
+                "accepted snapshot metadata must be storable"
+            );
+            let decoded = convert::snapshot_header_in(convert::snapshot_header_out(&vote, &meta));
+            assert_eq!(decoded, Ok((vote, meta)), "the header must round-trip");
         }
         Some(part) => {
             let chunk = snapshot::chunk_in(part.clone()).expect("every part except the header is a chunk");

@@ -10,13 +10,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::core::Core;
+use super::core::RaftCore;
 use super::leadership::Leadership;
 use crate::store::NodeId;
 
 /// Triggers a heartbeat once per `interval` while node `me` leads, until consensus stops.
 pub(super) async fn send(
-    core: Arc<dyn Core>,
+    core: Arc<dyn RaftCore>,
     me: NodeId,
     interval: Duration,
     mut leadership: watch::Receiver<Leadership>,

@@ -21,45 +21,47 @@ const FROM: &str = "raftsman-from";
 const TO: &str = "raftsman-to";
 
 /// Stores the cluster's id durably before it is used; called at most once.
-pub type RememberCluster = Box<dyn Fn(&str) -> std::io::Result<()> + Send + Sync>;
+pub type PersistClusterId = Box<dyn Fn(&str) -> std::io::Result<()> + Send + Sync>;
 
 /// This node's id, addresses and cluster id, as its peers see them.
 pub struct PeerIdentity {
     pub id: NodeId,
     pub node: Node,
     cluster: Mutex<Option<String>>,
-    remember: RememberCluster,
+    persist: PersistClusterId,
 }
 
 /// The reason why a peer request failed the identity check. The messages are written for operators.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Stranger {
+pub enum IdentityError {
     #[error(
         "this is node {is}, not node {meant}; check whether its data directory was wiped or \
          its address was reassigned"
     )]
-    OtherNode { is: NodeId, meant: NodeId },
+    WrongNode { is: NodeId, meant: NodeId },
     #[error(
         "this node belongs to cluster {is}, not to {theirs}; to move it, give it an empty data \
          directory"
     )]
-    OtherCluster { is: String, theirs: String },
+    WrongCluster { is: String, theirs: String },
     #[error("invalid cluster id {0:?}: expected 1 to {CLUSTER_CHARS_MAX} letters, digits or hyphens")]
-    NoCluster(String),
-    #[error("this node advertises {is}, but was contacted at {used}; correct one of the two addresses \
-     in the configuration")]
-    OtherAddress { is: String, used: String },
+    InvalidClusterId(String),
+    #[error(
+        "this node advertises {is}, but was contacted at {used}; correct one of the two addresses \
+     in the configuration"
+    )]
+    WrongAddress { is: String, used: String },
     #[error("node {0} received a request from its own id; two nodes share a data directory or an id")]
-    Myself(NodeId),
+    DuplicateNodeId(NodeId),
     #[error("request metadata {0} is missing or invalid")]
-    Unmarked(&'static str),
+    MissingMetadata(&'static str),
     #[error("failed to store the cluster id: {0}")]
-    Forgetful(String),
+    PersistFailed(String),
 }
 
-impl From<Stranger> for Status {
-    fn from(stranger: Stranger) -> Status {
-        Status::new(Code::FailedPrecondition, stranger.to_string())
+impl From<IdentityError> for Status {
+    fn from(error: IdentityError) -> Status {
+        Status::new(Code::FailedPrecondition, error.to_string())
     }
 }
 
@@ -84,9 +86,9 @@ impl PeerIdentity {
         id: NodeId,
         node: Node,
         cluster: Option<String>,
-        remember: RememberCluster,
+        persist: PersistClusterId,
     ) -> Arc<PeerIdentity> {
-        Arc::new(PeerIdentity { id, node, cluster: Mutex::new(cluster), remember })
+        Arc::new(PeerIdentity { id, node, cluster: Mutex::new(cluster), persist })
     }
 
     pub fn cluster(&self) -> Option<String> {
@@ -97,14 +99,14 @@ impl PeerIdentity {
     ///
     /// # Errors
     /// If this node belongs to another cluster, or the id is invalid or cannot be stored.
-    pub fn join(&self, cluster: &str) -> Result<(), Stranger> {
+    pub fn join(&self, cluster: &str) -> Result<(), IdentityError> {
         let mut mine = self.cluster.lock();
         match mine.as_deref() {
             Some(is) if is == cluster => Ok(()),
-            Some(is) => Err(Stranger::OtherCluster { is: is.to_owned(), theirs: cluster.to_owned() }),
+            Some(is) => Err(IdentityError::WrongCluster { is: is.to_owned(), theirs: cluster.to_owned() }),
             None => {
                 check_cluster(cluster)?;
-                (self.remember)(cluster).map_err(|error| Stranger::Forgetful(error.to_string()))?;
+                (self.persist)(cluster).map_err(|error| IdentityError::PersistFailed(error.to_string()))?;
                 *mine = Some(cluster.to_owned());
                 Ok(())
             }
@@ -112,13 +114,13 @@ impl PeerIdentity {
     }
 
     /// Checks the envelope of a Raft request. A node without a cluster joins the sender's cluster.
-    pub(super) fn admit(&self, metadata: &MetadataMap) -> Result<Envelope, Stranger> {
+    pub(super) fn check_request(&self, metadata: &MetadataMap) -> Result<Envelope, IdentityError> {
         let envelope = Envelope::read(metadata)?;
         if envelope.from == self.id {
-            return Err(Stranger::Myself(self.id));
+            return Err(IdentityError::DuplicateNodeId(self.id));
         }
         if envelope.to != self.id {
-            return Err(Stranger::OtherNode { is: self.id, meant: envelope.to });
+            return Err(IdentityError::WrongNode { is: self.id, meant: envelope.to });
         }
         if !envelope.cluster.is_empty() {
             self.join(&envelope.cluster)?;
@@ -127,15 +129,23 @@ impl PeerIdentity {
     }
 
     /// Checks a handshake, which may come from a node without a cluster. It has no side effects.
-    pub(super) fn greet(&self, cluster: &str, expected: NodeId, address: &str) -> Result<(), Stranger> {
+    pub(super) fn check_handshake(
+        &self,
+        cluster: &str,
+        expected: NodeId,
+        address: &str,
+    ) -> Result<(), IdentityError> {
         if expected != 0 && expected != self.id {
-            return Err(Stranger::OtherNode { is: self.id, meant: expected });
+            return Err(IdentityError::WrongNode { is: self.id, meant: expected });
         }
         if let Some(is) = self.cluster().filter(|is| !cluster.is_empty() && is != cluster) {
-            return Err(Stranger::OtherCluster { is, theirs: cluster.to_owned() });
+            return Err(IdentityError::WrongCluster { is, theirs: cluster.to_owned() });
         }
         if !address.is_empty() && address != self.node.peer_addr {
-            return Err(Stranger::OtherAddress { is: self.node.peer_addr.clone(), used: address.to_owned() });
+            return Err(IdentityError::WrongAddress {
+                is: self.node.peer_addr.clone(),
+                used: address.to_owned(),
+            });
         }
         Ok(())
     }
@@ -153,19 +163,22 @@ impl Envelope {
         metadata.insert(TO, number(self.to));
     }
 
-    pub(super) fn read(metadata: &MetadataMap) -> Result<Envelope, Stranger> {
+    pub(super) fn read(metadata: &MetadataMap) -> Result<Envelope, IdentityError> {
         let text = |name: &'static str| {
-            metadata.get(name).and_then(|value| value.to_str().ok()).ok_or(Stranger::Unmarked(name))
+            metadata
+                .get(name)
+                .and_then(|value| value.to_str().ok())
+                .ok_or(IdentityError::MissingMetadata(name))
         };
-        let number = |name| text(name)?.parse().map_err(|_| Stranger::Unmarked(name));
+        let number = |name| text(name)?.parse().map_err(|_| IdentityError::MissingMetadata(name));
         Ok(Envelope { cluster: text(CLUSTER)?.to_owned(), from: number(FROM)?, to: number(TO)? })
     }
 }
 
-fn check_cluster(id: &str) -> Result<(), Stranger> {
+fn check_cluster(id: &str) -> Result<(), IdentityError> {
     let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    let right = allowed && !id.is_empty() && id.len() <= CLUSTER_CHARS_MAX;
-    if right { Ok(()) } else { Err(Stranger::NoCluster(id.to_owned())) }
+    let is_valid = allowed && !id.is_empty() && id.len() <= CLUSTER_CHARS_MAX;
+    if is_valid { Ok(()) } else { Err(IdentityError::InvalidClusterId(id.to_owned())) }
 }
 
 fn number(value: u64) -> AsciiMetadataValue {
@@ -187,62 +200,66 @@ mod tests {
         metadata
     }
 
-    fn other_cluster() -> Stranger {
-        Stranger::OtherCluster { is: "river".into(), theirs: "sea".into() }
+    fn other_cluster() -> IdentityError {
+        IdentityError::WrongCluster { is: "river".into(), theirs: "sea".into() }
     }
 
     #[test]
-    fn a_call_for_another_node_is_refused() {
-        let refused = node(Some("river")).admit(&call("river", 2, 9)).expect_err("the request is for node 9");
-        assert_eq!(refused, Stranger::OtherNode { is: 1, meant: 9 });
-        assert!(refused.to_string().contains("wiped"), "the message must name the likely cause: {refused}");
+    fn request_for_another_node_is_rejected() {
+        let error =
+            node(Some("river")).check_request(&call("river", 2, 9)).expect_err("the request is for node 9");
+        assert_eq!(error, IdentityError::WrongNode { is: 1, meant: 9 });
+        assert!(error.to_string().contains("wiped"), "the message must name the likely cause: {error}");
     }
 
     #[test]
-    fn a_call_from_another_cluster_is_refused() {
-        let refused = node(Some("river")).admit(&call("sea", 2, 1));
-        assert_eq!(refused, Err(other_cluster()));
+    fn request_from_another_cluster_is_rejected() {
+        let error = node(Some("river")).check_request(&call("sea", 2, 1));
+        assert_eq!(error, Err(other_cluster()));
     }
 
     #[test]
-    fn a_node_without_a_cluster_joins_the_first_that_calls_it_and_stays() {
+    fn node_without_cluster_joins_first_caller_permanently() {
         let node = node(None);
-        assert!(node.admit(&call("", 2, 1)).is_ok(), "a sender without a cluster must be accepted");
+        assert!(node.check_request(&call("", 2, 1)).is_ok(), "a sender without a cluster must be accepted");
         assert_eq!(node.cluster(), None);
-        assert!(node.admit(&call("river", 2, 1)).is_ok());
+        assert!(node.check_request(&call("river", 2, 1)).is_ok());
         assert_eq!(node.cluster().as_deref(), Some("river"));
         assert_eq!(node.join("sea"), Err(other_cluster()));
     }
 
     #[test]
-    fn a_cluster_that_cannot_be_remembered_is_not_joined() {
+    fn cluster_is_not_joined_if_its_id_cannot_be_stored() {
         let fails = Box::new(|_: &str| Err(std::io::Error::other("disk full")));
         let node = PeerIdentity::new(1, Node::default(), None, fails);
-        assert_eq!(node.join("river"), Err(Stranger::Forgetful("disk full".into())));
+        assert_eq!(node.join("river"), Err(IdentityError::PersistFailed("disk full".into())));
         assert_eq!(node.cluster(), None);
     }
 
     #[test]
-    fn what_is_no_cluster_id_is_refused() {
+    fn invalid_cluster_id_is_rejected() {
         for id in ["", "a b", "line\nbreak", &"x".repeat(65)] {
-            assert_eq!(node(None).join(id), Err(Stranger::NoCluster(id.to_owned())));
+            assert_eq!(node(None).join(id), Err(IdentityError::InvalidClusterId(id.to_owned())));
         }
     }
 
     #[test]
-    fn a_call_without_marks_or_from_itself_is_refused() {
-        assert_eq!(node(None).admit(&MetadataMap::new()), Err(Stranger::Unmarked("raftsman-cluster")));
-        assert_eq!(node(None).admit(&call("", 1, 1)), Err(Stranger::Myself(1)));
+    fn request_without_metadata_or_from_own_id_is_rejected() {
+        assert_eq!(
+            node(None).check_request(&MetadataMap::new()),
+            Err(IdentityError::MissingMetadata("raftsman-cluster"))
+        );
+        assert_eq!(node(None).check_request(&call("", 1, 1)), Err(IdentityError::DuplicateNodeId(1)));
     }
 
     #[test]
-    fn a_handshake_tells_wrong_id_cluster_and_address_apart() {
+    fn handshake_distinguishes_wrong_id_cluster_and_address() {
         let node = node(Some("river"));
-        assert_eq!(node.greet("", 0, ""), Ok(()));
-        assert_eq!(node.greet("river", 1, "n1:5871"), Ok(()));
-        assert_eq!(node.greet("river", 2, ""), Err(Stranger::OtherNode { is: 1, meant: 2 }));
-        assert_eq!(node.greet("sea", 0, ""), Err(other_cluster()));
-        let address = Stranger::OtherAddress { is: "n1:5871".into(), used: "n2:5871".into() };
-        assert_eq!(node.greet("river", 1, "n2:5871"), Err(address));
+        assert_eq!(node.check_handshake("", 0, ""), Ok(()));
+        assert_eq!(node.check_handshake("river", 1, "n1:5871"), Ok(()));
+        assert_eq!(node.check_handshake("river", 2, ""), Err(IdentityError::WrongNode { is: 1, meant: 2 }));
+        assert_eq!(node.check_handshake("sea", 0, ""), Err(other_cluster()));
+        let address = IdentityError::WrongAddress { is: "n1:5871".into(), used: "n2:5871".into() };
+        assert_eq!(node.check_handshake("river", 1, "n2:5871"), Err(address));
     }
 }

@@ -14,7 +14,7 @@ use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::core::Core;
+use super::core::RaftCore;
 use super::peers::Peers;
 use crate::store::{LogId, Node, NodeId, Types};
 
@@ -43,7 +43,7 @@ impl Leadership {
         Leadership { leader: None, am_leader: false, term: 0, since }
     }
 
-    fn says_the_same(&self, other: &Leadership) -> bool {
+    fn has_same_state(&self, other: &Leadership) -> bool {
         (&self.leader, self.am_leader, self.term) == (&other.leader, other.am_leader, other.term)
     }
 }
@@ -67,8 +67,8 @@ fn observe(metrics: &RaftServerMetrics<Types>, applied: Option<&LogId>, since: I
 
 /// Updates the watch channel until Raft stops, and passes membership changes to the peer connections and the
 /// cluster clock.
-pub(super) async fn follow(
-    core: std::sync::Arc<dyn Core>,
+pub(super) async fn publish_changes(
+    core: std::sync::Arc<dyn RaftCore>,
     peers: std::sync::Arc<Peers>,
     sender: watch::Sender<Leadership>,
     stop: CancellationToken,
@@ -79,11 +79,11 @@ pub(super) async fn follow(
     loop {
         let metrics = server.borrow_watched().clone();
         if membership.as_ref() != Some(&metrics.membership_config) {
-            adopt(&peers, &metrics.membership_config);
+            apply_membership(&peers, &metrics.membership_config);
             membership = Some(metrics.membership_config.clone());
         }
         let last_applied = *applied.borrow_and_update();
-        let seen = observe(&metrics, last_applied.as_ref(), peers.own.monotonic());
+        let seen = observe(&metrics, last_applied.as_ref(), peers.local_clock.monotonic());
         let awaits_first_entry = metrics.state == ServerState::Leader && !seen.am_leader;
         publish(&sender, seen);
         tokio::select! {
@@ -93,20 +93,20 @@ pub(super) async fn follow(
         }
     }
     let term = sender.borrow().term;
-    publish(&sender, Leadership { term, ..Leadership::unknown(peers.own.monotonic()) });
+    publish(&sender, Leadership { term, ..Leadership::unknown(peers.local_clock.monotonic()) });
 }
 
 fn publish(sender: &watch::Sender<Leadership>, seen: Leadership) {
-    sender.send_if_modified(|shown| {
-        let news = !shown.says_the_same(&seen);
-        if news {
-            *shown = seen;
+    sender.send_if_modified(|published| {
+        let is_changed = !published.has_same_state(&seen);
+        if is_changed {
+            *published = seen;
         }
-        news
+        is_changed
     });
 }
 
-fn adopt(peers: &Peers, stored: &StoredMembershipOf<Types>) {
+fn apply_membership(peers: &Peers, stored: &StoredMembershipOf<Types>) {
     let membership = stored.membership();
     peers.clock.set_voters(membership.get_joint_config().clone());
     if !membership.get_joint_config().is_empty() {
@@ -127,7 +127,8 @@ mod tests {
     fn metrics(state: ServerState, leader: Option<NodeId>, vote: Vote) -> RaftServerMetrics<Types> {
         let nodes =
             BTreeMap::from([(1, Node::default()), (2, Node { name: "n2".into(), ..Node::default() })]);
-        let membership = Membership::new(vec![BTreeSet::from([1, 2])], nodes).expect("the membership is valid");
+        let membership =
+            Membership::new(vec![BTreeSet::from([1, 2])], nodes).expect("the membership is valid");
         let stored = Arc::new(StoredMembership::new(None, membership));
         RaftServerMetrics {
             id: 1,
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_shows_its_leader_and_how_to_reach_it() {
+    fn follower_reports_leader_and_its_node_details() {
         let follows = seen(ServerState::Follower, Some(2), Vote::new_committed(4, 2), Some(log_id(4, 10)));
         assert!(!follows.am_leader);
         assert_eq!(follows.leader.map(|leader| leader.node.name), Some("n2".to_owned()));

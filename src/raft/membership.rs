@@ -11,10 +11,10 @@ use openraft::{ChangeMembers, ServerState};
 use tokio_util::sync::CancellationToken;
 
 use super::convert;
-use super::core::Core;
+use super::core::RaftCore;
 use super::error::{Member, MembershipError};
-use super::hand_over::ask_standing;
-use super::identity::Stranger;
+use super::hand_over::request_election_state;
+use super::identity::IdentityError;
 use super::node::RaftNode;
 use super::pb;
 use super::peers::{CallError, Peers};
@@ -25,7 +25,7 @@ use crate::store::{Node, NodeId};
 
 /// The information that a node returns about itself in a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Greeting {
+pub struct HandshakeInfo {
     pub member: Member,
     pub cluster: Option<String>,
     /// Whether the node already has a log, which means that it is or was a cluster member.
@@ -41,13 +41,13 @@ impl RaftNode {
     ///
     /// # Errors
     /// If the node does not respond, or rejects the handshake.
-    pub async fn greet(
+    pub async fn handshake(
         &self,
         address: &str,
         expected: Option<NodeId>,
-        within: Duration,
-    ) -> Result<Greeting, CallError> {
-        greet(&self.shared.peers, address, expected, within).await
+        timeout: Duration,
+    ) -> Result<HandshakeInfo, CallError> {
+        handshake(&self.shared.peers, address, expected, timeout).await
     }
 
     /// Creates a new cluster with these voters, which must include this node. Call it once, on one node. If
@@ -63,11 +63,11 @@ impl RaftNode {
         if !members.iter().any(|member| member.id == self.id()) {
             // Check this before storing the cluster id, because a node with an id can never join another
             // cluster.
-            return Err(MembershipError::Refused(format!("node {} is not among the members", self.id())));
+            return Err(MembershipError::Rejected(format!("node {} is not among the members", self.id())));
         }
-        self.identity().join(cluster).map_err(|stranger| match stranger {
-            Stranger::OtherCluster { .. } => MembershipError::AlreadyInitialized,
-            other => MembershipError::Refused(other.to_string()),
+        self.identity().join(cluster).map_err(|error| match error {
+            IdentityError::WrongCluster { .. } => MembershipError::AlreadyInitialized,
+            other => MembershipError::Rejected(other.to_string()),
         })?;
         let members: BTreeMap<NodeId, Node> =
             members.into_iter().map(|member| (member.id, member.node)).collect();
@@ -94,7 +94,7 @@ impl RaftNode {
     }
 
     fn check_caught_up(&self, node: NodeId) -> Result<(), MembershipError> {
-        let metrics = self.leading_metrics()?;
+        let metrics = self.leader_metrics()?;
         let max = self.shared.config.promote_lag_max;
         if metrics.voters.iter().any(|voter| voter.id == node) {
             return Ok(());
@@ -112,7 +112,7 @@ impl RaftNode {
     /// # Errors
     /// If the node is not a member or is the last voter, or as for [`RaftNode::add_learner`].
     pub async fn remove(&self, node: NodeId) -> Result<(), MembershipError> {
-        let metrics = self.leading_metrics()?;
+        let metrics = self.leader_metrics()?;
         let among = |members: &[Member]| members.iter().any(|member| member.id == node);
         let ids = BTreeSet::from([node]);
         let change = match (among(&metrics.voters), among(&metrics.learners)) {
@@ -130,7 +130,7 @@ impl RaftNode {
     /// If this node is not the leader, or the target is not a voter or is not elected within the election
     /// timeout.
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MembershipError> {
-        let metrics = self.leading_metrics()?;
+        let metrics = self.leader_metrics()?;
         if !metrics.voters.iter().any(|voter| voter.id == to) {
             return Err(MembershipError::UnknownNode(to));
         }
@@ -139,11 +139,11 @@ impl RaftNode {
             return Ok(());
         }
         self.shared.core.trigger_transfer(to).await.map_err(|_| MembershipError::Stopped)?;
-        self.until_it_leads(to).await
+        self.wait_until_leader(to).await
     }
 
     /// Returns the metrics if this node is the leader. A follower's view of the membership may be stale.
-    fn leading_metrics(&self) -> Result<NodeMetrics, MembershipError> {
+    fn leader_metrics(&self) -> Result<NodeMetrics, MembershipError> {
         let metrics = self.metrics();
         if metrics.role == Role::Leader {
             return Ok(metrics);
@@ -153,14 +153,14 @@ impl RaftNode {
         Err(MembershipError::NotLeader { leader })
     }
 
-    async fn until_it_leads(&self, to: NodeId) -> Result<(), MembershipError> {
-        let within = Duration::from(self.shared.config.election_timeout_max);
+    async fn wait_until_leader(&self, to: NodeId) -> Result<(), MembershipError> {
+        let timeout = Duration::from(self.shared.config.election_timeout_max);
         let mut leadership = self.leadership();
         let leads = leadership.wait_for(|seen| seen.leader.as_ref().is_some_and(|leader| leader.id == to));
-        match tokio::time::timeout(within, leads).await {
+        match tokio::time::timeout(timeout, leads).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(MembershipError::Stopped),
-            Err(_) => Err(MembershipError::TransferFailed { to, within }),
+            Err(_) => Err(MembershipError::TransferFailed { to, within: timeout }),
         }
     }
 
@@ -185,17 +185,17 @@ impl RaftNode {
 
     /// Whether a member responds now, and is neither shutting down nor awaiting repair.
     pub async fn can_take_over(&self, member: NodeId) -> bool {
-        let (peers, within) = (&self.shared.peers, self.shared.config.election_timeout_min.into());
+        let (peers, timeout) = (&self.shared.peers, self.shared.config.election_timeout_min.into());
         let address = peers.address(member, "");
         member == self.id()
-            || ask_standing(peers, member, &address, within)
+            || request_election_state(peers, member, &address, timeout)
                 .await
                 .is_ok_and(|standing| !standing.declines_leadership)
     }
 
     /// Transfers leadership to the best successor before a shutdown. Without a successor, the other nodes
     /// elect a leader after this one exits.
-    pub async fn give_up_leadership(&self) {
+    pub async fn transfer_before_shutdown(&self) {
         self.shared.is_stopping.store(true, Ordering::Relaxed);
         if self.metrics().role != Role::Leader {
             return;
@@ -208,12 +208,12 @@ impl RaftNode {
 }
 
 /// See [`RaftNode::handshake`]. It uses a new connection, and the timeout starts after the DNS lookup.
-pub(super) async fn greet(
+pub(super) async fn handshake(
     peers: &Peers,
     address: &str,
     expected: Option<NodeId>,
-    within: Duration,
-) -> Result<Greeting, CallError> {
+    timeout: Duration,
+) -> Result<HandshakeInfo, CallError> {
     let request = pb::HandshakeRequest {
         cluster_id: peers.identity.cluster().unwrap_or_default(),
         node_id: peers.identity.id,
@@ -223,40 +223,40 @@ pub(super) async fn greet(
     };
     let to = expected.unwrap_or(0);
     peers.dialer().resolve(address).await;
-    let mut client = peers.stranger(address);
-    let answer = peers.call(to, within, client.handshake(peers.request(to, request))).await?;
-    let node = answer.node.map(convert::node_in).unwrap_or_default();
-    Ok(Greeting {
-        member: Member { id: answer.node_id, node },
-        cluster: Some(answer.cluster_id).filter(|id| !id.is_empty()),
-        initialized: answer.initialized,
-        version: answer.version,
-        feature_level_max: answer.feature_level_max.max(level::FIRST),
+    let mut client = peers.uncached_client(address);
+    let response = peers.call(to, timeout, client.handshake(peers.request(to, request))).await?;
+    let node = response.node.map(convert::node_in).unwrap_or_default();
+    Ok(HandshakeInfo {
+        member: Member { id: response.node_id, node },
+        cluster: Some(response.cluster_id).filter(|id| !id.is_empty()),
+        initialized: response.initialized,
+        version: response.version,
+        feature_level_max: response.feature_level_max.max(level::FIRST),
     })
 }
 
 /// How often the leader checks for an unfinished joint consensus. It completes one that it sees in two
 /// consecutive checks.
-const HALF_DONE_FOR: Duration = Duration::from_secs(1);
+const JOINT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Completes abandoned voter changes while this node is the leader.
 ///
 /// A voter change takes two entries (joint consensus), and the requester or the leader may fail after the
 /// first. Until the second entry, both the old and the new voters must agree, so the loss of one node may
 /// cost the majority.
-pub(super) async fn end_changes(core: Arc<dyn Core>, stop: CancellationToken) {
-    let mut beat = tokio::time::interval(HALF_DONE_FOR);
+pub(super) async fn complete_joint_consensus(core: Arc<dyn RaftCore>, stop: CancellationToken) {
+    let mut ticker = tokio::time::interval(JOINT_CHECK_INTERVAL);
     let mut seen = None;
     loop {
         tokio::select! {
-            _ = beat.tick() => {}
+            _ = ticker.tick() => {}
             () = stop.cancelled() => return,
         }
         let metrics = core.metrics();
         let stored = &metrics.membership_config;
         let leads = metrics.state == ServerState::Leader;
-        let half_done = stored.log_id().filter(|_| leads && is_joint(stored.membership()));
-        if half_done.is_some() && half_done == seen {
+        let joint_log_id = stored.log_id().filter(|_| leads && is_joint(stored.membership()));
+        if joint_log_id.is_some() && joint_log_id == seen {
             // An empty change makes openraft write the second entry.
             let ending = core.change_membership(ChangeMembers::AddVoterIds(BTreeSet::new()));
             let ended = tokio::select! {
@@ -268,16 +268,17 @@ pub(super) async fn end_changes(core: Arc<dyn Core>, stop: CancellationToken) {
                 Err(error) => tracing::info!(%error, "failed to complete an unfinished membership change"),
             }
         }
-        seen = half_done;
+        seen = joint_log_id;
     }
 }
 
 /// Returns the other voters that responded recently, ordered by longest log and then by lowest id. Pure.
-fn successors(metrics: &NodeMetrics, silent_after: Millis) -> Vec<NodeId> {
-    let answers =
-        |id: &NodeId| metrics.silence.get(id).is_some_and(|silence| *silence < Duration::from(silent_after));
+fn successors(metrics: &NodeMetrics, response_age_max: Millis) -> Vec<NodeId> {
+    let is_responsive = |id: &NodeId| {
+        metrics.time_since_ack.get(id).is_some_and(|silence| *silence < Duration::from(response_age_max))
+    };
     let others = metrics.voters.iter().map(|voter| voter.id).filter(|id| *id != metrics.id);
-    let mut live: Vec<NodeId> = others.filter(answers).collect();
+    let mut live: Vec<NodeId> = others.filter(is_responsive).collect();
     live.sort_by_key(|id| (std::cmp::Reverse(metrics.matched.get(id).copied()), *id));
     live
 }
@@ -298,17 +299,17 @@ mod tests {
             applied_index: 9,
             snapshot_index: 0,
             purged_index: 0,
-            quorum_silence: None,
+            time_since_quorum_ack: None,
             voters: vec![member(1), member(2), member(3)],
             learners: vec![member(4)],
-            changing: false,
+            is_joint_consensus: false,
             matched: matched.into(),
-            silence: silence.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect(),
+            time_since_ack: silence.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect(),
         }
     }
 
     #[test]
-    fn the_successor_is_the_furthest_voter_that_answers() {
+    fn successors_are_responsive_voters_with_longest_log_first() {
         let limit = Millis::new(500);
         assert_eq!(successors(&metrics([(2, 9), (3, 9)], [(2, 1), (3, 1)]), limit), [2, 3]);
         assert_eq!(successors(&metrics([(2, 8), (3, 9)], [(2, 1), (3, 1)]), limit), [3, 2]);

@@ -58,19 +58,19 @@ mod told;
 )]
 mod pb;
 
-pub use clock::{MajorityClock, Present, Skew};
+pub use clock::{LocalTime, MajorityClock, Skew};
 pub use config::RaftConfig;
 #[cfg(feature = "server")]
 pub(crate) use dial::TlsDial;
-pub use dial::{Dial, DialError, Dialing, Socket, TcpDial};
+pub use dial::{Dial, DialError, DialFuture, Socket, TcpDial};
 pub use error::{ForwardError, Member, MembershipError, NotApplied, ProposeError, ReadError, StartError};
 pub use forward::{Digest, ForwardTarget, Forwarded};
-pub use identity::{PeerIdentity, RememberCluster, Stranger};
+pub use identity::{IdentityError, PeerIdentity, PersistClusterId};
 pub use leadership::{Leader, Leadership};
-pub use membership::Greeting;
-pub use node::{Proposed, RaftNode, RaftSetup};
+pub use membership::HandshakeInfo;
+pub use node::{PendingProposal, RaftNode, RaftSetup};
 pub use peers::CallError;
 pub use probe::BrokenConnection;
-pub use repair::{FinishRepair, NoRepair, PendingRepair};
-pub use snapshot::{SnapshotIntake, SnapshotParcel, SnapshotReceiver};
+pub use repair::{FinishRepair, PendingRepair, RepairTimeout};
+pub use snapshot::{SendableSnapshot, SnapshotReceiver, SnapshotSink};
 pub use status::{NodeMetrics, PeerStatus, Role};

@@ -19,54 +19,54 @@ use openraft::{ChangeMembers, ServerState};
 use tokio_util::sync::CancellationToken;
 
 use super::convert;
-use super::core::Core;
+use super::core::RaftCore;
 use super::error::Member;
-use super::membership::greet;
+use super::membership::handshake;
 use super::node::RaftNode;
 use super::pb;
-use super::peers::{Lane, Peers};
+use super::peers::{ConnectionKind, Peers};
 use crate::store::{Membership, Node, NodeId};
 
 /// How often this node compares its address with the membership, and announces it if they differ.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of each handshake.
-const WITHIN: Duration = Duration::from_secs(1);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns whether the membership records a different address or name for this member.
-fn is_news(membership: &Membership, member: &Member) -> bool {
+fn differs_from_membership(membership: &Membership, member: &Member) -> bool {
     membership.get_node(&member.id).is_some_and(|known| *known != member.node)
 }
 
 /// Returns the recorded address of `claimant`, if another process with the same id responds there.
-async fn original_of(peers: &Peers, membership: &Membership, claimant: &Member) -> Option<String> {
+async fn find_original(peers: &Peers, membership: &Membership, claimant: &Member) -> Option<String> {
     let address = &membership.get_node(&claimant.id)?.peer_addr;
-    let found = greet(peers, address, Some(claimant.id), WITHIN).await.ok()?;
+    let found = handshake(peers, address, Some(claimant.id), HANDSHAKE_TIMEOUT).await.ok()?;
     (found.member != *claimant).then(|| address.clone())
 }
 
 /// Announces this node's address while the membership has a different one. If this node is a copy of a
 /// running member, it sets `fault` and stops Raft.
-pub(super) async fn tell(
-    core: Arc<dyn Core>,
+pub(super) async fn announce_own_address(
+    core: Arc<dyn RaftCore>,
     peers: Arc<Peers>,
     fault: Arc<OnceLock<String>>,
     stop: CancellationToken,
 ) {
     let me = Member { id: peers.identity.id, node: peers.identity.node.clone() };
-    let mut beat = tokio::time::interval(TELL_EVERY);
-    beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut ticker = tokio::time::interval(ANNOUNCE_INTERVAL);
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            _ = beat.tick() => {}
+            _ = ticker.tick() => {}
             () = stop.cancelled() => return,
         }
         let metrics = core.metrics();
         let membership = metrics.membership_config.membership();
-        if !is_news(membership, &me) {
+        if !differs_from_membership(membership, &me) {
             continue;
         }
-        let telling = async {
-            if let Some(address) = original_of(&peers, membership, &me).await {
+        let announcing = async {
+            if let Some(address) = find_original(&peers, membership, &me).await {
                 fault.get_or_init(|| {
                     format!(
                         "node {} is already running at {address}, so this data directory is a copy; to add a node, start it with \
@@ -76,21 +76,21 @@ pub(super) async fn tell(
                 });
                 core.shutdown().await;
             } else if metrics.state == ServerState::Leader {
-                write_down(&*core, &me).await;
+                commit_address(&*core, &me).await;
             } else {
                 let others = membership.nodes().filter(|(id, _)| **id != me.id);
-                join_all(others.map(|(id, node)| pass_on(&peers, *id, node, &me))).await;
+                join_all(others.map(|(id, node)| send_announcement(&peers, *id, node, &me))).await;
             }
         };
         tokio::select! {
-            () = telling => if fault.get().is_some() { return },
+            () = announcing => if fault.get().is_some() { return },
             () = stop.cancelled() => return,
         }
     }
 }
 
 /// Sends the address of `member` to node `to`.
-async fn pass_on(peers: &Peers, to: NodeId, node: &Node, member: &Member) {
+async fn send_announcement(peers: &Peers, to: NodeId, node: &Node, member: &Member) {
     let request = pb::HandshakeRequest {
         cluster_id: peers.identity.cluster().unwrap_or_default(),
         node_id: member.id,
@@ -98,52 +98,54 @@ async fn pass_on(peers: &Peers, to: NodeId, node: &Node, member: &Member) {
         expected_id: to,
         expected_address: String::new(),
     };
-    let mut client = peers.client(to, &node.peer_addr, Lane::Forward);
+    let mut client = peers.client(to, &node.peer_addr, ConnectionKind::Forward);
     // A failed announcement is repeated in a second.
-    let _ = peers.call(to, WITHIN, client.handshake(peers.request(to, request))).await;
+    let _ = peers.call(to, HANDSHAKE_TIMEOUT, client.handshake(peers.request(to, request))).await;
 }
 
 /// Handles a handshake that carries the address of `member`. `is_direct` is true if the member sent it
 /// itself, and false if it was relayed.
-pub(super) async fn hear(node: &RaftNode, member: Member, first_hand: bool) {
+pub(super) async fn handle_announcement(node: &RaftNode, member: Member, is_direct: bool) {
     let (core, peers) = (&node.shared.core, &node.shared.peers);
     let metrics = core.metrics();
     let membership = metrics.membership_config.membership();
-    if member.id == peers.identity.id || !is_news(membership, &member) {
+    if member.id == peers.identity.id || !differs_from_membership(membership, &member) {
         return;
     }
-    if let Some(original) = original_of(peers, membership, &member).await {
+    if let Some(original) = find_original(peers, membership, &member).await {
         tracing::warn!(
             %member, original, copy = member.node.peer_addr,
             "ignoring a second node with the id of a running member; its data directory is a copy, so stop it"
         );
         // The original may have missed an earlier check.
-        peers.moved(member.id, &original);
+        peers.set_address(member.id, &original);
         return;
     }
     let address = &member.node.peer_addr;
     if peers.address(member.id, "") != *address {
-        if let Err(error) = node.greet(address, Some(member.id), WITHIN).await {
+        if let Err(error) = node.handshake(address, Some(member.id), HANDSHAKE_TIMEOUT).await {
             tracing::warn!(%member, at = address, %error, "member is unreachable at its newly advertised address");
             return;
         }
-        peers.moved(member.id, address);
+        peers.set_address(member.id, address);
     }
     if metrics.state == ServerState::Leader {
-        write_down(&**core, &member).await;
-    } else if first_hand
+        commit_address(&**core, &member).await;
+    } else if is_direct
         && let Some(leader) = metrics.current_leader.filter(|leader| *leader != member.id)
         && let Some(at) = membership.get_node(&leader)
     {
-        pass_on(peers, leader, at, &member).await;
+        send_announcement(peers, leader, at, &member).await;
     }
 }
 
 /// Commits the member's new address. A failure is retried with the next announcement.
-async fn write_down(core: &dyn Core, member: &Member) {
+async fn commit_address(core: &dyn RaftCore, member: &Member) {
     let nodes = BTreeMap::from([(member.id, member.node.clone())]);
     match core.change_membership(ChangeMembers::SetNodes(nodes)).await {
-        Ok(()) => tracing::info!(%member, at = member.node.peer_addr, "updated a member's address in the membership"),
+        Ok(()) => {
+            tracing::info!(%member, at = member.node.peer_addr, "updated a member's address in the membership")
+        }
         Err(error) => tracing::info!(%error, %member, "failed to update a member's address; will retry"),
     }
 }

@@ -29,11 +29,11 @@ use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::commit_news;
-use super::convert::{self, Malformed};
+use super::convert::{self, MalformedMessage};
 use super::error::Member;
 use super::pb;
-use super::peers::{CallError, Lane, PeerClient, Peers};
-use super::snapshot::{SnapshotParcel, part_out};
+use super::peers::{CallError, ConnectionKind, PeerClient, Peers};
+use super::snapshot::{SendableSnapshot, part_out};
 use crate::store::{Node, NodeId, Types, Vote, blocking};
 
 /// The minimum and maximum backoff for an unreachable peer.
@@ -42,17 +42,17 @@ const RETRY_AFTER_MAX: Duration = Duration::from_millis(160);
 /// The number of snapshot chunks that are read ahead of the network.
 const CHUNKS_AHEAD: usize = 4;
 
-type StreamAnswer = Result<StreamAppendResult<Types>, RPCError<Types>>;
+type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
 
 /// Creates the peer clients of one node. `P` is the storage's snapshot type.
 pub(super) struct Network<P> {
     peers: Arc<Peers>,
-    parcel: PhantomData<fn() -> P>,
+    snapshot_type: PhantomData<fn() -> P>,
 }
 
 impl<P> Network<P> {
     pub(super) fn new(peers: Arc<Peers>) -> Network<P> {
-        Network { peers, parcel: PhantomData }
+        Network { peers, snapshot_type: PhantomData }
     }
 
     /// Sends the snapshot that repairs `member`, and returns the member's vote after it.
@@ -64,53 +64,53 @@ impl<P> Network<P> {
         deadline: Duration,
     ) -> Result<Vote, StreamingError<Types>>
     where
-        P: SnapshotParcel,
+        P: SendableSnapshot,
     {
-        let link = self.link(member.id, &member.node, Lane::Snapshot);
-        Ok(link.send_snapshot(vote, ticket, snapshot, deadline).await?.vote)
+        let client = self.client_for(member.id, &member.node, ConnectionKind::Snapshot);
+        Ok(client.send_snapshot(vote, ticket, snapshot, deadline).await?.vote)
     }
 
-    fn link(&self, target: NodeId, node: &Node, lane: Lane) -> Link<P> {
+    fn client_for(&self, target: NodeId, node: &Node, kind: ConnectionKind) -> RaftClient<P> {
         let address = node.peer_addr.clone();
-        let refused = AtomicBool::new(false);
-        Link { peers: self.peers.clone(), target, address, lane, refused, parcel: PhantomData }
+        let rejected = AtomicBool::new(false);
+        RaftClient { peers: self.peers.clone(), target, address, kind, rejected, snapshot_type: PhantomData }
     }
 }
 
-impl<P: SnapshotParcel> RaftNetworkFactory<Types> for Network<P> {
-    type Network = Link<P>;
+impl<P: SendableSnapshot> RaftNetworkFactory<Types> for Network<P> {
+    type Network = RaftClient<P>;
 
-    async fn new_client(&mut self, target: NodeId, node: &Node) -> Link<P> {
-        self.link(target, node, Lane::Append)
+    async fn new_client(&mut self, target: NodeId, node: &Node) -> RaftClient<P> {
+        self.client_for(target, node, ConnectionKind::Append)
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Node) -> Link<P> {
-        self.link(target, node, Lane::Urgent)
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Node) -> RaftClient<P> {
+        self.client_for(target, node, ConnectionKind::Control)
     }
 
-    async fn new_snapshot_client(&mut self, target: NodeId, node: &Node) -> Link<P> {
-        self.link(target, node, Lane::Snapshot)
+    async fn new_snapshot_client(&mut self, target: NodeId, node: &Node) -> RaftClient<P> {
+        self.client_for(target, node, ConnectionKind::Snapshot)
     }
 }
 
 /// openraft's client for one peer and one connection kind.
-pub(super) struct Link<P> {
+pub(super) struct RaftClient<P> {
     peers: Arc<Peers>,
     target: NodeId,
     address: String,
-    lane: Lane,
+    kind: ConnectionKind,
     /// Whether the peer has rejected an append, typically because its log lacked the previous entry.
-    refused: AtomicBool,
-    parcel: PhantomData<fn() -> P>,
+    rejected: AtomicBool,
+    snapshot_type: PhantomData<fn() -> P>,
 }
 
-impl<P> Link<P> {
+impl<P> RaftClient<P> {
     /// Returns a client on the heartbeat connection, which votes and transfers always use.
-    fn urgent(&self) -> PeerClient {
-        self.peers.client(self.target, &self.address, Lane::Urgent)
+    fn control_client(&self) -> PeerClient {
+        self.peers.client(self.target, &self.address, ConnectionKind::Control)
     }
 
-    fn failed(&self, error: CallError, action: RPCTypes) -> RPCError<Types> {
+    fn rpc_error(&self, error: CallError, action: RPCTypes) -> RPCError<Types> {
         match error {
             CallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::from_string(error)),
             CallError::Failed { .. } => RPCError::Network(NetworkError::from_string(error)),
@@ -123,12 +123,12 @@ impl<P> Link<P> {
         }
     }
 
-    fn malformed(&self, malformed: &Malformed) -> RPCError<Types> {
+    fn malformed(&self, malformed: &MalformedMessage) -> RPCError<Types> {
         RPCError::Network(NetworkError::from_string(CallError::malformed(self.target, malformed)))
     }
 }
 
-impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
+impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
     type SnapshotData = P;
 
     async fn append_entries(
@@ -136,10 +136,10 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let mut client = self.peers.client(self.target, &self.address, self.lane);
+        let mut client = self.peers.client(self.target, &self.address, self.kind);
         let call = client.append(self.peers.request(self.target, convert::append_out(&request)));
-        let answered = self.peers.call(self.target, option.hard_ttl(), call).await;
-        let response = answered.map_err(|error| self.failed(error, RPCTypes::AppendEntries))?;
+        let result = self.peers.call(self.target, option.hard_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::AppendEntries))?;
         convert::append_result_in(response).map_err(|malformed| self.malformed(&malformed))
     }
 
@@ -147,15 +147,16 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, StreamAnswer>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResult>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        match self.lane {
-            Lane::Append => self.pipelined(input, option.hard_ttl()).boxed(),
-            Lane::Urgent | Lane::Snapshot | Lane::Forward | Lane::Watch => {
-                stream_append_sequential(self, input, option)
-            }
+        match self.kind {
+            ConnectionKind::Append => self.pipelined(input, option.hard_ttl()).boxed(),
+            ConnectionKind::Control
+            | ConnectionKind::Snapshot
+            | ConnectionKind::Forward
+            | ConnectionKind::Watch => stream_append_sequential(self, input, option),
         }
     }
 
@@ -164,12 +165,12 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let message = pb::VoteRequest { candidacy: Some(convert::candidacy_out(&request)) };
-        let mut client = self.urgent();
+        let message = pb::VoteRequest { candidacy: Some(convert::vote_request_out(&request)) };
+        let mut client = self.control_client();
         let call = client.vote(self.peers.request(self.target, message));
-        let answered = self.peers.call(self.target, option.soft_ttl(), call).await;
-        let response = answered.map_err(|error| self.failed(error, RPCTypes::Vote))?;
-        convert::verdict_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
+        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::Vote))?;
+        convert::vote_response_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
     }
 
     async fn pre_vote(
@@ -177,12 +178,12 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let message = pb::PreVoteRequest { candidacy: Some(convert::candidacy_out(&request)) };
-        let mut client = self.urgent();
+        let message = pb::PreVoteRequest { candidacy: Some(convert::vote_request_out(&request)) };
+        let mut client = self.control_client();
         let call = client.pre_vote(self.peers.request(self.target, message));
-        let answered = self.peers.call(self.target, option.soft_ttl(), call).await;
-        let response = answered.map_err(|error| self.failed(error, RPCTypes::Vote))?;
-        convert::verdict_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
+        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::Vote))?;
+        convert::vote_response_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
     }
 
     async fn transfer_leader(
@@ -190,15 +191,15 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
         request: TransferLeaderRequest<Types>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
-        let mut client = self.urgent();
+        let mut client = self.control_client();
         let call = client.transfer_leader(self.peers.request(self.target, convert::transfer_out(&request)));
-        let answered = self.peers.call(self.target, option.soft_ttl(), call).await;
-        let response = answered.map_err(|error| self.failed(error, RPCTypes::TransferLeader))?;
+        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::TransferLeader))?;
         convert::transfer_result_in(response.refused).map_err(|malformed| self.malformed(&malformed))
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(retries()))
+        Some(Backoff::new(backoff_delays()))
     }
 
     async fn full_snapshot(
@@ -216,11 +217,11 @@ impl<P: SnapshotParcel> RaftNetworkV2<Types> for Link<P> {
 }
 
 /// Returns exponential backoff delays with a low cap, so that a peer that recovers is contacted quickly.
-fn retries() -> impl Iterator<Item = Duration> + Send + 'static {
+fn backoff_delays() -> impl Iterator<Item = Duration> + Send + 'static {
     std::iter::successors(Some(RETRY_AFTER_MIN), |after| Some((*after * 2).min(RETRY_AFTER_MAX)))
 }
 
-impl<P: SnapshotParcel> Link<P> {
+impl<P: SendableSnapshot> RaftClient<P> {
     /// Sends all appends of a replication session on one stream, which ends at the first error or rejection.
     ///
     /// The first request is awaited before connecting. openraft's backoff delays requests, so connecting
@@ -228,45 +229,50 @@ impl<P: SnapshotParcel> Link<P> {
     async fn pipelined<'s, S>(
         &'s mut self,
         mut input: S,
-        setup: Duration,
-    ) -> Result<BoxStream<'s, StreamAnswer>, RPCError<Types>>
+        open_timeout: Duration,
+    ) -> Result<BoxStream<'s, AppendResult>, RPCError<Types>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let Some(first) = input.next().await else { return Ok(futures_util::stream::empty().boxed()) };
-        let unanswered = Arc::new(AtomicUsize::new(0));
-        let sent = Arc::clone(&unanswered);
-        let refused = self.refused.load(Ordering::Relaxed);
+        let unacknowledged = Arc::new(AtomicUsize::new(0));
+        let sent = Arc::clone(&unacknowledged);
+        let rejected = self.rejected.load(Ordering::Relaxed);
         let requests = futures_util::stream::once(std::future::ready(first))
-            .chain(commit_news::last(input))
+            .chain(commit_news::delay_empty_appends(input))
             .map(move |request| {
                 sent.fetch_add(1, Ordering::Relaxed);
-                let request = if refused { request } else { without_older_terms(request) };
+                let request = if rejected { request } else { strip_older_terms(request) };
                 pb::StreamAppendRequest { append: Some(convert::append_out(&request)) }
             });
-        let mut client = self.peers.client(self.target, &self.address, Lane::Append);
+        let mut client = self.peers.client(self.target, &self.address, ConnectionKind::Append);
         let opening = client.stream_append(self.peers.request(self.target, requests));
-        let opened = tokio::time::timeout(setup, opening).await;
+        let opened = tokio::time::timeout(open_timeout, opening).await;
         let opened = opened
-            .map_err(|_| CallError::Timeout { to: self.target, after: setup })
+            .map_err(|_| CallError::Timeout { to: self.target, after: open_timeout })
             .and_then(|opened| opened.map_err(|status| CallError::from_status(self.target, &status)));
-        let answers = opened.map_err(|error| self.failed(error, RPCTypes::AppendEntries))?.into_inner();
-        let hung_up =
-            CallError::Failed { to: self.target, reason: "the peer closed the stream with unacknowledged appends".into() };
-        let hung_up = self.failed(hung_up, RPCTypes::AppendEntries);
-        let answers = answers.map(move |answer| self.stream_answer(answer));
-        Ok(until_first_error(all_answered(answers, unanswered, hung_up)).boxed())
+        let responses = opened.map_err(|error| self.rpc_error(error, RPCTypes::AppendEntries))?.into_inner();
+        let closed_error = CallError::Failed {
+            to: self.target,
+            reason: "the peer closed the stream with unacknowledged appends".into(),
+        };
+        let closed_error = self.rpc_error(closed_error, RPCTypes::AppendEntries);
+        let responses = responses.map(move |response| self.convert_append_response(response));
+        Ok(until_first_error(fail_if_unacknowledged(responses, unacknowledged, closed_error)).boxed())
     }
 
-    fn stream_answer(&self, answer: Result<pb::StreamAppendResponse, tonic::Status>) -> StreamAnswer {
-        let answer = answer.map_err(|status| {
-            self.failed(CallError::from_status(self.target, &status), RPCTypes::AppendEntries)
+    fn convert_append_response(
+        &self,
+        response: Result<pb::StreamAppendResponse, tonic::Status>,
+    ) -> AppendResult {
+        let response = response.map_err(|status| {
+            self.rpc_error(CallError::from_status(self.target, &status), RPCTypes::AppendEntries)
         })?;
-        let append = answer.append.ok_or(Malformed::Missing("an append response"));
+        let append = response.append.ok_or(MalformedMessage::Missing("an append response"));
         let append = append.map_err(|malformed| self.malformed(&malformed))?;
-        self.peers.hear(self.target, &append);
+        self.peers.record_clock(self.target, &append);
         let result = convert::stream_result_in(append).map_err(|malformed| self.malformed(&malformed))?;
-        self.refused.fetch_or(result.is_err(), Ordering::Relaxed);
+        self.rejected.fetch_or(result.is_err(), Ordering::Relaxed);
         Ok(result)
     }
 
@@ -279,21 +285,22 @@ impl<P: SnapshotParcel> Link<P> {
         snapshot: SnapshotOf<Types, P>,
         deadline: Duration,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let header = pb::SnapshotHeader { repair_ticket, ..convert::header_out(&vote, &snapshot.meta) };
+        let header =
+            pb::SnapshotHeader { repair_ticket, ..convert::snapshot_header_out(&vote, &snapshot.meta) };
         let header = part(pb::install_snapshot_request::Part::Header(header));
         let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
-        let (taken, progress) = watch::channel(());
-        let reading = tokio::spawn(read_parcel(snapshot.snapshot, sender, taken));
+        let (progress_sender, progress) = watch::channel(());
+        let reading = tokio::spawn(read_snapshot(snapshot.snapshot, sender, progress_sender));
         let requests = futures_util::stream::once(async { header }).chain(ReceiverStream::new(receiver));
-        let mut client = self.peers.client(self.target, &self.address, Lane::Snapshot);
+        let mut client = self.peers.client(self.target, &self.address, ConnectionKind::Snapshot);
         let call = client.install_snapshot(self.peers.request(self.target, requests));
-        let answered = self.peers.call_in_progress(self.target, deadline, progress, call).await;
+        let result = self.peers.call_with_idle_timeout(self.target, deadline, progress, call).await;
         if let Ok(Err(error)) = reading.await {
             // The receiver got no end marker and installed nothing. Its error is only a consequence of this
             // one.
             tracing::error!(%error, to = self.target, "failed to read a snapshot for sending");
         }
-        let response = answered.map_err(|error| self.failed(error, RPCTypes::InstallSnapshot))?;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::InstallSnapshot))?;
         let vote = convert::required_vote(response.vote).map_err(|malformed| self.malformed(&malformed))?;
         Ok(SnapshotResponse::new(vote))
     }
@@ -309,7 +316,7 @@ impl<P: SnapshotParcel> Link<P> {
 /// would save 3 ms. But openraft counts each response as an acknowledgement that confirms reads. A leader
 /// that is paused during the search could then confirm a read that is stale because of a later leader's
 /// writes.
-fn without_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntriesRequest<Types> {
+fn strip_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntriesRequest<Types> {
     // A request from the start of the log is for a peer that has no entries.
     if request.prev_log_id.is_none() {
         return request;
@@ -327,26 +334,26 @@ fn without_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntrie
 /// A stopping peer ends its stream without an error, which openraft would treat as a successful session. It
 /// would then resume a request that it had abandoned, and stop the leader if that part of the log has been
 /// purged.
-fn all_answered<'s>(
-    answers: impl Stream<Item = StreamAnswer> + Send + 's,
-    unanswered: Arc<AtomicUsize>,
-    hung_up: RPCError<Types>,
-) -> impl Stream<Item = StreamAnswer> + Send + 's {
-    let left = Arc::clone(&unanswered);
-    let answers = answers.inspect(move |_| {
-        unanswered.fetch_sub(1, Ordering::Relaxed);
+fn fail_if_unacknowledged<'s>(
+    responses: impl Stream<Item = AppendResult> + Send + 's,
+    unacknowledged: Arc<AtomicUsize>,
+    closed_error: RPCError<Types>,
+) -> impl Stream<Item = AppendResult> + Send + 's {
+    let left = Arc::clone(&unacknowledged);
+    let responses = responses.inspect(move |_| {
+        unacknowledged.fetch_sub(1, Ordering::Relaxed);
     });
-    let missing = async move { (left.load(Ordering::Relaxed) > 0).then_some(Err(hung_up)) };
-    answers.chain(futures_util::stream::once(missing).filter_map(std::future::ready))
+    let missing = async move { (left.load(Ordering::Relaxed) > 0).then_some(Err(closed_error)) };
+    responses.chain(futures_util::stream::once(missing).filter_map(std::future::ready))
 }
 
 /// Ends the stream after the first error or rejected append, because later responses refer to entries that
 /// the peer does not have.
 fn until_first_error<'s>(
-    answers: impl Stream<Item = StreamAnswer> + Send + 's,
-) -> impl Stream<Item = StreamAnswer> + Send + 's {
-    answers.scan(false, |ended, answer| {
-        let item = (!*ended).then_some(answer);
+    responses: impl Stream<Item = AppendResult> + Send + 's,
+) -> impl Stream<Item = AppendResult> + Send + 's {
+    responses.scan(false, |ended, response| {
+        let item = (!*ended).then_some(response);
         *ended = !matches!(item, Some(Ok(Ok(_))));
         std::future::ready(item)
     })
@@ -358,12 +365,12 @@ fn part(part: pb::install_snapshot_request::Part) -> pb::InstallSnapshotRequest 
 
 /// Reads a snapshot's chunks into `sender`. On an error the sender is dropped, so the peer's stream ends
 /// without an end marker.
-async fn read_parcel(
-    parcel: impl SnapshotParcel,
+async fn read_snapshot(
+    snapshot: impl SendableSnapshot,
     sender: mpsc::Sender<pb::InstallSnapshotRequest>,
-    taken: watch::Sender<()>,
+    progress_sender: watch::Sender<()>,
 ) -> std::io::Result<()> {
-    let mut reader = blocking(move || parcel.reader()).await.map_err(std::io::Error::other)??;
+    let mut reader = blocking(move || snapshot.reader()).await.map_err(std::io::Error::other)??;
     loop {
         let read = blocking(move || (reader.next(), reader)).await.map_err(std::io::Error::other)?;
         let Some(chunk) = read.0 else { return Ok(()) };
@@ -372,7 +379,7 @@ async fn read_parcel(
             // The call has ended, and its result carries the reason.
             return Ok(());
         }
-        taken.send_replace(());
+        progress_sender.send_replace(());
     }
 }
 
@@ -384,18 +391,20 @@ mod tests {
     use crate::store::types::log_id;
     use crate::store::{Entry, Payload};
 
-    async fn session(sent: usize, answers: Vec<StreamAnswer>) -> Vec<StreamAnswer> {
-        let hung_up = RPCError::Network(NetworkError::from_string("hung up"));
-        let answers = futures_util::stream::iter(answers);
-        until_first_error(all_answered(answers, Arc::new(AtomicUsize::new(sent)), hung_up)).collect().await
+    async fn session(sent: usize, responses: Vec<AppendResult>) -> Vec<AppendResult> {
+        let closed_error = RPCError::Network(NetworkError::from_string("hung up"));
+        let responses = futures_util::stream::iter(responses);
+        until_first_error(fail_if_unacknowledged(responses, Arc::new(AtomicUsize::new(sent)), closed_error))
+            .collect()
+            .await
     }
 
-    fn acknowledged(index: u64) -> StreamAnswer {
+    fn acknowledged(index: u64) -> AppendResult {
         Ok(Ok(Some(log_id(1, index))))
     }
 
     #[tokio::test]
-    async fn a_session_went_well_only_if_each_append_was_answered() {
+    async fn session_succeeds_only_if_every_append_is_acknowledged() {
         assert_eq!(session(2, vec![acknowledged(1), acknowledged(2)]).await.len(), 2);
         let unfinished = session(2, vec![acknowledged(1)]).await;
         assert!(matches!(unfinished[..], [Ok(Ok(_)), Err(RPCError::Network(_))]), "{unfinished:?}");
@@ -403,11 +412,11 @@ mod tests {
     }
 
     #[test]
-    fn what_earlier_leaders_appended_is_only_asked_for() {
+    fn entries_of_older_terms_are_replaced_by_probe() {
         let sent = |previous, entries: &[(u64, u64)]| {
             let entry =
                 |(term, index): &(u64, u64)| Entry { log_id: log_id(*term, *index), payload: Payload::Blank };
-            let request = without_older_terms(AppendEntriesRequest {
+            let request = strip_older_terms(AppendEntriesRequest {
                 vote: Vote::new_committed(3, 1),
                 prev_log_id: previous,
                 entries: entries.iter().map(entry).collect(),
@@ -424,9 +433,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_refusal_is_the_last_answer() {
-        let refused = || Ok(Err(StreamAppendError::Conflict(log_id(1, 1))));
-        let heard = session(3, vec![acknowledged(1), refused(), acknowledged(2)]).await;
-        assert!(matches!(heard[..], [Ok(Ok(_)), Ok(Err(_))]), "{heard:?}");
+    async fn stream_ends_after_rejected_append() {
+        let rejected = || Ok(Err(StreamAppendError::Conflict(log_id(1, 1))));
+        let responses = session(3, vec![acknowledged(1), rejected(), acknowledged(2)]).await;
+        assert!(matches!(responses[..], [Ok(Ok(_)), Ok(Err(_))]), "{responses:?}");
     }
 }

@@ -23,14 +23,14 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::belonging::{Belonging, keep_in_touch};
+use super::belonging::{RemovalTracker, poll_voters};
 use super::clock::Skew;
 use super::config::RaftConfig;
-use super::core::{Append, Core, Engine};
+use super::core::{Append, OpenraftCore, RaftCore};
 use super::dial::Dial;
 use super::error::{ForwardError, Member, NotApplied, ProposeError, ReadError, StartError};
 use super::forward::{self, Forwarded};
-use super::hand_over::Survivor;
+use super::hand_over::FastFailover;
 use super::heartbeat;
 use super::identity::PeerIdentity;
 use super::leadership::{self, Leader, Leadership};
@@ -38,12 +38,12 @@ use super::membership;
 use super::moved;
 use super::network::Network;
 use super::pb;
-use super::peers::{CallError, Lane, Peers};
-use super::read_index::{self, ReadIndexes};
+use super::peers::{CallError, ConnectionKind, Peers};
+use super::read_index::{self, ReadIndexBatcher};
 use super::repair::{self, PendingRepair, RepairGate};
-use super::snapshot::{SnapshotIntake, SnapshotParcel};
+use super::snapshot::{SendableSnapshot, SnapshotSink};
 use super::status::{self, NodeMetrics, PeerStatus};
-use super::told::Told;
+use super::told::LeaderContact;
 use crate::domain::{Actor, Clock, Timestamp};
 use crate::machine::command::RequestKey;
 use crate::machine::{Command, LogEntry};
@@ -69,19 +69,19 @@ pub struct RaftNode {
 }
 
 pub(super) struct Shared {
-    pub(super) core: Arc<dyn Core>,
+    pub(super) core: Arc<dyn RaftCore>,
     pub(super) peers: Arc<Peers>,
     pub(super) config: RaftConfig,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) repair: RepairGate,
-    reads: ReadIndexes,
-    told: Told,
-    belonging: Arc<Belonging>,
+    reads: ReadIndexBatcher,
+    leader_contact: LeaderContact,
+    removal: Arc<RemovalTracker>,
     /// Ensures that the warning about lost acknowledged entries is logged only once.
-    lost_entries: Once,
+    lost_entries_warning: Once,
     pub(super) started: Instant,
     /// A random id that distinguishes this start of the node from all others.
-    pub(super) start: u64,
+    pub(super) incarnation: u64,
     /// Set if this node ended consensus because it is a copy of a running member.
     copy_fault: Arc<OnceLock<String>>,
     /// A shutdown has begun; consensus continues while calls drain.
@@ -97,20 +97,20 @@ impl Shared {
     }
 
     /// Records an append or a heartbeat from the leader.
-    pub(super) fn hear(&self, append: &Append) {
+    pub(super) fn record_append(&self, append: &Append) {
         let committed = append.leader_commit.as_ref().map_or(0, |committed| committed.index);
-        self.told.hear(committed, self.applied(), self.peers.own.monotonic());
-        self.belonging.leader_called();
+        self.leader_contact.record(committed, self.applied(), self.peers.local_clock.monotonic());
+        self.removal.record_leader_contact();
     }
 
     /// Returns whether this node is the leader and `node` is not a member.
-    pub(super) fn leads_without(&self, node: NodeId) -> bool {
+    pub(super) fn is_leader_excluding(&self, node: NodeId) -> bool {
         !self.peers.is_member(node) && self.leadership.borrow().am_leader
     }
 
     /// Logs a warning when a heartbeat names an entry that this node once acknowledged but no longer has.
-    pub(super) fn lost_entries(&self, acknowledged: u64) {
-        self.lost_entries.call_once(|| {
+    pub(super) fn lost_entries_warning(&self, acknowledged: u64) {
+        self.lost_entries_warning.call_once(|| {
             tracing::warn!(
                 acknowledged,
                 last = self.core.data_metrics().last_log.map_or(0, |last| last.index),
@@ -137,12 +137,12 @@ impl RaftNode {
         setup: RaftSetup,
         log: L,
         state_machine: S,
-        intake: I,
+        snapshot_sink: I,
     ) -> Result<RaftNode, StartError>
     where
         L: RaftLogStorage<Types>,
-        S: RaftStateMachine<Types, SnapshotData: SnapshotParcel>,
-        I: SnapshotIntake<Parcel = S::SnapshotData>,
+        S: RaftStateMachine<Types, SnapshotData: SendableSnapshot>,
+        I: SnapshotSink<Snapshot = S::SnapshotData>,
     {
         let RaftSetup { config, identity, clock, dial, repair } = setup;
         let openraft_config = config.to_openraft("raftsman").map_err(StartError::Config)?;
@@ -151,51 +151,65 @@ impl RaftNode {
         let network = Network::<S::SnapshotData>::new(peers.clone());
         let raft = Raft::new(id, openraft_config, network, log, state_machine);
         let raft = raft.await.map_err(|error| StartError::Storage(error.to_string()))?;
-        let node =
-            RaftNode::run(Arc::new(Engine::new(raft.clone(), Arc::new(intake))), peers, config, repair);
+        let node = RaftNode::run(
+            Arc::new(OpenraftCore::new(raft.clone(), Arc::new(snapshot_sink))),
+            peers,
+            config,
+            repair,
+        );
         node.shared.tasks.spawn(repair::source::run(node.clone(), raft));
         Ok(node)
     }
 
     fn run(
-        core: Arc<dyn Core>,
+        core: Arc<dyn RaftCore>,
         peers: Arc<Peers>,
         config: RaftConfig,
         repair: Option<PendingRepair>,
     ) -> RaftNode {
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        let started = peers.own.monotonic();
-        let (shown, leadership) = watch::channel(Leadership::unknown(started));
-        let (reads, askers) = ReadIndexes::channel();
-        tasks.spawn(leadership::follow(core.clone(), peers.clone(), shown, stop.clone()));
+        let started = peers.local_clock.monotonic();
+        let (leadership_sender, leadership) = watch::channel(Leadership::unknown(started));
+        let (reads, read_requests) = ReadIndexBatcher::channel();
+        tasks.spawn(leadership::publish_changes(
+            core.clone(),
+            peers.clone(),
+            leadership_sender,
+            stop.clone(),
+        ));
         let (me, interval) = (peers.identity.id, config.heartbeat.into());
         tasks.spawn(heartbeat::send(core.clone(), me, interval, leadership.clone(), stop.clone()));
-        tasks.spawn(read_index::confirm(core.clone(), askers, stop.clone()));
-        let belonging = Arc::new(Belonging::default());
-        tasks.spawn(keep_in_touch(core.clone(), peers.clone(), belonging.clone(), stop.clone()));
-        tasks.spawn(membership::end_changes(core.clone(), stop.clone()));
+        tasks.spawn(read_index::confirm_batches(core.clone(), read_requests, stop.clone()));
+        let removal = Arc::new(RemovalTracker::default());
+        tasks.spawn(poll_voters(core.clone(), peers.clone(), removal.clone(), stop.clone()));
+        tasks.spawn(membership::complete_joint_consensus(core.clone(), stop.clone()));
         let copy_fault = Arc::new(OnceLock::new());
-        tasks.spawn(moved::tell(core.clone(), peers.clone(), Arc::clone(&copy_fault), stop.clone()));
-        if config.hand_over {
-            let step = config.hand_over_step.into();
+        tasks.spawn(moved::announce_own_address(
+            core.clone(),
+            peers.clone(),
+            Arc::clone(&copy_fault),
+            stop.clone(),
+        ));
+        if config.fast_failover {
+            let step = config.fast_failover_step.into();
             let (core, peers, leadership) = (core.clone(), peers.clone(), leadership.clone());
-            tasks.spawn(Survivor { core, peers, leadership, step }.run(stop.clone()));
+            tasks.spawn(FastFailover { core, peers, leadership, step }.run(stop.clone()));
         }
         tasks.close();
-        let start = fastrand::u64(1..);
+        let incarnation = fastrand::u64(1..);
         RaftNode {
             shared: Arc::new(Shared {
                 core,
                 peers,
                 config,
                 leadership,
-                repair: RepairGate::new(repair, start),
+                repair: RepairGate::new(repair, incarnation),
                 reads,
-                told: Told::default(),
-                belonging,
-                lost_entries: Once::new(),
+                leader_contact: LeaderContact::default(),
+                removal,
+                lost_entries_warning: Once::new(),
                 started,
-                start,
+                incarnation,
                 copy_fault,
                 is_stopping: AtomicBool::new(false),
                 stop,
@@ -214,17 +228,17 @@ impl RaftNode {
 
     /// Submits an entry and returns immediately. The returned future resolves when the entry is applied or
     /// the proposal fails. Dropping it does not cancel the proposal. Entries are appended in call order.
-    pub fn propose(&self, entry: LogEntry) -> Proposed {
+    pub fn propose(&self, entry: LogEntry) -> PendingProposal {
         let (responder, receiver) = ProgressResponder::complete_only();
         let mut submission = self.shared.core.clone().write(Proposal::new(entry), responder);
         // openraft's queue holds 65,536 requests. Only when it is full does the submission wait, in a
         // separate task.
         match tokio::task::unconstrained(&mut submission).now_or_never() {
             Some(Ok(())) => {}
-            Some(Err(_)) => return Proposed(Outcome::Stopped),
+            Some(Err(_)) => return PendingProposal(ProposalState::Stopped),
             None => drop(tokio::spawn(submission)),
         }
-        Proposed(Outcome::Waiting(receiver))
+        PendingProposal(ProposalState::Waiting(receiver))
     }
 
     /// Returns the read index: the index that must be applied before a linearizable read. A majority confirms
@@ -233,7 +247,7 @@ impl RaftNode {
     /// # Errors
     /// If this node is not the leader, or no majority confirms it within the election timeout.
     pub async fn read_index(&self) -> Result<u64, ReadError> {
-        self.shared.reads.ask().await
+        self.shared.reads.request().await
     }
 
     /// Prepares a linearizable read of the local tables, on a leader or a follower. It gets the read index,
@@ -241,13 +255,17 @@ impl RaftNode {
     ///
     /// # Errors
     /// If no leader is known, the leader is unreachable, or this node is too far behind.
-    pub async fn linearize(&self, within: Duration) -> Result<u64, ReadError> {
-        let index = if self.leads() { self.read_index().await? } else { self.ask_leader(within).await? };
-        self.wait_applied(index, within).await?;
+    pub async fn linearize(&self, timeout: Duration) -> Result<u64, ReadError> {
+        let index = if self.is_leader() {
+            self.read_index().await?
+        } else {
+            self.read_index_from_leader(timeout).await?
+        };
+        self.wait_applied(index, timeout).await?;
         Ok(index)
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.shared.leadership.borrow().leader.as_ref().is_some_and(|leader| leader.id == self.id())
     }
 
@@ -255,26 +273,26 @@ impl RaftNode {
         self.shared.leadership.borrow().leader.clone().filter(|leader| leader.id != self.id())
     }
 
-    async fn ask_leader(&self, within: Duration) -> Result<u64, ReadError> {
+    async fn read_index_from_leader(&self, timeout: Duration) -> Result<u64, ReadError> {
         let leader = self.other_leader().ok_or(ReadError::NotLeader { leader: None })?;
         let peers = &self.shared.peers;
-        let mut client = peers.client(leader.id, &leader.node.peer_addr, Lane::Forward);
+        let mut client = peers.client(leader.id, &leader.node.peer_addr, ConnectionKind::Forward);
         let call = client.read_index(peers.request(leader.id, pb::ReadIndexRequest {}));
-        let answered = peers.call(leader.id, within, call).await;
-        answered.map(|response| response.index).map_err(|error| ReadError::Leader(error.to_string()))
+        let result = peers.call(leader.id, timeout, call).await;
+        result.map(|response| response.index).map_err(|error| ReadError::Leader(error.to_string()))
     }
 
     /// Waits until an index is applied on this node.
     ///
     /// # Errors
     /// If the index is not applied in time, or Raft stops.
-    pub async fn wait_applied(&self, index: u64, within: Duration) -> Result<(), ReadError> {
+    pub async fn wait_applied(&self, index: u64, timeout: Duration) -> Result<(), ReadError> {
         let mut applied = self.shared.core.watch_applied();
         let reached = applied.wait_for(|applied| applied.is_some_and(|applied| applied.index >= index));
-        match tokio::time::timeout(within, reached).await {
+        match tokio::time::timeout(timeout, reached).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(ReadError::Stopped),
-            Err(_) => Err(ReadError::Behind { index, within }),
+            Err(_) => Err(ReadError::Behind { index, within: timeout }),
         }
     }
 
@@ -291,9 +309,9 @@ impl RaftNode {
     ) -> Result<Forwarded, ForwardError> {
         let Some(leader) = self.other_leader() else {
             let reason = "no other node is known to be the leader".to_owned();
-            return Err(ForwardError::NotApplied { cause: NotApplied::Elsewhere, reason });
+            return Err(ForwardError::NotApplied { cause: NotApplied::LeaderUnavailable, reason });
         };
-        let request = forward::request(request, actor, command, deadline);
+        let request = forward::encode_request(request, actor, command, deadline);
         forward::send(&self.shared.peers, leader.id, &leader.node.peer_addr, request).await
     }
 
@@ -304,29 +322,29 @@ impl RaftNode {
 
     /// On a leader, returns the time since a majority last acknowledged it. A value above the election
     /// timeout means that this node may be partitioned and replaced, regardless of `leadership`.
-    pub fn quorum_silence(&self) -> Option<Duration> {
-        status::quorum_silence(&self.shared.core.metrics())
+    pub fn time_since_quorum_ack(&self) -> Option<Duration> {
+        status::time_since_quorum_ack(&self.shared.core.metrics())
     }
 
     /// Returns the time since the last append or heartbeat from a leader, or `None` if there has been none.
-    pub fn leader_silence(&self) -> Option<Duration> {
-        self.shared.told.silence(self.shared.peers.own.monotonic())
+    pub fn time_since_leader_contact(&self) -> Option<Duration> {
+        self.shared.leader_contact.time_since_contact(self.shared.peers.local_clock.monotonic())
     }
 
     /// Returns whether the leader has reported that this node is not a member.
     pub fn is_removed(&self) -> bool {
-        self.shared.belonging.is_removed()
+        self.shared.removal.is_removed()
     }
 
     /// Completes when the leader reports that this node is not a member.
     pub async fn removed(&self) {
-        self.shared.belonging.removed().await;
+        self.shared.removal.removed().await;
     }
 
     /// Returns the apply lag: how long ago this node learned of a commit index that it has not applied yet.
     /// It stays small on a follower that keeps up.
-    pub fn behind_for(&self) -> Duration {
-        self.shared.told.behind_for(self.shared.applied(), self.shared.peers.own.monotonic())
+    pub fn apply_lag(&self) -> Duration {
+        self.shared.leader_contact.apply_lag(self.shared.applied(), self.shared.peers.local_clock.monotonic())
     }
 
     pub fn metrics(&self) -> NodeMetrics {
@@ -341,14 +359,14 @@ impl RaftNode {
 
     /// Returns the current time of a majority of clocks, which may be behind the cluster time. `None` if too
     /// few clocks are known.
-    pub fn clocks_show(&self) -> Option<Timestamp> {
-        self.shared.peers.clocks_show()
+    pub fn majority_clock_time(&self) -> Option<Timestamp> {
+        self.shared.peers.majority_clock_time()
     }
 
     /// Sets a lower bound for the cluster time. Call it with the state machine's `now` when this node becomes
     /// the leader.
     pub fn raise_time(&self, floor: Timestamp) {
-        self.shared.peers.clock.raise(floor);
+        self.shared.peers.clock.raise_floor(floor);
     }
 
     /// Returns the offset of each voter's clock from the majority's, for the clock skew alarm.
@@ -365,12 +383,12 @@ impl RaftNode {
     ///
     /// # Errors
     /// If the member does not respond.
-    pub async fn peer_status(&self, member: &Member, within: Duration) -> Result<PeerStatus, CallError> {
+    pub async fn peer_status(&self, member: &Member, timeout: Duration) -> Result<PeerStatus, CallError> {
         let peers = &self.shared.peers;
         // This connection is kept open, so the deadline does not have to cover DNS and handshakes.
-        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Urgent);
+        let mut client = peers.client(member.id, &member.node.peer_addr, ConnectionKind::Control);
         let call = client.peer_status(peers.request(member.id, pb::PeerStatusRequest {}));
-        peers.call(member.id, within, call).await.map(PeerStatus::from)
+        peers.call(member.id, timeout, call).await.map(PeerStatus::from)
     }
 
     /// The hash of the secret in a member's `admin-token` file; `None` if it has none or runs an older release.
@@ -380,12 +398,12 @@ impl RaftNode {
     pub async fn admin_secret_hash(
         &self,
         member: &Member,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Option<[u8; 32]>, CallError> {
         let peers = &self.shared.peers;
-        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Forward);
+        let mut client = peers.client(member.id, &member.node.peer_addr, ConnectionKind::Forward);
         let call = client.peer_status(peers.request(member.id, pb::PeerStatusRequest {}));
-        let status = peers.call(member.id, within, call).await?;
+        let status = peers.call(member.id, timeout, call).await?;
         Ok(status.admin_secret_hash[..].try_into().ok())
     }
 
@@ -394,17 +412,17 @@ impl RaftNode {
     ///
     /// # Errors
     /// If the member does not respond in time, or runs an older release.
-    pub async fn announce(
+    pub async fn announce_relay(
         &self,
         member: &Member,
         ticket: u64,
         from: IpAddr,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<(), CallError> {
         let peers = &self.shared.peers;
-        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Forward);
+        let mut client = peers.client(member.id, &member.node.peer_addr, ConnectionKind::Forward);
         let request = pb::AnnounceRequest { ticket, address: from.to_string() };
-        peers.call(member.id, within, client.announce(peers.request(member.id, request))).await.map(drop)
+        peers.call(member.id, timeout, client.announce(peers.request(member.id, request))).await.map(drop)
     }
 
     /// Asks Raft to build a snapshot and purge the log behind it, without waiting for completion.
@@ -433,7 +451,7 @@ impl RaftNode {
     /// Transfers leadership if this node is the leader, and then stops Raft. The peer service must keep
     /// running until this returns.
     pub async fn shutdown(&self) {
-        self.give_up_leadership().await;
+        self.transfer_before_shutdown().await;
         self.shared.stop.cancel();
         self.shared.core.shutdown().await;
         self.shared.tasks.wait().await;
@@ -443,21 +461,21 @@ impl RaftNode {
 /// The future result of a proposal.
 #[must_use = "the entry is proposed either way, but only this future reports the outcome"]
 #[derive(Debug)]
-pub struct Proposed(Outcome);
+pub struct PendingProposal(ProposalState);
 
 #[derive(Debug)]
-enum Outcome {
+enum ProposalState {
     Stopped,
     Waiting(oneshot::Receiver<ClientWriteResult<Types>>),
 }
 
-impl Future for Proposed {
+impl Future for PendingProposal {
     type Output = Result<Applied, ProposeError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.0 {
-            Outcome::Stopped => Poll::Ready(Err(ProposeError::Stopped)),
-            Outcome::Waiting(receiver) => receiver.poll_unpin(context).map(|answered| match answered {
+            ProposalState::Stopped => Poll::Ready(Err(ProposeError::Stopped)),
+            ProposalState::Waiting(receiver) => receiver.poll_unpin(context).map(|result| match result {
                 Ok(Ok(response)) => Ok(response.data),
                 Ok(Err(error)) => Err(ProposeError::from(error)),
                 // Raft stopped while the proposal was in flight.

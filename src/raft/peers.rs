@@ -15,8 +15,8 @@ use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 
-use super::clock::{MajorityClock, Present, Skew};
-use super::convert::Malformed;
+use super::clock::{LocalTime, MajorityClock, Skew};
+use super::convert::MalformedMessage;
 use super::dial::{Connector, Dial, DialError};
 use super::identity::PeerIdentity;
 use super::pb;
@@ -38,17 +38,17 @@ pub(super) const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 pub(super) const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
 
 /// How long a node that is about to join counts as a peer: long enough for its membership entry to arrive.
-const EXPECTED_FOR: Duration = Duration::from_secs(60);
+const JOINING_PEER_TTL: Duration = Duration::from_secs(60);
 
 /// A placeholder URI. The connector ignores it, because each channel has its own address.
 const ORIGIN: &str = "http://peer.raftsman";
 
 /// The kind of traffic that a connection carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Lane {
+pub(super) enum ConnectionKind {
     Append,
     /// Heartbeats, votes and other latency-sensitive calls.
-    Urgent,
+    Control,
     Snapshot,
     Forward,
     Watch,
@@ -71,7 +71,7 @@ pub enum CallError {
 
 impl CallError {
     /// Formats the error for a peer that is known only by its address.
-    pub fn at(&self, address: &str) -> String {
+    pub fn describe_at(&self, address: &str) -> String {
         match self {
             CallError::Timeout { after, .. } => format!("{address} did not respond within {after:?}"),
             CallError::Unreachable { reason, .. } | CallError::Failed { reason, .. } => {
@@ -82,13 +82,13 @@ impl CallError {
 }
 
 /// A response that carries its sender's wall clock.
-pub(super) trait Stamped {
+pub(super) trait Timestamped {
     fn wall_ms(&self) -> u64;
 }
 
 macro_rules! stamped {
     ($($response:ident),* $(,)?) => {
-        $(impl Stamped for pb::$response {
+        $(impl Timestamped for pb::$response {
             fn wall_ms(&self) -> u64 {
                 self.wall_ms
             }
@@ -118,46 +118,57 @@ pub(super) struct Peers {
     pub(super) identity: Arc<PeerIdentity>,
     pub(super) clock: MajorityClock,
     /// The local wall clock and monotonic clock.
-    pub(super) own: Arc<dyn Clock>,
+    pub(super) local_clock: Arc<dyn Clock>,
     pub(super) round_trips: Mutex<RoundTrips>,
     dial: Arc<dyn Dial>,
-    known: Mutex<Known>,
+    table: Mutex<PeerTable>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct PeerTable {
     /// The current address of each member. It overrides the address that a caller passes, which may be
     /// outdated.
     addresses: BTreeMap<NodeId, String>,
-    channels: BTreeMap<(NodeId, Lane), (String, Channel)>,
+    channels: BTreeMap<(NodeId, ConnectionKind), (String, Channel)>,
     /// The addresses of nodes that are about to join, each with its expiry time.
     expected: BTreeMap<String, Instant>,
 }
 
 impl Peers {
-    pub(super) fn new(identity: Arc<PeerIdentity>, own: Arc<dyn Clock>, dial: Arc<dyn Dial>) -> Arc<Peers> {
+    pub(super) fn new(
+        identity: Arc<PeerIdentity>,
+        local_clock: Arc<dyn Clock>,
+        dial: Arc<dyn Dial>,
+    ) -> Arc<Peers> {
         let clock = MajorityClock::new(identity.id);
-        Arc::new(Peers { identity, clock, own, round_trips: Mutex::default(), dial, known: Mutex::default() })
+        Arc::new(Peers {
+            identity,
+            clock,
+            local_clock,
+            round_trips: Mutex::default(),
+            dial,
+            table: Mutex::default(),
+        })
     }
 
     pub(super) fn wall_ms(&self) -> u64 {
-        self.own.wall().as_millis()
+        self.local_clock.wall().as_millis()
     }
 
-    fn present(&self) -> Present {
-        Present { wall: self.own.wall(), monotonic: self.own.monotonic() }
+    fn local_time(&self) -> LocalTime {
+        LocalTime { wall: self.local_clock.wall(), monotonic: self.local_clock.monotonic() }
     }
 
     pub(super) fn now(&self) -> Timestamp {
-        self.clock.now(self.present())
+        self.clock.now(self.local_time())
     }
 
-    pub(super) fn clocks_show(&self) -> Option<Timestamp> {
-        self.clock.shown(self.present())
+    pub(super) fn majority_clock_time(&self) -> Option<Timestamp> {
+        self.clock.majority_time(self.local_time())
     }
 
     pub(super) fn skews(&self) -> Vec<Skew> {
-        self.clock.skews(self.present())
+        self.clock.skews(self.local_time())
     }
 
     /// Returns the dialer, for checking whether a peer's port accepts connections.
@@ -165,25 +176,25 @@ impl Peers {
         self.dial.clone()
     }
 
-    pub(super) fn client(&self, to: NodeId, address: &str, lane: Lane) -> PeerClient {
-        limited(PeerServiceClient::new(self.channel(to, address, lane)))
+    pub(super) fn client(&self, to: NodeId, address: &str, kind: ConnectionKind) -> PeerClient {
+        with_size_limits(PeerServiceClient::new(self.channel(to, address, kind)))
     }
 
     /// Returns a client on a new connection that is not cached, for an address that may not belong to a
     /// member.
-    pub(super) fn stranger(&self, address: &str) -> PeerClient {
-        limited(PeerServiceClient::new(self.connect(address)))
+    pub(super) fn uncached_client(&self, address: &str) -> PeerClient {
+        with_size_limits(PeerServiceClient::new(self.connect(address)))
     }
 
-    fn channel(&self, to: NodeId, address: &str, lane: Lane) -> Channel {
-        let mut known = self.known.lock();
-        let Known { addresses, channels, .. } = &mut *known;
+    fn channel(&self, to: NodeId, address: &str, kind: ConnectionKind) -> Channel {
+        let mut table = self.table.lock();
+        let PeerTable { addresses, channels, .. } = &mut *table;
         let address = addresses.get(&to).map_or(address, String::as_str);
-        match channels.get(&(to, lane)) {
+        match channels.get(&(to, kind)) {
             Some((connected, channel)) if connected == address => channel.clone(),
             _ => {
                 let channel = self.connect(address);
-                channels.insert((to, lane), (address.to_owned(), channel.clone()));
+                channels.insert((to, kind), (address.to_owned(), channel.clone()));
                 channel
             }
         }
@@ -191,12 +202,12 @@ impl Peers {
 
     /// Returns a member's current address, or `address` if the member is unknown.
     pub(super) fn address(&self, of: NodeId, address: &str) -> String {
-        self.known.lock().addresses.get(&of).map_or(address, String::as_str).to_owned()
+        self.table.lock().addresses.get(&of).map_or(address, String::as_str).to_owned()
     }
 
     /// Overrides the address that the membership records for a member.
-    pub(super) fn moved(&self, member: NodeId, address: &str) {
-        self.known.lock().addresses.insert(member, address.to_owned());
+    pub(super) fn set_address(&self, member: NodeId, address: &str) {
+        self.table.lock().addresses.insert(member, address.to_owned());
     }
 
     fn connect(&self, address: &str) -> Channel {
@@ -218,27 +229,27 @@ impl Peers {
     /// Replaces the member addresses, and drops the connections to non-members.
     pub(super) fn set_members(&self, addresses: BTreeMap<NodeId, String>) {
         self.round_trips.lock().retain(|id| addresses.contains_key(id));
-        let mut known = self.known.lock();
-        known.channels.retain(|(id, _), _| addresses.contains_key(id));
-        known.addresses = addresses;
+        let mut table = self.table.lock();
+        table.channels.retain(|(id, _), _| addresses.contains_key(id));
+        table.addresses = addresses;
     }
 
     /// Registers the addresses of nodes that are about to join.
-    pub(super) fn expect(&self, addresses: Vec<String>) {
-        let (now, mut known) = (self.own.monotonic(), self.known.lock());
-        known.expected.retain(|_, until| *until > now);
-        known.expected.extend(addresses.into_iter().map(|address| (address, now + EXPECTED_FOR)));
+    pub(super) fn expect_joining(&self, addresses: Vec<String>) {
+        let (now, mut table) = (self.local_clock.monotonic(), self.table.lock());
+        table.expected.retain(|_, until| *until > now);
+        table.expected.extend(addresses.into_iter().map(|address| (address, now + JOINING_PEER_TTL)));
     }
 
     /// Returns the addresses of the members and of the nodes that are about to join.
     pub(super) fn addresses(&self) -> Vec<String> {
-        let (now, known) = (self.own.monotonic(), self.known.lock());
-        let expected = known.expected.iter().filter(|(_, until)| **until > now).map(|(address, _)| address);
-        known.addresses.values().chain(expected).cloned().collect()
+        let (now, table) = (self.local_clock.monotonic(), self.table.lock());
+        let expected = table.expected.iter().filter(|(_, until)| **until > now).map(|(address, _)| address);
+        table.addresses.values().chain(expected).cloned().collect()
     }
 
     pub(super) fn is_member(&self, node: NodeId) -> bool {
-        self.known.lock().addresses.contains_key(&node)
+        self.table.lock().addresses.contains_key(&node)
     }
 
     /// Wraps a message in a request with this node's identity metadata.
@@ -249,19 +260,19 @@ impl Peers {
     }
 
     /// Runs a call with a deadline, and records the clock reading in its response.
-    pub(super) async fn call<T: Stamped>(
+    pub(super) async fn call<T: Timestamped>(
         &self,
         to: NodeId,
         deadline: Duration,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, CallError> {
-        let answered = tokio::time::timeout(deadline, call).await;
-        self.answered(to, answered.map_err(|_| CallError::Timeout { to, after: deadline })?)
+        let result = tokio::time::timeout(deadline, call).await;
+        self.finish_call(to, result.map_err(|_| CallError::Timeout { to, after: deadline })?)
     }
 
     /// Like [`Peers::call`], for a long-running call. The deadline restarts on each `progress` signal and
     /// when that channel closes.
-    pub(super) async fn call_in_progress<T: Stamped>(
+    pub(super) async fn call_with_idle_timeout<T: Timestamped>(
         &self,
         to: NodeId,
         deadline: Duration,
@@ -269,31 +280,39 @@ impl Peers {
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, CallError> {
         tokio::pin!(call);
-        let answered = loop {
+        let result = loop {
             tokio::select! {
-                answered = &mut call => break Ok(answered),
-                moved = tokio::time::timeout(deadline, progress.changed()) => match moved {
+                result = &mut call => break Ok(result),
+                progressed = tokio::time::timeout(deadline, progress.changed()) => match progressed {
                     Ok(Ok(())) => {}
                     Ok(Err(_)) => break tokio::time::timeout(deadline, &mut call).await,
-                    Err(stands_still) => break Err(stands_still),
+                    Err(stalled) => break Err(stalled),
                 },
             }
         };
-        self.answered(to, answered.map_err(|_| CallError::Timeout { to, after: deadline })?)
+        self.finish_call(to, result.map_err(|_| CallError::Timeout { to, after: deadline })?)
     }
 
-    fn answered<T: Stamped>(&self, to: NodeId, answer: Result<Response<T>, Status>) -> Result<T, CallError> {
-        let response = answer.map_err(|status| CallError::from_status(to, &status))?.into_inner();
-        self.hear(to, &response);
+    fn finish_call<T: Timestamped>(
+        &self,
+        to: NodeId,
+        result: Result<Response<T>, Status>,
+    ) -> Result<T, CallError> {
+        let response = result.map_err(|status| CallError::from_status(to, &status))?.into_inner();
+        self.record_clock(to, &response);
         Ok(response)
     }
 
-    pub(super) fn hear(&self, from: NodeId, response: &impl Stamped) {
-        self.clock.heard(from, Timestamp::from_millis(response.wall_ms()), self.own.monotonic());
+    pub(super) fn record_clock(&self, from: NodeId, response: &impl Timestamped) {
+        self.clock.record_reading(
+            from,
+            Timestamp::from_millis(response.wall_ms()),
+            self.local_clock.monotonic(),
+        );
     }
 }
 
-fn limited(client: PeerClient) -> PeerClient {
+fn with_size_limits(client: PeerClient) -> PeerClient {
     client.max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
@@ -305,7 +324,7 @@ impl CallError {
         if let Some(error) = dial_error(status) {
             return CallError::Unreachable { to, reason: error.to_string() };
         }
-        if tls::is_refused(status) {
+        if tls::is_certificate_rejected(status) {
             let reason = "it rejected this node's certificate; see its log for the reason".to_owned();
             return CallError::Unreachable { to, reason };
         }
@@ -317,7 +336,7 @@ impl CallError {
         }
     }
 
-    pub(super) fn malformed(to: NodeId, malformed: &Malformed) -> CallError {
+    pub(super) fn malformed(to: NodeId, malformed: &MalformedMessage) -> CallError {
         CallError::Failed { to, reason: malformed.to_string() }
     }
 }
@@ -358,27 +377,27 @@ mod tests {
             }
             Ok(Response::new(pb::StandingResponse::default()))
         };
-        peers.call_in_progress(2, DEADLINE, progress, call).await
+        peers.call_with_idle_timeout(2, DEADLINE, progress, call).await
     }
 
     #[test]
-    fn a_node_whose_certificate_is_refused_hears_so() {
+    fn rejected_certificate_is_reported_clearly() {
         let alert = std::io::Error::other("received fatal alert: UnknownCA");
         let error = CallError::from_status(2, &Status::from_error(Box::new(alert)));
-        let said = error.at("n2:5871");
-        assert_eq!(said, "cannot use the node at n2:5871: it rejected this node's certificate; see its log for \
-         the reason");
+        let message = error.describe_at("n2:5871");
+        assert_eq!(
+            message,
+            "cannot use the node at n2:5871: it rejected this node's certificate; see its log for \
+         the reason"
+        );
     }
 
     /// A total deadline would make it impossible to send snapshots of more than 100 GB.
     #[tokio::test]
-    async fn a_call_may_take_for_ever_as_long_as_it_goes_on() {
-        let (goes_on, stands_still) = tokio::join!(call(25, true), call(1, false));
-        goes_on.expect("a call that makes progress must outlive the deadline");
-        let stands_still = stands_still.expect_err("a stalled call must time out");
-        assert!(
-            matches!(stands_still, CallError::Timeout { after, .. } if after == DEADLINE),
-            "{stands_still}"
-        );
+    async fn call_does_not_time_out_while_it_makes_progress() {
+        let (progressing, stalled) = tokio::join!(call(25, true), call(1, false));
+        progressing.expect("a call that makes progress must outlive the deadline");
+        let stalled = stalled.expect_err("a stalled call must time out");
+        assert!(matches!(stalled, CallError::Timeout { after, .. } if after == DEADLINE), "{stalled}");
     }
 }

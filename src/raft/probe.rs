@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use tonic::{Code, Response};
 
 use super::error::Member;
-use super::membership::greet;
+use super::membership::handshake;
 use super::node::RaftNode;
 use super::pb;
 use super::peers::Peers;
@@ -79,9 +79,9 @@ impl RaftNode {
 
 /// Handles a request of [`RaftNode::check_connections`].
 pub(super) async fn serve(peers: &Peers, request: pb::ProbeRequest) -> pb::ProbeResponse {
-    peers.expect(request.expect);
+    peers.expect_joining(request.expect);
     let calls = request.call.into_iter().map(|(id, address)| async move {
-        let error = greet(peers, &address, Some(id), CALL_TIMEOUT).await.err()?;
+        let error = handshake(peers, &address, Some(id), CALL_TIMEOUT).await.err()?;
         Some((id, error.to_string()))
     });
     let failures = join_all(calls).await.into_iter().flatten().collect();
@@ -110,14 +110,14 @@ async fn send(
     peers: &Peers,
     to: &Member,
     request: pb::ProbeRequest,
-    within: Duration,
+    timeout: Duration,
 ) -> Option<pb::ProbeResponse> {
     if to.id == peers.identity.id {
         return Some(serve(peers, request).await);
     }
-    let mut client = peers.stranger(&to.node.peer_addr);
+    let mut client = peers.uncached_client(&to.node.peer_addr);
     let call = client.probe(peers.request(to.id, request));
-    match tokio::time::timeout(within, call).await.ok()? {
+    match tokio::time::timeout(timeout, call).await.ok()? {
         Err(status) if status.code() == Code::Unimplemented => Some(pb::ProbeResponse::default()),
         response => response.map(Response::into_inner).ok(),
     }

@@ -9,46 +9,50 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use super::core::Core;
+use super::core::RaftCore;
 use super::error::ReadError;
 
 /// The capacity of the request queue. Further callers wait for space.
-const WAITING_MAX: usize = 16_384;
+const QUEUE_CAPACITY: usize = 16_384;
 
-type Asker = oneshot::Sender<Result<u64, ReadError>>;
+type ReadResponder = oneshot::Sender<Result<u64, ReadError>>;
 
 /// A handle for submitting requests to the [`confirm_batches`] task.
 #[derive(Clone, Debug)]
-pub(super) struct ReadIndexes {
-    askers: mpsc::Sender<Asker>,
+pub(super) struct ReadIndexBatcher {
+    requests: mpsc::Sender<ReadResponder>,
 }
 
-impl ReadIndexes {
-    pub(super) fn channel() -> (ReadIndexes, mpsc::Receiver<Asker>) {
-        let (askers, receiver) = mpsc::channel(WAITING_MAX);
-        (ReadIndexes { askers }, receiver)
+impl ReadIndexBatcher {
+    pub(super) fn channel() -> (ReadIndexBatcher, mpsc::Receiver<ReadResponder>) {
+        let (requests, receiver) = mpsc::channel(QUEUE_CAPACITY);
+        (ReadIndexBatcher { requests }, receiver)
     }
 
     /// Returns the index that must be applied before a linearizable read.
-    pub(super) async fn ask(&self) -> Result<u64, ReadError> {
+    pub(super) async fn request(&self) -> Result<u64, ReadError> {
         let (sender, receiver) = oneshot::channel();
-        self.askers.send(sender).await.map_err(|_| ReadError::Stopped)?;
+        self.requests.send(sender).await.map_err(|_| ReadError::Stopped)?;
         receiver.await.unwrap_or(Err(ReadError::Stopped))
     }
 }
 
 /// Serves batches of requests until Raft stops.
-pub(super) async fn confirm(core: Arc<dyn Core>, mut askers: mpsc::Receiver<Asker>, stop: CancellationToken) {
+pub(super) async fn confirm_batches(
+    core: Arc<dyn RaftCore>,
+    mut requests: mpsc::Receiver<ReadResponder>,
+    stop: CancellationToken,
+) {
     let mut waiting = Vec::new();
     loop {
         tokio::select! {
-            count = askers.recv_many(&mut waiting, WAITING_MAX) => if count == 0 { break },
+            count = requests.recv_many(&mut waiting, QUEUE_CAPACITY) => if count == 0 { break },
             () = stop.cancelled() => break,
         }
         let confirmed = core.read_index().await.map_err(ReadError::from);
-        for asker in waiting.drain(..) {
+        for responder in waiting.drain(..) {
             // The caller may have stopped waiting.
-            let _ = asker.send(confirmed.clone());
+            let _ = responder.send(confirmed.clone());
         }
     }
 }

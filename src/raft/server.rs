@@ -20,8 +20,8 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::convert::{self, Malformed};
-use super::core::{Append, Stopped};
+use super::convert::{self, MalformedMessage};
+use super::core::{Append, RaftStopped};
 use super::error::{Member, ReadError};
 use super::forward::{self, ForwardTarget};
 use super::identity::Envelope;
@@ -36,15 +36,15 @@ use super::peers::{
 use super::probe;
 use super::snapshot::chunk_in;
 use crate::machine::level;
-use crate::ports::{self, Counted, Places};
+use crate::ports::{self, ConnectionLimiter, TrackedService};
 use crate::store::{NodeId, SnapshotChunk};
 use crate::tls::Port;
 use crate::wire::FRAME_BYTES;
 
 /// A connection is closed if it has not sent the HTTP/2 preface within this time.
-const HEAD_WITHIN: Duration = Duration::from_secs(10);
+const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between messages on a watch stream. Each carries this node's wall clock.
-const WATCH_BEAT: Duration = Duration::from_millis(500);
+const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A failure of the peer port's server.
 #[derive(Debug, thiserror::Error)]
@@ -59,12 +59,12 @@ pub struct ServeError(#[from] tonic::transport::Error);
 pub async fn serve(
     listener: TcpListener,
     port: Port,
-    places: Places,
+    connection_limit: ConnectionLimiter,
     node: RaftNode,
     target: Arc<dyn ForwardTarget>,
     stop: CancellationToken,
 ) -> Result<(), ServeError> {
-    serve_on(ports::accept(listener, port, places, HEAD_WITHIN), node, target, stop).await
+    serve_on(ports::accept(listener, port, connection_limit, PREFACE_TIMEOUT), node, target, stop).await
 }
 
 /// Like [`serve`], for any stream of connections.
@@ -86,7 +86,7 @@ where
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES)
-        .add_service(Counted(service(node, target, stop.clone())))
+        .add_service(TrackedService(service(node, target, stop.clone())))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await?;
     Ok(())
@@ -109,7 +109,7 @@ struct PeerPort {
     stop: CancellationToken,
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 impl PeerPort {
     fn shared(&self) -> &Shared {
@@ -146,7 +146,7 @@ impl PeerPort {
     }
 
     fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
-        let envelope = self.node.identity().admit(request.metadata())?;
+        let envelope = self.node.identity().check_request(request.metadata())?;
         if self.shared().stop.is_cancelled() {
             return Err(stopping());
         }
@@ -154,7 +154,7 @@ impl PeerPort {
     }
 }
 
-fn malformed(error: Malformed) -> Status {
+fn malformed(error: MalformedMessage) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
@@ -162,22 +162,22 @@ fn stopping() -> Status {
     Status::aborted("this node is shutting down")
 }
 
-fn stopped(error: Stopped) -> Status {
+fn stopped(error: RaftStopped) -> Status {
     Status::aborted(format!("Raft has stopped on this node: {error}"))
 }
 
 #[tonic::async_trait]
 impl PeerService for PeerPort {
-    async fn handshake(&self, request: Request<pb::HandshakeRequest>) -> Answer<pb::HandshakeResponse> {
+    async fn handshake(&self, request: Request<pb::HandshakeRequest>) -> RpcResult<pb::HandshakeResponse> {
         let from = Envelope::read(request.metadata()).ok().map(|envelope| envelope.from);
         let request = request.into_inner();
         let identity = self.node.identity();
-        identity.greet(&request.cluster_id, request.expected_id, &request.expected_address)?;
+        identity.check_handshake(&request.cluster_id, request.expected_id, &request.expected_address)?;
         if !request.cluster_id.is_empty() && request.cluster_id == identity.cluster().unwrap_or_default() {
             let member =
                 Member { id: request.node_id, node: convert::node_in(request.node.unwrap_or_default()) };
-            let (node, first_hand) = (self.node.clone(), from == Some(member.id));
-            tokio::spawn(async move { moved::hear(&node, member, first_hand).await });
+            let (node, is_direct) = (self.node.clone(), from == Some(member.id));
+            tokio::spawn(async move { moved::handle_announcement(&node, member, is_direct).await });
         }
         let metrics = self.shared().core.metrics();
         Ok(Response::new(pb::HandshakeResponse {
@@ -193,10 +193,10 @@ impl PeerService for PeerPort {
         }))
     }
 
-    async fn probe(&self, request: Request<pb::ProbeRequest>) -> Answer<pb::ProbeResponse> {
+    async fn probe(&self, request: Request<pb::ProbeRequest>) -> RpcResult<pb::ProbeResponse> {
         // Checked like a handshake: a node that fails the probe must not have joined the cluster.
         let envelope = Envelope::read(request.metadata())?;
-        self.node.identity().greet(&envelope.cluster, envelope.to, "")?;
+        self.node.identity().check_handshake(&envelope.cluster, envelope.to, "")?;
         let request = request.into_inner();
         if request.expect.len().max(request.call.len()) > probe::NODES_MAX {
             return Err(Status::invalid_argument(format!(
@@ -207,7 +207,7 @@ impl PeerService for PeerPort {
         Ok(Response::new(probe::serve(&self.shared().peers, request).await))
     }
 
-    async fn append(&self, request: Request<pb::AppendRequest>) -> Answer<pb::AppendResponse> {
+    async fn append(&self, request: Request<pb::AppendRequest>) -> RpcResult<pb::AppendResponse> {
         let append = convert::append_in(self.admit(request)?).map_err(malformed)?;
         let previous = append.prev_log_id;
         let last = append.entries.last().map(|entry| entry.log_id).or(previous);
@@ -216,13 +216,13 @@ impl PeerService for PeerPort {
             return Ok(Response::new(pb::AppendResponse { wall_ms: self.wall_ms(), result: Some(result) }));
         }
         self.shared().repair.admit()?;
-        self.shared().hear(&append);
+        self.shared().record_append(&append);
         let is_heartbeat = append.entries.is_empty();
         let result = self.shared().core.append(append).await.map_err(stopped)?;
         if let (true, AppendEntriesResponse::Conflict, Some(acknowledged)) =
             (is_heartbeat, &result, &previous)
         {
-            self.shared().lost_entries(acknowledged.index);
+            self.shared().lost_entries_warning(acknowledged.index);
         }
         let result = Some(convert::append_result_out(result, previous, last));
         Ok(Response::new(pb::AppendResponse { wall_ms: self.wall_ms(), result }))
@@ -233,112 +233,119 @@ impl PeerService for PeerPort {
     async fn stream_append(
         &self,
         request: Request<Streaming<pb::StreamAppendRequest>>,
-    ) -> Answer<Self::StreamAppendStream> {
+    ) -> RpcResult<Self::StreamAppendStream> {
         let (bad, stop) = (Arc::new(Mutex::new(None)), self.shared().stop.clone());
         let shared = Arc::clone(&self.node.shared);
-        let requests =
-            until_bad(self.admit_to_quorum(request)?, bad.clone()).inspect(move |append| shared.hear(append));
+        let requests = decode_until_invalid(self.admit_to_quorum(request)?, bad.clone())
+            .inspect(move |append| shared.record_append(append));
         // openraft keeps reading requests as long as they arrive, even after the response stream has been
         // dropped.
         let requests = requests.take_until(stop.clone().cancelled_owned()).boxed();
         let peers = self.shared().peers.clone();
-        let answers = self.shared().core.stream_append(requests).map(move |answer| {
-            let result = Some(convert::stream_result_out(&answer.map_err(stopped)?));
+        let responses = self.shared().core.stream_append(requests).map(move |append_result| {
+            let result = Some(convert::stream_result_out(&append_result.map_err(stopped)?));
             let append = pb::AppendResponse { wall_ms: peers.wall_ms(), result };
             Ok(pb::StreamAppendResponse { append: Some(append) })
         });
-        let answers = answers.take_until(stop.clone().cancelled_owned());
+        let responses = responses.take_until(stop.clone().cancelled_owned());
         let reason = futures_util::stream::once(async move {
             if stop.is_cancelled() { Some(stopping()) } else { bad.lock().take() }
         });
-        let answers = answers.chain(reason.filter_map(|reason| async move { reason.map(Err) }));
-        Ok(Response::new(answers.take_until(self.stop.clone().cancelled_owned()).boxed()))
+        let responses = responses.chain(reason.filter_map(|reason| async move { reason.map(Err) }));
+        Ok(Response::new(responses.take_until(self.stop.clone().cancelled_owned()).boxed()))
     }
 
-    async fn vote(&self, request: Request<pb::VoteRequest>) -> Answer<pb::VoteResponse> {
-        let candidacy = convert::candidacy_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
+    async fn vote(&self, request: Request<pb::VoteRequest>) -> RpcResult<pb::VoteResponse> {
+        let candidacy =
+            convert::vote_request_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
         let verdict = self.shared().core.vote(candidacy).await.map_err(stopped)?;
-        let verdict = Some(convert::verdict_out(&verdict));
+        let verdict = Some(convert::vote_response_out(&verdict));
         Ok(Response::new(pb::VoteResponse { wall_ms: self.wall_ms(), verdict }))
     }
 
-    async fn pre_vote(&self, request: Request<pb::PreVoteRequest>) -> Answer<pb::PreVoteResponse> {
-        let candidacy = convert::candidacy_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
+    async fn pre_vote(&self, request: Request<pb::PreVoteRequest>) -> RpcResult<pb::PreVoteResponse> {
+        let candidacy =
+            convert::vote_request_in(self.admit_to_quorum(request)?.candidacy).map_err(malformed)?;
         let verdict = self.shared().core.pre_vote(candidacy).await.map_err(stopped)?;
-        let verdict = Some(convert::verdict_out(&verdict));
+        let verdict = Some(convert::vote_response_out(&verdict));
         Ok(Response::new(pb::PreVoteResponse { wall_ms: self.wall_ms(), verdict }))
     }
 
     async fn install_snapshot(
         &self,
         request: Request<Streaming<pb::InstallSnapshotRequest>>,
-    ) -> Answer<pb::InstallSnapshotResponse> {
+    ) -> RpcResult<pb::InstallSnapshotResponse> {
         let mut parts = self.admit(request)?;
         let (ticket, (vote, meta)) = match next_part(&mut parts).await? {
-            Part::Header(header) => (header.repair_ticket, convert::header_in(header).map_err(malformed)?),
+            Part::Header(header) => {
+                (header.repair_ticket, convert::snapshot_header_in(header).map_err(malformed)?)
+            }
             Part::File(_) | Part::Data(_) | Part::End(_) => {
                 return Err(out_of_order("a snapshot stream must start with a header"));
             }
         };
         self.shared().repair.admit_snapshot(ticket, &vote)?;
         let (core, announced) = (self.shared().core.clone(), meta.clone());
-        let mut arriving = blocking(move || core.begin_snapshot(vote, announced)).await?;
+        let mut incoming = blocking(move || core.begin_snapshot(vote, announced)).await?;
         let mut ended = false;
         while !ended {
             let chunk = chunk_in(next_part(&mut parts).await?);
             let chunk = chunk.ok_or_else(|| out_of_order("a snapshot stream must have only one header"))?;
             ended = matches!(chunk, SnapshotChunk::End { .. });
-            arriving = blocking(move || arriving.push(chunk).map(|()| arriving)).await?;
+            incoming = blocking(move || incoming.push(chunk).map(|()| incoming)).await?;
         }
-        let install = blocking(move || arriving.finish()).await?;
+        let install = blocking(move || incoming.finish()).await?;
         let accepted = install.await.map_err(stopped)?;
         if accepted == vote {
             self.node.finish_repair(&meta).await?;
         }
-        let vote = Some(convert::ballot(&accepted));
+        let vote = Some(convert::vote_out(&accepted));
         Ok(Response::new(pb::InstallSnapshotResponse { wall_ms: self.wall_ms(), vote }))
     }
 
     async fn check_repair(
         &self,
         request: Request<pb::CheckRepairRequest>,
-    ) -> Answer<pb::CheckRepairResponse> {
+    ) -> RpcResult<pb::CheckRepairResponse> {
         Ok(Response::new(self.shared().repair.respond(&self.admit(request)?, self.wall_ms())))
     }
 
     async fn transfer_leader(
         &self,
         request: Request<pb::TransferLeaderRequest>,
-    ) -> Answer<pb::TransferLeaderResponse> {
+    ) -> RpcResult<pb::TransferLeaderResponse> {
         let transfer = convert::transfer_in(self.admit_to_quorum(request)?).map_err(malformed)?;
         let result = self.shared().core.handle_transfer(transfer).await.map_err(stopped)?;
         let refused = convert::transfer_result_out(result);
         Ok(Response::new(pb::TransferLeaderResponse { wall_ms: self.wall_ms(), refused }))
     }
 
-    async fn read_index(&self, request: Request<pb::ReadIndexRequest>) -> Answer<pb::ReadIndexResponse> {
+    async fn read_index(&self, request: Request<pb::ReadIndexRequest>) -> RpcResult<pb::ReadIndexResponse> {
         self.admit_member(request)?;
-        let index = self.node.read_index().await.map_err(read_refused)?;
+        let index = self.node.read_index().await.map_err(read_error_status)?;
         Ok(Response::new(pb::ReadIndexResponse { wall_ms: self.wall_ms(), index }))
     }
 
-    async fn forward(&self, request: Request<pb::ForwardRequest>) -> Answer<pb::ForwardResponse> {
+    async fn forward(&self, request: Request<pb::ForwardRequest>) -> RpcResult<pb::ForwardResponse> {
         let request = self.admit_member(request)?;
         let outcome = Some(forward::serve(&*self.target, request).await);
         Ok(Response::new(pb::ForwardResponse { wall_ms: self.wall_ms(), outcome }))
     }
 
-    async fn announce(&self, request: Request<pb::AnnounceRequest>) -> Answer<pb::AnnounceResponse> {
+    async fn announce(&self, request: Request<pb::AnnounceRequest>) -> RpcResult<pb::AnnounceResponse> {
         let pb::AnnounceRequest { ticket, address } = self.admit(request)?;
-        let from = address.parse().map_err(|_| malformed(Malformed::Missing("an address")))?;
-        self.target.expect(ticket, from);
+        let from = address.parse().map_err(|_| malformed(MalformedMessage::Missing("an address")))?;
+        self.target.expect_relayed_request(ticket, from);
         Ok(Response::new(pb::AnnounceResponse { wall_ms: self.wall_ms() }))
     }
 
-    async fn peer_status(&self, request: Request<pb::PeerStatusRequest>) -> Answer<pb::PeerStatusResponse> {
+    async fn peer_status(
+        &self,
+        request: Request<pb::PeerStatusRequest>,
+    ) -> RpcResult<pb::PeerStatusResponse> {
         self.admit(request)?;
         let shared = self.shared();
-        let uptime = shared.peers.own.monotonic().saturating_duration_since(shared.started);
+        let uptime = shared.peers.local_clock.monotonic().saturating_duration_since(shared.started);
         let metrics = self.node.metrics();
         let mut status = metrics.to_wire(self.target.digest(), uptime, self.wall_ms());
         status.admin_secret_hash = self.target.admin_secret_hash().map(Vec::from).unwrap_or_default().into();
@@ -346,11 +353,12 @@ impl PeerService for PeerPort {
         Ok(Response::new(pb::PeerStatusResponse { disk_low: self.target.is_disk_low(), ..status }))
     }
 
-    async fn standing(&self, request: Request<pb::StandingRequest>) -> Answer<pb::StandingResponse> {
+    async fn standing(&self, request: Request<pb::StandingRequest>) -> RpcResult<pb::StandingResponse> {
         let from = self.caller(&request)?;
         let (vote, last_log) = self.shared().core.vote_and_last_log().await.map_err(stopped)?;
-        let (vote, last_log) = (Some(convert::ballot(&vote)), convert::optional_out(last_log.as_ref()));
-        let leads_without_you = self.shared().leads_without(from);
+        let (vote, last_log) =
+            (Some(convert::vote_out(&vote)), convert::optional_log_id_out(last_log.as_ref()));
+        let leads_without_you = self.shared().is_leader_excluding(from);
         let declines_leadership =
             self.shared().is_stopping.load(Ordering::Relaxed) || self.node.awaits_repair().is_some();
         Ok(Response::new(pb::StandingResponse {
@@ -364,30 +372,30 @@ impl PeerService for PeerPort {
 
     type WatchStream = BoxStream<'static, Result<pb::WatchResponse, Status>>;
 
-    async fn watch(&self, request: Request<pb::WatchRequest>) -> Answer<Self::WatchStream> {
+    async fn watch(&self, request: Request<pb::WatchRequest>) -> RpcResult<Self::WatchStream> {
         self.admit(request)?;
-        let (peers, start) = (self.shared().peers.clone(), self.shared().start);
-        let beats = tokio_stream::wrappers::IntervalStream::new(tokio::time::interval(WATCH_BEAT));
-        let beats = beats.map(move |_| Ok(pb::WatchResponse { wall_ms: peers.wall_ms(), start }));
-        Ok(Response::new(beats.take_until(self.stop.clone().cancelled_owned()).boxed()))
+        let (peers, start) = (self.shared().peers.clone(), self.shared().incarnation);
+        let ticks = tokio_stream::wrappers::IntervalStream::new(tokio::time::interval(WATCH_INTERVAL));
+        let ticks = ticks.map(move |_| Ok(pb::WatchResponse { wall_ms: peers.wall_ms(), start }));
+        Ok(Response::new(ticks.take_until(self.stop.clone().cancelled_owned()).boxed()))
     }
 }
 
 /// Decodes appends until the first invalid message, and stores the error in `bad`.
-fn until_bad(
+fn decode_until_invalid(
     messages: Streaming<pb::StreamAppendRequest>,
     bad: Arc<Mutex<Option<Status>>>,
 ) -> impl Stream<Item = Append> {
     messages.scan(bad, |bad, message| {
         let append = message.and_then(|message| {
-            let append = message.append.ok_or_else(|| malformed(Malformed::Missing("an append")))?;
+            let append = message.append.ok_or_else(|| malformed(MalformedMessage::Missing("an append")))?;
             convert::append_in(append).map_err(malformed)
         });
         std::future::ready(append.map_err(|status| *bad.lock() = Some(status)).ok())
     })
 }
 
-fn read_refused(error: ReadError) -> Status {
+fn read_error_status(error: ReadError) -> Status {
     match error {
         ReadError::Stopped => Status::aborted(error.to_string()),
         ReadError::NotLeader { .. }
@@ -404,9 +412,11 @@ fn out_of_order(problem: &str) -> Status {
 /// Reads the next snapshot part. A stream that ends before the end marker is broken, even if it closed
 /// cleanly.
 async fn next_part(parts: &mut Streaming<pb::InstallSnapshotRequest>) -> Result<Part, Status> {
-    let message =
-        parts.message().await?.ok_or_else(|| Status::data_loss("the snapshot stream ended before its end marker"))?;
-    message.part.ok_or_else(|| malformed(Malformed::Missing("a snapshot's part")))
+    let message = parts
+        .message()
+        .await?
+        .ok_or_else(|| Status::data_loss("the snapshot stream ended before its end marker"))?;
+    message.part.ok_or_else(|| malformed(MalformedMessage::Missing("a snapshot's part")))
 }
 
 async fn blocking<T: Send + 'static>(

@@ -7,10 +7,10 @@ use std::io;
 
 use super::pb;
 use super::pb::install_snapshot_request::Part;
-use crate::store::{self, SnapshotChunk, SnapshotData, SnapshotReader, State};
+use crate::store::{self, SnapshotChunk, SnapshotData, SnapshotReader, StateStore};
 
 /// A snapshot that can be sent.
-pub trait SnapshotParcel: Send + 'static {
+pub trait SendableSnapshot: Send + 'static {
     type Reader: Iterator<Item = io::Result<SnapshotChunk>> + Send + 'static;
 
     /// Returns an iterator over the chunks, ending with the end marker. The iterator blocks while it reads.
@@ -21,14 +21,14 @@ pub trait SnapshotParcel: Send + 'static {
 }
 
 /// The storage that receives incoming snapshots.
-pub trait SnapshotIntake: Send + Sync + 'static {
-    type Parcel: SnapshotParcel;
+pub trait SnapshotSink: Send + Sync + 'static {
+    type Snapshot: SendableSnapshot;
 
     /// Starts receiving a snapshot.
     ///
     /// # Errors
     /// If its storage cannot be created.
-    fn begin(&self) -> io::Result<Box<dyn SnapshotReceiver<Self::Parcel>>>;
+    fn begin(&self) -> io::Result<Box<dyn SnapshotReceiver<Self::Snapshot>>>;
 }
 
 /// Receives one snapshot. Dropping it before `finish` deletes the received data.
@@ -46,7 +46,7 @@ pub trait SnapshotReceiver<P>: Send {
     fn finish(self: Box<Self>) -> io::Result<P>;
 }
 
-impl SnapshotParcel for SnapshotData {
+impl SendableSnapshot for SnapshotData {
     type Reader = SnapshotReader;
 
     fn reader(&self) -> io::Result<SnapshotReader> {
@@ -54,8 +54,8 @@ impl SnapshotParcel for SnapshotData {
     }
 }
 
-impl SnapshotIntake for State {
-    type Parcel = SnapshotData;
+impl SnapshotSink for StateStore {
+    type Snapshot = SnapshotData;
 
     fn begin(&self) -> io::Result<Box<dyn SnapshotReceiver<SnapshotData>>> {
         Ok(Box::new(self.receive_snapshot()?))

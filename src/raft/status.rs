@@ -38,16 +38,16 @@ pub struct NodeMetrics {
     pub purged_index: u64,
     /// On a leader, the time since a majority last acknowledged it. This is the only field that reveals a
     /// partitioned leader.
-    pub quorum_silence: Option<Duration>,
+    pub time_since_quorum_ack: Option<Duration>,
     pub voters: Vec<Member>,
     pub learners: Vec<Member>,
     /// Whether a voter change is in joint consensus, which requires majorities of both the old and the new
     /// voters.
-    pub changing: bool,
+    pub is_joint_consensus: bool,
     /// On a leader, the highest index known to be replicated on each other member.
     pub matched: BTreeMap<NodeId, u64>,
     /// On a leader, the time since each other member last responded.
-    pub silence: BTreeMap<NodeId, Duration>,
+    pub time_since_ack: BTreeMap<NodeId, Duration>,
 }
 
 /// The Raft status that another node reported.
@@ -96,23 +96,23 @@ pub(super) fn is_joint(membership: &Membership) -> bool {
 }
 
 /// Returns the time since a majority last acknowledged this leader. `None` on other nodes.
-pub(super) fn quorum_silence(metrics: &RaftMetrics<Types>) -> Option<Duration> {
+pub(super) fn time_since_quorum_ack(metrics: &RaftMetrics<Types>) -> Option<Duration> {
     metrics.last_quorum_acked.map(|acked| acked.elapsed())
 }
 
 impl NodeMetrics {
     /// Returns whether this node considers itself the leader, but no majority has acknowledged it within the
     /// timeout. Another node may lead by now.
-    pub fn is_cut_off(&self, patience: Duration) -> bool {
+    pub fn has_lost_quorum(&self, timeout: Duration) -> bool {
         self.role == Role::Leader
             && self.voters.len() > 1
-            && self.quorum_silence.is_some_and(|silence| silence > patience)
+            && self.time_since_quorum_ack.is_some_and(|time_since_ack| time_since_ack > timeout)
     }
 
     pub(super) fn from_openraft(metrics: &RaftMetrics<Types>) -> NodeMetrics {
         let membership = metrics.membership_config.membership();
         let member = |id: NodeId| Some(Member { id, node: membership.get_node(&id)?.clone() });
-        let silence = metrics.heartbeat.iter().flatten();
+        let time_since_ack = metrics.heartbeat.iter().flatten();
         let matched = metrics.replication.iter().flatten();
         NodeMetrics {
             id: metrics.id,
@@ -124,12 +124,14 @@ impl NodeMetrics {
             applied_index: index(metrics.last_applied.as_ref()),
             snapshot_index: index(metrics.snapshot.as_ref()),
             purged_index: index(metrics.purged.as_ref()),
-            quorum_silence: quorum_silence(metrics),
+            time_since_quorum_ack: time_since_quorum_ack(metrics),
             voters: membership.voter_ids().filter_map(member).collect(),
             learners: membership.learner_ids().filter_map(member).collect(),
-            changing: is_joint(membership),
+            is_joint_consensus: is_joint(membership),
             matched: matched.map(|(id, log_id)| (*id, index(log_id.as_ref()))).collect(),
-            silence: silence.filter_map(|(id, acked)| Some((*id, (*acked)?.elapsed()))).collect(),
+            time_since_ack: time_since_ack
+                .filter_map(|(id, acked)| Some((*id, (*acked)?.elapsed())))
+                .collect(),
         }
     }
 

@@ -9,32 +9,32 @@ use super::edge::DEADLINE;
 use crate::domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
 use crate::jobtracker::JobTracker;
 use crate::wire::json::PROTOCOL;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 /// The size of the prefix of each gRPC message: a compression flag and the length.
-pub(super) const FRAME_HEAD: usize = 5;
+pub(super) const FRAME_HEADER_BYTES: usize = 5;
 
 /// The resources that a request message names.
 #[derive(Debug, Default)]
-pub(super) struct About {
+pub(super) struct RequestTargets {
     groups: Vec<String>,
     kinds: Vec<String>,
     jobs: Vec<String>,
     tasks: Vec<(String, String)>,
 }
 
-impl About {
+impl RequestTargets {
     /// Returns `None` if the message cannot be decoded.
-    pub(super) fn read(service: &str, method: &str, body: &Bytes) -> Option<About> {
+    pub(super) fn read(service: &str, method: &str, body: &Bytes) -> Option<RequestTargets> {
         let service = PROTOCOL.get_service_by_name(&format!("raftsman.v1.{service}"))?;
         let call = service.methods().find(|call| call.name() == method)?;
-        let (head, message) = body.split_at_checked(FRAME_HEAD)?;
+        let (head, message) = body.split_at_checked(FRAME_HEADER_BYTES)?;
         // The server does not offer compression, so a compressed message is treated as undecodable.
         let is_plain = head[0] == 0 && !call.is_client_streaming();
         let message = DynamicMessage::decode(call.input(), message).ok().filter(|_| is_plain)?;
-        let mut about = About::default();
-        about.add(&message);
-        Some(about)
+        let mut targets = RequestTargets::default();
+        targets.add(&message);
+        Some(targets)
     }
 
     fn add(&mut self, message: &DynamicMessage) {
@@ -68,7 +68,7 @@ impl About {
 
     /// Describes the first node group or kind outside `scope`. A request that names no node group or job is
     /// also outside a limited scope.
-    pub(super) fn outside(&self, scope: &Scope) -> Option<String> {
+    pub(super) fn first_outside_scope(&self, scope: &Scope) -> Option<String> {
         if scope.is_all() {
             return None;
         }
@@ -92,7 +92,11 @@ impl About {
 
     /// Checks that all named jobs are within `scope`. A job outside the scope produces the same error as a
     /// job that does not exist.
-    pub(super) async fn jobs_within(&self, tracker: &JobTracker, scope: &Scope) -> Result<(), Fault> {
+    pub(super) async fn check_jobs_in_scope(
+        &self,
+        tracker: &JobTracker,
+        scope: &Scope,
+    ) -> Result<(), RpcError> {
         if scope.is_all() {
             return Ok(());
         }
@@ -109,13 +113,15 @@ impl About {
         }
         // The job may just have been submitted through another JobTracker, so catch up with the leader and
         // check again.
-        let _as_far_as_possible = tracker.linearize(DEADLINE).await;
+        let _best_effort = tracker.linearize(DEADLINE).await;
         match outside() {
             None => Ok(()),
             Some(job) => {
-                let text = format!("job {job} does not exist or is outside this token's scope; check the id and \
-                 the token");
-                Err(Fault::not_applied(Reason::JobNotFound, text))
+                let text = format!(
+                    "job {job} does not exist or is outside this token's scope; check the id and \
+                 the token"
+                );
+                Err(RpcError::not_applied(Reason::JobNotFound, text))
             }
         }
     }

@@ -17,46 +17,49 @@ use axum::response::{IntoResponse as _, Response};
 use tonic::Status;
 
 use super::REQUEST_BYTES_MAX;
-use super::about::{About, FRAME_HEAD};
-use super::rights::{self, Need};
+use super::about::{FRAME_HEADER_BYTES, RequestTargets};
+use super::rights::{self, Requirement};
 use super::{edge, relay, revocation};
-use crate::domain::{Kind, NodeGroup, Right, Who};
+use crate::domain::{Kind, NodeGroup, Principal, Right};
 use crate::http;
-use crate::jobtracker::{Asking, Caller, CommandError, JobTracker, Stranger};
-use crate::ports::Origin;
-use crate::wire::{Fault, Reason};
+use crate::jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
+use crate::ports::ConnectionInfo;
+use crate::wire::{Reason, RpcError};
 
 /// The name of the cookie that holds the console's token.
 pub(super) const COOKIE_NAME: &str = "raftsman-token";
 
 /// Identifies the caller. Adds either the [`Caller`] or the reason why authentication failed to the request's
 /// extensions.
-pub(super) async fn find_out(
+pub(super) async fn authenticate(
     State(tracker): State<JobTracker>,
     mut request: Request,
     next: Next,
 ) -> Response {
-    let shown = shown(request.headers());
-    let known = match shown {
-        _ if !tracker.asks_who() => Ok(Caller::unasked(shown)),
+    let token = presented_token(request.headers());
+    let authenticated = match token {
+        _ if !tracker.requires_authentication() => Ok(Caller::unauthenticated(token)),
         Some(text) => tracker.authenticate(text).await,
-        None => Err(Stranger::Silent),
+        None => Err(AuthError::Missing),
     };
-    let announced = relay::ticket(request.headers()).and_then(|ticket| tracker.announced().take(ticket));
-    let own = request.extensions().get::<Origin>().map(|origin| origin.from.ip());
-    let who = known.as_ref().map_or(Who::Anybody, |caller| caller.who.clone());
-    let guard = known.as_ref().ok().and_then(|caller| tracker.guard_of(caller)).map(Arc::new);
-    let token_ended = known.as_ref().ok().and_then(|caller| Some(caller.validity.as_ref()?.ended().clone()));
-    let asking = Asking { who, from: announced.or(own), is_relayed: announced.is_some(), guard, token_ended };
-    match known {
+    let announced =
+        relay::ticket(request.headers()).and_then(|ticket| tracker.forward_tickets().take(ticket));
+    let own = request.extensions().get::<ConnectionInfo>().map(|origin| origin.from.ip());
+    let who = authenticated.as_ref().map_or(Principal::Anybody, |caller| caller.who.clone());
+    let guard = authenticated.as_ref().ok().and_then(|caller| tracker.guard_of(caller)).map(Arc::new);
+    let token_ended =
+        authenticated.as_ref().ok().and_then(|caller| Some(caller.validity.as_ref()?.ended().clone()));
+    let context =
+        CallerContext { who, from: announced.or(own), is_forwarded: announced.is_some(), guard, token_ended };
+    match authenticated {
         Ok(caller) => drop(request.extensions_mut().insert(caller)),
         Err(why) => drop(request.extensions_mut().insert(why)),
     }
-    asking.during(next.run(request)).await
+    context.run(next.run(request)).await
 }
 
 /// Returns the token from the `Authorization` header, or otherwise from the console's cookie.
-fn shown(headers: &HeaderMap) -> Option<&str> {
+fn presented_token(headers: &HeaderMap) -> Option<&str> {
     let bearer = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
     let bearer = bearer.and_then(|text| text.split_once(' '));
     let bearer = bearer.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token);
@@ -68,37 +71,39 @@ fn shown(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Restricts `routes` to callers that meet the requirement.
-pub(super) fn behind(tracker: &JobTracker, need: Need, routes: Router) -> Router {
-    let wants = move |State(tracker): State<JobTracker>, request: Request, next: Next| async move {
-        let may = has(&request, need).and_then(|caller| match need {
+pub(super) fn require(tracker: &JobTracker, requirement: Requirement, routes: Router) -> Router {
+    let check = move |State(tracker): State<JobTracker>, request: Request, next: Next| async move {
+        let allowed = check_requirement(&request, requirement).and_then(|caller| match requirement {
             // These routes do not filter by node group, so they need an unscoped token.
-            Need::Right(_) => caller.map_or(Ok(()), for_all),
-            Need::Nothing | Need::Token | Need::Scoped(_) => Ok(()),
+            Requirement::Right(_) => caller.map_or(Ok(()), require_unscoped),
+            Requirement::Public | Requirement::Token | Requirement::Scoped(_) => Ok(()),
         });
-        match may {
+        match allowed {
             Ok(()) => next.run(request).await,
-            Err(fault) => answer(&tracker, &request, &fault),
+            Err(rpc_error) => error_response(&tracker, &request, &rpc_error),
         }
     };
-    routes.route_layer(from_fn_with_state(tracker.clone(), wants))
+    routes.route_layer(from_fn_with_state(tracker.clone(), check))
 }
 
 /// Checks the requirement and returns the caller, which can be `None` only if the route is public.
-fn has(request: &Request, need: Need) -> Result<Option<&Caller>, Fault> {
-    match (request.extensions().get::<Caller>(), need) {
-        (caller, Need::Nothing) => Ok(caller),
-        (Some(caller), Need::Token) => Ok(Some(caller)),
-        (Some(caller), Need::Right(right) | Need::Scoped(right)) => may(caller, right).map(|()| Some(caller)),
-        (None, Need::Token | Need::Right(_) | Need::Scoped(_)) => {
-            let why = request.extensions().get::<Stranger>().unwrap_or(&Stranger::Silent);
-            Err(Fault::not_applied(Reason::Unauthenticated, why.to_string()))
+fn check_requirement(request: &Request, requirement: Requirement) -> Result<Option<&Caller>, RpcError> {
+    match (request.extensions().get::<Caller>(), requirement) {
+        (caller, Requirement::Public) => Ok(caller),
+        (Some(caller), Requirement::Token) => Ok(Some(caller)),
+        (Some(caller), Requirement::Right(right) | Requirement::Scoped(right)) => {
+            check_right(caller, right).map(|()| Some(caller))
+        }
+        (None, Requirement::Token | Requirement::Right(_) | Requirement::Scoped(_)) => {
+            let why = request.extensions().get::<AuthError>().unwrap_or(&AuthError::Missing);
+            Err(RpcError::not_applied(Reason::Unauthenticated, why.to_string()))
         }
     }
 }
 
 /// Passes a call on to its service if the caller is authorized to make it.
-pub(super) async fn permit(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
-    match permitted(&tracker, request).await {
+pub(super) async fn authorize(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
+    match check_call(&tracker, request).await {
         Ok(request) => {
             let validity = request.extensions().get::<Caller>().and_then(|caller| caller.validity.clone());
             match validity.zip(rights::shape_of(request.uri().path())) {
@@ -108,53 +113,56 @@ pub(super) async fn permit(State(tracker): State<JobTracker>, request: Request, 
                 None => next.run(request).await,
             }
         }
-        Err((request, fault)) => answer(&tracker, &request, &fault),
+        Err((request, rpc_error)) => error_response(&tracker, &request, &rpc_error),
     }
 }
 
-async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (Request, Fault)> {
+async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (Request, RpcError)> {
     let path = request.uri().path().to_owned();
     let call = path.strip_prefix("/raftsman.v1.").and_then(|call| call.split_once('/'));
-    let need = match call {
-        Some((service, method)) => rights::of_call(service, method),
-        None if path.starts_with("/grpc.health.v1.Health/") => Need::Nothing,
-        None => Need::Token,
+    let requirement = match call {
+        Some((service, method)) => rights::requirement_of(service, method),
+        None if path.starts_with("/grpc.health.v1.Health/") => Requirement::Public,
+        None => Requirement::Token,
     };
     // A removed node's tables are frozen and still contain tokens that have since been revoked.
-    if need != Need::Nothing && tracker.raft().is_removed() {
-        return Err((request, edge::fault(CommandError::Removed)));
+    if requirement != Requirement::Public && tracker.raft().is_removed() {
+        return Err((request, edge::command_error(CommandError::Removed)));
     }
     // A node that awaits repair has empty tables, so it knows neither jobs nor tokens.
-    if need != Need::Nothing && tracker.raft().awaits_repair().is_some() {
+    if requirement != Requirement::Public && tracker.raft().awaits_repair().is_some() {
         return Err((request, edge::awaiting_repair()));
     }
-    let caller = match has(&request, need) {
-        Ok(caller) => caller.filter(|caller| need != Need::Nothing && !caller.scope.is_all()).cloned(),
+    let caller = match check_requirement(&request, requirement) {
+        Ok(caller) => {
+            caller.filter(|caller| requirement != Requirement::Public && !caller.scope.is_all()).cloned()
+        }
         // A new node has no tokens yet. UNAUTHENTICATED would stop a client permanently, although another
         // node can serve it.
         Err(_)
-            if tracker.look(|machine| machine.applied_index()) == 0
+            if tracker.with_state(|machine| machine.applied_index()) == 0
                 && request
                     .extensions()
-                    .get::<Stranger>()
-                    .is_some_and(|why| !matches!(why, Stranger::Silent))
+                    .get::<AuthError>()
+                    .is_some_and(|why| !matches!(why, AuthError::Missing))
                 && matches!(call, Some(("JobService" | "JobClientService" | "TaskTrackerService", _))) =>
         {
-            return Err((request, edge::fault(CommandError::NotInitialized)));
+            return Err((request, edge::command_error(CommandError::NotInitialized)));
         }
-        Err(fault) => return Err((request, fault)),
+        Err(rpc_error) => return Err((request, rpc_error)),
     };
     match (caller, call) {
         (Some(caller), Some((service, method))) if rights::is_about_all_groups(service, method) => {
-            match for_all(&caller) {
+            match require_unscoped(&caller) {
                 Ok(()) => Ok(request),
-                Err(fault) => Err((request, fault)),
+                Err(rpc_error) => Err((request, rpc_error)),
             }
         }
         (Some(caller), Some((service, method)))
-            if !rights::is_about_no_group(service, method) && !rights::looks_itself(service, method) =>
+            if !rights::is_about_no_group(service, method)
+                && !rights::checks_group_in_handler(service, method) =>
         {
-            within_scope(tracker, &caller, service, method, request).await
+            check_scope(tracker, &caller, service, method, request).await
         }
         _ => Ok(request),
     }
@@ -162,100 +170,111 @@ async fn permitted(tracker: &JobTracker, request: Request) -> Result<Request, (R
 
 /// Buffers the request message and checks the resources that it names against the caller's scope. Only calls
 /// with a single request message reach this function.
-async fn within_scope(
+async fn check_scope(
     tracker: &JobTracker,
     caller: &Caller,
     service: &str,
     method: &str,
     request: Request,
-) -> Result<Request, (Request, Fault)> {
+) -> Result<Request, (Request, RpcError)> {
     let (head, body) = request.into_parts();
-    let body = match to_bytes(body, REQUEST_BYTES_MAX + FRAME_HEAD).await {
+    let body = match to_bytes(body, REQUEST_BYTES_MAX + FRAME_HEADER_BYTES).await {
         Ok(body) => body,
         Err(error) => {
-            return Err((Request::from_parts(head, Body::empty()), super::intake::read_fault(error)));
+            return Err((Request::from_parts(head, Body::empty()), super::intake::body_read_error(error)));
         }
     };
-    let about = About::read(service, method, &body);
+    let targets = RequestTargets::read(service, method, &body);
     let request = Request::from_parts(head, Body::from(body));
-    let not_for = |what: String| {
-        let text = format!("token {:?} is not authorized for {what}", caller.name);
-        Fault::not_applied(Reason::PermissionDenied, text)
+    let deny = |target: String| {
+        let text = format!("token {:?} is not authorized for {target}", caller.name);
+        RpcError::not_applied(Reason::PermissionDenied, text)
     };
     let needs_kind = rights::is_about_all_kinds(service, method) && !caller.scope.kinds.is_empty();
-    let within = match about {
-        Some(about) => match about.outside(&caller.scope) {
-            None if needs_kind && about.names_no_job() => Err(not_for("all kinds; name a job in the request".into())),
+    let within = match targets {
+        Some(targets) => match targets.first_outside_scope(&caller.scope) {
+            None if needs_kind && targets.names_no_job() => {
+                Err(deny("all kinds; name a job in the request".into()))
+            }
             None if rights::affects_all_kinds(service, method) && !caller.scope.kinds.is_empty() => {
-                Err(not_for("all kinds, but this call affects every job of the node group; use a token \
-                 without a kind limit".into()))
+                Err(deny(
+                    "all kinds, but this call affects every job of the node group; use a token \
+                 without a kind limit"
+                        .into(),
+                ))
             }
             None if rights::checks_each_job(service, method) => Ok(()),
-            None => about.jobs_within(tracker, &caller.scope).await,
-            Some(what) => Err(not_for(what)),
+            None => targets.check_jobs_in_scope(tracker, &caller.scope).await,
+            Some(target) => Err(deny(target)),
         },
-        None => Err(not_for("a request that cannot be decoded; send one uncompressed protobuf message".into())),
+        None => Err(deny("a request that cannot be decoded; send one uncompressed protobuf message".into())),
     };
     match within {
         Ok(()) => Ok(request),
-        Err(fault) => Err((request, fault)),
+        Err(rpc_error) => Err((request, rpc_error)),
     }
 }
 
-fn may(caller: &Caller, right: Right) -> Result<(), Fault> {
+fn check_right(caller: &Caller, right: Right) -> Result<(), RpcError> {
     if caller.has(right) {
         return Ok(());
     }
-    let needs = match right {
+    let required = match right {
         Right::See => "has the role viewer, submitter, operator or admin",
         Right::Submit => "has the role submitter, operator or admin",
         Right::Work => "has the role tasktracker or admin",
         Right::Operate => "has the role operator or admin",
         Right::Administer => "has the role admin",
     };
-    let text = format!("token {:?} has the role {}; this call requires a token that {needs}", caller.name, caller.role);
-    Err(Fault::not_applied(Reason::PermissionDenied, text))
+    let text = format!(
+        "token {:?} has the role {}; this call requires a token that {required}",
+        caller.name, caller.role
+    );
+    Err(RpcError::not_applied(Reason::PermissionDenied, text))
 }
 
 /// Requires an unscoped token, for calls that cannot filter by node group.
-fn for_all(caller: &Caller) -> Result<(), Fault> {
+fn require_unscoped(caller: &Caller) -> Result<(), RpcError> {
     if caller.scope.is_all() {
         return Ok(());
     }
-    let text = format!("token {:?} is limited to some node groups or kinds, but this call covers all of them; use \
-     an unscoped token", caller.name);
-    Err(Fault::not_applied(Reason::PermissionDenied, text))
+    let text = format!(
+        "token {:?} is limited to some node groups or kinds, but this call covers all of them; use \
+     an unscoped token",
+        caller.name
+    );
+    Err(RpcError::not_applied(Reason::PermissionDenied, text))
 }
 
 /// Builds the error response in the protocol of the request, gRPC or HTTP.
-fn answer(tracker: &JobTracker, request: &Request, fault: &Fault) -> Response {
-    note(tracker, fault);
+fn error_response(tracker: &JobTracker, request: &Request, rpc_error: &RpcError) -> Response {
+    record_denial(tracker, rpc_error);
     let media_type = request.headers().get(CONTENT_TYPE).map(|value| value.as_bytes()).unwrap_or_default();
     if media_type.starts_with(b"application/grpc") {
-        return Status::from(fault.clone()).into_http::<Body>();
+        return Status::from(rpc_error.clone()).into_http::<Body>();
     }
-    http::refused(fault).into_response()
+    http::rejection_response(rpc_error).into_response()
 }
 
 /// Counts a denied request by its source address.
-fn note(tracker: &JobTracker, fault: &Fault) {
-    if ![Reason::Unauthenticated, Reason::PermissionDenied, Reason::JobNotFound].contains(&fault.reason) {
+fn record_denial(tracker: &JobTracker, rpc_error: &RpcError) {
+    if ![Reason::Unauthenticated, Reason::PermissionDenied, Reason::JobNotFound].contains(&rpc_error.reason) {
         return;
     }
-    let reason = if fault.reason == Reason::Unauthenticated { "unauthenticated" } else { "permission" };
-    tracker.refusals().note(Asking::now().and_then(|asking| asking.from), reason, fault);
+    let reason = if rpc_error.reason == Reason::Unauthenticated { "unauthenticated" } else { "permission" };
+    tracker.rejections().note(CallerContext::current().and_then(|context| context.from), reason, rpc_error);
 }
 
 /// Counts a denial and returns its status.
 pub(super) fn denied(tracker: &JobTracker, text: impl Into<String>) -> Status {
-    let fault = Fault::not_applied(Reason::PermissionDenied, text);
-    note(tracker, &fault);
-    fault.into()
+    let rpc_error = RpcError::not_applied(Reason::PermissionDenied, text);
+    record_denial(tracker, &rpc_error);
+    rpc_error.into()
 }
 
 /// Requires an unscoped token. Used by calls that can target a JobTracker, which belongs to no node group.
 pub(super) fn check_unscoped(tracker: &JobTracker) -> Result<(), Status> {
-    if Asking::scope().is_all() {
+    if CallerContext::scope().is_all() {
         return Ok(());
     }
     Err(denied(
@@ -275,24 +294,35 @@ pub(super) fn check_group<T>(
     if NodeGroup::new(group).is_ok_and(|group| caller.scope.has_group(&group)) || caller.scope.is_all() {
         return Ok(());
     }
-    Err(denied(tracker, format!("token {:?} is not authorized for node group {group:?}; use a token whose scope includes it", caller.name)))
+    Err(denied(
+        tracker,
+        format!(
+            "token {:?} is not authorized for node group {group:?}; use a token whose scope includes it",
+            caller.name
+        ),
+    ))
 }
 
 /// Returns the kinds that a call may cover: the requested kinds, or all kinds in the caller's scope if none
 /// were requested.
-pub(super) fn kinds<T>(
+pub(super) fn allowed_kinds<T>(
     tracker: &JobTracker,
     request: &tonic::Request<T>,
-    asked: &[String],
+    requested: &[String],
 ) -> Result<Vec<String>, Status> {
     let own = request.extensions().get::<Caller>().map(|caller| (&caller.name, &caller.scope));
     let Some((name, scope)) = own.filter(|(_, scope)| !scope.kinds.is_empty()) else {
-        return Ok(asked.to_vec());
+        return Ok(requested.to_vec());
     };
     let is_outside = |kind: &&String| !Kind::new(kind.as_str()).is_ok_and(|kind| scope.has_kind(&kind));
-    if let Some(kind) = asked.iter().find(is_outside) {
-        return Err(denied(tracker, format!("token {name:?} is not authorized for kind {kind:?}; use a token whose scope includes it")));
+    if let Some(kind) = requested.iter().find(is_outside) {
+        return Err(denied(
+            tracker,
+            format!(
+                "token {name:?} is not authorized for kind {kind:?}; use a token whose scope includes it"
+            ),
+        ));
     }
     let all = || scope.kinds.iter().map(ToString::to_string).collect();
-    Ok(if asked.is_empty() { all() } else { asked.to_vec() })
+    Ok(if requested.is_empty() { all() } else { requested.to_vec() })
 }

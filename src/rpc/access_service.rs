@@ -2,22 +2,24 @@
 
 use tonic::{Request, Response, Status};
 
-use super::asked::Asked;
-use super::edge::{at_level, committed, linearize, mismatch, refused, wrong};
+use super::asked::IdempotencyKey;
+use super::edge::{
+    commit_info, invalid_argument, linearize, mismatch_status, rejection_status, require_level,
+};
 use crate::domain::{FieldError, Identity, Kind, NodeGroup, Right, Role, Scope, TokenId};
 use crate::jobtracker::{Caller, Committed, JobTracker, TokenText};
 use crate::machine::token::{NewToken, SetToken, TokenRow};
-use crate::machine::{Command, Machine, Reply, level};
+use crate::machine::{Command, Reply, StateMachine, level};
 use crate::wire::pb::access_service_server::AccessService;
-use crate::wire::{Fault, Reason, pb, read_duration, timestamp};
+use crate::wire::{Reason, RpcError, pb, read_duration, timestamp};
 
 /// The maximum number of tokens. An operator could not realistically manage more.
 const TOKENS_MAX: usize = 10_000;
 
-pub(super) struct Tokens(pub(super) JobTracker);
+pub(super) struct AccessHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl AccessService for Tokens {
+impl AccessService for AccessHandler {
     async fn get_caller(
         &self,
         request: Request<pb::GetCallerRequest>,
@@ -26,10 +28,10 @@ impl AccessService for Tokens {
         let rights = Right::ALL.into_iter().filter(|right| caller.role.has(*right));
         Ok(Response::new(pb::GetCallerResponse {
             rights: rights.map(|right| pb::Right::from(right).into()).collect(),
-            asked: self.0.asks_who(),
+            asked: self.0.requires_authentication(),
             role: pb::Role::from(caller.role).into(),
-            node_groups: texts(&caller.scope.groups),
-            kinds: texts(&caller.scope.kinds),
+            node_groups: to_strings(&caller.scope.groups),
+            kinds: to_strings(&caller.scope.kinds),
             name: caller.name,
         }))
     }
@@ -38,11 +40,11 @@ impl AccessService for Tokens {
         &self,
         request: Request<pb::CreateTokenRequest>,
     ) -> Result<Response<pb::CreateTokenResponse>, Status> {
-        let by = caller(&request).name;
+        let created_by = caller(&request).name;
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "create_token", &request)?;
-        let new = new_token(&self.0, request, by).map_err(wrong)?;
-        create(&self.0, &asked, new).await.map(Response::new)
+        let key = IdempotencyKey::of(request.idempotency.take(), "create_token", &request)?;
+        let new = new_token(&self.0, request, created_by).map_err(invalid_argument)?;
+        create(&self.0, &key, new).await.map(Response::new)
     }
 
     async fn list_tokens(
@@ -50,9 +52,9 @@ impl AccessService for Tokens {
         _: Request<pb::ListTokensRequest>,
     ) -> Result<Response<pb::ListTokensResponse>, Status> {
         linearize(&self.0).await?;
-        let tokens = self
-            .0
-            .look(|machine| machine.tables().indexes().tokens().map(|(id, row)| token(id, row)).collect());
+        let tokens = self.0.with_state(|machine| {
+            machine.tables().indexes().tokens().map(|(id, row)| token_to_wire(id, row)).collect()
+        });
         Ok(Response::new(pb::ListTokensResponse { tokens }))
     }
 
@@ -61,15 +63,15 @@ impl AccessService for Tokens {
         request: Request<pb::RevokeTokenRequest>,
     ) -> Result<Response<pb::RevokeTokenResponse>, Status> {
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "revoke_token", &request)?;
-        let id = TokenId::new(request.token_id).map_err(|error| wrong(vec![error]))?;
-        let (done, revoked) = set(&self.0, &asked, SetToken::Revoke(id)).await?;
-        Ok(Response::new(pb::RevokeTokenResponse { revoked, committed: committed(&done) }))
+        let key = IdempotencyKey::of(request.idempotency.take(), "revoke_token", &request)?;
+        let id = TokenId::new(request.token_id).map_err(|error| invalid_argument(vec![error]))?;
+        let (done, revoked) = propose_token_change(&self.0, &key, SetToken::Revoke(id)).await?;
+        Ok(Response::new(pb::RevokeTokenResponse { revoked, committed: commit_info(&done) }))
     }
 }
 
 /// Creates the cluster's first admin token and returns its secret.
-pub(super) async fn create_first(tracker: &JobTracker) -> Result<String, Status> {
+pub(super) async fn create_first_token(tracker: &JobTracker) -> Result<String, Status> {
     let name = Identity::new("first").expect("the name is valid");
     let new = |hash| NewToken {
         name,
@@ -79,56 +81,60 @@ pub(super) async fn create_first(tracker: &JobTracker) -> Result<String, Status>
         expires: None,
         by: "cluster init".into(),
     };
-    let asked = Asked::of(None, "create_token", &pb::CreateTokenRequest::default())?;
-    create(tracker, &asked, new).await.map(|made| made.secret)
+    let key = IdempotencyKey::of(None, "create_token", &pb::CreateTokenRequest::default())?;
+    create(tracker, &key, new).await.map(|created| created.secret)
 }
 
 async fn create(
     tracker: &JobTracker,
-    asked: &Asked,
+    key: &IdempotencyKey,
     new: impl FnOnce([u8; 32]) -> NewToken,
 ) -> Result<pb::CreateTokenResponse, Status> {
     linearize(tracker).await?;
-    at_level(tracker, level::TOKENS, "tokens")?;
-    if tracker.look(|machine| machine.tables().indexes().tokens().count()) >= TOKENS_MAX {
+    require_level(tracker, level::TOKENS, "tokens")?;
+    if tracker.with_state(|machine| machine.tables().indexes().tokens().count()) >= TOKENS_MAX {
         let text = format!("the cluster has reached its limit of {TOKENS_MAX} tokens; revoke unused tokens");
-        return Err(Fault::not_applied(Reason::Busy, text).into());
+        return Err(RpcError::not_applied(Reason::Busy, text).into());
     }
-    let text = TokenText::draw();
+    let text = TokenText::generate();
     let new = new(text.hash());
     let row = TokenRow { token: new.clone(), created: tracker.now(), used: None };
-    let (done, _) = set(tracker, asked, SetToken::Create(text.id.clone(), new)).await?;
+    let (done, _) = propose_token_change(tracker, key, SetToken::Create(text.id.clone(), new)).await?;
     if done.replayed {
         // A retry cannot return the secret again, because only its hash is stored.
-        return Ok(pb::CreateTokenResponse { committed: committed(&done), ..Default::default() });
+        return Ok(pb::CreateTokenResponse { committed: commit_info(&done), ..Default::default() });
     }
     Ok(pb::CreateTokenResponse {
         secret: text.reveal(),
-        token: Some(token(&text.id, &row)),
-        committed: committed(&done),
+        token: Some(token_to_wire(&text.id, &row)),
+        committed: commit_info(&done),
     })
 }
 
-async fn set(tracker: &JobTracker, asked: &Asked, set: SetToken) -> Result<(Committed, bool), Status> {
-    let done = asked.command(tracker, Command::SetToken(set)).await?;
+async fn propose_token_change(
+    tracker: &JobTracker,
+    key: &IdempotencyKey,
+    change: SetToken,
+) -> Result<(Committed, bool), Status> {
+    let done = key.propose(tracker, Command::SetToken(change)).await?;
     match &done.reply {
-        Reply::Switched(changed) => {
+        Reply::Changed(changed) => {
             let changed = *changed;
             Ok((done, changed))
         }
-        Reply::Refused(refusal) => Err(refused(&done, refusal)),
-        _ => Err(mismatch(&done)),
+        Reply::Rejected(rejection) => Err(rejection_status(&done, rejection)),
+        _ => Err(mismatch_status(&done)),
     }
 }
 
 fn caller<T>(request: &Request<T>) -> Caller {
-    request.extensions().get::<Caller>().cloned().unwrap_or_else(Caller::anybody)
+    request.extensions().get::<Caller>().cloned().unwrap_or_else(Caller::anonymous)
 }
 
 fn new_token(
     tracker: &JobTracker,
     request: pb::CreateTokenRequest,
-    by: String,
+    created_by: String,
 ) -> Result<impl FnOnce([u8; 32]) -> NewToken, Vec<FieldError>> {
     let mut problems = Vec::new();
     let role = request.role().to_domain().ok_or_else(|| {
@@ -150,7 +156,7 @@ fn new_token(
     if let Err(error) = scope.check() {
         problems.push(error);
     }
-    let now = tracker.look(Machine::now).max(tracker.now());
+    let now = tracker.with_state(StateMachine::now).max(tracker.now());
     let expires = request.lifetime.map(|lifetime| match read_duration(lifetime) {
         Ok(lifetime) if !lifetime.is_zero() => Ok(now + lifetime),
         Ok(_) => Err(FieldError::new("lifetime", "is 0; omit it for a token that never expires")),
@@ -158,7 +164,7 @@ fn new_token(
     });
     match (role, name, expires.transpose()) {
         (Ok(role), Ok(name), Ok(expires)) if problems.is_empty() => {
-            Ok(move |hash| NewToken { name, role, scope, hash, expires, by })
+            Ok(move |hash| NewToken { name, role, scope, hash, expires, by: created_by })
         }
         (role, name, expires) => {
             problems.extend(role.err().into_iter().chain(name.err()).chain(expires.err()));
@@ -167,14 +173,14 @@ fn new_token(
     }
 }
 
-fn token(id: &TokenId, row: &TokenRow) -> pb::Token {
+fn token_to_wire(id: &TokenId, row: &TokenRow) -> pb::Token {
     let TokenRow { token, created, used } = row;
     pb::Token {
         token_id: id.to_string(),
         name: token.name.to_string(),
         role: pb::Role::from(token.role).into(),
-        node_groups: texts(&token.scope.groups),
-        kinds: texts(&token.scope.kinds),
+        node_groups: to_strings(&token.scope.groups),
+        kinds: to_strings(&token.scope.kinds),
         create_time: Some(timestamp(*created)),
         created_by: token.by.clone(),
         expire_time: token.expires.map(timestamp),
@@ -182,6 +188,6 @@ fn token(id: &TokenId, row: &TokenRow) -> pb::Token {
     }
 }
 
-fn texts(names: &[impl ToString]) -> Vec<String> {
+fn to_strings(names: &[impl ToString]) -> Vec<String> {
     names.iter().map(ToString::to_string).collect()
 }

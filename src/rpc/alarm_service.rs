@@ -2,13 +2,15 @@
 
 use tonic::{Request, Response, Status};
 
-use super::asked::Asked;
-use super::edge::{at_level, committed, mismatch, read_rows, refused, wrong};
+use super::asked::IdempotencyKey;
+use super::edge::{
+    commit_info, invalid_argument, mismatch_status, read_rows, rejection_status, require_level,
+};
 use super::own_acts;
 use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject, FieldError, Identity, Millis, Timestamp};
 use crate::jobtracker::alarm::{AlarmView, SilenceView, TargetView, TestError};
 use crate::jobtracker::{Committed, JobTracker};
-use crate::machine::alarm::{AlarmNews, Told};
+use crate::machine::alarm::{AlarmTransition, LastNotification};
 use crate::machine::command::SilenceAlarm;
 use crate::machine::{Command, Reply};
 use crate::wire::pb::alarm_service_server::AlarmService;
@@ -17,17 +19,18 @@ use crate::wire::{pb, read_duration, timestamp};
 /// The maximum duration of a silence. A longer one is likely to be overlooked and to hide real problems.
 const SILENCE_MAX: Millis = Millis::from_secs(90 * 24 * 3600);
 
-pub(super) struct Alarms(pub(super) JobTracker);
+pub(super) struct AlarmHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl AlarmService for Alarms {
+impl AlarmService for AlarmHandler {
     async fn list_alarms(
         &self,
         request: Request<pb::ListAlarmsRequest>,
     ) -> Result<Response<pb::ListAlarmsResponse>, Status> {
         let request = request.into_inner();
         let only = Some(request.rule.as_str()).filter(|rule| !rule.is_empty());
-        let only = only.map(str::parse::<AlarmRule>).transpose().map_err(|error| wrong(vec![error]))?;
+        let only =
+            only.map(str::parse::<AlarmRule>).transpose().map_err(|error| invalid_argument(vec![error]))?;
         let now = self.0.now();
         let ((mut alarms, silences), mark) =
             read_rows(&self.0, request.consistency, |_| (), |rows, ()| JobTracker::alarms_of(rows, now))
@@ -49,12 +52,12 @@ impl AlarmService for Alarms {
         request: Request<pb::SilenceAlarmRequest>,
     ) -> Result<Response<pb::SilenceAlarmResponse>, Status> {
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "silence_alarm", &request)?;
-        let until = until(request.span, self.0.now());
+        let key = IdempotencyKey::of(request.idempotency.take(), "silence_alarm", &request)?;
+        let until = silence_end(request.span, self.0.now());
         let silence = silence_command(&request.rule, &request.subject, request.by, until.clone().map(Some));
-        let done = done(asked.command(&self.0, self.known(silence)?).await?)?;
+        let done = expect_done(key.propose(&self.0, self.supported_command(silence)?).await?)?;
         let until_time = until.ok().map(timestamp);
-        Ok(Response::new(pb::SilenceAlarmResponse { committed: committed(&done), until_time }))
+        Ok(Response::new(pb::SilenceAlarmResponse { committed: commit_info(&done), until_time }))
     }
 
     async fn unsilence_alarm(
@@ -62,10 +65,10 @@ impl AlarmService for Alarms {
         request: Request<pb::UnsilenceAlarmRequest>,
     ) -> Result<Response<pb::UnsilenceAlarmResponse>, Status> {
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "unsilence_alarm", &request)?;
+        let key = IdempotencyKey::of(request.idempotency.take(), "unsilence_alarm", &request)?;
         let end = silence_command(&request.rule, &request.subject, request.by, Ok(None));
-        let done = done(asked.command(&self.0, self.known(end)?).await?)?;
-        Ok(Response::new(pb::UnsilenceAlarmResponse { committed: committed(&done) }))
+        let done = expect_done(key.propose(&self.0, self.supported_command(end)?).await?)?;
+        Ok(Response::new(pb::UnsilenceAlarmResponse { committed: commit_info(&done) }))
     }
 
     async fn test_target(
@@ -73,17 +76,22 @@ impl AlarmService for Alarms {
         request: Request<pb::TestTargetRequest>,
     ) -> Result<Response<pb::TestTargetResponse>, Status> {
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "test_target", &request)?;
-        own_acts::once(&self.0, asked, test(self.0.clone(), request.target)).await.map(Response::new)
+        let key = IdempotencyKey::of(request.idempotency.take(), "test_target", &request)?;
+        own_acts::run_once(&self.0, key, send_test_notification(self.0.clone(), request.target))
+            .await
+            .map(Response::new)
     }
 }
 
-async fn test(tracker: JobTracker, target: String) -> Result<pb::TestTargetResponse, Status> {
+async fn send_test_notification(
+    tracker: JobTracker,
+    target: String,
+) -> Result<pb::TestTargetResponse, Status> {
     let error = match tracker.test_alarm_target(&target).await {
         Ok(()) => String::new(),
         Err(TestError::Failed(error)) => format!("{error:#}"),
         Err(unknown @ TestError::Unknown(_)) => {
-            return Err(wrong(vec![FieldError::new("target", unknown.to_string())]));
+            return Err(invalid_argument(vec![FieldError::new("target", unknown.to_string())]));
         }
     };
     let node = tracker.name().to_owned();
@@ -91,20 +99,20 @@ async fn test(tracker: JobTracker, target: String) -> Result<pb::TestTargetRespo
 }
 
 /// Checks the reply of a command that returns no data.
-fn done(done: Committed) -> Result<Committed, Status> {
+fn expect_done(done: Committed) -> Result<Committed, Status> {
     match &done.reply {
         Reply::Done => Ok(done),
-        Reply::Refused(refusal) => Err(refused(&done, refusal)),
-        _ => Err(mismatch(&done)),
+        Reply::Rejected(rejection) => Err(rejection_status(&done, rejection)),
+        _ => Err(mismatch_status(&done)),
     }
 }
 
-fn until(span: Option<prost_types::Duration>, now: Timestamp) -> Result<Timestamp, FieldError> {
+fn silence_end(duration: Option<prost_types::Duration>, now: Timestamp) -> Result<Timestamp, FieldError> {
     let problem = |problem: String| FieldError::new("span", problem);
-    let span = span.ok_or_else(|| problem("is missing; give the duration of the silence".into()))?;
-    match read_duration(span) {
-        Ok(span) if !span.is_zero() && span <= SILENCE_MAX => Ok(now + span),
-        Ok(span) => Err(problem(format!("is {span}; must be more than zero and at most 90 days"))),
+    let duration = duration.ok_or_else(|| problem("is missing; give the duration of the silence".into()))?;
+    match read_duration(duration) {
+        Ok(duration) if !duration.is_zero() && duration <= SILENCE_MAX => Ok(now + duration),
+        Ok(duration) => Err(problem(format!("is {duration}; must be more than zero and at most 90 days"))),
         Err(_) => Err(problem("is out of range; must be more than zero and at most 90 days".into())),
     }
 }
@@ -115,25 +123,25 @@ fn silence_command(
     by: String,
     until: Result<Option<Timestamp>, FieldError>,
 ) -> Result<Command, Vec<FieldError>> {
-    let mut wrong = Vec::new();
-    let rule = rule.parse::<AlarmRule>().map_err(|error| wrong.push(error)).ok();
+    let mut violations = Vec::new();
+    let rule = rule.parse::<AlarmRule>().map_err(|error| violations.push(error)).ok();
     let subject = Some(subject).filter(|subject| !subject.is_empty());
-    let subject = subject.map(AlarmSubject::new).transpose().map_err(|error| wrong.push(error)).ok();
-    let by = Identity::new(by).map_err(|error| wrong.push(FieldError::new("by", error.problem))).ok();
-    let until = until.map_err(|error| wrong.push(error)).ok();
+    let subject = subject.map(AlarmSubject::new).transpose().map_err(|error| violations.push(error)).ok();
+    let by = Identity::new(by).map_err(|error| violations.push(FieldError::new("by", error.problem))).ok();
+    let until = until.map_err(|error| violations.push(error)).ok();
     match (rule, subject, by, until) {
         (Some(rule), Some(subject), Some(by), Some(until)) => {
             Ok(Command::SilenceAlarm(SilenceAlarm { rule, subject, until, by }))
         }
-        _ => Err(wrong),
+        _ => Err(violations),
     }
 }
 
-impl Alarms {
+impl AlarmHandler {
     /// Returns the command if it is valid and all JobTrackers support its alarm rule.
-    fn known(&self, silence: Result<Command, Vec<FieldError>>) -> Result<Command, Status> {
-        let silence = silence.map_err(wrong)?;
-        at_level(&self.0, silence.level(), "this alarm rule")?;
+    fn supported_command(&self, silence: Result<Command, Vec<FieldError>>) -> Result<Command, Status> {
+        let silence = silence.map_err(invalid_argument)?;
+        require_level(&self.0, silence.level(), "this alarm rule")?;
         Ok(silence)
     }
 
@@ -153,7 +161,7 @@ impl Alarms {
             text: row.reading.text.clone(),
             local_to: if view.local { self.0.name().to_owned() } else { String::new() },
             silenced_until: view.silenced_until.map(timestamp),
-            told: row.told.iter().map(told).collect(),
+            told: row.notified.iter().map(notification_to_wire).collect(),
             id: row.id.to_string(),
         }
     }
@@ -166,12 +174,12 @@ fn severity(severity: AlarmSeverity) -> pb::AlarmSeverity {
     }
 }
 
-fn told(told: &Told) -> pb::AlarmTold {
+fn notification_to_wire(notification: &LastNotification) -> pb::AlarmTold {
     pb::AlarmTold {
-        target: told.target.to_string(),
-        recovered: told.news == AlarmNews::Recovered,
-        time: Some(timestamp(told.at)),
-        times: told.times,
+        target: notification.target.to_string(),
+        recovered: notification.transition == AlarmTransition::Recovered,
+        time: Some(timestamp(notification.at)),
+        times: notification.times,
     }
 }
 

@@ -5,70 +5,71 @@
 
 use tonic::Status;
 
-use super::edge::{DEADLINE, fault, request_key};
+use super::edge::{DEADLINE, command_error, request_key};
 use crate::domain::RequestId;
-use crate::jobtracker::{Committed, JobTracker, Named};
+use crate::jobtracker::{Committed, JobTracker, ResponseCacheKey};
 use crate::machine::Command;
 use crate::machine::command::{Fingerprint, RequestKey};
 use crate::wire::pb;
 
 /// A request id and the fingerprint of the request's content.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct IdempotencyKey {
     id: RequestId,
-    asks: Fingerprint,
+    fingerprint: Fingerprint,
 }
 
-impl Asked {
+impl IdempotencyKey {
     /// Builds the key. The fingerprint covers `call` and `request`, from which the caller has removed the
     /// idempotency field.
     pub(super) fn of(
         idempotency: Option<pb::Idempotency>,
         call: &str,
         request: &impl prost::Message,
-    ) -> Result<Asked, Status> {
+    ) -> Result<IdempotencyKey, Status> {
         let id = |text: String| RequestId::new(text).expect("the generated id is short and printable");
         Ok(match request_key(idempotency, call, request)? {
-            RequestKey::Id { id, asks } => Asked { id, asks },
-            RequestKey::Session { client, sequence, asks } => {
-                Asked { id: id(format!("{client}#{sequence}")), asks }
+            RequestKey::Id { id, fingerprint } => IdempotencyKey { id, fingerprint },
+            RequestKey::Session { client, sequence, fingerprint } => {
+                IdempotencyKey { id: id(format!("{client}#{sequence}")), fingerprint }
             }
             RequestKey::None => {
-                let drawn = format!("{:016x}{:016x}", fastrand::u64(..), fastrand::u64(..));
-                Asked { id: id(drawn), asks: Fingerprint::default() }
+                let random = format!("{:016x}{:016x}", fastrand::u64(..), fastrand::u64(..));
+                IdempotencyKey { id: id(random), fingerprint: Fingerprint::default() }
             }
         })
     }
 
     /// Converts the key for an operation that does not go through the log as a command.
-    pub(super) fn named(self, tracker: &JobTracker) -> Named {
-        let window = tracker.look(|machine| machine.tables().meta().limits.request_window).into();
-        Named { id: self.id, asks: self.asks, window }
+    pub(super) fn for_local_operation(self, tracker: &JobTracker) -> ResponseCacheKey {
+        let window = tracker.with_state(|machine| machine.tables().meta().limits.request_window).into();
+        ResponseCacheKey { id: self.id, fingerprint: self.fingerprint, window }
     }
 
     /// Proposes the command of a request that consists of a single command.
-    pub(super) async fn command(&self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
+    pub(super) async fn propose(&self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
         self.step(0).propose(tracker, command).await
     }
 
     /// Derives the key for one command of a multi-command request. Steps are numbered from 0, and a retry
     /// must propose them in the same order.
-    pub(super) fn step(&self, number: u32) -> Step {
-        let Asked { id, asks } = self.clone();
+    pub(super) fn step(&self, number: u32) -> StepKey {
+        let IdempotencyKey { id, fingerprint } = self.clone();
         if number == 0 {
-            return Step(RequestKey::Id { id, asks });
+            return StepKey(RequestKey::Id { id, fingerprint });
         }
-        let whole = Fingerprint::of("step", id.as_str().as_bytes()).to_u64();
-        let id = RequestId::new(format!("{whole:016x}#{number}")).expect("the derived id is short and printable");
-        Step(RequestKey::Id { id, asks })
+        let request_hash = Fingerprint::of("step", id.as_str().as_bytes()).to_u64();
+        let id = RequestId::new(format!("{request_hash:016x}#{number}"))
+            .expect("the derived id is short and printable");
+        StepKey(RequestKey::Id { id, fingerprint })
     }
 }
 
 /// The idempotency key of one command of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Step(RequestKey);
+pub(super) struct StepKey(RequestKey);
 
-impl Step {
+impl StepKey {
     /// Returns the key in wire form, for a handler that parses it like a client's key.
     pub(super) fn idempotency(&self) -> Option<pb::Idempotency> {
         let RequestKey::Id { id, .. } = &self.0 else { return None };
@@ -76,7 +77,10 @@ impl Step {
     }
 
     pub(super) async fn propose(self, tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
-        tracker.command_once(self.0, command, DEADLINE).await.map_err(|error| fault(error).into())
+        tracker
+            .command_deduplicated(self.0, command, DEADLINE)
+            .await
+            .map_err(|error| command_error(error).into())
     }
 }
 
@@ -84,30 +88,32 @@ impl Step {
 mod tests {
     use super::*;
 
-    fn asked(idempotency: pb::Idempotency, group: &str) -> Asked {
+    fn key_of(idempotency: pb::Idempotency, group: &str) -> IdempotencyKey {
         let request = pb::ResumeGroupRequest { node_group: group.into(), ..Default::default() };
-        Asked::of(Some(idempotency), "resume_group", &request).expect("the key is valid")
+        IdempotencyKey::of(Some(idempotency), "resume_group", &request).expect("the key is valid")
     }
 
     #[test]
-    fn a_request_is_known_by_its_id_or_its_sequence_and_without_either_by_nothing() {
+    fn key_comes_from_request_id_or_sequence_or_is_random() {
         let named = |id: &str| pb::Idempotency { request_id: id.into(), ..Default::default() };
         let numbered =
             |sequence| pb::Idempotency { client_id: "42.0".into(), sequence, ..Default::default() };
-        assert_eq!(asked(named("r"), "g"), asked(named("r"), "g"));
-        assert_eq!(asked(named("r"), "g").id, asked(named("r"), "h").id);
-        assert_ne!(asked(named("r"), "g").asks, asked(named("r"), "h").asks);
-        assert_eq!(asked(numbered(7), "g").id.as_str(), "42.0#7");
-        assert_ne!(asked(named(""), "g"), asked(named(""), "g"));
+        assert_eq!(key_of(named("r"), "g"), key_of(named("r"), "g"));
+        assert_eq!(key_of(named("r"), "g").id, key_of(named("r"), "h").id);
+        assert_ne!(key_of(named("r"), "g").fingerprint, key_of(named("r"), "h").fingerprint);
+        assert_eq!(key_of(numbered(7), "g").id.as_str(), "42.0#7");
+        assert_ne!(key_of(named(""), "g"), key_of(named(""), "g"));
     }
 
     #[test]
-    fn each_step_is_known_by_itself() {
+    fn each_step_has_its_own_key() {
         let id = "x".repeat(64);
-        let asked = asked(pb::Idempotency { request_id: id.clone(), ..Default::default() }, "g");
-        let Step(RequestKey::Id { id: first, .. }) = asked.step(0) else { panic!("a step has a request id") };
+        let key = key_of(pb::Idempotency { request_id: id.clone(), ..Default::default() }, "g");
+        let StepKey(RequestKey::Id { id: first, .. }) = key.step(0) else {
+            panic!("a step has a request id")
+        };
         assert_eq!(first.as_str(), id);
-        assert_eq!(asked.step(1), asked.step(1));
-        assert_ne!(asked.step(1), asked.step(2));
+        assert_eq!(key.step(1), key.step(1));
+        assert_ne!(key.step(1), key.step(2));
     }
 }

@@ -4,12 +4,12 @@
 use tonic::Status;
 
 use super::acts;
-use super::edge::{command, read};
+use super::edge::{propose_command, read};
 use crate::domain::{JobId, RunId};
-use crate::jobtracker::{Asking, JobTracker};
-use crate::machine::command::{JobRef, RequestKey, RetryOf};
-use crate::machine::reply::Refusal;
-use crate::machine::{BaseError, Command, JobState, Machine, Reply, Resolution, Rows, RunState, level};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::machine::command::{JobRef, RequestKey, RetryTarget};
+use crate::machine::reply::Rejection;
+use crate::machine::{BaseError, Command, JobState, Reply, Resolution, Rows, RunState, StateMachine, level};
 use crate::wire::pb;
 
 /// The outcome of a bulk action on one object, if the action was not applied.
@@ -21,23 +21,25 @@ const ALREADY_DISMISSED: Skipped = Some("ALREADY_DISMISSED");
 /// Retries a run unless it was already retried or dismissed.
 pub(super) async fn retry(tracker: &JobTracker, request: pb::RetryRequest) -> Result<Skipped, Status> {
     let mut retry = acts::retry_command(request)?;
-    let (job, run) = match retry.of {
-        RetryOf::Run(run) | RetryOf::Unresolved(run) => (run.job, Some(run)),
-        RetryOf::LastDead(JobRef::Id(job)) => (job, None),
-        RetryOf::LastDead(JobRef::Key(..)) => unreachable!("a bulk action names jobs by their ids"),
+    let (job, run) = match retry.target {
+        RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (run.job, Some(run)),
+        RetryTarget::LastDead(JobRef::Id(job)) => (job, None),
+        RetryTarget::LastDead(JobRef::Key(..)) => unreachable!("a bulk action names jobs by their ids"),
     };
-    if tracker.look(Machine::feature_level) < level::EXTENSIONS {
+    if tracker.with_state(StateMachine::feature_level) < level::EXTENSIONS {
         // The state machine cannot check yet, so two concurrent bulk retries may both pass.
-        if let Some(outcome) = check(tracker, job, &retry.request, |rows| resolved(rows, job, run)).await? {
+        if let Some(outcome) =
+            check(tracker, job, &retry.request, |rows| skip_if_resolved(rows, job, run)).await?
+        {
             return Ok(Some(outcome));
         }
     } else if let Some(run) = run {
-        retry.of = RetryOf::Unresolved(run);
+        retry.target = RetryTarget::Unresolved(run);
     }
-    let done = command(tracker, Command::Retry(retry)).await?;
+    let done = propose_command(tracker, Command::Retry(retry)).await?;
     Ok(match (&done.reply, acts::retry_outcome(&done)?) {
-        (Reply::Refused(Refusal::AlreadyRetried(_)), _) => ALREADY_RETRIED,
-        (Reply::Refused(Refusal::AlreadyDismissed(_)), _) => ALREADY_DISMISSED,
+        (Reply::Rejected(Rejection::AlreadyRetried(_)), _) => ALREADY_RETRIED,
+        (Reply::Rejected(Rejection::AlreadyDismissed(_)), _) => ALREADY_DISMISSED,
         (_, pb::RetryOutcome::Accepted) => None,
         (_, outcome) => Some(outcome.as_str_name().trim_start_matches("RETRY_OUTCOME_")),
     })
@@ -51,7 +53,7 @@ pub(super) async fn delete_job_of(
 ) -> Result<Skipped, Status> {
     request.target = Some(pb::delete_request::Target::JobId(run.job.to_string()));
     let key = acts::delete_of(request.clone())?.request;
-    if let Some(outcome) = check(tracker, run.job, &key, |rows| job_outlives(rows, run)).await? {
+    if let Some(outcome) = check(tracker, run.job, &key, |rows| skip_if_job_outlives_run(rows, run)).await? {
         return Ok(Some(outcome));
     }
     Ok(match acts::delete(tracker, request).await?.outcome() {
@@ -61,7 +63,7 @@ pub(super) async fn delete_job_of(
 }
 
 /// Checks whether the named run, or by default the job's last dead run, was already retried or dismissed.
-fn resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
+fn skip_if_resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
     let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
     Ok(match run.map(|run| rows.resolution(run)).transpose()?.flatten() {
         Some(Resolution::Retried) => ALREADY_RETRIED,
@@ -70,11 +72,11 @@ fn resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, 
     })
 }
 
-fn job_outlives(rows: &Rows<'_>, run: RunId) -> Result<Skipped, BaseError> {
+fn skip_if_job_outlives_run(rows: &Rows<'_>, run: RunId) -> Result<Skipped, BaseError> {
     let (Some(run), Some(job)) = (rows.run(run)?, rows.job_view(run.job)?) else {
         return Ok(Some("NOT_FOUND"));
     };
-    let is_whole_job = matches!(run.state, RunState::Live(_)) && job.periodic.is_none();
+    let is_whole_job = matches!(run.state, RunState::Active(_)) && job.periodic.is_none();
     let has_ended = matches!(job.state, JobState::Ended(_));
     Ok((!is_whole_job && !has_ended).then_some("JOB_IS_LIVE"))
 }
@@ -87,11 +89,11 @@ async fn check(
     request: &RequestKey,
     guard: impl FnOnce(&Rows<'_>) -> Result<Skipped, BaseError>,
 ) -> Result<Skipped, Status> {
-    let scope = Asking::scope();
-    let look = |machine: &Machine| {
+    let scope = CallerContext::scope();
+    let evaluate = |machine: &StateMachine| {
         let rows: &Rows<'_> = machine.tables();
         let is_visible = rows.job_row(job)?.is_some_and(|row| scope.has_job(&row.spec));
         if is_visible && rows.first_reply(request)?.is_none() { guard(rows) } else { Ok(None) }
     };
-    Ok(read(tracker, pb::Consistency::Linearizable.into(), look).await?.0)
+    Ok(read(tracker, pb::Consistency::Linearizable.into(), evaluate).await?.0)
 }

@@ -2,43 +2,44 @@
 
 use tonic::{Request, Response, Status};
 
-use super::edge::wrong;
-use crate::calendar::{PreparedCron, typed};
+use super::edge::invalid_argument;
+use crate::calendar::{PreparedCron, normalize_schedule};
 use crate::domain::{CronSchedule, FieldError};
 use crate::jobtracker::JobTracker;
 use crate::wire::pb::calendar_service_server::CalendarService;
 use crate::wire::{pb, read_timestamp, timestamp};
 
 /// The maximum number of occurrences in one preview.
-const INSTANTS_MAX: usize = 1000;
-const INSTANTS_DEFAULT: usize = 10;
+const OCCURRENCES_MAX: usize = 1000;
+const OCCURRENCES_DEFAULT: usize = 10;
 
-pub(super) struct Calendar(pub(super) JobTracker);
+pub(super) struct CalendarHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl CalendarService for Calendar {
+impl CalendarService for CalendarHandler {
     async fn preview_cron(
         &self,
         request: Request<pb::PreviewCronRequest>,
     ) -> Result<Response<pb::PreviewCronResponse>, Status> {
         let request = request.into_inner();
-        let cron = request.cron.ok_or_else(|| wrong(vec![FieldError::new("cron", "is missing; give a cron expression")]))?;
-        let cron = typed(&schedule(cron)).map_err(wrong)?;
+        let cron = request.cron.ok_or_else(|| {
+            invalid_argument(vec![FieldError::new("cron", "is missing; give a cron expression")])
+        })?;
+        let cron = normalize_schedule(&schedule(cron)).map_err(invalid_argument)?;
         let after = match request.after_time {
-            Some(at) => {
-                read_timestamp(at).map_err(|problem| wrong(vec![FieldError::new("after_time", problem)]))?
-            }
+            Some(at) => read_timestamp(at)
+                .map_err(|problem| invalid_argument(vec![FieldError::new("after_time", problem)]))?,
             None => self.0.clock().wall(),
         };
-        let count = usize::try_from(request.count).unwrap_or(0).min(INSTANTS_MAX);
-        let count = if count == 0 { INSTANTS_DEFAULT } else { count };
-        let calendar = PreparedCron::new(&cron).map_err(wrong)?.anchored_at(after);
-        let instants = calendar.next_after(after, count).into_iter();
-        let instants =
-            instants.map(|at| pb::CronInstant { time: Some(timestamp(at)), local_time: calendar.local(at) });
+        let count = usize::try_from(request.count).unwrap_or(0).min(OCCURRENCES_MAX);
+        let count = if count == 0 { OCCURRENCES_DEFAULT } else { count };
+        let calendar = PreparedCron::new(&cron).map_err(invalid_argument)?.anchored_at(after);
+        let occurrences = calendar.next_after(after, count).into_iter();
+        let occurrences = occurrences
+            .map(|at| pb::CronInstant { time: Some(timestamp(at)), local_time: calendar.format_local(at) });
         Ok(Response::new(pb::PreviewCronResponse {
-            instants: instants.collect(),
-            description: calendar.words_in(&request.language),
+            instants: occurrences.collect(),
+            description: calendar.description_in(&request.language),
             dialect: String::new(),
         }))
     }

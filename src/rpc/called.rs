@@ -63,18 +63,18 @@ const BUCKETS: [(&str, u64); 10] = [
 
 /// The protocol over which a call arrived.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Over {
+pub(super) enum Transport {
     Grpc,
     Http,
 }
 
-impl Over {
-    const ALL: [(Over, &str); 2] = [(Over::Grpc, "grpc"), (Over::Http, "http")];
+impl Transport {
+    const ALL: [(Transport, &str); 2] = [(Transport::Grpc, "grpc"), (Transport::Http, "http")];
 }
 
 /// The counters of all calls since the port was opened, by path and protocol.
 #[derive(Debug)]
-pub(super) struct Called(BTreeMap<String, [Counts; 2]>);
+pub(super) struct CallMetrics(BTreeMap<String, [Counts; 2]>);
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -89,24 +89,24 @@ impl Counts {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         self.codes[code as usize].fetch_add(1, Relaxed);
         self.micros.fetch_add(micros, Relaxed);
-        if let Some(bucket) = BUCKETS.iter().position(|(_, most)| micros <= *most) {
+        if let Some(bucket) = BUCKETS.iter().position(|(_, upper_bound)| micros <= *upper_bound) {
             self.buckets[bucket].fetch_add(1, Relaxed);
         }
     }
 }
 
-impl Called {
-    pub(super) fn none() -> Arc<Called> {
+impl CallMetrics {
+    pub(super) fn new() -> Arc<CallMetrics> {
         let calls = PROTOCOL.services().flat_map(|service| service.methods().collect::<Vec<_>>());
         let path = |call: prost_reflect::MethodDescriptor| {
             format!("/{}/{}", call.parent_service().full_name(), call.name())
         };
-        Arc::new(Called(calls.map(|call| (path(call), Default::default())).collect()))
+        Arc::new(CallMetrics(calls.map(|call| (path(call), Default::default())).collect()))
     }
 
     /// Wraps `services` so that their calls are counted under the given protocol.
-    pub(super) fn counting(self: &Arc<Called>, services: Router, over: Over) -> Router {
-        services.layer(from_fn_with_state((Arc::clone(self), over), count))
+    pub(super) fn instrument(self: &Arc<CallMetrics>, services: Router, transport: Transport) -> Router {
+        services.layer(from_fn_with_state((Arc::clone(self), transport), count))
     }
 
     /// Renders the metrics in the Prometheus text format.
@@ -115,64 +115,72 @@ impl Called {
         let all = || {
             let calls = self.0.iter().flat_map(|(path, counts)| {
                 let name = path.rsplit('.').next().unwrap_or(path);
-                Over::ALL.map(|(over, word)| {
-                    (format!("method=\"{name}\",over=\"{word}\""), &counts[over as usize])
+                Transport::ALL.map(|(transport, label)| {
+                    (format!("method=\"{name}\",over=\"{label}\""), &counts[transport as usize])
                 })
             });
             calls.filter(|(_, counts)| counts.codes.iter().any(|code| code.load(Relaxed) > 0))
         };
-        head(&mut text, CALLS);
+        write_header(&mut text, CALLS);
         for (labels, counts) in all() {
             let codes = CODES.iter().zip(&counts.codes).map(|(name, count)| (name, count.load(Relaxed)));
             for (code, count) in codes.filter(|(_, count)| *count > 0) {
-                line(&mut text, format_args!("{CALLS}{{{labels},code=\"{code}\"}} {count}"));
+                write_line(&mut text, format_args!("{CALLS}{{{labels},code=\"{code}\"}} {count}"));
             }
         }
-        head(&mut text, SECONDS);
+        write_header(&mut text, SECONDS);
         for (labels, counts) in all() {
             let mut so_far = 0;
-            for ((most, _), bucket) in BUCKETS.iter().zip(&counts.buckets) {
+            for ((upper_bound, _), bucket) in BUCKETS.iter().zip(&counts.buckets) {
                 so_far += bucket.load(Relaxed);
-                line(&mut text, format_args!("{SECONDS}_bucket{{{labels},le=\"{most}\"}} {so_far}"));
+                write_line(
+                    &mut text,
+                    format_args!("{SECONDS}_bucket{{{labels},le=\"{upper_bound}\"}} {so_far}"),
+                );
             }
             // The count is read after the buckets, so it is never less than their sum.
             let count: u64 = counts.codes.iter().map(|code| code.load(Relaxed)).sum();
-            line(&mut text, format_args!("{SECONDS}_bucket{{{labels},le=\"+Inf\"}} {count}"));
+            write_line(&mut text, format_args!("{SECONDS}_bucket{{{labels},le=\"+Inf\"}} {count}"));
             let seconds = Duration::from_micros(counts.micros.load(Relaxed)).as_secs_f64();
-            line(&mut text, format_args!("{SECONDS}_sum{{{labels}}} {seconds}"));
-            line(&mut text, format_args!("{SECONDS}_count{{{labels}}} {count}"));
+            write_line(&mut text, format_args!("{SECONDS}_sum{{{labels}}} {seconds}"));
+            write_line(&mut text, format_args!("{SECONDS}_count{{{labels}}} {count}"));
         }
         text
     }
 }
 
-fn head(text: &mut String, name: &str) {
+fn write_header(text: &mut String, name: &str) {
     let metric = METRICS.iter().find(|metric| metric.name == name).expect("the metric is listed in METRICS");
-    line(text, format_args!("# HELP {name} {}", metric.meaning));
-    line(text, format_args!("# TYPE {name} {}", metric.sort));
+    write_line(text, format_args!("# HELP {name} {}", metric.meaning));
+    write_line(text, format_args!("# TYPE {name} {}", metric.kind));
 }
 
-fn line(text: &mut String, line: std::fmt::Arguments<'_>) {
+fn write_line(text: &mut String, line: std::fmt::Arguments<'_>) {
     writeln!(text, "{line}").expect("writing to a String cannot fail");
 }
 
 /// Records a call when it is dropped. A call that is dropped before its response counts as cancelled by the
 /// caller.
-struct UnderWay<'a> {
+struct InFlightCall<'a> {
     counts: &'a Counts,
     began: Instant,
     code: Code,
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightCall<'_> {
     fn drop(&mut self) {
         self.counts.add(self.code, self.began.elapsed());
     }
 }
 
-async fn count(State((called, over)): State<(Arc<Called>, Over)>, request: Request, next: Next) -> Response {
-    let Some(counts) = called.0.get(request.uri().path()) else { return next.run(request).await };
-    let mut call = UnderWay { counts: &counts[over as usize], began: Instant::now(), code: Code::Cancelled };
+async fn count(
+    State((metrics, transport)): State<(Arc<CallMetrics>, Transport)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let Some(counts) = metrics.0.get(request.uri().path()) else { return next.run(request).await };
+    let mut call =
+        InFlightCall { counts: &counts[transport as usize], began: Instant::now(), code: Code::Cancelled };
     let response = next.run(request).await;
     call.code = code(&response);
     response
@@ -197,19 +205,19 @@ mod tests {
         for (number, name) in CODES.iter().enumerate() {
             let code = Code::from_bytes(number.to_string().as_bytes());
             assert_eq!(code as usize, number);
-            let words = format!("{code:?}").to_uppercase();
-            assert_eq!(words, name.replace('_', ""));
+            let debug_name = format!("{code:?}").to_uppercase();
+            assert_eq!(debug_name, name.replace('_', ""));
         }
     }
 
     #[test]
-    fn buckets_hold_all_that_was_quicker_and_what_was_never_called_is_not_told() {
-        let called = Called::none();
-        let counts = &called.0["/raftsman.v1.JobService/Submit"][Over::Http as usize];
+    fn buckets_are_cumulative_and_unused_methods_are_omitted() {
+        let metrics = CallMetrics::new();
+        let counts = &metrics.0["/raftsman.v1.JobService/Submit"][Transport::Http as usize];
         counts.add(Code::Ok, Duration::from_micros(900));
         counts.add(Code::Ok, Duration::from_micros(2_500));
         counts.add(Code::Unavailable, Duration::from_secs(60));
-        let told = called.render();
+        let rendered = metrics.render();
         let submit = "method=\"JobService/Submit\",over=\"http\"";
         for line in [
             format!("raftsman_calls_total{{{submit},code=\"OK\"}} 2"),
@@ -221,8 +229,8 @@ mod tests {
             format!("raftsman_call_seconds_count{{{submit}}} 3"),
             format!("raftsman_call_seconds_sum{{{submit}}} 60.0034"),
         ] {
-            assert!(told.lines().any(|told| told == line), "{line} is not in\n{told}");
+            assert!(rendered.lines().any(|rendered| rendered == line), "{line} is not in\n{rendered}");
         }
-        assert!(!told.contains("over=\"grpc\"") && !told.contains("ListJobs"), "{told}");
+        assert!(!rendered.contains("over=\"grpc\"") && !rendered.contains("ListJobs"), "{rendered}");
     }
 }

@@ -10,44 +10,44 @@ use tokio::sync::Mutex;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::asked::Asked;
+use super::asked::IdempotencyKey;
 use super::leadership_service::address;
-use super::relay::{self, relayed};
+use super::relay::{self, forwarded_request};
 use super::{init, limits, log_export, own_acts, snapshot, upgrade};
 use crate::domain::{Millis, build_commit};
 use crate::jobtracker::JobTracker;
-use crate::machine::audit::NoteOf;
-use crate::machine::{Machine, level};
+use crate::machine::audit::NoteKind;
+use crate::machine::{StateMachine, level};
 use crate::raft::{Leader, Member, MembershipError, NodeMetrics, PeerStatus, Role};
 use crate::store::NodeId;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
 use crate::wire::pb::cluster_service_server::ClusterService;
-use crate::wire::{Fault, Reason, duration, pb, timestamp};
+use crate::wire::{Reason, RpcError, duration, pb, timestamp};
 
 /// The timeout for a status request to another JobTracker.
-const ASK_WITHIN: Duration = Duration::from_millis(800);
+const PEER_STATUS_TIMEOUT: Duration = Duration::from_millis(800);
 /// The timeout for the first request over a new connection, which takes three round trips with TLS.
-const GREET_WITHIN: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// A member that has not responded to the leader for this long counts as unreachable.
-const SILENT_AFTER: Duration = Duration::from_secs(2);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a node waits to learn of the new leader.
-const HEAR_WITHIN: Duration = Duration::from_secs(2);
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The service's state: the node, and the lock that serializes `Init` calls.
-pub(super) struct Cluster(pub(super) JobTracker, pub(super) Mutex<()>);
+pub(super) struct ClusterHandler(pub(super) JobTracker, pub(super) Mutex<()>);
 
 #[tonic::async_trait]
-impl ClusterService for Cluster {
+impl ClusterService for ClusterHandler {
     async fn status(
         &self,
         _request: Request<pb::StatusRequest>,
     ) -> Result<Response<pb::StatusResponse>, Status> {
         let raft = self.0.raft();
         let metrics = raft.metrics();
-        let patience = self.0.options().raft.election_timeout_max.into();
+        let election_timeout = self.0.options().raft.election_timeout_max.into();
         let members = metrics.voters.iter().chain(&metrics.learners);
-        let nodes = join_all(members.map(|member| self.node(&metrics, member))).await;
+        let nodes = join_all(members.map(|member| self.node_status(&metrics, member))).await;
         let newest = nodes.iter().map(|node| node.last_log_index).max().unwrap_or(0);
         let lag = |node: pb::ClusterNode| pb::ClusterNode {
             lag: newest.saturating_sub(node.applied_index),
@@ -57,13 +57,13 @@ impl ClusterService for Cluster {
             cluster_id: raft.identity().cluster().unwrap_or_default(),
             node_id: raft.id().to_string(),
             leader_id: match metrics.leader {
-                Some(leader) if !metrics.is_cut_off(patience) => leader.to_string(),
+                Some(leader) if !metrics.has_lost_quorum(election_timeout) => leader.to_string(),
                 Some(_) | None => String::new(),
             },
             term: metrics.term,
             nodes: nodes.into_iter().map(lag).collect(),
             time: Some(timestamp(self.0.now())),
-            feature_level: self.0.look(Machine::feature_level),
+            feature_level: self.0.with_state(StateMachine::feature_level),
             round_trip_max: Some(duration(self.0.options().raft.round_trip_max())),
         }))
     }
@@ -76,64 +76,67 @@ impl ClusterService for Cluster {
         &self,
         mut request: Request<pb::AddNodeRequest>,
     ) -> Result<Response<pb::AddNodeResponse>, Status> {
-        if let Some(mut leader) = self.leader_elsewhere(&mut request).await? {
-            return leader.add_node(relayed(request)).await.map_err(relay::failed);
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.add_node(forwarded_request(request)).await.map_err(relay::call_error);
         }
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "add_node", &request)?;
-        let cluster = Cluster::of(&self.0);
+        let key = IdempotencyKey::of(request.idempotency.take(), "add_node", &request)?;
+        let cluster = ClusterHandler::of(&self.0);
         let add = async move { cluster.add(&request.peer_address).await };
-        own_acts::once(&self.0, asked, add).await.map(Response::new)
+        own_acts::run_once(&self.0, key, add).await.map(Response::new)
     }
 
     async fn promote_node(
         &self,
         mut request: Request<pb::PromoteNodeRequest>,
     ) -> Result<Response<pb::PromoteNodeResponse>, Status> {
-        if let Some(mut leader) = self.leader_elsewhere(&mut request).await? {
-            return leader.promote_node(relayed(request)).await.map_err(relay::failed);
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.promote_node(forwarded_request(request)).await.map_err(relay::call_error);
         }
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "promote_node", &request)?;
-        let cluster = Cluster::of(&self.0);
+        let key = IdempotencyKey::of(request.idempotency.take(), "promote_node", &request)?;
+        let cluster = ClusterHandler::of(&self.0);
         let promote = async move { cluster.promote(&request.node).await };
-        own_acts::once(&self.0, asked, promote).await.map(Response::new)
+        own_acts::run_once(&self.0, key, promote).await.map(Response::new)
     }
 
     async fn remove_node(
         &self,
         mut request: Request<pb::RemoveNodeRequest>,
     ) -> Result<Response<pb::RemoveNodeResponse>, Status> {
-        if let Some(mut leader) = self.leader_elsewhere(&mut request).await? {
-            return leader.remove_node(relayed(request)).await.map_err(relay::failed);
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.remove_node(forwarded_request(request)).await.map_err(relay::call_error);
         }
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "remove_node", &request)?;
-        let cluster = Cluster::of(&self.0);
+        let key = IdempotencyKey::of(request.idempotency.take(), "remove_node", &request)?;
+        let cluster = ClusterHandler::of(&self.0);
         let remove = async move { cluster.remove(&request.node).await };
-        own_acts::once(&self.0, asked, remove).await.map(Response::new)
+        own_acts::run_once(&self.0, key, remove).await.map(Response::new)
     }
 
     async fn transfer_leader(
         &self,
         mut request: Request<pb::TransferLeaderRequest>,
     ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
-        if let Some(mut leader) = self.leader_elsewhere(&mut request).await? {
-            return leader.transfer_leader(relayed(request)).await.map_err(relay::failed);
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.transfer_leader(forwarded_request(request)).await.map_err(relay::call_error);
         }
         let pb::TransferLeaderRequest { node: wanted, term } = request.into_inner();
         let metrics = self.0.raft().metrics();
         if term != 0 && metrics.term != term {
-            return Ok(Response::new(self.leads_now().await));
+            return Ok(Response::new(self.current_leader().await));
         }
-        let to =
-            if wanted.is_empty() { self.best_successor().await? } else { self.find_live(&wanted).await? };
-        self.0.raft().transfer_leader(to).await.map_err(|error| membership(&error))?;
-        let leads = self.leads_now().await;
+        let to = if wanted.is_empty() {
+            self.best_successor().await?
+        } else {
+            self.find_successor(&wanted).await?
+        };
+        self.0.raft().transfer_leader(to).await.map_err(|error| membership_error_status(&error))?;
+        let response = self.current_leader().await;
         if to != metrics.id {
-            self.0.note(NoteOf::LeaderMoved, self.name_of(to), "").await;
+            self.0.record_audit_event(NoteKind::LeaderMoved, self.name_of(to), "").await;
         }
-        Ok(Response::new(leads))
+        Ok(Response::new(response))
     }
 
     type ExportLogStream = ReceiverStream<Result<pb::ExportLogResponse, Status>>;
@@ -145,7 +148,7 @@ impl ClusterService for Cluster {
         log_export::export(&self.0, &request.into_inner()).map(ReceiverStream::new).map(Response::new)
     }
 
-    type SaveSnapshotStream = snapshot::Parts;
+    type SaveSnapshotStream = snapshot::ChunkStream;
 
     async fn save_snapshot(
         &self,
@@ -179,34 +182,34 @@ impl ClusterService for Cluster {
         &self,
         mut request: Request<pb::FinishUpgradeRequest>,
     ) -> Result<Response<pb::FinishUpgradeResponse>, Status> {
-        if let Some(mut leader) = self.leader_elsewhere(&mut request).await? {
-            return leader.finish_upgrade(relayed(request)).await.map_err(relay::failed);
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.finish_upgrade(forwarded_request(request)).await.map_err(relay::call_error);
         }
         upgrade::finish(&self.0).await.map(Response::new)
     }
 }
 
-impl Cluster {
-    pub(super) fn of(tracker: &JobTracker) -> Cluster {
-        Cluster(tracker.clone(), Mutex::default())
+impl ClusterHandler {
+    pub(super) fn of(tracker: &JobTracker) -> ClusterHandler {
+        ClusterHandler(tracker.clone(), Mutex::default())
     }
 
     async fn add(&self, peer_address: &str) -> Result<pb::AddNodeResponse, Status> {
-        let greeting = self.0.raft().greet(peer_address, None, GREET_WITHIN).await;
-        let greeting =
-            greeting.map_err(|error| Fault::not_applied(Reason::NodeNotFound, error.at(peer_address)))?;
+        let greeting = self.0.raft().handshake(peer_address, None, HANDSHAKE_TIMEOUT).await;
+        let greeting = greeting
+            .map_err(|error| RpcError::not_applied(Reason::NodeNotFound, error.describe_at(peer_address)))?;
         let ours = self.0.raft().identity().cluster();
         if greeting.cluster.is_some() && greeting.cluster != ours {
             let text =
                 format!("{} belongs to another cluster; wipe its data directory first", greeting.member);
-            return Err(Fault::not_applied(Reason::InvalidArgument, text).into());
+            return Err(RpcError::not_applied(Reason::InvalidArgument, text).into());
         }
-        upgrade::check_newcomer(&self.0, &greeting)?;
+        upgrade::check_joining_node(&self.0, &greeting)?;
         self.check_connections(&greeting.member).await?;
         let node = Some(address(&greeting.member));
         let name = greeting.member.node.name.clone();
-        self.0.raft().add_learner(greeting.member).await.map_err(|error| membership(&error))?;
-        self.0.note(NoteOf::NodeAdded, name, peer_address).await;
+        self.0.raft().add_learner(greeting.member).await.map_err(|error| membership_error_status(&error))?;
+        self.0.record_audit_event(NoteKind::NodeAdded, name, peer_address).await;
         Ok(pb::AddNodeResponse { node })
     }
 
@@ -216,8 +219,8 @@ impl Cluster {
         if let Some(learner) = self.0.raft().metrics().learners.iter().find(|learner| learner.id == node) {
             self.check_connections(learner).await?;
         }
-        self.0.raft().promote(node).await.map_err(|error| membership(&error))?;
-        self.0.note(NoteOf::NodePromoted, name, "").await;
+        self.0.raft().promote(node).await.map_err(|error| membership_error_status(&error))?;
+        self.0.record_audit_event(NoteKind::NodePromoted, name, "").await;
         Ok(pb::PromoteNodeResponse { voters: self.voters() })
     }
 
@@ -225,33 +228,34 @@ impl Cluster {
         let node = self.find(node)?;
         self.check_majority_without(node).await?;
         let name = self.name_of(node);
-        self.0.raft().remove(node).await.map_err(|error| membership(&error))?;
-        self.0.note(NoteOf::NodeRemoved, name, "").await;
+        self.0.raft().remove(node).await.map_err(|error| membership_error_status(&error))?;
+        self.0.record_audit_event(NoteKind::NodeRemoved, name, "").await;
         Ok(pb::RemoveNodeResponse { voters: self.voters() })
     }
 
     async fn check_connections(&self, joining: &Member) -> Result<(), Status> {
         let checked = self.0.raft().check_connections(joining).await;
-        checked.map_err(|broken| Fault::not_applied(Reason::NodeNotFound, broken.to_string()).into())
+        checked.map_err(|broken| RpcError::not_applied(Reason::NodeNotFound, broken.to_string()).into())
     }
 
     /// Returns the current leader. A node that has just transferred the leadership may learn of its successor
     /// a moment later.
-    async fn leads_now(&self) -> pb::TransferLeaderResponse {
+    async fn current_leader(&self) -> pb::TransferLeaderResponse {
         let mut leadership = self.0.leadership();
         // After the timeout, the response reports that no leader is known.
-        let _ = tokio::time::timeout(HEAR_WITHIN, leadership.wait_for(|seen| seen.leader.is_some())).await;
+        let _ =
+            tokio::time::timeout(NEW_LEADER_TIMEOUT, leadership.wait_for(|seen| seen.leader.is_some())).await;
         let seen = leadership.borrow().clone();
         let leader = seen.leader.map(|leader| address(&Member { id: leader.id, node: leader.node }));
         pb::TransferLeaderResponse { leader, term: seen.term }
     }
 
-    async fn node(&self, metrics: &NodeMetrics, member: &Member) -> pb::ClusterNode {
+    async fn node_status(&self, metrics: &NodeMetrics, member: &Member) -> pb::ClusterNode {
         let learner = metrics.learners.iter().any(|learner| learner.id == member.id);
         let status = if member.id == metrics.id {
             Ok(None)
         } else {
-            self.0.raft().peer_status(member, ASK_WITHIN).await.map(Some)
+            self.0.raft().peer_status(member, PEER_STATUS_TIMEOUT).await.map(Some)
         };
         let base = pb::ClusterNode {
             node_id: member.id.to_string(),
@@ -276,11 +280,11 @@ impl Cluster {
                 ..base
             },
             Ok(Some(ref status @ PeerStatus { damage: Some(ref damage), .. })) => {
-                repairing(answered(base, status, learner), damage, learner)
+                repairing(with_peer_status(base, status, learner), damage, learner)
             }
             Ok(Some(status)) => pb::ClusterNode {
                 round_trip: self.0.raft().round_trip(member.id).map(|time| duration(Millis::from(time))),
-                ..answered(base, &status, learner)
+                ..with_peer_status(base, &status, learner)
             },
             Err(error) => pb::ClusterNode {
                 role: if learner { pb::NodeRole::Learner } else { pb::NodeRole::Follower }.into(),
@@ -297,9 +301,11 @@ impl Cluster {
         let found =
             members.find(|member| member.node.name == name_or_id || member.id.to_string() == name_or_id);
         found.map(|member| member.id).ok_or_else(|| {
-            let text = format!("the cluster has no member with the name or id {name_or_id:?}; `raftsman cluster \
-             status` lists the members");
-            Fault::not_applied(Reason::NodeNotFound, text).into()
+            let text = format!(
+                "the cluster has no member with the name or id {name_or_id:?}; `raftsman cluster \
+             status` lists the members"
+            );
+            RpcError::not_applied(Reason::NodeNotFound, text).into()
         })
     }
 
@@ -311,22 +317,29 @@ impl Cluster {
 
     async fn best_successor(&self) -> Result<NodeId, Status> {
         // A new leader first needs responses to its heartbeats.
-        soon(|| self.0.raft().best_successor()).await;
+        poll_until(|| self.0.raft().best_successor()).await;
         self.0.raft().live_successor().await.ok_or_else(|| {
-            Fault::not_applied(Reason::NodeNotFound, "cannot transfer the leadership: no other voter is reachable; check `raftsman \
-             cluster status`").into()
+            RpcError::not_applied(
+                Reason::NodeNotFound,
+                "cannot transfer the leadership: no other voter is reachable; check `raftsman \
+             cluster status`",
+            )
+            .into()
         })
     }
 
     /// Finds a member that is reachable and can take over. A leader accepts no commands during a transfer, so
     /// it must not wait for an unreachable successor.
-    async fn find_live(&self, wanted: &str) -> Result<NodeId, Status> {
+    async fn find_successor(&self, wanted: &str) -> Result<NodeId, Status> {
         let node = self.find(wanted)?;
-        let replicates = soon(|| answers(&self.0.raft().metrics(), node).then_some(())).await.is_some();
+        let replicates =
+            poll_until(|| is_responsive(&self.0.raft().metrics(), node).then_some(())).await.is_some();
         (replicates && self.0.raft().can_take_over(node).await).then_some(node).ok_or_else(|| {
-            let text = format!("cannot transfer the leadership to {wanted}: it does not respond; check `raftsman \
-             cluster status` or choose another voter");
-            Fault::not_applied(Reason::NodeNotFound, text).into()
+            let text = format!(
+                "cannot transfer the leadership to {wanted}: it does not respond; check `raftsman \
+             cluster status` or choose another voter"
+            );
+            RpcError::not_applied(Reason::NodeNotFound, text).into()
         })
     }
 
@@ -342,21 +355,23 @@ impl Cluster {
     async fn check_majority_without(&self, node: NodeId) -> Result<(), Status> {
         let count = || {
             let metrics = self.0.raft().metrics();
-            let left: Vec<_> = metrics.voters.iter().filter(|member| member.id != node).collect();
-            (left.iter().filter(|member| answers(&metrics, member.id)).count(), left.len())
+            let remaining: Vec<_> = metrics.voters.iter().filter(|member| member.id != node).collect();
+            (remaining.iter().filter(|member| is_responsive(&metrics, member.id)).count(), remaining.len())
         };
-        let enough = soon(|| Some(count()).filter(|(alive, left)| alive * 2 > *left)).await;
+        let enough = poll_until(|| Some(count()).filter(|(alive, remaining)| alive * 2 > *remaining)).await;
         enough.map(drop).ok_or_else(|| {
-            let (alive, left) = count();
-            let text = format!("only {alive} of the {left} remaining voters are reachable, which is not a \
-             majority; restore or add voters first");
-            Fault::not_applied(Reason::MajorityAtRisk, text).into()
+            let (alive, remaining) = count();
+            let text = format!(
+                "only {alive} of the {remaining} remaining voters are reachable, which is not a \
+             majority; restore or add voters first"
+            );
+            RpcError::not_applied(Reason::MajorityAtRisk, text).into()
         })
     }
 
     /// Connects to the leader if another node leads. A call that was already forwarded is rejected instead of
     /// forwarded again.
-    async fn leader_elsewhere<T>(
+    async fn remote_leader<T>(
         &self,
         request: &mut Request<T>,
     ) -> Result<Option<ClusterServiceClient<tonic::transport::Channel>>, Status> {
@@ -365,12 +380,19 @@ impl Cluster {
         else {
             return Ok(None);
         };
-        if relay::is_relayed(request) {
-            return Err(Fault::not_applied(Reason::NotLeader, "the call was forwarded to a JobTracker that is not the leader; retry").into());
+        if relay::is_forwarded(request) {
+            return Err(RpcError::not_applied(
+                Reason::NotLeader,
+                "the call was forwarded to a JobTracker that is not the leader; retry",
+            )
+            .into());
         }
         let failed = |error: tonic::transport::Error| {
-            let text = format!("the leader at {} is not reachable: {error}; retry, or check its client address", node.client_addr);
-            Status::from(Fault::not_applied(Reason::NoLeader, text))
+            let text = format!(
+                "the leader at {} is not reachable: {error}; retry, or check its client address",
+                node.client_addr
+            );
+            Status::from(RpcError::not_applied(Reason::NoLeader, text))
         };
         let channel = relay::connect(&self.0, &node.client_addr).await.map_err(failed)?;
         relay::announce(&self.0, &Member { id, node }, request).await;
@@ -380,23 +402,23 @@ impl Cluster {
 
 /// Polls `check` until it returns a value or the timeout expires. A new leader needs a moment to receive
 /// responses from its members.
-async fn soon<T>(look: impl Fn() -> Option<T>) -> Option<T> {
-    let mut beat = tokio::time::interval(LOOK_EVERY);
-    let looking = async {
+async fn poll_until<T>(check: impl Fn() -> Option<T>) -> Option<T> {
+    let mut ticker = tokio::time::interval(POLL_INTERVAL);
+    let polling = async {
         loop {
-            beat.tick().await;
-            if let Some(found) = look() {
+            ticker.tick().await;
+            if let Some(found) = check() {
                 return found;
             }
         }
     };
-    tokio::time::timeout(ASK_WITHIN, looking).await.ok()
+    tokio::time::timeout(PEER_STATUS_TIMEOUT, polling).await.ok()
 }
 
 /// Whether a member has responded to this leader recently.
-fn answers(metrics: &NodeMetrics, member: NodeId) -> bool {
-    let lately = |silence: &Duration| *silence < SILENT_AFTER;
-    member == metrics.id || metrics.silence.get(&member).is_some_and(lately)
+fn is_responsive(metrics: &NodeMetrics, member: NodeId) -> bool {
+    let is_recent = |silence: &Duration| *silence < UNREACHABLE_AFTER;
+    member == metrics.id || metrics.time_since_ack.get(&member).is_some_and(is_recent)
 }
 
 fn role(role: Role, learner: bool) -> pb::NodeRole {
@@ -409,7 +431,7 @@ fn role(role: Role, learner: bool) -> pb::NodeRole {
     }
 }
 
-fn answered(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -> pb::ClusterNode {
+fn with_peer_status(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -> pb::ClusterNode {
     pb::ClusterNode {
         role: role(status.role, learner).into(),
         health: pb::NodeHealth::Up.into(),
@@ -438,18 +460,18 @@ fn repairing(node: pb::ClusterNode, damage: &str, learner: bool) -> pb::ClusterN
     }
 }
 
-fn membership(error: &MembershipError) -> Status {
+fn membership_error_status(error: &MembershipError) -> Status {
     let text = error.to_string();
     let reason = match error {
         MembershipError::NotLeader { .. } => Reason::NotLeader,
         MembershipError::InProgress => Reason::MembershipBusy,
         MembershipError::UnknownNode(_) => Reason::NodeNotFound,
         MembershipError::Lagging { .. } => Reason::NodeBehind,
-        MembershipError::AlreadyInitialized | MembershipError::Refused(_) => Reason::InvalidArgument,
+        MembershipError::AlreadyInitialized | MembershipError::Rejected(_) => Reason::InvalidArgument,
         MembershipError::TransferFailed { .. } | MembershipError::Unknown => {
-            return Fault::unknown(Reason::OutcomeUnknown, text).into();
+            return RpcError::unknown(Reason::OutcomeUnknown, text).into();
         }
         MembershipError::Stopped => Reason::ShuttingDown,
     };
-    Fault::not_applied(reason, text).into()
+    RpcError::not_applied(reason, text).into()
 }

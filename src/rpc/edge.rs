@@ -6,99 +6,110 @@ use std::time::Duration;
 use tonic::Status;
 
 use crate::domain::{ClientId, FieldError, NodeGroup, RequestId, TaskId, Timestamp};
-use crate::jobtracker::{CommandError, Committed, JobTracker, lane_of};
+use crate::jobtracker::{CommandError, Committed, JobTracker, queue_of};
 use crate::machine::command::{Fingerprint, JobRef, RequestKey};
-use crate::machine::reply::Refusal;
-use crate::machine::{BaseError, Command, Machine, Rows};
-use crate::wire::{Fault, LOG_INDEX_TRAILER, Reason, parse_id, pb, timestamp};
+use crate::machine::reply::Rejection;
+use crate::machine::{BaseError, Command, Rows, StateMachine};
+use crate::wire::{LOG_INDEX_TRAILER, Reason, RpcError, parse_id, pb, timestamp};
 
 /// How long a handler waits for a commit or a linearizable read.
 pub(super) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Proposes a client's command and waits for its commit.
-pub(super) async fn command(tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
-    let lane = lane_of(&command);
-    tracker.command(lane, command, DEADLINE).await.map_err(|error| Status::from(fault(error)))
+pub(super) async fn propose_command(tracker: &JobTracker, command: Command) -> Result<Committed, Status> {
+    let queue = queue_of(&command);
+    tracker.command(queue, command, DEADLINE).await.map_err(|error| Status::from(command_error(error)))
 }
 
 /// Waits for a response that depends on a commit. On timeout, the outcome is unknown.
-pub(super) async fn within<T>(answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let late = |_| Status::from(Fault::unknown(Reason::OutcomeUnknown, "the command was not committed within 10s and may still be applied; retry with the same \
-     request id or sequence number"));
-    tokio::time::timeout(DEADLINE, answer).await.map_err(late)?
+pub(super) async fn with_commit_timeout<T>(
+    response: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let timed_out = |_| {
+        Status::from(RpcError::unknown(
+            Reason::OutcomeUnknown,
+            "the command was not committed within 10s and may still be applied; retry with the same \
+     request id or sequence number",
+        ))
+    };
+    tokio::time::timeout(DEADLINE, response).await.map_err(timed_out)?
 }
 
-pub(super) fn fault(error: CommandError) -> Fault {
+pub(super) fn command_error(error: CommandError) -> RpcError {
     let text = error.to_string();
     match error {
         CommandError::Busy { retry_after, .. } => {
-            Fault::not_applied(Reason::Busy, text).retry_after(retry_after)
+            RpcError::not_applied(Reason::Busy, text).retry_after(retry_after)
         }
         CommandError::DiskLow => {
-            Fault::not_applied(Reason::DiskLow, text).retry_after(Duration::from_secs(5))
+            RpcError::not_applied(Reason::DiskLow, text).retry_after(Duration::from_secs(5))
         }
         CommandError::NoLeader => {
-            Fault::not_applied(Reason::NoLeader, text).retry_after(Duration::from_millis(100))
+            RpcError::not_applied(Reason::NoLeader, text).retry_after(Duration::from_millis(100))
         }
         CommandError::NotInitialized => {
-            Fault::not_applied(Reason::NotInitialized, text).retry_after(Duration::from_secs(1))
+            RpcError::not_applied(Reason::NotInitialized, text).retry_after(Duration::from_secs(1))
         }
         CommandError::Removed => {
-            Fault::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50))
+            RpcError::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50))
         }
-        CommandError::Unknown(_) => Fault::unknown(Reason::OutcomeUnknown, text),
+        CommandError::Unknown(_) => RpcError::unknown(Reason::OutcomeUnknown, text),
     }
 }
 
 /// Converts a rejection that fails the whole call into a status, with the log index of the rejected command.
-pub(super) fn refused(committed: &Committed, refusal: &Refusal) -> Status {
-    let mut status = Status::from(refusal_fault(refusal));
+pub(super) fn rejection_status(committed: &Committed, rejection: &Rejection) -> Status {
+    let mut status = Status::from(rejection_error(rejection));
     status.metadata_mut().insert(LOG_INDEX_TRAILER, committed.index.into());
     status
 }
 
-pub(super) fn refusal_fault(refusal: &Refusal) -> Fault {
-    let reason = match refusal {
-        Refusal::UnknownClient(_) => Reason::ClientUnknown,
-        Refusal::RequestTooOld { .. } => Reason::SequenceForgotten,
-        Refusal::RequestMismatch => Reason::IdempotencyMismatch,
-        Refusal::UnknownSession(_) | Refusal::Draining(_) | Refusal::Paused(_) => Reason::SessionUnknown,
-        Refusal::UnknownTracker(..) => Reason::TaskTrackerUnknown,
-        Refusal::TrackerOffline(..) => Reason::TaskTrackerOffline,
-        Refusal::UnknownRun(_) | Refusal::NotExecuting(_) | Refusal::StillLive(_) => Reason::RunNotFound,
-        Refusal::KeyTaken(_) => Reason::JobExists,
-        Refusal::PlanOutdated(_) => Reason::Internal,
-        Refusal::BadLimits(_) => Reason::InvalidArgument,
-        Refusal::RevisionDiffers { .. } => Reason::RevisionConflict,
-        Refusal::UnknownJob | Refusal::NoJobInScope(_) => Reason::JobNotFound,
-        Refusal::OutOfScope(_) => Reason::PermissionDenied,
-        Refusal::NoDeadRun(_)
-        | Refusal::NotDead(_)
-        | Refusal::AlreadyRetried(_)
-        | Refusal::AlreadyDismissed(_) => Reason::RunNotFound,
-        Refusal::TooManyLive(_) => Reason::TooManyRuns,
-        Refusal::LimitsChanged => Reason::Busy,
-        Refusal::UnknownGroup(_) => Reason::GroupNotFound,
-        Refusal::GroupInUse { .. } => Reason::GroupInUse,
+pub(super) fn rejection_error(rejection: &Rejection) -> RpcError {
+    let reason = match rejection {
+        Rejection::UnknownClient(_) => Reason::ClientUnknown,
+        Rejection::RequestTooOld { .. } => Reason::SequenceForgotten,
+        Rejection::RequestMismatch => Reason::IdempotencyMismatch,
+        Rejection::UnknownSession(_) | Rejection::Draining(_) | Rejection::Paused(_) => {
+            Reason::SessionUnknown
+        }
+        Rejection::UnknownTracker(..) => Reason::TaskTrackerUnknown,
+        Rejection::TrackerOffline(..) => Reason::TaskTrackerOffline,
+        Rejection::UnknownRun(_) | Rejection::NotExecuting(_) | Rejection::StillActive(_) => {
+            Reason::RunNotFound
+        }
+        Rejection::KeyTaken(_) => Reason::JobExists,
+        Rejection::PlanOutdated(_) => Reason::Internal,
+        Rejection::InvalidLimits(_) => Reason::InvalidArgument,
+        Rejection::RevisionDiffers { .. } => Reason::RevisionConflict,
+        Rejection::UnknownJob | Rejection::NoJobInScope(_) => Reason::JobNotFound,
+        Rejection::OutOfScope(_) => Reason::PermissionDenied,
+        Rejection::NoDeadRun(_)
+        | Rejection::NotDead(_)
+        | Rejection::AlreadyRetried(_)
+        | Rejection::AlreadyDismissed(_) => Reason::RunNotFound,
+        Rejection::TooManyActive(_) => Reason::TooManyRuns,
+        Rejection::LimitsChanged => Reason::Busy,
+        Rejection::UnknownGroup(_) => Reason::GroupNotFound,
+        Rejection::GroupInUse { .. } => Reason::GroupInUse,
     };
-    Fault::not_applied(reason, refusal.to_string())
+    RpcError::not_applied(reason, rejection.to_string())
 }
 
 /// The error for a reply that does not match the command, which means that the idempotency key was used for
 /// another kind of request.
-pub(super) fn mismatch(committed: &Committed) -> Status {
-    refused(committed, &Refusal::RequestMismatch)
+pub(super) fn mismatch_status(committed: &Committed) -> Status {
+    rejection_status(committed, &Rejection::RequestMismatch)
 }
 
-pub(super) fn wrong(violations: Vec<FieldError>) -> Status {
-    Fault::wrong_fields(violations).into()
+pub(super) fn invalid_argument(violations: Vec<FieldError>) -> Status {
+    RpcError::invalid_fields(violations).into()
 }
 
-pub(super) fn storage(error: &BaseError) -> Status {
-    Fault::unknown(Reason::Internal, error.to_string()).into()
+pub(super) fn storage_error(error: &BaseError) -> Status {
+    RpcError::unknown(Reason::Internal, error.to_string()).into()
 }
 
-pub(super) fn committed(committed: &Committed) -> Option<pb::Committed> {
+pub(super) fn commit_info(committed: &Committed) -> Option<pb::Committed> {
     Some(pb::Committed { log_index: committed.index, term: committed.term, replayed: committed.replayed })
 }
 
@@ -110,19 +121,20 @@ pub(super) fn request_key(
     request: &impl prost::Message,
 ) -> Result<RequestKey, Status> {
     let Some(key) = idempotency else { return Ok(RequestKey::None) };
-    let asks = || Fingerprint::of(call, &request.encode_to_vec());
+    let fingerprint = || Fingerprint::of(call, &request.encode_to_vec());
     match (key.client_id.is_empty(), key.request_id.is_empty()) {
         (true, true) => Ok(RequestKey::None),
         (true, false) => {
-            let id = RequestId::new(key.request_id).map_err(|e| wrong(vec![e.under("idempotency")]))?;
-            Ok(RequestKey::Id { id, asks: asks() })
+            let id =
+                RequestId::new(key.request_id).map_err(|e| invalid_argument(vec![e.under("idempotency")]))?;
+            Ok(RequestKey::Id { id, fingerprint: fingerprint() })
         }
         (false, true) => {
             let client: ClientId =
-                parse_id("idempotency.client_id", &key.client_id).map_err(|e| wrong(vec![e]))?;
-            Ok(RequestKey::Session { client, sequence: key.sequence, asks: asks() })
+                parse_id("idempotency.client_id", &key.client_id).map_err(|e| invalid_argument(vec![e]))?;
+            Ok(RequestKey::Session { client, sequence: key.sequence, fingerprint: fingerprint() })
         }
-        (false, false) => Err(wrong(vec![FieldError::new(
+        (false, false) => Err(invalid_argument(vec![FieldError::new(
             "idempotency",
             "has both a client_id and a request_id; give one of them",
         )])),
@@ -130,18 +142,20 @@ pub(super) fn request_key(
 }
 
 /// Parses a reference to a job, by job id or by node group and task id.
-pub(super) fn job_ref(id: Option<String>, task: Option<pb::TaskKey>) -> Result<JobRef, Status> {
+pub(super) fn parse_job_ref(id: Option<String>, task: Option<pb::TaskKey>) -> Result<JobRef, Status> {
     match (id, task) {
-        (Some(id), _) => parse_id("job_id", &id).map(JobRef::Id).map_err(|e| wrong(vec![e])),
+        (Some(id), _) => parse_id("job_id", &id).map(JobRef::Id).map_err(|e| invalid_argument(vec![e])),
         (None, Some(task)) => {
             let group = NodeGroup::new(task.node_group).map_err(|e| e.under("task"));
             let id = TaskId::new(task.task_id).map_err(|e| e.under("task"));
             match (group, id) {
                 (Ok(group), Ok(id)) => Ok(JobRef::Key(group, id)),
-                (group, id) => Err(wrong(group.err().into_iter().chain(id.err()).collect())),
+                (group, id) => Err(invalid_argument(group.err().into_iter().chain(id.err()).collect())),
             }
         }
-        (None, None) => Err(wrong(vec![FieldError::new("target", "is missing; give job_id, or task")])),
+        (None, None) => {
+            Err(invalid_argument(vec![FieldError::new("target", "is missing; give job_id, or task")]))
+        }
     }
 }
 
@@ -149,17 +163,17 @@ pub(super) fn job_ref(id: Option<String>, task: Option<pb::TaskKey>) -> Result<J
 pub(super) async fn read<T>(
     tracker: &JobTracker,
     consistency: i32,
-    look: impl FnOnce(&Machine) -> Result<T, BaseError>,
+    query: impl FnOnce(&StateMachine) -> Result<T, BaseError>,
 ) -> Result<(T, Option<pb::ReadMark>), Status> {
     if consistency != i32::from(pb::Consistency::Stale) {
         linearize(tracker).await?;
     }
-    let looked = tracker.read(|machine| {
+    let result = tracker.read(|machine| {
         let seen = (machine.applied_index(), machine.now());
-        look(machine).map(|value| (value, seen))
+        query(machine).map(|value| (value, seen))
     });
-    let (value, (read_index, now)) = looked.map_err(|error| storage(&error))?;
-    Ok((value, mark(consistency, read_index, now)))
+    let (value, (read_index, now)) = result.map_err(|error| storage_error(&error))?;
+    Ok((value, read_mark(consistency, read_index, now)))
 }
 
 /// Like [`read`], but for any number of rows, because it does not block writers. `note` runs first to read
@@ -167,7 +181,7 @@ pub(super) async fn read<T>(
 pub(super) async fn read_rows<N: Send, T: Send>(
     tracker: &JobTracker,
     consistency: i32,
-    note: impl FnOnce(&Machine) -> N,
+    note: impl FnOnce(&StateMachine) -> N,
     read: impl FnOnce(&Rows<'_>, N) -> Result<T, BaseError> + Send,
 ) -> Result<(T, Option<pb::ReadMark>), Status> {
     if consistency != i32::from(pb::Consistency::Stale) {
@@ -175,23 +189,23 @@ pub(super) async fn read_rows<N: Send, T: Send>(
     }
     let read = |rows: &Rows<'_>, noted: N| (read(rows, noted), rows.meta().applied, rows.meta().now);
     let (value, read_index, now) = tracker.read_rows(note, read).await;
-    Ok((value.map_err(|error| storage(&error))?, mark(consistency, read_index, now)))
+    Ok((value.map_err(|error| storage_error(&error))?, read_mark(consistency, read_index, now)))
 }
 
 /// Waits until this node has applied the entry at `index`, then reads the tables. A follower may lag behind
 /// the commit.
-pub(super) async fn after_entry<T>(
+pub(super) async fn read_after_entry<T>(
     tracker: &JobTracker,
     index: u64,
-    look: impl FnOnce(&Machine) -> Result<T, BaseError>,
+    query: impl FnOnce(&StateMachine) -> Result<T, BaseError>,
 ) -> Result<T, Status> {
     let applied = tracker.raft().wait_applied(index, DEADLINE).await;
-    applied.map_err(|error| Status::from(Fault::unknown(Reason::OutcomeUnknown, error.to_string())))?;
-    tracker.look(look).map_err(|error| storage(&error))
+    applied.map_err(|error| Status::from(RpcError::unknown(Reason::OutcomeUnknown, error.to_string())))?;
+    tracker.with_state(query).map_err(|error| storage_error(&error))
 }
 
-fn mark(asked: i32, read_index: u64, now: Timestamp) -> Option<pb::ReadMark> {
-    let is_stale = asked == i32::from(pb::Consistency::Stale);
+fn read_mark(requested: i32, read_index: u64, now: Timestamp) -> Option<pb::ReadMark> {
+    let is_stale = requested == i32::from(pb::Consistency::Stale);
     let consistency = if is_stale { pb::Consistency::Stale } else { pb::Consistency::Linearizable };
     Some(pb::ReadMark { read_index, consistency: consistency.into(), time: Some(timestamp(now)) })
 }
@@ -200,30 +214,31 @@ fn mark(asked: i32, read_index: u64, now: Timestamp) -> Option<pb::ReadMark> {
 ///
 /// # Errors
 /// If the level is lower, because some JobTracker may not support the feature yet.
-pub(super) fn at_level(tracker: &JobTracker, needed: u32, what: &str) -> Result<(), Status> {
-    if tracker.look(Machine::feature_level) >= needed {
+pub(super) fn require_level(tracker: &JobTracker, needed: u32, feature: &str) -> Result<(), Status> {
+    if tracker.with_state(StateMachine::feature_level) >= needed {
         return Ok(());
     }
-    let text =
-        format!("the cluster's feature level is too low for {what}; upgrade all JobTrackers, then run \
-         `raftsman cluster finish-upgrade`");
-    Err(Fault::not_applied(Reason::NodeBehind, text).into())
+    let text = format!(
+        "the cluster's feature level is too low for {feature}; upgrade all JobTrackers, then run \
+         `raftsman cluster finish-upgrade`"
+    );
+    Err(RpcError::not_applied(Reason::NodeBehind, text).into())
 }
 
 /// The error of a damaged node, which makes the caller try another JobTracker.
-pub(super) fn awaiting_repair() -> Fault {
+pub(super) fn awaiting_repair() -> RpcError {
     let text =
         "this JobTracker has damaged files and is waiting for the leader to repair it; use another one";
-    Fault::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50))
+    RpcError::not_applied(Reason::NotLeader, text).retry_after(Duration::from_millis(50))
 }
 
 pub(super) async fn linearize(tracker: &JobTracker) -> Result<u64, Status> {
     tracker.linearize(DEADLINE).await.map_err(|error| {
         if tracker.raft().is_removed() {
-            return fault(CommandError::Removed).into();
+            return command_error(CommandError::Removed).into();
         }
         let initialized = tracker.raft().identity().cluster().is_some();
         let reason = if initialized { Reason::NoLeader } else { Reason::NotInitialized };
-        Fault::not_applied(reason, error.to_string()).retry_after(Duration::from_millis(100)).into()
+        RpcError::not_applied(reason, error.to_string()).retry_after(Duration::from_millis(100)).into()
     })
 }

@@ -8,21 +8,22 @@
 use serde_json::{Map, Value, json};
 
 use crate::domain::{
-    Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, RunId, Schedule,
-    SchedulePatch, Who,
+    Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, Principal, RunId,
+    Schedule, SchedulePatch,
 };
 use crate::domain::{Backoff, DstRule, OnConflict, RepeatSchedule};
-use crate::machine::alarm::AlarmNews;
+use crate::machine::alarm::AlarmTransition;
 use crate::machine::command::RunClass;
 use crate::machine::command::{
-    AlarmChange, AlarmState, AlarmTold, Completion, ExecutionLines, FeedbackFailure, FeedbackWhich, JobPlan,
-    JobRef, OfflineReason, OnJob, ReclaimReason, RequestKey, RetryOf, RunRef, SkippedRange,
+    AlarmChange, AlarmDelivery, AlarmState, Completion, ExecutionLines, FeedbackFailure, FeedbackSelector,
+    JobOperation, JobPlan, JobRef, OfflineReason, ReclaimReason, RequestKey, RetryTarget, RunRef,
+    SkippedRange,
 };
 use crate::machine::limits::{FIELDS, LimitField, LimitUnit, Limits};
 use crate::machine::reply::{
-    ActAnswer, CancelAnswer, CompleteAnswer, Push, Refusal, SubmitAnswer, UpdateAnswer,
+    CancelReply, CompleteReply, OperationReply, Push, Rejection, SubmitReply, UpdateReply,
 };
-use crate::machine::row::{Fate, SkipReason};
+use crate::machine::row::{FinalState, SkipReason};
 use crate::machine::token::SetToken;
 use crate::machine::{Command, Reply};
 use crate::store::AppliedEntry;
@@ -32,9 +33,9 @@ use crate::wire::{pb, timestamp};
 pub(super) fn record(applied: &AppliedEntry) -> pb::ExportLogResponse {
     let replies = applied.outcome.as_ref().map_or(&[][..], |outcome| &outcome.replies);
     let mut replies = replies.iter();
-    let commands = applied.entry.iter().flat_map(|entry| &entry.commands).map(|asked| pb::AppliedCommand {
-        command_json: command(asked).to_string(),
-        reply_json: replies.next().map(|given| reply(given).to_string()).unwrap_or_default(),
+    let commands = applied.entry.iter().flat_map(|entry| &entry.commands).map(|args| pb::AppliedCommand {
+        command_json: command(args).to_string(),
+        reply_json: replies.next().map(|returned| reply(returned).to_string()).unwrap_or_default(),
     });
     pb::ExportLogResponse {
         index: applied.log_id.index,
@@ -56,7 +57,7 @@ fn command(command: &Command) -> Value {
         Command::Submit(submit) => {
             let jobs: Vec<Value> = submit.jobs.iter().map(|spec| job(spec)).collect();
             json!({"submit": {
-                "request": request(&submit.request), "jobs": jobs, "refused": submit.refused,
+                "request": request(&submit.request), "jobs": jobs, "refused": submit.rejected,
             }})
         }
         Command::Cancel(cancel) => {
@@ -64,59 +65,59 @@ fn command(command: &Command) -> Value {
                 "request": request(&cancel.request), "job": job_ref(&cancel.job), "reason": cancel.reason,
             }})
         }
-        Command::Terminate(asked) => {
+        Command::Terminate(args) => {
             json!({"terminate": {
-                "request": request(&asked.request), "run": text(asked.run), "reason": asked.reason,
+                "request": request(&args.request), "run": text(args.run), "reason": args.reason,
             }})
         }
-        Command::Retry(asked) => {
-            let (run, job) = match &asked.of {
-                RetryOf::Run(run) | RetryOf::Unresolved(run) => (json!(text(run)), Value::Null),
-                RetryOf::LastDead(job) => (Value::Null, job_ref(job)),
+        Command::Retry(args) => {
+            let (run, job) = match &args.target {
+                RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (json!(text(run)), Value::Null),
+                RetryTarget::LastDead(job) => (Value::Null, job_ref(job)),
             };
             let mut retry = json!({
-                "request": request(&asked.request), "run": run, "last_dead_of": job, "reason": asked.reason,
+                "request": request(&args.request), "run": run, "last_dead_of": job, "reason": args.reason,
             });
-            if let RetryOf::Unresolved(_) = asked.of {
+            if let RetryTarget::Unresolved(_) = args.target {
                 retry["only_unresolved"] = true.into();
             }
             json!({"retry": retry})
         }
-        Command::Dismiss(asked) => {
-            let (run, job) = match &asked.run {
+        Command::Dismiss(args) => {
+            let (run, job) = match &args.run {
                 RunRef::Id(run) => (json!(text(run)), Value::Null),
                 RunRef::LastDead(job) => (Value::Null, job_ref(job)),
             };
             json!({"dismiss": {
-                "request": request(&asked.request), "run": run, "last_dead_of": job, "reason": asked.reason,
+                "request": request(&args.request), "run": run, "last_dead_of": job, "reason": args.reason,
             }})
         }
-        Command::Suspend(act) => json!({"suspend": on_job(act)}),
-        Command::Resume(act) => json!({"resume": on_job(act)}),
-        Command::Trigger(act) => json!({"trigger": on_job(act)}),
-        Command::Delete(act) => json!({"delete": on_job(act)}),
+        Command::Suspend(operation) => json!({"suspend": on_job(operation)}),
+        Command::Resume(operation) => json!({"resume": on_job(operation)}),
+        Command::Trigger(operation) => json!({"trigger": on_job(operation)}),
+        Command::Delete(operation) => json!({"delete": on_job(operation)}),
         Command::TrackerOnline(online) => json!({"tracker_online": {
             "node_group": text(&online.node_group), "identity": text(&online.identity),
-            "start": online.start.to_string(), "capacity": online.capacity,
+            "start": online.incarnation.to_string(), "capacity": online.capacity,
             "kinds": online.kinds.iter().map(Kind::to_string).collect::<Vec<_>>(),
-            "holds": executions(&online.holds),
+            "holds": executions(&online.held_executions),
         }}),
         Command::TrackerOffline(offline) => {
             let reason = offline_reason(offline.reason);
             json!({"tracker_offline": {"session": text(offline.session), "reason": reason}})
         }
-        Command::Dispatch(asked) => {
-            json!({"dispatch": {"session": text(asked.session), "want": asked.want}})
+        Command::Dispatch(args) => {
+            json!({"dispatch": {"session": text(args.session), "want": args.runs_max}})
         }
-        Command::DispatchOnly(asked) => {
-            let only = match asked.only {
+        Command::DispatchOnly(args) => {
+            let only = match args.class {
                 RunClass::Ordinary => "ordinary",
-                RunClass::Suspect => "suspect",
+                RunClass::SuspectedPoison => "suspect",
             };
-            json!({"dispatch": {"session": text(asked.dispatch.session), "want": asked.dispatch.want, "only": only}})
+            json!({"dispatch": {"session": text(args.dispatch.session), "want": args.dispatch.runs_max, "only": only}})
         }
-        Command::Return(given) => json!({"return": {
-            "executions": executions(&given.executions), "began": given.began,
+        Command::Return(returned) => json!({"return": {
+            "executions": executions(&returned.executions), "began": returned.started,
         }}),
         Command::Complete(complete) => {
             let results: Vec<Value> = complete.results.iter().map(completion).collect();
@@ -134,20 +135,20 @@ fn command(command: &Command) -> Value {
             let lines: Vec<Value> = log.lines.iter().map(lines).collect();
             json!({"biz_log": {"executions": lines}})
         }
-        Command::Expire | Command::Forget(_) => json!({"expire": {}}),
+        Command::Expire | Command::Purge(_) => json!({"expire": {}}),
         Command::SetLimits(set) => json!({"set_limits": self::limits(&set.limits)}),
-        Command::FeedbackHeard(heard) => json!({"feedback_heard": {
-            "client_group": text(&heard.client_group), "runs": runs(&heard.runs),
+        Command::AckFeedback(acknowledged) => json!({"feedback_heard": {
+            "client_group": text(&acknowledged.client_group), "runs": runs(&acknowledged.runs),
         }}),
         Command::FeedbackFailed(failed) => {
             let failures: Vec<Value> = failed.failures.iter().map(feedback_failure).collect();
             json!({"feedback_failed": {"client_group": text(&failed.client_group), "failures": failures}})
         }
-        Command::FeedbackRetry(asked) => json!({"feedback_retry": {
-            "client_group": text(&asked.client_group), "which": which_feedback(&asked.which),
+        Command::FeedbackRetry(args) => json!({"feedback_retry": {
+            "client_group": text(&args.client_group), "which": feedback_selection(&args.selector),
         }}),
-        Command::FeedbackDrop(asked) => json!({"feedback_drop": {
-            "client_group": text(&asked.client_group), "which": which_feedback(&asked.which),
+        Command::FeedbackDrop(args) => json!({"feedback_drop": {
+            "client_group": text(&args.client_group), "which": feedback_selection(&args.selector),
         }}),
         Command::DeleteGroup(delete) => {
             json!({"delete_group": {"node_group": text(&delete.node_group)}})
@@ -171,14 +172,14 @@ fn command(command: &Command) -> Value {
         Command::SetSlots(set) => json!({"set_slots": {
             "node_group": text(&set.node_group), "identity": text(&set.identity), "slots": set.slots,
         }}),
-        Command::Stats(told) => super::export_stats::stats(told),
+        Command::Stats(report) => super::export_stats::stats(report),
         Command::SetAlarms(set) => {
             let changes: Vec<Value> = set.changes.iter().map(alarm_change).collect();
             json!({"set_alarms": {"changes": changes}})
         }
-        Command::AlarmsTold(told) => {
-            let told: Vec<Value> = told.told.iter().map(alarm_told).collect();
-            json!({"alarms_told": {"told": told}})
+        Command::AlarmsNotified(report) => {
+            let report: Vec<Value> = report.deliveries.iter().map(alarm_notification).collect();
+            json!({"alarms_told": {"told": report}})
         }
         Command::SilenceAlarm(silence) => json!({"silence_alarm": {
             "rule": text(silence.rule), "subject": silence.subject.as_ref().map(text),
@@ -195,34 +196,38 @@ fn command(command: &Command) -> Value {
             SetToken::Used(id) => json!({"used": {"id": text(id)}}),
         }}),
         Command::RaiseLevel(raise) => json!({"raise_level": {"to": raise.to}}),
-        Command::Once(once) => json!({"once": {
-            "request": {"id": text(&once.id)}, "act": self::command(&once.act),
+        Command::Deduplicated(once) => json!({"once": {
+            "request": {"id": text(&once.id)}, "act": self::command(&once.inner),
         }}),
         Command::Note(note) => json!({"note": {
-            "what": note.what.words(), "node": note.node, "detail": note.detail,
+            "what": note.kind.action_name(), "node": note.node, "detail": note.detail,
         }}),
         Command::Guarded(guarded) => {
             let (scope, script_kinds) = (&guarded.guard.scope, &guarded.guard.script_kinds);
             let guard =
                 json!({"node_groups": scope.groups, "kinds": scope.kinds, "script_kinds": script_kinds});
-            let mut act = self::command(&guarded.act);
-            let fields = act.as_object_mut().and_then(|act| act.values_mut().next()?.as_object_mut());
+            let mut operation = self::command(&guarded.inner);
+            let fields = operation
+                .as_object_mut()
+                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
             fields.map(|fields| fields.insert("guard".into(), guard));
-            act
+            operation
         }
-        Command::By(by) => {
-            let mut act = self::command(&by.act);
-            let fields = act.as_object_mut().and_then(|act| act.values_mut().next()?.as_object_mut());
+        Command::Audited(by) => {
+            let mut operation = self::command(&by.inner);
+            let fields = operation
+                .as_object_mut()
+                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
             fields.map(|fields| fields.insert("actor".into(), actor(&by.actor)));
-            act
+            operation
         }
     }
 }
 
 fn actor(actor: &Actor) -> Value {
     let (token, role) = match &actor.who {
-        Who::Token { id, role, .. } => (json!(text(id)), json!(text(role))),
-        Who::Anybody | Who::Owner => (Value::Null, Value::Null),
+        Principal::Token { id, role, .. } => (json!(text(id)), json!(text(role))),
+        Principal::Anybody | Principal::Owner => (Value::Null, Value::Null),
     };
     json!({"who": text(&actor.who), "token": token, "role": role, "from": actor.from})
 }
@@ -238,14 +243,14 @@ fn alarm_change(change: &AlarmChange) -> Value {
     json!({"rule": text(change.rule), "subject": text(&change.subject), "to": to})
 }
 
-fn alarm_told(told: &AlarmTold) -> Value {
-    let news = match told.news {
-        AlarmNews::Raised => "raised",
-        AlarmNews::Recovered => "recovered",
+fn alarm_notification(report: &AlarmDelivery) -> Value {
+    let event = match report.transition {
+        AlarmTransition::Raised => "raised",
+        AlarmTransition::Recovered => "recovered",
     };
     json!({
-        "rule": text(told.rule), "subject": text(&told.subject), "id": text(told.id),
-        "target": text(&told.target), "news": news,
+        "rule": text(report.rule), "subject": text(&report.subject), "id": text(report.id),
+        "target": text(&report.target), "news": event,
     })
 }
 
@@ -253,56 +258,56 @@ fn reply(reply: &Reply) -> Value {
     match reply {
         Reply::Done => json!({"done": {}}),
         Reply::ClientOpened(client) => json!({"client_opened": text(client)}),
-        Reply::Submitted(answers) => {
-            json!({"submitted": answers.iter().map(submit_answer).collect::<Vec<_>>()})
+        Reply::Submitted(results) => {
+            json!({"submitted": results.iter().map(submit_result).collect::<Vec<_>>()})
         }
-        Reply::Cancelled(answer) => json!({"cancelled": cancel_answer(answer)}),
+        Reply::Cancelled(result) => json!({"cancelled": cancel_result(result)}),
         Reply::Terminating(id) => json!({"terminating": execution(*id)}),
         Reply::Retried(run) => json!({"retried": text(run)}),
-        Reply::Acted(answer) => json!({"acted": act_answer(answer)}),
-        Reply::Updated(answer) => json!({"updated": update_answer(answer)}),
-        Reply::Switched(changed) => json!({"switched": changed}),
+        Reply::Operation(result) => json!({"acted": operation_result(result)}),
+        Reply::Updated(result) => json!({"updated": update_result(result)}),
+        Reply::Changed(changed) => json!({"switched": changed}),
         Reply::Online(session) => json!({"online": text(session)}),
         Reply::Dispatched(started) => {
             let pushes: Vec<Value> = started.pushes.iter().map(push).collect();
             json!({"dispatched": {"session": text(started.session), "pushes": pushes}})
         }
-        Reply::Completed(answers) => {
-            json!({"completed": answers.iter().copied().map(complete_answer).collect::<Vec<_>>()})
+        Reply::Completed(results) => {
+            json!({"completed": results.iter().copied().map(complete_result).collect::<Vec<_>>()})
         }
         Reply::FeedbackMoved(count) => json!({"feedback_moved": count}),
-        Reply::Refused(refusal) => json!({"refused": self::refusal(refusal)}),
+        Reply::Rejected(rejected) => json!({"refused": self::rejection(rejected)}),
         // A replayed reply is exported as the original reply. The request key in the command identifies it as
         // a retry.
-        Reply::Again(first) => self::reply(first),
+        Reply::Duplicate(first) => self::reply(first),
     }
 }
 
-fn on_job(act: &OnJob) -> Value {
+fn on_job(operation: &JobOperation) -> Value {
     json!({
-        "request": request(&act.request), "job": job_ref(&act.job),
-        "expected_revision": act.expected_revision, "reason": act.reason,
+        "request": request(&operation.request), "job": job_ref(&operation.job),
+        "expected_revision": operation.expected_revision, "reason": operation.reason,
     })
 }
 
-fn act_answer(answer: &ActAnswer) -> Value {
-    match answer {
-        ActAnswer::Suspended(job) => json!({"suspended": text(job)}),
-        ActAnswer::AlreadySuspended(job) => json!({"already_suspended": text(job)}),
-        ActAnswer::Resumed(job) => json!({"resumed": text(job)}),
-        ActAnswer::NotSuspended(job) => json!({"not_suspended": text(job)}),
-        ActAnswer::Ended(job) => json!({"ended": text(job)}),
-        ActAnswer::Triggered(run) => json!({"triggered": text(run)}),
-        ActAnswer::AlreadyReady(run) => json!({"already_ready": text(run)}),
-        ActAnswer::AlreadyRunning(run) => json!({"already_running": text(run)}),
-        ActAnswer::Deleted(job) => json!({"deleted": text(job)}),
-        ActAnswer::Dismissed(run) => json!({"dismissed": text(run)}),
-        ActAnswer::StillExecuting(run) => json!({"still_executing": text(run)}),
-        ActAnswer::CancelRequested(job) => json!({"cancel_requested": text(job)}),
-        ActAnswer::AlreadyFinished(job, how) => {
-            json!({"already_finished": {"job": text(job), "fate": fate(*how)}})
+fn operation_result(result: &OperationReply) -> Value {
+    match result {
+        OperationReply::Suspended(job) => json!({"suspended": text(job)}),
+        OperationReply::AlreadySuspended(job) => json!({"already_suspended": text(job)}),
+        OperationReply::Resumed(job) => json!({"resumed": text(job)}),
+        OperationReply::NotSuspended(job) => json!({"not_suspended": text(job)}),
+        OperationReply::Ended(job) => json!({"ended": text(job)}),
+        OperationReply::Triggered(run) => json!({"triggered": text(run)}),
+        OperationReply::AlreadyReady(run) => json!({"already_ready": text(run)}),
+        OperationReply::AlreadyRunning(run) => json!({"already_running": text(run)}),
+        OperationReply::Deleted(job) => json!({"deleted": text(job)}),
+        OperationReply::Dismissed(run) => json!({"dismissed": text(run)}),
+        OperationReply::StillExecuting(run) => json!({"still_executing": text(run)}),
+        OperationReply::CancelRequested(job) => json!({"cancel_requested": text(job)}),
+        OperationReply::AlreadyFinished(job, state) => {
+            json!({"already_finished": {"job": text(job), "fate": final_state(*state)}})
         }
-        ActAnswer::NotFound => json!("not_found"),
+        OperationReply::NotFound => json!("not_found"),
     }
 }
 
@@ -371,7 +376,7 @@ fn job_plan(plan: &JobPlan) -> Value {
         "job": text(plan.job), "revision": plan.revision, "after": text(plan.after),
         "resumed": plan.resumed.map(text), "suspended": plan.suspended.map(range),
         "skipped": plan.skipped.map(range),
-        "instants": plan.instants.iter().map(text).collect::<Vec<_>>(), "ended": plan.ended,
+        "instants": plan.scheduled_times.iter().map(text).collect::<Vec<_>>(), "ended": plan.ended,
     })
 }
 
@@ -392,11 +397,11 @@ fn feedback_failure(failure: &FeedbackFailure) -> Value {
     json!({"run": text(failure.run), "attempt": failure.attempt, "error": failure.error})
 }
 
-fn which_feedback(which: &FeedbackWhich) -> Value {
+fn feedback_selection(which: &FeedbackSelector) -> Value {
     match which {
-        FeedbackWhich::Runs(asked) => json!({"runs": runs(asked)}),
-        FeedbackWhich::Dead => json!("dead"),
-        FeedbackWhich::Pending => json!("pending"),
+        FeedbackSelector::Runs(args) => json!({"runs": runs(args)}),
+        FeedbackSelector::Dead => json!("dead"),
+        FeedbackSelector::Pending => json!("pending"),
     }
 }
 
@@ -404,48 +409,48 @@ fn runs(ids: &[RunId]) -> Vec<String> {
     ids.iter().map(text).collect()
 }
 
-fn submit_answer(answer: &SubmitAnswer) -> Value {
-    match answer {
-        SubmitAnswer::Accepted(job) => json!({"accepted": text(job)}),
-        SubmitAnswer::Exists(job) => json!({"exists": text(job)}),
-        SubmitAnswer::Replaced(job, revision) => {
+fn submit_result(result: &SubmitReply) -> Value {
+    match result {
+        SubmitReply::Accepted(job) => json!({"accepted": text(job)}),
+        SubmitReply::Exists(job) => json!({"exists": text(job)}),
+        SubmitReply::Replaced(job, revision) => {
             json!({"replaced": {"job": text(job), "revision": revision}})
         }
-        SubmitAnswer::Unchanged(job, revision) => {
+        SubmitReply::Unchanged(job, revision) => {
             json!({"replaced": {"job": text(job), "revision": revision, "unchanged": true}})
         }
-        SubmitAnswer::Conflict(job) => json!({"conflict": text(job)}),
-        SubmitAnswer::Refused => json!("refused"),
+        SubmitReply::Conflict(job) => json!({"conflict": text(job)}),
+        SubmitReply::Rejected => json!("refused"),
     }
 }
 
-fn cancel_answer(answer: &CancelAnswer) -> Value {
-    match answer {
-        CancelAnswer::Cancelled(job) => json!({"cancelled": text(job)}),
-        CancelAnswer::CancelRequested(job) => json!({"cancel_requested": text(job)}),
-        CancelAnswer::AlreadyFinished(job, fate) => {
-            json!({"already_finished": {"job": text(job), "fate": self::fate(*fate)}})
+fn cancel_result(result: &CancelReply) -> Value {
+    match result {
+        CancelReply::Cancelled(job) => json!({"cancelled": text(job)}),
+        CancelReply::CancelRequested(job) => json!({"cancel_requested": text(job)}),
+        CancelReply::AlreadyFinished(job, state) => {
+            json!({"already_finished": {"job": text(job), "fate": self::final_state(*state)}})
         }
-        CancelAnswer::NotFound => json!("not_found"),
+        CancelReply::NotFound => json!("not_found"),
     }
 }
 
-fn update_answer(answer: &UpdateAnswer) -> Value {
-    match answer {
-        UpdateAnswer::Updated(job, revision) => {
+fn update_result(result: &UpdateReply) -> Value {
+    match result {
+        UpdateReply::Updated(job, revision) => {
             json!({"updated": {"job": text(job), "revision": revision}})
         }
-        UpdateAnswer::RevisionConflict(job, revision) => {
+        UpdateReply::RevisionConflict(job, revision) => {
             json!({"revision_conflict": {"job": text(job), "revision": revision}})
         }
-        UpdateAnswer::AlreadyFinished(job, fate) => {
-            json!({"already_finished": {"job": text(job), "fate": self::fate(*fate)}})
+        UpdateReply::AlreadyFinished(job, state) => {
+            json!({"already_finished": {"job": text(job), "fate": self::final_state(*state)}})
         }
-        UpdateAnswer::NotFound => json!("not_found"),
-        UpdateAnswer::KeyTaken(job) => json!({"key_taken": text(job)}),
-        UpdateAnswer::TypeDiffers(job) => json!({"type_differs": text(job)}),
-        UpdateAnswer::Wrong(problem) => json!({"wrong": problem}),
-        UpdateAnswer::Refused => json!("refused"),
+        UpdateReply::NotFound => json!("not_found"),
+        UpdateReply::KeyTaken(job) => json!({"key_taken": text(job)}),
+        UpdateReply::TypeDiffers(job) => json!({"type_differs": text(job)}),
+        UpdateReply::Invalid(problem) => json!({"wrong": problem}),
+        UpdateReply::Rejected => json!("refused"),
     }
 }
 
@@ -466,11 +471,11 @@ fn patch(patch: &JobPatch) -> Value {
     add("schedule", patch.schedule.as_ref().map(schedule_patch));
     add("max_retries", patch.retries_max.map(Value::from));
     add("backoff", patch.backoff.map(backoff));
-    add("run_timeout_ms", patch.run_timeout.map(|span| json!(span.map(Millis::get))));
-    add("start_deadline_ms", patch.start_deadline.map(|span| json!(span.map(Millis::get))));
+    add("run_timeout_ms", patch.run_timeout.map(|duration| json!(duration.map(Millis::get))));
+    add("start_deadline_ms", patch.start_deadline.map(|duration| json!(duration.map(Millis::get))));
     add("rely_on_prev_cycle", patch.rely_on_previous_cycle.map(Value::from));
     add("misfire", patch.misfire.map(misfire));
-    add("misfire_after_ms", patch.misfire_after.map(|span| span.get().into()));
+    add("misfire_after_ms", patch.misfire_after.map(|duration| duration.get().into()));
     add("need_feedback", patch.need_feedback.map(Value::from));
     add("submit_node_group", patch.submit_node_group.as_ref().map(|group| json!(group.as_ref().map(text))));
     Value::Object(fields)
@@ -500,56 +505,56 @@ fn push(push: &Push) -> Value {
     })
 }
 
-fn refusal(refusal: &Refusal) -> Value {
+fn rejection(rejected: &Rejection) -> Value {
     let run = |reason: &str, run: &RunId| json!({"reason": reason, "run": text(run)});
-    match refusal {
-        Refusal::UnknownClient(client) => json!({"reason": "unknown_client", "client": text(client)}),
-        Refusal::RequestTooOld { client, sequence } => {
+    match rejected {
+        Rejection::UnknownClient(client) => json!({"reason": "unknown_client", "client": text(client)}),
+        Rejection::RequestTooOld { client, sequence } => {
             json!({"reason": "request_too_old", "client": text(client), "sequence": sequence})
         }
-        Refusal::UnknownSession(session) => json!({"reason": "unknown_session", "session": text(session)}),
-        Refusal::Draining(session) => json!({"reason": "draining", "session": text(session)}),
-        Refusal::Paused(group) => json!({"reason": "paused", "node_group": text(group)}),
-        Refusal::UnknownTracker(group, who) => {
-            json!({"reason": "unknown_tasktracker", "node_group": text(group), "identity": text(who)})
+        Rejection::UnknownSession(session) => json!({"reason": "unknown_session", "session": text(session)}),
+        Rejection::Draining(session) => json!({"reason": "draining", "session": text(session)}),
+        Rejection::Paused(group) => json!({"reason": "paused", "node_group": text(group)}),
+        Rejection::UnknownTracker(group, identity) => {
+            json!({"reason": "unknown_tasktracker", "node_group": text(group), "identity": text(identity)})
         }
-        Refusal::TrackerOffline(group, who) => {
-            json!({"reason": "tasktracker_offline", "node_group": text(group), "identity": text(who)})
+        Rejection::TrackerOffline(group, identity) => {
+            json!({"reason": "tasktracker_offline", "node_group": text(group), "identity": text(identity)})
         }
-        Refusal::UnknownRun(id) => run("unknown_run", id),
-        Refusal::NotExecuting(id) => run("not_executing", id),
-        Refusal::StillLive(id) => run("still_live", id),
-        Refusal::NotDead(id) => run("not_dead", id),
-        Refusal::AlreadyRetried(id) => run("already_retried", id),
-        Refusal::AlreadyDismissed(id) => run("already_dismissed", id),
-        Refusal::KeyTaken(job) => json!({"reason": "key_taken", "job": text(job)}),
-        Refusal::PlanOutdated(job) => json!({"reason": "plan_outdated", "job": text(job)}),
-        Refusal::RequestMismatch => json!({"reason": "request_mismatch"}),
-        Refusal::RevisionDiffers { job, revision } => {
+        Rejection::UnknownRun(id) => run("unknown_run", id),
+        Rejection::NotExecuting(id) => run("not_executing", id),
+        Rejection::StillActive(id) => run("still_live", id),
+        Rejection::NotDead(id) => run("not_dead", id),
+        Rejection::AlreadyRetried(id) => run("already_retried", id),
+        Rejection::AlreadyDismissed(id) => run("already_dismissed", id),
+        Rejection::KeyTaken(job) => json!({"reason": "key_taken", "job": text(job)}),
+        Rejection::PlanOutdated(job) => json!({"reason": "plan_outdated", "job": text(job)}),
+        Rejection::RequestMismatch => json!({"reason": "request_mismatch"}),
+        Rejection::RevisionDiffers { job, revision } => {
             json!({"reason": "revision_differs", "job": text(job), "revision": revision})
         }
-        Refusal::NoDeadRun(job) => json!({"reason": "no_dead_run", "job": text(job)}),
-        Refusal::UnknownJob => json!({"reason": "unknown_job"}),
-        Refusal::TooManyLive(job) => json!({"reason": "too_many_live", "job": text(job)}),
-        Refusal::BadLimits(problem) => json!({"reason": "bad_limits", "problem": problem}),
-        Refusal::OutOfScope(problem) => json!({"reason": "out_of_scope", "problem": problem}),
-        Refusal::NoJobInScope(job) => json!({"reason": "no_job_in_scope", "job": job}),
-        Refusal::LimitsChanged => json!({"reason": "limits_changed"}),
-        Refusal::UnknownGroup(group) => json!({"reason": "unknown_group", "node_group": text(group)}),
-        Refusal::GroupInUse { node_group, live, kept, online } => json!({
-            "reason": "group_in_use", "node_group": text(node_group), "live": live, "kept": kept,
+        Rejection::NoDeadRun(job) => json!({"reason": "no_dead_run", "job": text(job)}),
+        Rejection::UnknownJob => json!({"reason": "unknown_job"}),
+        Rejection::TooManyActive(job) => json!({"reason": "too_many_live", "job": text(job)}),
+        Rejection::InvalidLimits(problem) => json!({"reason": "bad_limits", "problem": problem}),
+        Rejection::OutOfScope(problem) => json!({"reason": "out_of_scope", "problem": problem}),
+        Rejection::NoJobInScope(job) => json!({"reason": "no_job_in_scope", "job": job}),
+        Rejection::LimitsChanged => json!({"reason": "limits_changed"}),
+        Rejection::UnknownGroup(group) => json!({"reason": "unknown_group", "node_group": text(group)}),
+        Rejection::GroupInUse { node_group, active, retained, online } => json!({
+            "reason": "group_in_use", "node_group": text(node_group), "live": active, "kept": retained,
             "online": online,
         }),
     }
 }
 
-fn fate(fate: Fate) -> Value {
-    match fate {
-        Fate::Succeeded => json!("succeeded"),
-        Fate::Failed => json!("failed"),
-        Fate::Dead => json!("dead"),
-        Fate::Cancelled => json!("cancelled"),
-        Fate::Skipped { reason, last, count } => {
+fn final_state(state: FinalState) -> Value {
+    match state {
+        FinalState::Succeeded => json!("succeeded"),
+        FinalState::Failed => json!("failed"),
+        FinalState::Dead => json!("dead"),
+        FinalState::Cancelled => json!("cancelled"),
+        FinalState::Skipped { reason, last, count } => {
             json!({"skipped": {"reason": skip_reason(reason), "last": text(last), "count": count}})
         }
     }
@@ -574,11 +579,11 @@ fn misfire(policy: MisfirePolicy) -> Value {
 
 const fn skip_reason(reason: SkipReason) -> &'static str {
     match reason {
-        SkipReason::PreviousStillLive => "previous_still_live",
+        SkipReason::PreviousStillActive => "previous_still_live",
         SkipReason::Misfired => "misfired",
         SkipReason::DeadlinePassed => "deadline_passed",
         SkipReason::Superseded => "superseded",
-        SkipReason::TooManyLive => "too_many_live",
+        SkipReason::TooManyActive => "too_many_live",
         SkipReason::Suspended => "suspended",
     }
 }
@@ -619,10 +624,10 @@ const fn action(action: Action) -> &'static str {
     }
 }
 
-const fn complete_answer(answer: CompleteAnswer) -> &'static str {
-    match answer {
-        CompleteAnswer::Accepted => "accepted",
-        CompleteAnswer::Stale => "stale",
+const fn complete_result(result: CompleteReply) -> &'static str {
+    match result {
+        CompleteReply::Accepted => "accepted",
+        CompleteReply::Stale => "stale",
     }
 }
 

@@ -5,51 +5,51 @@ use serde_json::{Value, json};
 use crate::machine::command::{GroupSample, JobTrackerSample, Stats, TrackerSample};
 use crate::machine::stats::{Histogram, ProcessStats};
 
-pub(super) fn stats(told: &Stats) -> Value {
+pub(super) fn stats(reported: &Stats) -> Value {
     json!({"stats": {
-        "groups": told.groups.iter().map(group).collect::<Vec<_>>(),
-        "trackers": told.trackers.iter().map(tracker).collect::<Vec<_>>(),
-        "jobtrackers": told.jobtrackers.iter().map(jobtracker).collect::<Vec<_>>(),
+        "groups": reported.groups.iter().map(group).collect::<Vec<_>>(),
+        "trackers": reported.trackers.iter().map(tracker).collect::<Vec<_>>(),
+        "jobtrackers": reported.jobtrackers.iter().map(jobtracker).collect::<Vec<_>>(),
     }})
 }
 
-fn group(of: &GroupSample) -> Value {
+fn group(sample: &GroupSample) -> Value {
     json!({
-        "node_group": of.node_group.to_string(), "waiting": of.waiting, "ready": of.ready,
-        "executing": of.executing, "oldest_ready_ms": of.oldest_ready.get(), "wait": spans(&of.wait),
-        "run": spans(&of.run), "cron_lateness": spans(&of.cron_lateness),
+        "node_group": sample.node_group.to_string(), "waiting": sample.waiting, "ready": sample.ready,
+        "executing": sample.executing, "oldest_ready_ms": sample.oldest_ready.get(), "wait": histogram(&sample.wait),
+        "run": histogram(&sample.run), "cron_lateness": histogram(&sample.cron_lateness),
     })
 }
 
-fn spans(spans: &Histogram) -> Value {
-    let quantile = |percent| spans.quantile(percent).map(|span| span.get());
-    json!({"count": spans.count(), "p50_ms": quantile(50), "p90_ms": quantile(90), "p99_ms": quantile(99)})
+fn histogram(durations: &Histogram) -> Value {
+    let quantile = |percent| durations.quantile(percent).map(|duration| duration.get());
+    json!({"count": durations.count(), "p50_ms": quantile(50), "p90_ms": quantile(90), "p99_ms": quantile(99)})
 }
 
-fn tracker(of: &TrackerSample) -> Value {
-    let told = &of.stats;
+fn tracker(sample: &TrackerSample) -> Value {
+    let reported = &sample.stats;
     json!({
-        "minute": of.minute.to_string(), "node_group": of.node_group.to_string(),
-        "identity": of.identity.to_string(), "exe_success": told.exe_success, "exe_failed": told.exe_failed,
-        "exe_later": told.exe_later, "exe_exception": told.exe_exception,
-        "running_time_ms": told.running_time.get(), "fail_store_bytes": told.fail_store_bytes,
-        "running": told.running, "slots": told.slots, "process": process(&told.process),
+        "minute": sample.minute.to_string(), "node_group": sample.node_group.to_string(),
+        "identity": sample.identity.to_string(), "exe_success": reported.exe_success, "exe_failed": reported.exe_failed,
+        "exe_later": reported.exe_later, "exe_exception": reported.exe_exception,
+        "running_time_ms": reported.running_time.get(), "fail_store_bytes": reported.fail_store_bytes,
+        "running": reported.running, "slots": reported.slots, "process": process(&reported.process),
     })
 }
 
-fn jobtracker(of: &JobTrackerSample) -> Value {
-    let told = &of.stats;
+fn jobtracker(sample: &JobTrackerSample) -> Value {
+    let reported = &sample.stats;
     json!({
-        "name": of.name.to_string(), "memtable_bytes": told.memtable_bytes,
-        "block_cache_bytes": told.block_cache_bytes, "sst_bytes": told.sst_bytes,
-        "pending_compaction_bytes": told.pending_compaction_bytes, "apply_lag": told.apply_lag,
-        "process": process(&told.process),
+        "name": sample.name.to_string(), "memtable_bytes": reported.memtable_bytes,
+        "block_cache_bytes": reported.block_cache_bytes, "sst_bytes": reported.sst_bytes,
+        "pending_compaction_bytes": reported.pending_compaction_bytes, "apply_lag": reported.apply_lag,
+        "process": process(&reported.process),
     })
 }
 
-fn process(of: &ProcessStats) -> Value {
+fn process(sample: &ProcessStats) -> Value {
     json!({
-        "memory_bytes": of.memory_bytes, "cpu_ms": of.cpu.get(), "threads": of.threads, "tasks": of.tasks,
-        "open_files": of.open_files,
+        "memory_bytes": sample.memory_bytes, "cpu_ms": sample.cpu.get(), "threads": sample.threads, "tasks": sample.tasks,
+        "open_files": sample.open_files,
     })
 }

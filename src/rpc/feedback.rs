@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use super::session::undrawn;
+use super::session::missing_start_number;
 use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup, RunId, Timestamp};
 use crate::jobtracker::session::FromClient;
-use crate::jobtracker::{Asking, Listening, WINDOW_DEFAULT, WINDOW_MAX};
-use crate::machine::command::{FeedbackFailure, FeedbackWhich};
+use crate::jobtracker::{CallerContext, Subscription, WINDOW_DEFAULT, WINDOW_MAX};
+use crate::machine::command::{FeedbackFailure, FeedbackSelector};
 use crate::machine::limits::{FEEDBACK_BATCH_MAX, HANDLER_ERROR_BYTES_MAX};
-use crate::machine::row::{Fate, FeedbackRow, FeedbackState};
+use crate::machine::row::{FeedbackRow, FeedbackState, FinalState};
 use crate::wire::pb::feedback_selection::Which;
 use crate::wire::pb::listen_request::Message;
-use crate::wire::{cut, parse_id, pb, timestamp};
+use crate::wire::{parse_id, pb, timestamp, truncate_utf8};
 
 /// The capacity of a listener's outbox. Each message holds at most 1 MiB or one record. A listener that does
 /// not read is disconnected.
@@ -20,68 +20,90 @@ pub(super) const OUTBOX_MESSAGES_MAX: usize = 32;
 /// The maximum number of runs in one selection.
 const SELECTED_MAX: usize = 1_000;
 /// The base size that admission control charges for an acknowledgement until it is applied.
-const ANSWER_BYTES: usize = 128;
+const ACK_BASE_BYTES: usize = 128;
 
 /// A JobClient's parsed feedback long poll, with the status of the feedback that it received earlier.
 #[derive(Debug)]
-pub(super) struct Hearer {
-    pub(super) listening: Listening,
+pub(super) struct FeedbackPoll {
+    pub(super) listening: Subscription,
     /// The runs whose feedback the JobClient has received but not yet acknowledged.
     pub(super) handling: BTreeSet<RunId>,
-    pub(super) heard: Vec<RunId>,
+    pub(super) acknowledged: Vec<RunId>,
     pub(super) failed: Vec<FeedbackFailure>,
     pub(super) leaves: bool,
 }
 
-pub(super) fn hearer(request: pb::HearRequest, since: Timestamp) -> Result<Hearer, Vec<FieldError>> {
-    let pb::HearRequest { node_group, identity, start_number, window, handling, heard, failed, leave } =
-        request;
+pub(super) fn parse_feedback_poll(
+    request: pb::HearRequest,
+    since: Timestamp,
+) -> Result<FeedbackPoll, Vec<FieldError>> {
+    let pb::HearRequest {
+        node_group,
+        identity,
+        start_number,
+        window,
+        handling,
+        heard: acknowledged,
+        failed,
+        leave,
+    } = request;
     // Without a start number, two processes would look like one, and both would receive the feedback meant
     // for one of them.
-    let undrawn = undrawn(start_number);
-    let listening = listening(pb::ListenHello { node_group, identity, start_number, window }, since);
+    let start_number_error = missing_start_number(start_number);
+    let listener = parse_listen_hello(pb::ListenHello { node_group, identity, start_number, window }, since);
     let handling = runs("handling", &handling, FEEDBACK_BATCH_MAX);
-    let heard = runs("heard", &heard, FEEDBACK_BATCH_MAX);
+    let acknowledged = runs("heard", &acknowledged, FEEDBACK_BATCH_MAX);
     let failed = failures("failed", failed);
-    match (undrawn, listening, handling, heard, failed) {
-        (None, Ok(listening), Ok(handling), Ok(heard), Ok(failed)) => {
-            Ok(Hearer { listening, handling: handling.into_iter().collect(), heard, failed, leaves: leave })
-        }
-        (undrawn, listening, handling, heard, failed) => {
-            let wrong = [listening.err(), handling.err(), heard.err(), failed.err()].into_iter().flatten();
-            Err(undrawn.into_iter().chain(wrong.flatten()).collect())
+    match (start_number_error, listener, handling, acknowledged, failed) {
+        (None, Ok(listener), Ok(handling), Ok(acknowledged), Ok(failed)) => Ok(FeedbackPoll {
+            listening: listener,
+            handling: handling.into_iter().collect(),
+            acknowledged,
+            failed,
+            leaves: leave,
+        }),
+        (start_number_error, listener, handling, acknowledged, failed) => {
+            let violations =
+                [listener.err(), handling.err(), acknowledged.err(), failed.err()].into_iter().flatten();
+            Err(start_number_error.into_iter().chain(violations.flatten()).collect())
         }
     }
 }
 
-pub(super) fn listening(hello: pb::ListenHello, since: Timestamp) -> Result<Listening, Vec<FieldError>> {
-    let mut wrong = Vec::new();
+pub(super) fn parse_listen_hello(
+    hello: pb::ListenHello,
+    since: Timestamp,
+) -> Result<Subscription, Vec<FieldError>> {
+    let mut violations = Vec::new();
     if hello.window > WINDOW_MAX {
-        wrong.push(FieldError::new("window", format!("is {}; must be between 0 and {WINDOW_MAX}", hello.window)));
+        violations.push(FieldError::new(
+            "window",
+            format!("is {}; must be between 0 and {WINDOW_MAX}", hello.window),
+        ));
     }
     let window = if hello.window == 0 { WINDOW_DEFAULT } else { hello.window };
     match (NodeGroup::new(hello.node_group), Identity::new(hello.identity)) {
-        (Ok(node_group), Ok(identity)) if wrong.is_empty() => Ok(Listening {
+        (Ok(node_group), Ok(identity)) if violations.is_empty() => Ok(Subscription {
             node_group,
             identity,
-            start: hello.start_number,
+            incarnation: hello.start_number,
             window,
             since,
-            scope: Asking::scope(),
+            scope: CallerContext::scope(),
         }),
         (group, identity) => {
-            wrong.extend(group.err().into_iter().chain(identity.err()));
-            Err(wrong)
+            violations.extend(group.err().into_iter().chain(identity.err()));
+            Err(violations)
         }
     }
 }
 
 /// Parses a JobClient's acknowledgement or failure report.
-pub(super) fn read_answer(message: Message) -> Result<FromClient, Vec<FieldError>> {
+pub(super) fn parse_client_message(message: Message) -> Result<FromClient, Vec<FieldError>> {
     match message {
         Message::Hello(_) => Err(vec![FieldError::new("hello", "was sent twice; send only one per stream")]),
-        Message::Heard(heard) => {
-            runs("heard.run_ids", &heard.run_ids, FEEDBACK_BATCH_MAX).map(FromClient::Heard)
+        Message::Heard(acknowledged) => {
+            runs("heard.run_ids", &acknowledged.run_ids, FEEDBACK_BATCH_MAX).map(FromClient::Acknowledged)
         }
         Message::Failed(failed) => failures("failed.failures", failed.failures).map(FromClient::Failed),
     }
@@ -91,60 +113,62 @@ fn failures(
     field: &'static str,
     failures: Vec<pb::FeedbackFailure>,
 ) -> Result<Vec<FeedbackFailure>, Vec<FieldError>> {
-    at_most(field, failures.len(), FEEDBACK_BATCH_MAX)?;
+    check_count(field, failures.len(), FEEDBACK_BATCH_MAX)?;
     let failure = |failure: pb::FeedbackFailure| {
         Ok(FeedbackFailure {
             run: parse_id("failed.run_id", &failure.run_id)?,
             attempt: failure.attempt,
-            error: cut(failure.error, HANDLER_ERROR_BYTES_MAX),
+            error: truncate_utf8(failure.error, HANDLER_ERROR_BYTES_MAX),
         })
     };
-    let read: Result<Vec<_>, FieldError> = failures.into_iter().map(failure).collect();
-    read.map_err(|violation| vec![violation])
+    let parsed: Result<Vec<_>, FieldError> = failures.into_iter().map(failure).collect();
+    parsed.map_err(|violation| vec![violation])
 }
 
 /// Returns the size that admission control charges for the message until it is applied.
-pub(super) fn weight(what: &FromClient) -> usize {
-    match what {
-        FromClient::Heard(runs) => ANSWER_BYTES + 16 * runs.len(),
+pub(super) fn weight(message: &FromClient) -> usize {
+    match message {
+        FromClient::Acknowledged(runs) => ACK_BASE_BYTES + 16 * runs.len(),
         FromClient::Failed(failures) => {
-            ANSWER_BYTES + failures.iter().map(|failure| 24 + failure.error.len()).sum::<usize>()
+            ACK_BASE_BYTES + failures.iter().map(|failure| 24 + failure.error.len()).sum::<usize>()
         }
     }
 }
 
 /// Parses an operator's selection of feedback records.
-pub(super) fn selection(selection: Option<pb::FeedbackSelection>) -> Result<FeedbackWhich, Vec<FieldError>> {
+pub(super) fn selection(
+    selection: Option<pb::FeedbackSelection>,
+) -> Result<FeedbackSelector, Vec<FieldError>> {
     match selection.and_then(|selection| selection.which) {
         Some(Which::Runs(named)) => {
-            runs("selection.runs.run_ids", &named.run_ids, SELECTED_MAX).map(FeedbackWhich::Runs)
+            runs("selection.runs.run_ids", &named.run_ids, SELECTED_MAX).map(FeedbackSelector::Runs)
         }
-        Some(Which::Dead(pb::AllDead {})) => Ok(FeedbackWhich::Dead),
-        Some(Which::Pending(pb::AllPending {})) => Ok(FeedbackWhich::Pending),
+        Some(Which::Dead(pb::AllDead {})) => Ok(FeedbackSelector::Dead),
+        Some(Which::Pending(pb::AllPending {})) => Ok(FeedbackSelector::Pending),
         None => Err(vec![FieldError::new("selection", "is missing; give runs, dead or pending")]),
     }
 }
 
 fn runs(field: &'static str, ids: &[String], max: usize) -> Result<Vec<RunId>, Vec<FieldError>> {
-    at_most(field, ids.len(), max)?;
-    let read: Result<Vec<RunId>, FieldError> = ids.iter().map(|id| parse_id(field, id)).collect();
-    read.map_err(|violation| vec![violation])
+    check_count(field, ids.len(), max)?;
+    let parsed: Result<Vec<RunId>, FieldError> = ids.iter().map(|id| parse_id(field, id)).collect();
+    parsed.map_err(|violation| vec![violation])
 }
 
-fn at_most(field: &'static str, is: usize, max: usize) -> Result<(), Vec<FieldError>> {
-    match is > max {
-        true => Err(vec![FieldError::new(field, format!("has {is} entries; at most {max} are allowed"))]),
+fn check_count(field: &'static str, count: usize, max: usize) -> Result<(), Vec<FieldError>> {
+    match count > max {
+        true => Err(vec![FieldError::new(field, format!("has {count} entries; at most {max} are allowed"))]),
         false => Ok(()),
     }
 }
 
 pub(super) fn feedback(run: RunId, row: &FeedbackRow) -> pb::Feedback {
-    let state = match row.fate {
-        Fate::Succeeded => pb::RunState::Succeeded,
-        Fate::Failed => pb::RunState::Failed,
-        Fate::Dead => pb::RunState::Dead,
-        Fate::Cancelled => pb::RunState::Cancelled,
-        Fate::Skipped { .. } => pb::RunState::Skipped,
+    let state = match row.final_state {
+        FinalState::Succeeded => pb::RunState::Succeeded,
+        FinalState::Failed => pb::RunState::Failed,
+        FinalState::Dead => pb::RunState::Dead,
+        FinalState::Cancelled => pb::RunState::Cancelled,
+        FinalState::Skipped { .. } => pb::RunState::Skipped,
     };
     pb::Feedback {
         run_id: run.to_string(),
@@ -155,7 +179,7 @@ pub(super) fn feedback(run: RunId, row: &FeedbackRow) -> pb::Feedback {
         params: row.params.clone(),
         revision: row.revision.into(),
         state: state.into(),
-        success: row.fate == Fate::Succeeded,
+        success: row.final_state == FinalState::Succeeded,
         result: row.result.clone(),
         error: row.error.clone(),
         planned_time: Some(timestamp(row.due)),
@@ -166,7 +190,7 @@ pub(super) fn feedback(run: RunId, row: &FeedbackRow) -> pb::Feedback {
     }
 }
 
-pub(super) fn stored(run: RunId, row: &FeedbackRow) -> pb::StoredFeedback {
+pub(super) fn stored_feedback(run: RunId, row: &FeedbackRow) -> pb::StoredFeedback {
     let (state, since) = match row.state {
         FeedbackState::Pending { next_try } => (pb::FeedbackState::Pending, next_try),
         FeedbackState::Dead { since } => (pb::FeedbackState::Dead, since),

@@ -6,31 +6,36 @@ use tonic::Status;
 
 use super::edge::read_rows;
 use crate::domain::{NodeGroup, RunId, Scope};
-use crate::jobtracker::{Asking, JobTracker};
-use crate::machine::command::FeedbackWhich;
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::machine::command::FeedbackSelector;
 use crate::machine::limits::FEEDBACK_BATCH_MAX;
 use crate::machine::{BaseError, Order, Rows};
 use crate::wire::pb;
 
 /// Returns the part of the selection that is within the caller's scope, limited to one command's batch.
-pub(super) async fn narrowed(
+pub(super) async fn restrict_to_scope(
     tracker: &JobTracker,
     group: &NodeGroup,
-    which: &FeedbackWhich,
-) -> Result<FeedbackWhich, Status> {
-    let scope = Asking::scope();
+    selection: &FeedbackSelector,
+) -> Result<FeedbackSelector, Status> {
+    let scope = CallerContext::scope();
     if scope.is_all() {
-        return Ok(which.clone());
+        return Ok(selection.clone());
     }
-    let select = |rows: &Rows<'_>, ()| match which {
-        FeedbackWhich::Runs(runs) => named(rows, group, runs, &scope),
-        FeedbackWhich::Dead | FeedbackWhich::Pending => first_batch(rows, group, which, &scope),
+    let select = |rows: &Rows<'_>, ()| match selection {
+        FeedbackSelector::Runs(runs) => named_runs_in_scope(rows, group, runs, &scope),
+        FeedbackSelector::Dead | FeedbackSelector::Pending => first_batch(rows, group, selection, &scope),
     };
     let (runs, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), select).await?;
-    Ok(FeedbackWhich::Runs(runs))
+    Ok(FeedbackSelector::Runs(runs))
 }
 
-fn named(rows: &Rows<'_>, group: &NodeGroup, runs: &[RunId], scope: &Scope) -> Result<Vec<RunId>, BaseError> {
+fn named_runs_in_scope(
+    rows: &Rows<'_>,
+    group: &NodeGroup,
+    runs: &[RunId],
+    scope: &Scope,
+) -> Result<Vec<RunId>, BaseError> {
     let mut found = Vec::new();
     for run in runs {
         if rows.feedback_row(group, *run)?.is_some_and(|row| scope.has(&row.node_group, &row.kind)) {
@@ -43,10 +48,10 @@ fn named(rows: &Rows<'_>, group: &NodeGroup, runs: &[RunId], scope: &Scope) -> R
 fn first_batch(
     rows: &Rows<'_>,
     group: &NodeGroup,
-    which: &FeedbackWhich,
+    selection: &FeedbackSelector,
     scope: &Scope,
 ) -> Result<Vec<RunId>, BaseError> {
-    let (dead, mut after, mut found) = (Some(*which == FeedbackWhich::Dead), None, Vec::new());
+    let (dead, mut after, mut found) = (Some(*selection == FeedbackSelector::Dead), None, Vec::new());
     loop {
         let page = rows.feedback(group, dead, Order::Oldest, after, FEEDBACK_BATCH_MAX)?;
         let within = page.rows.iter().filter(|(_, row)| scope.has(&row.node_group, &row.kind));

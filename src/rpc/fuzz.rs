@@ -11,7 +11,7 @@ use super::{edge, export as log_export, job_logs, job_service, lists, page, sess
 use crate::domain::{ExecutionId, JobId, RunId, Timestamp};
 use crate::jobtracker::session::FromTracker;
 use crate::machine::command::RequestKey;
-use crate::machine::{LogPlace, Place, codec};
+use crate::machine::{ListCursor, LogCursor, codec};
 use crate::store::types::log_id;
 use crate::store::{AppliedEntry, AppliedOutcome};
 use crate::wire::pb;
@@ -22,43 +22,47 @@ pub(crate) fn request(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     match which % 8 {
         0 => submit(rest),
-        1 => with(rest, |message: pb::CancelRequest| {
+        1 => check_decoded(rest, |message: pb::CancelRequest| {
             let (id, task) = match message.target.clone() {
                 Some(pb::cancel_request::Target::JobId(id)) => (Some(id), None),
                 Some(pb::cancel_request::Target::Task(task)) => (None, Some(task)),
                 None => (None, None),
             };
-            edge::job_ref(id, task)?;
+            edge::parse_job_ref(id, task)?;
             edge::request_key(message.idempotency.clone(), "cancel", &message).map(drop)
         }),
-        2 => with(rest, |message: pb::ListJobsRequest| {
-            lists::filters(&message).place::<Place>(&message.page_token)?;
+        2 => check_decoded(rest, |message: pb::ListJobsRequest| {
+            lists::filters(&message).parse_cursor::<ListCursor>(&message.page_token)?;
             page::size(message.page_size);
             lists::filter(&message).map(drop)
         }),
-        3 => with(rest, |message: pb::WaitRequest| job_service::WaitFor::parse(message.target).map(drop)),
-        4 => with(rest, |message: pb::GetLogsRequest| {
-            page::Filters::of("logs", &message).place::<LogPlace>(&message.page_token)?;
+        3 => check_decoded(rest, |message: pb::WaitRequest| {
+            job_service::WaitTarget::parse(message.target).map(drop)
+        }),
+        4 => check_decoded(rest, |message: pb::GetLogsRequest| {
+            page::FilterFingerprint::of("logs", &message).parse_cursor::<LogCursor>(&message.page_token)?;
             job_logs::parse_target(message.target).map(drop)
         }),
-        5 => with(rest, |message: pb::ListRunsRequest| page::after::<u64>(&message.page_token).map(drop)),
-        6 => with(rest, |message: pb::Job| {
-            let now = Timestamp::from_millis(1_900_000_000_000);
-            job_service::parse(None, message, now).map(drop).map_err(edge::wrong)
+        5 => check_decoded(rest, |message: pb::ListRunsRequest| {
+            page::after::<u64>(&message.page_token).map(drop)
         }),
-        _ => with(rest, |message: pb::RetryRequest| {
+        6 => check_decoded(rest, |message: pb::Job| {
+            let now = Timestamp::from_millis(1_900_000_000_000);
+            job_service::parse(None, message, now).map(drop).map_err(edge::invalid_argument)
+        }),
+        _ => check_decoded(rest, |message: pb::RetryRequest| {
             edge::request_key(message.idempotency.clone(), "retry", &message).map(drop)
         }),
     }
 }
 
-fn with<M: Message + Default>(data: &[u8], take: impl FnOnce(M) -> Result<(), Status>) {
+fn check_decoded<M: Message + Default>(data: &[u8], parse: impl FnOnce(M) -> Result<(), Status>) {
     let Ok(message) = M::decode(data) else { return };
-    take(message).unwrap_or_else(|status| told(&status));
+    parse(message).unwrap_or_else(|status| assert_useful_rejection(&status));
 }
 
 /// Asserts that a rejection has a message and a status code that blames the request.
-fn told(status: &Status) {
+fn assert_useful_rejection(status: &Status) {
     assert!(!matches!(status.code(), Code::Unknown | Code::Internal | Code::Ok), "{status:?}");
     assert!(!status.message().is_empty(), "{status:?}");
 }
@@ -72,7 +76,7 @@ fn submit(data: &[u8]) {
     again.jobs.iter_mut().for_each(|job| job.trace = Some(pb::TraceContext::default()));
     match (job_service::submit_key(&mut message), job_service::submit_key(&mut again)) {
         (Ok(key), Ok(same)) => assert_eq!(key, same, "equal requests must have equal keys"),
-        (Err(status), Err(_)) => told(&status),
+        (Err(status), Err(_)) => assert_useful_rejection(&status),
         (one, other) => panic!("equal requests had different results: {one:?} and {other:?}"),
     }
     let named = pb::Idempotency { request_id: "r".into(), ..Default::default() };
@@ -85,16 +89,19 @@ pub(crate) fn session(data: &[u8]) {
     let Ok(pb::SessionRequest { message: Some(message) }) = pb::SessionRequest::decode(data) else { return };
     if let FromTaskTracker::Hello(hello) = message {
         if let Err(violations) = session::hello(hello) {
-            told(&edge::wrong(violations));
+            assert_useful_rejection(&edge::invalid_argument(violations));
         }
         return;
     }
     match session::from_tracker(message) {
         Ok(Some(FromTracker::BizLogs(logs))) => {
-            assert!(logs.iter().all(|lines| !lines.lines.is_empty()), "empty batches of lines must be dropped");
+            assert!(
+                logs.iter().all(|lines| !lines.lines.is_empty()),
+                "empty batches of lines must be dropped"
+            );
         }
         Ok(Some(_) | None) => {}
-        Err(violations) => told(&edge::wrong(violations)),
+        Err(violations) => assert_useful_rejection(&edge::invalid_argument(violations)),
     }
 }
 
@@ -106,9 +113,9 @@ pub(crate) fn export(data: &[u8]) {
     let replies = parts.filter_map(|bytes| codec::decode_reply(bytes).ok()).collect();
     let outcome = Some(AppliedOutcome { digest: 7, replies, ended: Arc::default() });
     let record = log_export::record(&AppliedEntry { log_id: log_id(1, 2), entry, outcome });
-    for shown in &record.commands {
-        let json = serde_json::from_str::<serde_json::Value>(&shown.command_json);
-        assert!(json.is_ok_and(|json| json.is_object()), "{}", shown.command_json);
+    for command in &record.commands {
+        let json = serde_json::from_str::<serde_json::Value>(&command.command_json);
+        assert!(json.is_ok_and(|json| json.is_object()), "{}", command.command_json);
     }
 }
 
@@ -127,21 +134,21 @@ impl Iterator for Parts<'_> {
 /// Parses a page token as each cursor type.
 pub(crate) fn page(data: &[u8]) {
     let Ok(token) = std::str::from_utf8(data) else { return };
-    page_of::<JobId>(token);
-    page_of::<RunId>(token);
-    page_of::<ExecutionId>(token);
-    page_of::<u64>(token);
-    page_of::<Place>(token);
-    page_of::<LogPlace>(token);
+    check_page_token::<JobId>(token);
+    check_page_token::<RunId>(token);
+    check_page_token::<ExecutionId>(token);
+    check_page_token::<u64>(token);
+    check_page_token::<ListCursor>(token);
+    check_page_token::<LogCursor>(token);
 }
 
-fn page_of<T: std::str::FromStr + ToString + PartialEq + std::fmt::Debug>(token: &str) {
+fn check_page_token<T: std::str::FromStr + ToString + PartialEq + std::fmt::Debug>(token: &str) {
     match page::after::<T>(token) {
         Ok(None) => assert!(token.is_empty(), "only an empty token selects the first page, not {token:?}"),
-        Ok(Some(place)) => {
-            let again = page::after::<T>(&place.to_string()).expect("a printed cursor can be parsed");
-            assert_eq!(again.as_ref(), Some(&place), "{token:?}");
+        Ok(Some(cursor)) => {
+            let again = page::after::<T>(&cursor.to_string()).expect("a printed cursor can be parsed");
+            assert_eq!(again.as_ref(), Some(&cursor), "{token:?}");
         }
-        Err(status) => told(&status),
+        Err(status) => assert_useful_rejection(&status),
     }
 }

@@ -19,31 +19,31 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Request, Status};
 
-use super::edge::wrong;
-use super::intake::Local;
+use super::edge::invalid_argument;
+use super::intake::DirectLoopback;
 use super::{access_service, relay, upgrade};
 use crate::domain::{FieldError, Right};
 use crate::jobtracker::{Caller, JobTracker};
 use crate::machine::level;
-use crate::raft::{Greeting, Member, MembershipError};
+use crate::raft::{HandshakeInfo, Member, MembershipError};
 use crate::store::NodeId;
 use crate::wire::pb::cluster_service_client::ClusterServiceClient;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The time limit for reaching all initial members.
-const FIND_WITHIN: Duration = Duration::from_secs(5);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of the handshake with one of them.
-const GREET_WITHIN: Duration = Duration::from_secs(1);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The time limit for electing the first leader.
-const ELECT_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(50);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The reason why the cluster could not be created.
-enum Obstacle {
+enum InitError {
     /// The cause may disappear shortly, such as a node that is starting or a concurrent call that creates the
     /// cluster.
-    Passing(Status),
-    Lasting(Status),
+    Transient(Status),
+    Permanent(Status),
 }
 
 /// Rejects a caller that may not initialise the cluster, before the request body is read. Other calls pass.
@@ -64,25 +64,25 @@ pub(super) async fn guard(
 /// `init_lock`.
 pub(super) async fn init(
     tracker: &JobTracker,
-    making: &Mutex<()>,
+    init_lock: &Mutex<()>,
     request: Request<pb::InitRequest>,
 ) -> Result<pb::InitResponse, Status> {
-    let passed_on = relay::is_relayed(&request);
+    let is_forwarded = relay::is_forwarded(&request);
     let mut wanted = request.into_inner();
     check_level(tracker, wanted.feature_level)?;
     if wanted.addresses.is_empty() {
         wanted.addresses.clone_from(&tracker.options().join);
     }
-    let deadline = Instant::now() + FIND_WITHIN;
+    let deadline = Instant::now() + DISCOVERY_TIMEOUT;
     loop {
-        if let Some(cluster_id) = belongs_to(tracker) {
+        if let Some(cluster_id) = current_cluster(tracker) {
             return Ok(pb::InitResponse { cluster_id, already: true, token: String::new() });
         }
-        match look_and_make(tracker, making, &wanted, passed_on).await {
-            Ok(made) => return Ok(made),
-            Err(Obstacle::Lasting(status)) => return Err(status),
-            Err(Obstacle::Passing(status)) if Instant::now() >= deadline => return Err(status),
-            Err(Obstacle::Passing(_)) => sleep(LOOK_AGAIN_AFTER).await,
+        match try_init(tracker, init_lock, &wanted, is_forwarded).await {
+            Ok(created) => return Ok(created),
+            Err(InitError::Permanent(status)) => return Err(status),
+            Err(InitError::Transient(status)) if Instant::now() >= deadline => return Err(status),
+            Err(InitError::Transient(_)) => sleep(RETRY_INTERVAL).await,
         }
     }
 }
@@ -93,8 +93,8 @@ fn check_caller(tracker: &JobTracker, request: &Extensions) -> Result<(), Status
     let caller = request.get::<Caller>();
     let is_admin = caller.is_some_and(|caller| caller.has(Right::Administer));
     let allows_loopback = tracker.options().init_from_loopback;
-    let is_here = allows_loopback && request.get::<Local>().is_some();
-    if is_admin || !tracker.asks_who() || (is_here && belongs_to(tracker).is_none()) {
+    let is_local = allows_loopback && request.get::<DirectLoopback>().is_some();
+    if is_admin || !tracker.requires_authentication() || (is_local && current_cluster(tracker).is_none()) {
         return Ok(());
     }
     let alternative =
@@ -103,77 +103,82 @@ fn check_caller(tracker: &JobTracker, request: &Extensions) -> Result<(), Status
         "`cluster init` needs the secret in admin-token in the JobTracker's data directory{alternative}"
     );
     let reason = if caller.is_some() { Reason::PermissionDenied } else { Reason::Unauthenticated };
-    Err(Fault::not_applied(reason, text).into())
+    Err(RpcError::not_applied(reason, text).into())
 }
 
 /// Validates the requested initial feature level. 0 selects the newest level.
 fn check_level(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
-    let lowest = if tracker.asks_who() { level::TOKENS } else { level::FIRST };
+    let lowest = if tracker.requires_authentication() { level::TOKENS } else { level::FIRST };
     if wanted == 0 || (lowest..=level::NEWEST).contains(&wanted) {
         return Ok(());
     }
-    let problem = format!("is {wanted}; this JobTracker can start a cluster at levels {lowest} to {}", level::NEWEST);
-    Err(wrong(vec![FieldError::new("feature_level", problem)]))
+    let problem =
+        format!("is {wanted}; this JobTracker can start a cluster at levels {lowest} to {}", level::NEWEST);
+    Err(invalid_argument(vec![FieldError::new("feature_level", problem)]))
 }
 
 /// Raises a new cluster to its initial feature level. No older release has run on it, so no downgrade has to
 /// remain possible.
-async fn begin_at(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
+async fn set_initial_level(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
     let to = if wanted == 0 { level::NEWEST } else { wanted };
     upgrade::raise(tracker, to).await.map(|_| ())
 }
 
 /// Derives the cluster id from the founder's id, so that a founder that was interrupted recognises the
 /// cluster as its own.
-fn named_after(founder: NodeId) -> String {
+fn cluster_id_for(founder: NodeId) -> String {
     format!("{founder:016x}")
 }
 
 /// Returns the id of this node's cluster, unless the node has only started to create it.
-fn belongs_to(tracker: &JobTracker) -> Option<String> {
+fn current_cluster(tracker: &JobTracker) -> Option<String> {
     let known = tracker.raft().identity().cluster()?;
     // The first log entry defines the membership.
-    let is_made = known != named_after(tracker.raft().id())
+    let is_created = known != cluster_id_for(tracker.raft().id())
         || !tracker.raft().metrics().voters.is_empty()
         || tracker.raft().awaits_repair().is_some();
-    is_made.then_some(known)
+    is_created.then_some(known)
 }
 
-async fn look_and_make(
+async fn try_init(
     tracker: &JobTracker,
-    making: &Mutex<()>,
+    init_lock: &Mutex<()>,
     wanted: &pb::InitRequest,
-    passed_on: bool,
-) -> Result<pb::InitResponse, Obstacle> {
-    let found = find(tracker, &wanted.addresses).await.map_err(|silent| {
-        let text = format!("{silent}; start that JobTracker, or use --join to list only the members that should \
-         start without it");
-        Obstacle::Passing(Fault::not_applied(Reason::NodeNotFound, text).into())
+    is_forwarded: bool,
+) -> Result<pb::InitResponse, InitError> {
+    let found = discover_members(tracker, &wanted.addresses).await.map_err(|unreachable| {
+        let text = format!(
+            "{unreachable}; start that JobTracker, or use --join to list only the members that should \
+         start without it"
+        );
+        InitError::Transient(RpcError::not_applied(Reason::NodeNotFound, text).into())
     })?;
-    let refused = |text| Obstacle::Lasting(Fault::not_applied(Reason::InvalidArgument, text).into());
-    let founder = founder(&found).map_err(refused)?.clone();
+    let rejected = |text| InitError::Permanent(RpcError::not_applied(Reason::InvalidArgument, text).into());
+    let founder = founder(&found).map_err(rejected)?.clone();
     if founder.id == tracker.raft().id() {
         let members = found.into_iter().map(|one| one.member).collect();
-        return make(tracker, making, members, wanted.feature_level).await;
+        return create_cluster(tracker, init_lock, members, wanted.feature_level).await;
     }
-    if passed_on {
+    if is_forwarded {
         let text = format!("the cluster must be created by {founder}, not by this JobTracker; retry");
-        return Err(Obstacle::Passing(Fault::not_applied(Reason::NotLeader, text).into()));
+        return Err(InitError::Transient(RpcError::not_applied(Reason::NotLeader, text).into()));
     }
-    if tracker.asks_who() {
-        let text = format!("{founder} creates this cluster and its first token; run this command on that \
-         JobTracker's host");
-        return Err(Obstacle::Lasting(Fault::not_applied(Reason::NotLeader, text).into()));
+    if tracker.requires_authentication() {
+        let text = format!(
+            "{founder} creates this cluster and its first token; run this command on that \
+         JobTracker's host"
+        );
+        return Err(InitError::Permanent(RpcError::not_applied(Reason::NotLeader, text).into()));
     }
     let addresses = found.iter().map(|one| one.member.node.peer_addr.clone()).collect();
-    ask(tracker, &founder, pb::InitRequest { addresses, ..*wanted }).await
+    forward_to_founder(tracker, &founder, pb::InitRequest { addresses, ..*wanted }).await
 }
 
 /// Contacts the prospective members at `addresses` and returns them with this node. The error names a node
 /// that is unreachable.
-async fn find(tracker: &JobTracker, addresses: &[String]) -> Result<Vec<Greeting>, String> {
+async fn discover_members(tracker: &JobTracker, addresses: &[String]) -> Result<Vec<HandshakeInfo>, String> {
     let raft = tracker.raft();
-    let me = Greeting {
+    let me = HandshakeInfo {
         member: Member { id: raft.id(), node: tracker.node().clone() },
         cluster: raft.identity().cluster(),
         initialized: false,
@@ -182,24 +187,26 @@ async fn find(tracker: &JobTracker, addresses: &[String]) -> Result<Vec<Greeting
     };
     let others = addresses.iter().filter(|address| **address != me.member.node.peer_addr);
     let greet = async |address: &String| {
-        raft.greet(address, None, GREET_WITHIN).await.map_err(|error| error.at(address))
+        raft.handshake(address, None, HANDSHAKE_TIMEOUT).await.map_err(|error| error.describe_at(address))
     };
-    let answers = try_join_all(others.map(greet)).await?;
+    let greetings = try_join_all(others.map(greet)).await?;
     let mut found = vec![me];
-    for answer in answers {
-        if found.iter().all(|known| known.member.id != answer.member.id) {
-            found.push(answer);
+    for greeting in greetings {
+        if found.iter().all(|known| known.member.id != greeting.member.id) {
+            found.push(greeting);
         }
     }
     Ok(found)
 }
 
 /// Chooses the founder. The function is pure, so all nodes choose the same one.
-fn founder(found: &[Greeting]) -> Result<&Member, String> {
+fn founder(found: &[HandshakeInfo]) -> Result<&Member, String> {
     let begun: BTreeSet<&String> = found.iter().filter_map(|one| one.cluster.as_ref()).collect();
     let belongs = || found.iter().filter_map(|one| Some((&one.member, one.cluster.as_ref()?)));
     match begun.first() {
-        None => Ok(&found.iter().min_by_key(|one| one.member.id).expect("the list includes this node").member),
+        None => {
+            Ok(&found.iter().min_by_key(|one| one.member.id).expect("the list includes this node").member)
+        }
         Some(_) if begun.len() > 1 => {
             let which: Vec<String> =
                 belongs().map(|(member, cluster)| format!("{member} to {cluster}")).collect();
@@ -210,87 +217,94 @@ fn founder(found: &[Greeting]) -> Result<&Member, String> {
             ))
         }
         Some(cluster) => {
-            let made_it = found.iter().find(|one| named_after(one.member.id) == **cluster);
-            made_it.map(|one| &one.member).ok_or_else(|| {
+            let creator = found.iter().find(|one| cluster_id_for(one.member.id) == **cluster);
+            creator.map(|one| &one.member).ok_or_else(|| {
                 let (member, _) = belongs().next().expect("some node belongs to the cluster");
                 let address = &member.node.peer_addr;
-                format!("{member} at {address} already belongs to a cluster; add this node to that \
-                 cluster instead")
+                format!(
+                    "{member} at {address} already belongs to a cluster; add this node to that \
+                 cluster instead"
+                )
             })
         }
     }
 }
 
-async fn make(
+async fn create_cluster(
     tracker: &JobTracker,
-    making: &Mutex<()>,
+    init_lock: &Mutex<()>,
     members: Vec<Member>,
     feature_level: u32,
-) -> Result<pb::InitResponse, Obstacle> {
-    let _one_at_a_time = making.lock().await;
-    if let Some(cluster_id) = belongs_to(tracker) {
+) -> Result<pb::InitResponse, InitError> {
+    let _one_at_a_time = init_lock.lock().await;
+    if let Some(cluster_id) = current_cluster(tracker) {
         return Ok(pb::InitResponse { cluster_id, already: true, token: String::new() });
     }
-    let cluster_id = named_after(tracker.raft().id());
+    let cluster_id = cluster_id_for(tracker.raft().id());
     tracker.raft().initialize(&cluster_id, members).await.map_err(|error| match error {
         // Another founder has just initialized this node.
-        MembershipError::AlreadyInitialized => Obstacle::Passing(refusal(&error)),
-        _ => Obstacle::Lasting(refusal(&error)),
+        MembershipError::AlreadyInitialized => InitError::Transient(rejection(&error)),
+        _ => InitError::Permanent(rejection(&error)),
     })?;
-    if !hears_of_a_leader(tracker).await {
+    if !wait_for_leader(tracker).await {
         let text = "the cluster was created, but no leader was elected within 5s; check `raftsman cluster \
          status`";
-        return Err(Obstacle::Lasting(Fault::unknown(Reason::NoLeader, text).into()));
+        return Err(InitError::Permanent(RpcError::unknown(Reason::NoLeader, text).into()));
     }
-    let begun = begin_at(tracker, feature_level).await;
+    let begun = set_initial_level(tracker, feature_level).await;
     let mut token = String::new();
-    if tracker.asks_who() {
-        begun.map_err(Obstacle::Lasting)?;
-        token = access_service::create_first(tracker).await.map_err(Obstacle::Lasting)?;
+    if tracker.requires_authentication() {
+        begun.map_err(InitError::Permanent)?;
+        token = access_service::create_first_token(tracker).await.map_err(InitError::Permanent)?;
     } else if let Err(error) = begun {
-        tracing::warn!(error = error.message(), "could not raise the feature level; the cluster starts at the first level");
+        tracing::warn!(
+            error = error.message(),
+            "could not raise the feature level; the cluster starts at the first level"
+        );
     }
     Ok(pb::InitResponse { cluster_id, already: false, token })
 }
 
-fn refusal(error: &MembershipError) -> Status {
-    Fault::not_applied(Reason::InvalidArgument, error.to_string()).into()
+fn rejection(error: &MembershipError) -> Status {
+    RpcError::not_applied(Reason::InvalidArgument, error.to_string()).into()
 }
 
-async fn hears_of_a_leader(tracker: &JobTracker) -> bool {
+async fn wait_for_leader(tracker: &JobTracker) -> bool {
     let mut leadership = tracker.leadership();
     let elected = leadership.wait_for(|seen| seen.leader.is_some());
-    matches!(timeout_at(Instant::now() + ELECT_WITHIN, elected).await, Ok(Ok(_)))
+    matches!(timeout_at(Instant::now() + ELECTION_TIMEOUT, elected).await, Ok(Ok(_)))
 }
 
 /// Forwards the call to the founder, and waits until this node is a member of the new cluster.
-async fn ask(
+async fn forward_to_founder(
     tracker: &JobTracker,
     founder: &Member,
     wanted: pb::InitRequest,
-) -> Result<pb::InitResponse, Obstacle> {
+) -> Result<pb::InitResponse, InitError> {
     let channel = relay::connect(tracker, &founder.node.client_addr).await.map_err(|error| {
         let text = format!("{founder} at {} is not reachable: {error}", founder.node.client_addr);
-        Obstacle::Passing(Fault::not_applied(Reason::NodeNotFound, text).into())
+        InitError::Transient(RpcError::not_applied(Reason::NodeNotFound, text).into())
     })?;
     let mut client = ClusterServiceClient::new(channel);
-    let asked = client.init(relay::relayed(Request::new(wanted))).await;
+    let response = client.init(relay::forwarded_request(Request::new(wanted))).await;
     // A rejection may be transient, because concurrent calls may be creating the same cluster.
-    let made = asked.map_err(|status| Obstacle::Passing(relay::failed(status)))?.into_inner();
+    let created = response.map_err(|status| InitError::Transient(relay::call_error(status)))?.into_inner();
     let status = client.status(pb::StatusRequest {}).await.map(tonic::Response::into_inner);
     let me = tracker.raft().id().to_string();
     let nodes = status.map(|status| status.nodes).unwrap_or_default();
     if !nodes.is_empty() && nodes.iter().all(|node| node.node_id != me) {
         let address = &founder.node.peer_addr;
-        let text = format!("{founder} at {address} already belongs to a cluster; add this node to that cluster instead");
-        return Err(Obstacle::Lasting(Fault::not_applied(Reason::InvalidArgument, text).into()));
+        let text = format!(
+            "{founder} at {address} already belongs to a cluster; add this node to that cluster instead"
+        );
+        return Err(InitError::Permanent(RpcError::not_applied(Reason::InvalidArgument, text).into()));
     }
-    if !hears_of_a_leader(tracker).await {
+    if !wait_for_leader(tracker).await {
         let text = "the cluster was created, but this node found no leader within 5s; check `raftsman \
          cluster status`";
-        return Err(Obstacle::Lasting(Fault::unknown(Reason::NoLeader, text).into()));
+        return Err(InitError::Permanent(RpcError::unknown(Reason::NoLeader, text).into()));
     }
-    Ok(made)
+    Ok(created)
 }
 
 #[cfg(test)]
@@ -298,11 +312,11 @@ mod tests {
     use super::*;
     use crate::store::Node;
 
-    fn node(id: NodeId, cluster: Option<NodeId>) -> Greeting {
+    fn node(id: NodeId, cluster: Option<NodeId>) -> HandshakeInfo {
         let node = Node { name: format!("n{id}"), peer_addr: format!("n{id}:5871"), ..Node::default() };
-        let cluster = cluster.map(named_after);
+        let cluster = cluster.map(cluster_id_for);
         let member = Member { id, node };
-        Greeting {
+        HandshakeInfo {
             member,
             cluster,
             initialized: false,
@@ -311,27 +325,32 @@ mod tests {
         }
     }
 
-    fn founder_of(found: &[Greeting]) -> Result<NodeId, String> {
+    fn founder_of(found: &[HandshakeInfo]) -> Result<NodeId, String> {
         founder(found).map(|member| member.id)
     }
 
     #[test]
-    fn whoever_is_asked_finds_the_same_founder() {
+    fn all_nodes_choose_the_same_founder() {
         assert_eq!(founder_of(&[node(7, None), node(3, None), node(5, None)]), Ok(3));
         assert_eq!(founder_of(&[node(5, None), node(7, None), node(3, None)]), Ok(3));
     }
 
     #[test]
-    fn what_was_begun_is_ended_by_who_began_it() {
+    fn interrupted_init_is_finished_by_the_same_founder() {
         assert_eq!(founder_of(&[node(3, None), node(5, Some(5)), node(7, None)]), Ok(5));
         assert_eq!(founder_of(&[node(3, Some(5)), node(5, Some(5)), node(7, None)]), Ok(5));
     }
 
     #[test]
-    fn a_cluster_of_others_and_two_clusters_are_refused_with_what_to_do() {
-        let refused = founder_of(&[node(3, None), node(5, Some(9))]).expect_err("the founder, node 9, is not in the list");
-        assert_eq!(refused, "n5 (5) at n5:5871 already belongs to a cluster; add this node to that cluster instead");
-        let refused = founder_of(&[node(3, Some(3)), node(5, Some(5))]).expect_err("the nodes belong to two clusters");
-        assert!(refused.contains("n3 (3) to 0000000000000003, n5 (5) to 0000000000000005"), "{refused}");
+    fn foreign_or_multiple_clusters_are_rejected_with_advice() {
+        let rejected = founder_of(&[node(3, None), node(5, Some(9))])
+            .expect_err("the founder, node 9, is not in the list");
+        assert_eq!(
+            rejected,
+            "n5 (5) at n5:5871 already belongs to a cluster; add this node to that cluster instead"
+        );
+        let rejected =
+            founder_of(&[node(3, Some(3)), node(5, Some(5))]).expect_err("the nodes belong to two clusters");
+        assert!(rejected.contains("n3 (3) to 0000000000000003, n5 (5) to 0000000000000005"), "{rejected}");
     }
 }

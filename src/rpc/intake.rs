@@ -13,9 +13,9 @@ use tonic::Status;
 
 use super::paths::is_grpc;
 use crate::jobtracker::JobTracker;
-use crate::ports::{Origin, Upload, client_address};
+use crate::ports::{ConnectionInfo, UploadGuard, client_address};
 use crate::wire::limits::{CallLimits, too_many_bytes};
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 use crate::{front, http};
 
 /// The size of the prefix of each gRPC message: a compression flag and the length.
@@ -23,17 +23,17 @@ const FRAME_HEADER_BYTES: usize = 5;
 
 /// Marks a request that came directly from this host, over loopback and through no proxy.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Local;
+pub(super) struct DirectLoopback;
 
 /// Resolves the client's address and makes the body time out.
 pub(super) async fn receive(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
     let options = tracker.options();
     let (mut head, body) = request.into_parts();
-    if let Some(origin) = head.extensions.get_mut::<Origin>() {
+    if let Some(origin) = head.extensions.get_mut::<ConnectionInfo>() {
         let peer = origin.from.ip();
         origin.from.set_ip(client_address(peer, &head.headers, &options.trusted_proxies));
         if peer.to_canonical().is_loopback() && !front::is_forwarded(&head.headers) {
-            head.extensions.insert(Local);
+            head.extensions.insert(DirectLoopback);
         }
     }
     let request = Request::from_parts(head, body);
@@ -42,8 +42,8 @@ pub(super) async fn receive(State(tracker): State<JobTracker>, request: Request,
     if is_grpc && CallLimits::of(request.uri().path()).is_stream {
         return next.run(request).await;
     }
-    let origin = request.extensions().get::<Origin>().cloned();
-    let mut upload: Option<Upload> = None;
+    let origin = request.extensions().get::<ConnectionInfo>().cloned();
+    let mut upload: Option<UploadGuard> = None;
     let on_wait = move |since| {
         if let Some(origin) = &origin {
             upload.get_or_insert_with(|| origin.upload()).behind_since(since);
@@ -51,8 +51,8 @@ pub(super) async fn receive(State(tracker): State<JobTracker>, request: Request,
     };
     let response = front::run_with_body_timeout(request, next, options.body_timeout, on_wait).await;
     response.unwrap_or_else(|timeout| {
-        let fault = Fault::not_applied(Reason::DeadlineExceeded, timeout.to_string());
-        if is_grpc { Status::from(fault).into_http() } else { http::timed_out(&fault) }
+        let rpc_error = RpcError::not_applied(Reason::DeadlineExceeded, timeout.to_string());
+        if is_grpc { Status::from(rpc_error).into_http() } else { http::timed_out(&rpc_error) }
     })
 }
 
@@ -67,7 +67,7 @@ pub(super) async fn limit_messages(request: Request) -> Request {
 
 /// Converts the failure to buffer a body into an error: the error with which the body ended, or otherwise
 /// "request too large".
-pub(super) fn read_fault(error: axum::Error) -> Fault {
+pub(super) fn body_read_error(error: axum::Error) -> RpcError {
     match Status::from_error(error.into()) {
         status if status.details().is_empty() => too_many_bytes(super::REQUEST_BYTES_MAX),
         status => status.into(),
@@ -84,7 +84,9 @@ struct Frames {
 impl Frames {
     async fn next(mut self) -> Result<Option<(Bytes, Frames)>, axum::Error> {
         loop {
-            if let Some(frame) = self.complete().map_err(|fault| axum::Error::new(Status::from(fault)))? {
+            if let Some(frame) =
+                self.take_complete_frame().map_err(|rpc_error| axum::Error::new(Status::from(rpc_error)))?
+            {
                 return Ok(Some((frame, self)));
             }
             let chunk = self.chunks.next().await.transpose()?;
@@ -99,7 +101,7 @@ impl Frames {
 
     /// Returns the first frame once it is complete. Its declared length is checked as soon as the header has
     /// arrived.
-    fn complete(&mut self) -> Result<Option<Bytes>, Fault> {
+    fn take_complete_frame(&mut self) -> Result<Option<Bytes>, RpcError> {
         let Some(&[_, length @ ..]) = self.buffer.first_chunk::<FRAME_HEADER_BYTES>() else {
             return Ok(None);
         };

@@ -14,21 +14,22 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::access;
-use super::asked::Asked;
-use super::at_leader::{Place, greeting, not_leader, place};
-use super::edge::{committed, mismatch, read_rows, refused, wrong};
+use super::asked::IdempotencyKey;
+use super::at_leader::{LeaderLocation, locate_leader, not_leader, read_hello};
+use super::edge::{commit_info, invalid_argument, mismatch_status, read_rows, rejection_status};
 use super::feedback::{
-    OUTBOX_MESSAGES_MAX, feedback, hearer, listening, read_answer, selection, stored, weight,
+    OUTBOX_MESSAGES_MAX, feedback, parse_client_message, parse_feedback_poll, parse_listen_hello, selection,
+    stored_feedback, weight,
 };
-use super::hearings::Hearings;
-use super::last_word::{LastWord, ended_by_a_word, said};
-use super::way::{Answering, Way};
+use super::hearings::FeedbackPolls;
+use super::last_word::{ErrorSender, unwrap_message, with_error_channel};
+use super::way::{LeaderRouter, Route};
 use super::{SESSION_BYTES_MAX, feedback_scope, page, relay};
 use crate::domain::NodeGroup;
-use crate::jobtracker::leader::{Lane, LeaderHandle, ToLeader};
+use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
 use crate::jobtracker::session::ToClient;
-use crate::jobtracker::{Asking, Committed, JobTracker, Listening};
-use crate::machine::command::{FeedbackDrop, FeedbackRetry, FeedbackWhich};
+use crate::jobtracker::{CallerContext, Committed, JobTracker, Subscription};
+use crate::machine::command::{FeedbackDrop, FeedbackRetry, FeedbackSelector};
 use crate::machine::limits::FEEDBACK_BATCH_MAX;
 use crate::machine::row::FeedbackGroupRow;
 use crate::machine::{Command, Reply, Rows};
@@ -38,42 +39,45 @@ use crate::wire::pb::job_client_service_server::JobClientService;
 use crate::wire::pb::listen_request::Message;
 use crate::wire::pb::listen_response::Message as Told;
 
-pub(super) struct Clients {
+pub(super) struct JobClientHandler {
     tracker: JobTracker,
-    hearings: Hearings,
-    way: Way,
+    feedback_polls: FeedbackPolls,
+    router: LeaderRouter,
 }
 
 type Responses = Pin<Box<dyn Stream<Item = Result<pb::ListenResponse, Status>> + Send>>;
 
 #[tonic::async_trait]
-impl JobClientService for Clients {
+impl JobClientService for JobClientHandler {
     type ListenStream = Responses;
 
     async fn listen(
         &self,
         request: Request<Streaming<pb::ListenRequest>>,
     ) -> Result<Response<Self::ListenStream>, Status> {
-        match place(&self.tracker).await? {
-            Place::Here(leader) => self.attach(leader, request).await.map(Response::new),
-            Place::At(leader) => {
+        match locate_leader(&self.tracker).await? {
+            LeaderLocation::Local(leader) => self.attach(leader, request).await.map(Response::new),
+            LeaderLocation::Remote(leader) => {
                 let (address, name) = (&leader.node.client_addr, &leader.node.name);
-                Err(not_leader(&format!("only the leader serves feedback streams; connect to {address} ({name})")))
+                Err(not_leader(&format!(
+                    "only the leader serves feedback streams; connect to {address} ({name})"
+                )))
             }
         }
     }
 
     async fn hear(&self, request: Request<pb::HearRequest>) -> Result<Response<pb::HearResponse>, Status> {
         access::check_group(&self.tracker, &request, &request.get_ref().node_group)?;
-        match self.way.answering(&request).await? {
-            Answering::Here(leader) => {
-                let hearer = hearer(request.into_inner(), self.tracker.now()).map_err(wrong)?;
-                self.hearings.hear(&leader, &hearer).await.map(Response::new)
+        match self.router.route(&request).await? {
+            Route::Local(leader) => {
+                let poll = parse_feedback_poll(request.into_inner(), self.tracker.now())
+                    .map_err(invalid_argument)?;
+                self.feedback_polls.poll(&leader, &poll).await.map(Response::new)
             }
-            Answering::Elsewhere(leader) => {
+            Route::Remote(leader) => {
                 let mut leader =
                     JobClientServiceClient::new(leader).max_decoding_message_size(SESSION_BYTES_MAX);
-                leader.hear(relay::relayed(request)).await.map_err(relay::failed)
+                leader.hear(relay::forwarded_request(request)).await.map_err(relay::call_error)
             }
         }
     }
@@ -85,22 +89,22 @@ impl JobClientService for Clients {
         let request = request.into_inner();
         let one_page =
             |page_size| self.feedback_page(pb::ListFeedbackRequest { page_size, ..request.clone() });
-        let fitting = |answer: &pb::ListFeedbackResponse| page::fitting(&answer.feedback);
-        page::within_an_answer(request.page_size, fitting, one_page).await.map(Response::new)
+        let fitting = |response: &pb::ListFeedbackResponse| page::rows_that_fit(&response.feedback);
+        page::read_size_limited(request.page_size, fitting, one_page).await.map(Response::new)
     }
 
     async fn list_feedback_groups(
         &self,
         request: Request<pb::ListFeedbackGroupsRequest>,
     ) -> Result<Response<pb::ListFeedbackGroupsResponse>, Status> {
-        let look = |rows: &Rows<'_>, ()| rows.feedback_groups();
-        let (found, mark) = read_rows(&self.tracker, request.into_inner().consistency, |_| (), look).await?;
+        let read = |rows: &Rows<'_>, ()| rows.feedback_groups();
+        let (found, mark) = read_rows(&self.tracker, request.into_inner().consistency, |_| (), read).await?;
         let group = |(name, row): (NodeGroup, FeedbackGroupRow)| pb::FeedbackGroup {
             node_group: name.to_string(),
-            made: row.made,
+            made: row.created,
             pending: row.pending,
             dead: row.dead,
-            heard: row.heard,
+            heard: row.acknowledged,
             dropped: row.dropped,
             expired: row.expired,
             discarded: row.discarded,
@@ -115,12 +119,14 @@ impl JobClientService for Clients {
         request: Request<pb::RetryFeedbackRequest>,
     ) -> Result<Response<pb::RetryFeedbackResponse>, Status> {
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "retry_feedback", &request)?;
-        let (client_group, which) =
-            (group(request.node_group)?, selection(request.selection).map_err(wrong)?);
-        let retry = |client_group, which| Command::FeedbackRetry(FeedbackRetry { client_group, which });
-        let (moved, last) = self.until_done(&asked, &client_group, &which, retry).await?;
-        Ok(Response::new(pb::RetryFeedbackResponse { moved, committed: committed(&last) }))
+        let key = IdempotencyKey::of(request.idempotency.take(), "retry_feedback", &request)?;
+        let (client_group, selected) =
+            (group(request.node_group)?, selection(request.selection).map_err(invalid_argument)?);
+        let retry = |client_group, selected| {
+            Command::FeedbackRetry(FeedbackRetry { client_group, selector: selected })
+        };
+        let (moved, last) = self.propose_in_batches(&key, &client_group, &selected, retry).await?;
+        Ok(Response::new(pb::RetryFeedbackResponse { moved, committed: commit_info(&last) }))
     }
 
     async fn drop_feedback(
@@ -128,22 +134,27 @@ impl JobClientService for Clients {
         request: Request<pb::DropFeedbackRequest>,
     ) -> Result<Response<pb::DropFeedbackResponse>, Status> {
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "drop_feedback", &request)?;
-        let (client_group, which) =
-            (group(request.node_group)?, selection(request.selection).map_err(wrong)?);
-        let drop = |client_group, which| Command::FeedbackDrop(FeedbackDrop { client_group, which });
-        let (moved, last) = self.until_done(&asked, &client_group, &which, drop).await?;
-        Ok(Response::new(pb::DropFeedbackResponse { moved, committed: committed(&last) }))
+        let key = IdempotencyKey::of(request.idempotency.take(), "drop_feedback", &request)?;
+        let (client_group, selected) =
+            (group(request.node_group)?, selection(request.selection).map_err(invalid_argument)?);
+        let drop =
+            |client_group, selected| Command::FeedbackDrop(FeedbackDrop { client_group, selector: selected });
+        let (moved, last) = self.propose_in_batches(&key, &client_group, &selected, drop).await?;
+        Ok(Response::new(pb::DropFeedbackResponse { moved, committed: commit_info(&last) }))
     }
 }
 
 fn group(name: String) -> Result<NodeGroup, Status> {
-    NodeGroup::new(name).map_err(|violation| wrong(vec![violation]))
+    NodeGroup::new(name).map_err(|violation| invalid_argument(vec![violation]))
 }
 
-impl Clients {
-    pub(super) fn of(tracker: &JobTracker) -> Clients {
-        Clients { tracker: tracker.clone(), hearings: Hearings::of(tracker), way: Way::of(tracker) }
+impl JobClientHandler {
+    pub(super) fn of(tracker: &JobTracker) -> JobClientHandler {
+        JobClientHandler {
+            tracker: tracker.clone(),
+            feedback_polls: FeedbackPolls::of(tracker),
+            router: LeaderRouter::of(tracker),
+        }
     }
 
     async fn feedback_page(
@@ -158,43 +169,43 @@ impl Clients {
         let (after, limit) = (page::after(&request.page_token)?, page::size(request.page_size));
         let group = group(request.node_group)?;
         let order = page::order(request.newest_first);
-        let look = |rows: &Rows<'_>, ()| {
+        let read = |rows: &Rows<'_>, ()| {
             let counts = rows.feedback_group(&group)?;
             Ok((rows.feedback(&group, dead, order, after, limit)?, counts))
         };
-        let ((found, counts), mark) = read_rows(&self.tracker, request.consistency, |_| (), look).await?;
+        let ((found, counts), mark) = read_rows(&self.tracker, request.consistency, |_| (), read).await?;
         let total = Some(match dead {
             Some(true) => counts.dead,
             Some(false) => counts.pending,
             None => counts.dead + counts.pending,
         });
         let next_page_token = found.next.map(|run| run.to_string()).unwrap_or_default();
-        let scope = Asking::scope();
+        let scope = CallerContext::scope();
         let within = found.rows.iter().filter(|(_, row)| scope.has(&row.node_group, &row.kind));
-        let feedback = within.map(|(run, row)| stored(*run, row)).collect();
+        let feedback = within.map(|(run, row)| stored_feedback(*run, row)).collect();
         Ok(pb::ListFeedbackResponse { feedback, next_page_token, read: mark, total })
     }
 
     /// Proposes commands until the whole selection is processed. Each command handles a bounded batch.
-    async fn until_done(
+    async fn propose_in_batches(
         &self,
-        asked: &Asked,
+        key: &IdempotencyKey,
         group: &NodeGroup,
-        which: &FeedbackWhich,
-        command: fn(NodeGroup, FeedbackWhich) -> Command,
+        selected: &FeedbackSelector,
+        command: fn(NodeGroup, FeedbackSelector) -> Command,
     ) -> Result<(u64, Committed), Status> {
-        let (mut all, mut step) = (0, 0);
+        let (mut total, mut step) = (0, 0);
         loop {
-            let which = feedback_scope::narrowed(&self.tracker, group, which).await?;
-            let done = asked.step(step).propose(&self.tracker, command(group.clone(), which)).await?;
+            let selected = feedback_scope::restrict_to_scope(&self.tracker, group, selected).await?;
+            let done = key.step(step).propose(&self.tracker, command(group.clone(), selected)).await?;
             let moved = match &done.reply {
                 Reply::FeedbackMoved(moved) => *moved,
-                Reply::Refused(refusal) => return Err(refused(&done, refusal)),
-                _ => return Err(mismatch(&done)),
+                Reply::Rejected(rejection) => return Err(rejection_status(&done, rejection)),
+                _ => return Err(mismatch_status(&done)),
             };
-            all += u64::from(moved);
+            total += u64::from(moved);
             if (moved as usize) < FEEDBACK_BATCH_MAX {
-                return Ok((all, done));
+                return Ok((total, done));
             }
             step += 1;
         }
@@ -205,36 +216,43 @@ impl Clients {
         leader: LeaderHandle,
         mut request: Request<Streaming<pb::ListenRequest>>,
     ) -> Result<Responses, Status> {
-        let greeted = greeting(request.get_mut(), |first| match first.message? {
+        let first_message = read_hello(request.get_mut(), |first| match first.message? {
             Message::Hello(hello) => Some(hello),
             _ => None,
         });
-        let hello = greeted.await?;
+        let hello = first_message.await?;
         access::check_group(&self.tracker, &request, &hello.node_group)?;
         let (listening, messages) =
-            (listening(hello, self.tracker.now()).map_err(wrong)?, request.into_inner());
+            (parse_listen_hello(hello, self.tracker.now()).map_err(invalid_argument)?, request.into_inner());
         let (outbox, inbox) = mpsc::channel(OUTBOX_MESSAGES_MAX);
         let stream = self.tracker.next_stream();
         // Only the leader's loop holds the outbox, so the response stream ends when the loop drops it.
-        let listens = leader.messages.send(ToLeader::Listen { listening, outbox, stream });
-        listens.map_err(|_| not_leader("this JobTracker is no longer the leader; retry"))?;
+        let sent = leader.messages.send(ToLeader::Listen { listening, outbox, stream });
+        sent.map_err(|_| not_leader("this JobTracker is no longer the leader; retry"))?;
         let ended = CancellationToken::new();
         let responses_live = ended.clone().drop_guard();
         let responses = ReceiverStream::new(inbox).map(move |message| {
             let _ = &responses_live;
-            Ok(told(message))
+            Ok(to_response(message))
         });
-        let (last_word, responses) = ended_by_a_word(responses, self.tracker.stopping().clone());
-        tokio::spawn(hear(self.tracker.clone(), leader, stream, messages, ended, last_word));
+        let (error_sender, responses) = with_error_channel(responses, self.tracker.stopping().clone());
+        tokio::spawn(read_listener_stream(
+            self.tracker.clone(),
+            leader,
+            stream,
+            messages,
+            ended,
+            error_sender,
+        ));
         Ok(Box::pin(responses))
     }
 }
 
-fn told(message: ToClient) -> pb::ListenResponse {
+fn to_response(message: ToClient) -> pb::ListenResponse {
     let message = match message {
         ToClient::Welcome { term } => Told::Welcome(pb::ListenWelcome { term }),
-        ToClient::Feedback(letters) => {
-            let feedback = letters.iter().map(|(run, row)| feedback(*run, row)).collect();
+        ToClient::Feedback(records) => {
+            let feedback = records.iter().map(|(run, row)| feedback(*run, row)).collect();
             Told::Feedback(pb::FeedbackBatch { feedback })
         }
     };
@@ -243,38 +261,43 @@ fn told(message: ToClient) -> pb::ListenResponse {
 
 /// Reads a listener's acknowledgements until its stream ends. An invalid message ends the stream with an
 /// error that describes it.
-async fn hear(
+async fn read_listener_stream(
     tracker: JobTracker,
     leader: LeaderHandle,
     stream: u64,
     messages: Streaming<pb::ListenRequest>,
     ended: CancellationToken,
-    last_word: LastWord,
+    error_sender: ErrorSender,
 ) {
-    let heard = tokio::select! {
-        heard = hear_all(&leader, stream, messages) => heard,
+    let result = tokio::select! {
+        result = forward_messages(&leader, stream, messages) => result,
         () = ended.cancelled() => Ok(()),
         () = tracker.stopping().cancelled() => Ok(()),
     };
     // The send fails only if the leader term has ended, which has already removed the stream.
     let _ = leader.messages.send(ToLeader::Unlisten { stream });
-    if let Err(status) = heard {
-        tracing::warn!(stream, problem = status.message(), "closing a JobClient's stream after an invalid message");
+    if let Err(status) = result {
+        tracing::warn!(
+            stream,
+            problem = status.message(),
+            "closing a JobClient's stream after an invalid message"
+        );
         // The JobClient may already have disconnected.
-        let _ = last_word.send(status);
+        let _ = error_sender.send(status);
     }
 }
 
 /// Forwards the messages to the leader with backpressure: they are read no faster than they are applied.
-async fn hear_all(
+async fn forward_messages(
     leader: &LeaderHandle,
     stream: u64,
     mut messages: Streaming<pb::ListenRequest>,
 ) -> Result<(), Status> {
-    while let Some(message) = said(messages.message().await, |envelope| envelope.message)? {
-        let what = read_answer(message).map_err(wrong)?;
-        let pass = leader.door.wait(Lane::Drain, weight(&what)).await;
-        if leader.messages.send(ToLeader::FromClient { stream, what, pass, done: None }).is_err() {
+    while let Some(message) = unwrap_message(messages.message().await, |envelope| envelope.message)? {
+        let parsed = parse_client_message(message).map_err(invalid_argument)?;
+        let permit = leader.admission.acquire(AdmissionQueue::Completion, weight(&parsed)).await;
+        if leader.messages.send(ToLeader::FromClient { stream, message: parsed, permit, done: None }).is_err()
+        {
             break;
         }
     }
@@ -282,14 +305,14 @@ async fn hear_all(
 }
 
 /// How long to wait for the leader's loop to list its listeners.
-const SHOW_WITHIN: Duration = Duration::from_secs(1);
+const LIST_LISTENERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the connected listeners. Only the leader tracks them, so the list is empty on other nodes.
-pub(super) async fn listeners(tracker: &JobTracker) -> Vec<Listening> {
+pub(super) async fn listeners(tracker: &JobTracker) -> Vec<Subscription> {
     let Some(leader) = tracker.leader() else { return Vec::new() };
-    let (asked, answer) = tokio::sync::oneshot::channel();
-    if leader.messages.send(ToLeader::Listeners(asked)).is_err() {
+    let (key, response) = tokio::sync::oneshot::channel();
+    if leader.messages.send(ToLeader::Listeners(key)).is_err() {
         return Vec::new();
     }
-    tokio::time::timeout(SHOW_WITHIN, answer).await.ok().and_then(Result::ok).unwrap_or_default()
+    tokio::time::timeout(LIST_LISTENERS_TIMEOUT, response).await.ok().and_then(Result::ok).unwrap_or_default()
 }

@@ -8,44 +8,47 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use super::edge::{
-    at_level, command, committed, job_ref, linearize, mismatch, read, read_rows, refused, request_key, wrong,
+    commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, read,
+    read_rows, rejection_status, request_key, require_level,
 };
 use super::views;
-use super::waits::Reasons;
+use super::waits::WaitExplainer;
 use super::{acts, job_logs, lists, not_found, page, progress, trace_context, update};
-use crate::calendar::{PreparedCron, typed_expression, typed_zone};
+use crate::calendar::{PreparedCron, normalize_expression, normalize_zone};
 use crate::domain::{
-    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, OnConflict, RunId, Schedule, Scope,
-    TaskId, Timestamp, Who,
+    CronSchedule, FieldError, Identity, JobId, JobSpec, NodeGroup, OnConflict, Principal, RunId, Schedule,
+    Scope, TaskId, Timestamp,
 };
-use crate::jobtracker::{Asking, Committed, JobTracker};
+use crate::jobtracker::{CallerContext, Committed, JobTracker};
 use crate::machine::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
 use crate::machine::limits::{CLIENT_WINDOW, REASON_CHARS_MAX, SUBMIT_JOBS_MAX};
-use crate::machine::reply::{CancelAnswer, SubmitAnswer};
-use crate::machine::{BaseError, Busy, Command, JobState, JobView, Machine, Reply, Rows, RunState, level};
+use crate::machine::reply::{CancelReply, SubmitReply};
+use crate::machine::{
+    BaseError, Command, JobState, JobView, LoadSnapshot, Reply, Rows, RunState, StateMachine, level,
+};
 use crate::planted::{self, Bug};
 use crate::wire::pb::job_service_server::JobService;
-use crate::wire::{Fault, Reason, parse_id, parse_job, pb, read_duration};
+use crate::wire::{Reason, RpcError, parse_id, parse_job, pb, read_duration};
 
 /// The maximum duration of one `Wait` call. The caller then calls again.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// A job with at most this many runs is read under the state machine's lock, which blocks writers.
 const FEW_RUNS: u64 = 8;
 
-pub(super) struct Jobs(pub(super) JobTracker);
+pub(super) struct JobHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl JobService for Jobs {
+impl JobService for JobHandler {
     async fn open_client(
         &self,
         request: Request<pb::OpenClientRequest>,
     ) -> Result<Response<pb::OpenClientResponse>, Status> {
-        let identity = Identity::new(request.into_inner().identity).map_err(|e| wrong(vec![e]))?;
-        let done = command(&self.0, Command::ClientOpen(ClientOpen { identity })).await?;
-        let Reply::ClientOpened(client) = done.reply else { return Err(mismatch(&done)) };
+        let identity = Identity::new(request.into_inner().identity).map_err(|e| invalid_argument(vec![e]))?;
+        let done = propose_command(&self.0, Command::ClientOpen(ClientOpen { identity })).await?;
+        let Reply::ClientOpened(client) = done.reply else { return Err(mismatch_status(&done)) };
         let window = u32::try_from(CLIENT_WINDOW).expect("the window fits in a u32");
         let client_id = client.to_string();
-        Ok(Response::new(pb::OpenClientResponse { client_id, window, committed: committed(&done) }))
+        Ok(Response::new(pb::OpenClientResponse { client_id, window, committed: commit_info(&done) }))
     }
 
     async fn submit_job(
@@ -57,8 +60,8 @@ impl JobService for Jobs {
         let request = Request::from_parts(metadata, extensions, request);
         let pb::SubmitResponse { results, committed } = self.submit(request).await?.into_inner();
         let result = results.into_iter().next().expect("every job has a result");
-        if let Some(refusal) = result.refusal {
-            return Err(Fault::from(refusal).into());
+        if let Some(rejection) = result.refusal {
+            return Err(RpcError::from(rejection).into());
         }
         let pb::SubmitResult { outcome, job_id, revision, unchanged, refusal: _ } = result;
         Ok(Response::new(pb::SubmitJobResponse { outcome, job_id, revision, committed, unchanged }))
@@ -68,49 +71,52 @@ impl JobService for Jobs {
         &self,
         request: Request<pb::SubmitRequest>,
     ) -> Result<Response<pb::SubmitResponse>, Status> {
-        let trace = trace_context::sent(request.metadata());
+        let trace = trace_context::from_metadata(request.metadata());
         let mut request = request.into_inner();
         let key = submit_key(&mut request)?;
         request.jobs.iter_mut().for_each(|job| job.trace = job.trace.take().or_else(|| trace.clone()));
         if request.jobs.len() > SUBMIT_JOBS_MAX {
-            let text = format!("the request has {} jobs; at most {SUBMIT_JOBS_MAX} are allowed, so split it into \
-             several requests", request.jobs.len());
-            return Err(Fault::not_applied(Reason::RequestTooLarge, text).into());
+            let text = format!(
+                "the request has {} jobs; at most {SUBMIT_JOBS_MAX} are allowed, so split it into \
+             several requests",
+                request.jobs.len()
+            );
+            return Err(RpcError::not_applied(Reason::RequestTooLarge, text).into());
         }
         if request.jobs.iter().any(|job| !job.secret_params.is_empty()) {
-            at_level(&self.0, level::AUDIT, "secret params")?;
+            require_level(&self.0, level::AUDIT, "secret params")?;
         }
         let (now, by) = (self.0.now(), submitter(&self.0));
         let parsed: Vec<_> = request
             .jobs
             .into_iter()
             .map(|job| {
-                let spec = parse(self.cron_that_it_has(&job).as_ref(), job, now);
+                let spec = parse(self.existing_cron(&job).as_ref(), job, now);
                 spec.map(|spec| Arc::new(with_actor(&self.0, JobSpec { submitted_by: by.clone(), ..spec })))
             })
             .collect();
         let jobs: Vec<Arc<JobSpec>> =
             parsed.iter().filter_map(|parsed| parsed.as_ref().ok().cloned()).collect();
         if jobs.is_empty() && key == RequestKey::None {
-            let results = parsed.into_iter().filter_map(|parsed| parsed.err().map(refused_job)).collect();
+            let results = parsed.into_iter().filter_map(|parsed| parsed.err().map(rejected_job)).collect();
             return Ok(Response::new(pb::SubmitResponse { results, committed: None }));
         }
         // A job that is invalid now may have been accepted in the first attempt of this request. Only the
         // state machine knows.
-        let refused =
-            (0..).zip(&parsed).filter(|(_, parsed)| parsed.is_err()).map(|(place, _)| place).collect();
-        let submit = Submit { request: key, jobs, refused };
-        let done = command(&self.0, Command::Submit(submit)).await?;
-        let Reply::Submitted(answers) = &done.reply else { return Err(failed(&done)) };
-        if answers.len() != parsed.len() {
-            return Err(mismatch(&done));
+        let rejected =
+            (0..).zip(&parsed).filter(|(_, parsed)| parsed.is_err()).map(|(index, _)| index).collect();
+        let submit = Submit { request: key, jobs, rejected };
+        let done = propose_command(&self.0, Command::Submit(submit)).await?;
+        let Reply::Submitted(replies) = &done.reply else { return Err(reply_error(&done)) };
+        if replies.len() != parsed.len() {
+            return Err(mismatch_status(&done));
         }
-        let result = |(answer, parsed): (&SubmitAnswer, Result<_, Vec<FieldError>>)| match (answer, parsed) {
-            (SubmitAnswer::Refused, Err(violations)) => refused_job(violations),
-            (answer, _) => submitted(answer),
+        let result = |(reply, parsed): (&SubmitReply, Result<_, Vec<FieldError>>)| match (reply, parsed) {
+            (SubmitReply::Rejected, Err(violations)) => rejected_job(violations),
+            (reply, _) => submitted(reply),
         };
-        let results = answers.iter().zip(parsed).map(result).collect();
-        Ok(Response::new(pb::SubmitResponse { results, committed: committed(&done) }))
+        let results = replies.iter().zip(parsed).map(result).collect();
+        Ok(Response::new(pb::SubmitResponse { results, committed: commit_info(&done) }))
     }
 
     async fn cancel(
@@ -118,29 +124,29 @@ impl JobService for Jobs {
         request: Request<pb::CancelRequest>,
     ) -> Result<Response<pb::CancelResponse>, Status> {
         let mut request = request.into_inner();
-        let reason = reason(&request.reason)?;
+        let reason = parse_reason(&request.reason)?;
         let key = request_key(request.idempotency.take(), "cancel", &request)?;
         let (id, task) = match request.target {
             Some(pb::cancel_request::Target::JobId(id)) => (Some(id), None),
             Some(pb::cancel_request::Target::Task(task)) => (None, Some(task)),
             None => (None, None),
         };
-        let job = job_ref(id, task)?;
-        let done = command(&self.0, Command::Cancel(Cancel { request: key, job, reason })).await?;
-        let Reply::Cancelled(answer) = &done.reply else { return Err(failed(&done)) };
-        let (outcome, job, fate) = match answer {
-            CancelAnswer::Cancelled(job) => (pb::CancelOutcome::Cancelled, Some(job), None),
-            CancelAnswer::CancelRequested(job) => (pb::CancelOutcome::CancelRequested, Some(job), None),
-            CancelAnswer::AlreadyFinished(job, fate) => {
-                (pb::CancelOutcome::AlreadyFinished, Some(job), Some(*fate))
+        let job = parse_job_ref(id, task)?;
+        let done = propose_command(&self.0, Command::Cancel(Cancel { request: key, job, reason })).await?;
+        let Reply::Cancelled(reply) = &done.reply else { return Err(reply_error(&done)) };
+        let (outcome, job, final_state) = match reply {
+            CancelReply::Cancelled(job) => (pb::CancelOutcome::Cancelled, Some(job), None),
+            CancelReply::CancelRequested(job) => (pb::CancelOutcome::CancelRequested, Some(job), None),
+            CancelReply::AlreadyFinished(job, final_state) => {
+                (pb::CancelOutcome::AlreadyFinished, Some(job), Some(*final_state))
             }
-            CancelAnswer::NotFound => (pb::CancelOutcome::NotFound, None, None),
+            CancelReply::NotFound => (pb::CancelOutcome::NotFound, None, None),
         };
         Ok(Response::new(pb::CancelResponse {
             outcome: outcome.into(),
             job_id: job.map(ToString::to_string).unwrap_or_default(),
-            finished_as: fate.map_or(0, |fate| views::fate_as_job_state(fate).into()),
-            committed: committed(&done),
+            finished_as: final_state.map_or(0, |final_state| views::final_job_state(final_state).into()),
+            committed: commit_info(&done),
         }))
     }
 
@@ -230,8 +236,8 @@ impl JobService for Jobs {
     ) -> Result<Response<pb::ListRunsResponse>, Status> {
         let request = request.into_inner();
         let one_page = |page_size| self.runs_page(pb::ListRunsRequest { page_size, ..request.clone() });
-        let fitting = |answer: &pb::ListRunsResponse| page::fitting(&answer.runs);
-        page::within_an_answer(request.page_size, fitting, one_page).await.map(Response::new)
+        let fitting = |reply: &pb::ListRunsResponse| page::rows_that_fit(&reply.runs);
+        page::read_size_limited(request.page_size, fitting, one_page).await.map(Response::new)
     }
 
     async fn get_run(
@@ -247,16 +253,17 @@ impl JobService for Jobs {
 
     async fn wait(&self, request: Request<pb::WaitRequest>) -> Result<Response<pb::WaitResponse>, Status> {
         let request = request.into_inner();
-        let target = WaitFor::parse(request.target)?;
+        let target = WaitTarget::parse(request.target)?;
         let timeout = request.timeout.map(read_duration).transpose();
-        let timeout = timeout.map_err(|problem| wrong(vec![FieldError::new("timeout", problem)]))?;
+        let timeout =
+            timeout.map_err(|problem| invalid_argument(vec![FieldError::new("timeout", problem)]))?;
         let timeout = timeout.map_or(WAIT_MAX, Duration::from).min(WAIT_MAX);
         let deadline = tokio::time::Instant::now() + timeout;
-        let scope = Asking::scope();
+        let scope = CallerContext::scope();
         linearize(&self.0).await?;
         loop {
-            let mut moves = self.0.job_moves(target.job());
-            let (found, mark) = self.stale(|machine| target.look(machine, &scope)).await?;
+            let mut changes = self.0.watch_job(target.job());
+            let (found, mark) = self.read_stale(|machine| target.snapshot(machine, &scope)).await?;
             let (done, state, mut run, content_type) = found.ok_or_else(|| target.not_found(&self.0))?;
             progress::add(&self.0, run.as_mut());
             let response = pb::WaitResponse { done, state: state.into(), run, content_type, read: mark };
@@ -264,10 +271,10 @@ impl JobService for Jobs {
                 return Ok(Response::new(response));
             }
             tokio::select! {
-                () = moves.moved() => {}
+                () = changes.changed() => {}
                 () = tokio::time::sleep_until(deadline) => return Ok(Response::new(response)),
                 () = self.0.stopping().cancelled() => {
-                    return Err(Fault::unknown(Reason::ShuttingDown, "this JobTracker is stopping").into());
+                    return Err(RpcError::unknown(Reason::ShuttingDown, "this JobTracker is stopping").into());
                 }
             }
         }
@@ -298,32 +305,33 @@ impl JobService for Jobs {
     }
 }
 
-impl Jobs {
+impl JobHandler {
     async fn job(&self, request: &pb::GetJobRequest) -> Result<pb::GetJobResponse, Status> {
         let (id, task) = match request.target.clone() {
             Some(pb::get_job_request::Target::JobId(id)) => (Some(id), None),
             Some(pb::get_job_request::Target::Task(task)) => (None, Some(task)),
             None => (None, None),
         };
-        let (job, scope) = (job_ref(id, task)?, Asking::scope());
+        let (job, scope) = (parse_job_ref(id, task)?, CallerContext::scope());
         // Most jobs have only one or two runs and take the fast path.
-        let few = |machine: &Machine| match view(machine.tables(), &job, &scope)? {
-            Some(view) if view.runs_made() > FEW_RUNS => Ok(None),
+        let fast_path = |machine: &StateMachine| match view(machine.tables(), &job, &scope)? {
+            Some(view) if view.runs_created() > FEW_RUNS => Ok(None),
             Some(view) => {
                 let is_ready = view.state == JobState::Ready;
-                let busy = if is_ready { machine.tables().busy() } else { Default::default() };
-                stored(machine.tables(), &busy, &view).map(|job| Some(Some(job)))
+                let busy = if is_ready { machine.tables().load_snapshot() } else { Default::default() };
+                stored_job(machine.tables(), &busy, &view).map(|job| Some(Some(job)))
             }
             None => Ok(Some(None)),
         };
-        let (found, mark) = match read(&self.0, request.consistency, few).await? {
+        let (found, mark) = match read(&self.0, request.consistency, fast_path).await? {
             (Some(found), mark) => (found, mark),
             (None, _) => {
                 let all = |rows: &Rows<'_>, busy| match view(rows, &job, &scope)? {
-                    Some(view) => stored(rows, &busy, &view).map(Some),
+                    Some(view) => stored_job(rows, &busy, &view).map(Some),
                     None => Ok(None),
                 };
-                read_rows(&self.0, request.consistency, |machine| machine.tables().busy(), all).await?
+                read_rows(&self.0, request.consistency, |machine| machine.tables().load_snapshot(), all)
+                    .await?
             }
         };
         let mut job = found.ok_or_else(|| not_found::job(&self.0, &job))?;
@@ -337,10 +345,10 @@ impl Jobs {
             Some(pb::list_runs_request::Target::Task(task)) => (None, Some(task)),
             None => (None, None),
         };
-        let job = job_ref(id, task)?;
+        let job = parse_job_ref(id, task)?;
         let (after, limit) = (page::after::<u64>(&request.page_token)?, page::size(request.page_size));
         let order = page::order(request.newest_first);
-        let scope = Asking::scope();
+        let scope = CallerContext::scope();
         let runs = |rows: &Rows<'_>, ()| match resolve(rows, &job)? {
             Some(id) if rows.job_row(id)?.is_some_and(|row| scope.has_job(&row.spec)) => {
                 rows.runs(id, order, after, limit).map(Some)
@@ -357,11 +365,11 @@ impl Jobs {
 
     /// Returns the stored cron schedule of the existing job with the same task id. Services resubmit their
     /// cron jobs at every start.
-    fn cron_that_it_has(&self, job: &pb::Job) -> Option<CronSchedule> {
+    fn existing_cron(&self, job: &pb::Job) -> Option<CronSchedule> {
         let Some(pb::job::Schedule::Cron(_)) = &job.schedule else { return None };
         let (group, task) =
             (NodeGroup::new(job.node_group.as_str()).ok()?, TaskId::new(job.task_id.as_str()).ok()?);
-        let found = self.0.look(|machine| match machine.tables().find_job(&group, &task)? {
+        let found = self.0.with_state(|machine| match machine.tables().find_job(&group, &task)? {
             Some(id) => machine.tables().job_row(id),
             None => Ok(None),
         });
@@ -371,27 +379,33 @@ impl Jobs {
         }
     }
 
-    async fn stale<T>(
+    async fn read_stale<T>(
         &self,
-        look: impl FnOnce(&Machine) -> Result<T, BaseError>,
+        query: impl FnOnce(&StateMachine) -> Result<T, BaseError>,
     ) -> Result<(T, Option<pb::ReadMark>), Status> {
-        read(&self.0, pb::Consistency::Stale.into(), look).await
+        read(&self.0, pb::Consistency::Stale.into(), query).await
     }
 }
 
 /// Returns the token name to record as the job's submitter. It is empty while the cluster may include a
 /// release that cannot read the field.
 fn submitter(tracker: &JobTracker) -> String {
-    match Asking::now().map(|asking| asking.who) {
-        Some(Who::Token { name, .. }) if tracker.look(Machine::feature_level) >= level::AUDIT => name,
+    match CallerContext::current().map(|context| context.who) {
+        Some(Principal::Token { name, .. })
+            if tracker.with_state(StateMachine::feature_level) >= level::AUDIT =>
+        {
+            name
+        }
         _ => String::new(),
     }
 }
 
 /// Adds the caller to a job that may replace another, for the audit log.
 fn with_actor(tracker: &JobTracker, mut spec: JobSpec) -> JobSpec {
-    if spec.on_conflict == OnConflict::Replace && tracker.look(Machine::feature_level) >= level::EXTENSIONS {
-        spec.extension.actor = Asking::now().map(|asking| Box::new(asking.actor()));
+    if spec.on_conflict == OnConflict::Replace
+        && tracker.with_state(StateMachine::feature_level) >= level::EXTENSIONS
+    {
+        spec.extension.actor = CallerContext::current().map(|context| Box::new(context.actor()));
     }
     spec
 }
@@ -407,29 +421,29 @@ pub(super) fn submit_key(request: &mut pb::SubmitRequest) -> Result<RequestKey, 
 }
 
 /// Validates the free-text reason that a caller gives for an operation.
-pub(super) fn reason(given: &str) -> Result<String, Status> {
-    let chars = given.chars().count();
+pub(super) fn parse_reason(text: &str) -> Result<String, Status> {
+    let chars = text.chars().count();
     if chars > REASON_CHARS_MAX {
         let problem = format!("has {chars} characters; at most {REASON_CHARS_MAX} are allowed");
-        return Err(wrong(vec![FieldError::new("reason", problem)]));
+        return Err(invalid_argument(vec![FieldError::new("reason", problem)]));
     }
-    if given.chars().any(char::is_control) {
+    if text.chars().any(char::is_control) {
         let problem = "contains a control character; give one line of printable text";
-        return Err(wrong(vec![FieldError::new("reason", problem)]));
+        return Err(invalid_argument(vec![FieldError::new("reason", problem)]));
     }
-    Ok(given.to_owned())
+    Ok(text.to_owned())
 }
 
 /// Validates a job, including its cron schedule, and converts it to its stored form. All violations are
 /// reported together.
 pub(super) fn parse(
-    has: Option<&CronSchedule>,
+    existing: Option<&CronSchedule>,
     mut job: pb::Job,
     now: Timestamp,
 ) -> Result<JobSpec, Vec<FieldError>> {
     let cron = match &mut job.schedule {
         Some(pb::job::Schedule::Cron(cron)) if !cron.expression.is_empty() => {
-            spell(cron, has).and_then(|()| check_cron(cron.clone(), now))
+            normalize_cron(cron, existing).and_then(|()| check_cron(cron.clone(), now))
         }
         Some(_) | None => Ok(()),
     };
@@ -441,17 +455,20 @@ pub(super) fn parse(
 
 /// Normalizes the cron expression and time zone to their stored form. A value that equals the job's
 /// `existing` one stays unchanged, because an older release may have accepted it.
-pub(super) fn spell(cron: &mut pb::CronSchedule, has: Option<&CronSchedule>) -> Result<(), Vec<FieldError>> {
-    let mut wrong = Vec::new();
-    if has.is_none_or(|has| has.expression != cron.expression) {
-        typed_expression(&cron.expression)
-            .map_or_else(|problem| wrong.push(problem), |stored| cron.expression = stored);
+pub(super) fn normalize_cron(
+    cron: &mut pb::CronSchedule,
+    existing: Option<&CronSchedule>,
+) -> Result<(), Vec<FieldError>> {
+    let mut violations = Vec::new();
+    if existing.is_none_or(|existing| existing.expression != cron.expression) {
+        normalize_expression(&cron.expression)
+            .map_or_else(|problem| violations.push(problem), |normalized| cron.expression = normalized);
     }
-    if !cron.time_zone.is_empty() && has.is_none_or(|has| has.time_zone != cron.time_zone) {
-        typed_zone(&cron.time_zone)
-            .map_or_else(|problem| wrong.push(problem), |stored| cron.time_zone = stored);
+    if !cron.time_zone.is_empty() && existing.is_none_or(|existing| existing.time_zone != cron.time_zone) {
+        normalize_zone(&cron.time_zone)
+            .map_or_else(|problem| violations.push(problem), |normalized| cron.time_zone = normalized);
     }
-    if wrong.is_empty() { Ok(()) } else { Err(wrong) }
+    if violations.is_empty() { Ok(()) } else { Err(violations) }
 }
 
 pub(super) fn check_cron(cron: pb::CronSchedule, now: Timestamp) -> Result<(), Vec<FieldError>> {
@@ -459,10 +476,10 @@ pub(super) fn check_cron(cron: pb::CronSchedule, now: Timestamp) -> Result<(), V
     if planted::is(Bug::HopelessCronAccepted) {
         return Ok(());
     }
-    calendar.check_fires(now).map_err(|wrong| vec![wrong])
+    calendar.check_fires(now).map_err(|violations| vec![violations])
 }
 
-fn submitted(answer: &SubmitAnswer) -> pb::SubmitResult {
+fn submitted(reply: &SubmitReply) -> pb::SubmitResult {
     let result = |outcome: pb::SubmitOutcome, job: &JobId, revision: u32| pb::SubmitResult {
         outcome: outcome.into(),
         job_id: job.to_string(),
@@ -470,44 +487,49 @@ fn submitted(answer: &SubmitAnswer) -> pb::SubmitResult {
         refusal: None,
         unchanged: false,
     };
-    match answer {
-        SubmitAnswer::Accepted(job) => result(pb::SubmitOutcome::Accepted, job, 1),
-        SubmitAnswer::Exists(job) => result(pb::SubmitOutcome::Exists, job, 0),
-        SubmitAnswer::Replaced(job, revision) => result(pb::SubmitOutcome::Replaced, job, *revision),
-        SubmitAnswer::Unchanged(job, revision) => {
+    match reply {
+        SubmitReply::Accepted(job) => result(pb::SubmitOutcome::Accepted, job, 1),
+        SubmitReply::Exists(job) => result(pb::SubmitOutcome::Exists, job, 0),
+        SubmitReply::Replaced(job, revision) => result(pb::SubmitOutcome::Replaced, job, *revision),
+        SubmitReply::Unchanged(job, revision) => {
             pb::SubmitResult { unchanged: true, ..result(pb::SubmitOutcome::Replaced, job, *revision) }
         }
-        SubmitAnswer::Conflict(job) => {
-            let fault = Fault::not_applied(Reason::JobExists, format!("active job {job} has the same task id; cancel it, use another task id, or submit \
-             with IGNORE or REPLACE"));
-            let refusal = Some(fault.into_refusal());
-            pb::SubmitResult { refusal, ..result(pb::SubmitOutcome::Refused, job, 0) }
+        SubmitReply::Conflict(job) => {
+            let rpc_error = RpcError::not_applied(
+                Reason::JobExists,
+                format!(
+                    "active job {job} has the same task id; cancel it, use another task id, or submit \
+             with IGNORE or REPLACE"
+                ),
+            );
+            let rejection = Some(rpc_error.into_refusal());
+            pb::SubmitResult { refusal: rejection, ..result(pb::SubmitOutcome::Refused, job, 0) }
         }
-        SubmitAnswer::Refused => {
+        SubmitReply::Rejected => {
             let text = "the job was rejected in the first attempt of this request; submit it again in a \
              new request";
-            let refusal = Some(Fault::not_applied(Reason::InvalidArgument, text).into_refusal());
+            let rejection = Some(RpcError::not_applied(Reason::InvalidArgument, text).into_refusal());
             pb::SubmitResult {
                 outcome: pb::SubmitOutcome::Refused.into(),
-                refusal,
+                refusal: rejection,
                 ..pb::SubmitResult::default()
             }
         }
     }
 }
 
-fn refused_job(violations: Vec<FieldError>) -> pb::SubmitResult {
+fn rejected_job(violations: Vec<FieldError>) -> pb::SubmitResult {
     pb::SubmitResult {
         outcome: pb::SubmitOutcome::Refused.into(),
-        refusal: Some(Fault::wrong_fields(violations).into_refusal()),
+        refusal: Some(RpcError::invalid_fields(violations).into_refusal()),
         ..pb::SubmitResult::default()
     }
 }
 
 /// Converts a rejection, or a reply that belongs to another command, into an error.
-pub(super) fn failed(done: &Committed) -> Status {
+pub(super) fn reply_error(done: &Committed) -> Status {
     match &done.reply {
-        Reply::Refused(refusal) => refused(done, refusal),
+        Reply::Rejected(rejection) => rejection_status(done, rejection),
         Reply::Done
         | Reply::ClientOpened(_)
         | Reply::Submitted(_)
@@ -515,13 +537,13 @@ pub(super) fn failed(done: &Committed) -> Status {
         | Reply::Terminating(_)
         | Reply::Retried(_)
         | Reply::FeedbackMoved(_)
-        | Reply::Acted(_)
+        | Reply::Operation(_)
         | Reply::Updated(_)
-        | Reply::Switched(_)
+        | Reply::Changed(_)
         | Reply::Online(_)
         | Reply::Dispatched(_)
         | Reply::Completed(_)
-        | Reply::Again(_) => mismatch(done),
+        | Reply::Duplicate(_) => mismatch_status(done),
     }
 }
 
@@ -533,9 +555,9 @@ fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>,
 }
 
 /// Converts a job to its wire form, with the counts of its runs' final states.
-fn stored(rows: &Rows<'_>, busy: &Busy, view: &JobView) -> Result<pb::StoredJob, BaseError> {
-    let counts = Some(views::counts(&rows.fates(view.id)?));
-    Ok(pb::StoredJob { counts, ..views::job(&Reasons::new(rows, busy), view)? })
+fn stored_job(rows: &Rows<'_>, busy: &LoadSnapshot, view: &JobView) -> Result<pb::StoredJob, BaseError> {
+    let counts = Some(views::counts(&rows.final_state_counts(view.id)?));
+    Ok(pb::StoredJob { counts, ..views::job(&WaitExplainer::new(rows, busy), view)? })
 }
 
 pub(super) fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
@@ -545,42 +567,42 @@ pub(super) fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, Ba
     }
 }
 
-pub(super) enum WaitFor {
+pub(super) enum WaitTarget {
     Job(JobId),
     Run(RunId),
 }
 
-type Waited = (bool, pb::JobState, Option<pb::Run>, String);
+type WaitSnapshot = (bool, pb::JobState, Option<pb::Run>, String);
 
-impl WaitFor {
-    pub(super) fn parse(target: Option<pb::wait_request::Target>) -> Result<WaitFor, Status> {
+impl WaitTarget {
+    pub(super) fn parse(target: Option<pb::wait_request::Target>) -> Result<WaitTarget, Status> {
         let parsed = match target {
-            Some(pb::wait_request::Target::JobId(id)) => parse_id("job_id", &id).map(WaitFor::Job),
-            Some(pb::wait_request::Target::RunId(id)) => parse_id("run_id", &id).map(WaitFor::Run),
+            Some(pb::wait_request::Target::JobId(id)) => parse_id("job_id", &id).map(WaitTarget::Job),
+            Some(pb::wait_request::Target::RunId(id)) => parse_id("run_id", &id).map(WaitTarget::Run),
             None => Err(FieldError::new("target", "is missing; give job_id or run_id")),
         };
-        parsed.map_err(|e| wrong(vec![e]))
+        parsed.map_err(|e| invalid_argument(vec![e]))
     }
 
     fn job(&self) -> JobId {
         match self {
-            WaitFor::Job(job) => *job,
-            WaitFor::Run(run) => run.job,
+            WaitTarget::Job(job) => *job,
+            WaitTarget::Run(run) => run.job,
         }
     }
 
     fn not_found(&self, tracker: &JobTracker) -> Status {
         match self {
-            WaitFor::Job(job) => not_found::job(tracker, &JobRef::Id(*job)),
-            WaitFor::Run(run) => not_found::run(tracker, *run),
+            WaitTarget::Job(job) => not_found::job(tracker, &JobRef::Id(*job)),
+            WaitTarget::Run(run) => not_found::run(tracker, *run),
         }
     }
 
-    fn look(&self, machine: &Machine, scope: &Scope) -> Result<Option<Waited>, BaseError> {
+    fn snapshot(&self, machine: &StateMachine, scope: &Scope) -> Result<Option<WaitSnapshot>, BaseError> {
         let Some(view) = view(machine.tables(), &JobRef::Id(self.job()), scope)? else { return Ok(None) };
         let content_type = view.row.spec.content_type.to_string();
         match self {
-            WaitFor::Job(_) => {
+            WaitTarget::Job(_) => {
                 let done = matches!(view.state, JobState::Ended(_));
                 Ok(Some((
                     done,
@@ -589,7 +611,7 @@ impl WaitFor {
                     content_type,
                 )))
             }
-            WaitFor::Run(run) => {
+            WaitTarget::Run(run) => {
                 let Some(run) = machine.tables().run(*run)? else { return Ok(None) };
                 let done = matches!(run.state, RunState::Ended(_));
                 Ok(Some((done, views::job_state(view.state), Some(views::run(&run)), content_type)))

@@ -16,10 +16,10 @@ use crate::wire::pb::subscribe_response::Leadership as Event;
 /// The number of events buffered for a subscriber. Only an election storm would produce more.
 const EVENTS_MAX: usize = 16;
 
-pub(super) struct LeadershipFeed(pub(super) JobTracker);
+pub(super) struct LeadershipHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl LeadershipService for LeadershipFeed {
+impl LeadershipService for LeadershipHandler {
     type SubscribeStream = Pin<Box<dyn Stream<Item = Result<pb::SubscribeResponse, Status>> + Send>>;
 
     async fn subscribe(
@@ -27,23 +27,23 @@ impl LeadershipService for LeadershipFeed {
         _request: Request<pb::SubscribeRequest>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
         let (sender, receiver) = mpsc::channel(EVENTS_MAX);
-        tokio::spawn(feed(self.0.clone(), sender));
+        tokio::spawn(send_events(self.0.clone(), sender));
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
 }
 
 /// Sends an event whenever the leadership changes. A leader that is cut off from the majority does not learn
 /// of its successor, so a leader also polls its own state.
-async fn feed(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResponse, Status>>) {
+async fn send_events(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResponse, Status>>) {
     let (mut leadership, mut leader) = (tracker.leadership(), tracker.watch_leader());
-    let look_every = tracker.options().raft.election_timeout_min.into();
-    let mut said = None;
+    let poll_interval = tracker.options().raft.election_timeout_min.into();
+    let mut last_sent = None;
     loop {
         let seen = leadership.borrow_and_update().clone();
         leader.borrow_and_update();
         let event = event(&tracker, &seen);
-        if said.as_ref() != Some(&event) {
-            said = Some(event.clone());
+        if last_sent.as_ref() != Some(&event) {
+            last_sent = Some(event.clone());
             let response = pb::SubscribeResponse {
                 leadership: Some(event),
                 jobtrackers: jobtrackers(&tracker),
@@ -53,9 +53,9 @@ async fn feed(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResp
                 return;
             }
         }
-        let leads = seen.leader.is_some_and(|leader| leader.id == tracker.raft().id());
+        let is_leader = seen.leader.is_some_and(|leader| leader.id == tracker.raft().id());
         let changed = tokio::select! {
-            () = tokio::time::sleep(look_every), if leads => true,
+            () = tokio::time::sleep(poll_interval), if is_leader => true,
             changed = leadership.changed() => changed.is_ok(),
             changed = leader.changed() => changed.is_ok(),
             () = tracker.stopping().cancelled() => false,
@@ -72,9 +72,11 @@ async fn feed(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResp
 /// election timeout. A remote leader counts as available, because this node neither knows nor needs its
 /// recovery state.
 fn event(tracker: &JobTracker, seen: &Leadership) -> Event {
-    let patience = tracker.options().raft.election_timeout_max.into();
-    let works_here = || tracker.leader().is_some() && !tracker.raft().metrics().is_cut_off(patience);
-    let available = seen.leader.as_ref().filter(|leader| leader.id != tracker.raft().id() || works_here());
+    let election_timeout = tracker.options().raft.election_timeout_max.into();
+    let is_serving_here =
+        || tracker.leader().is_some() && !tracker.raft().metrics().has_lost_quorum(election_timeout);
+    let available =
+        seen.leader.as_ref().filter(|leader| leader.id != tracker.raft().id() || is_serving_here());
     match available {
         Some(leader) => {
             let member = Member { id: leader.id, node: leader.node.clone() };

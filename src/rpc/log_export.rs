@@ -7,7 +7,7 @@ use tonic::Status;
 use super::edge::DEADLINE;
 use super::export::{digest, record};
 use crate::jobtracker::{JobTracker, LogTail};
-use crate::wire::{Fault, Reason, pb, timestamp};
+use crate::wire::{Reason, RpcError, pb, timestamp};
 
 /// The number of records buffered for the reader.
 const RECORDS_MAX: usize = 16;
@@ -16,7 +16,7 @@ pub(super) type Records = mpsc::Receiver<Result<pb::ExportLogResponse, Status>>;
 
 /// Streams the requested records until the reader disconnects or the node stops.
 pub(super) fn export(tracker: &JobTracker, request: &pb::ExportLogRequest) -> Result<Records, Status> {
-    let tail = tracker.tail_log(request.from_index, request.follow).map_err(failed)?;
+    let tail = tracker.tail_log(request.from_index, request.follow).map_err(internal_error)?;
     let (sender, records) = mpsc::channel(RECORDS_MAX);
     tokio::spawn(send(tracker.clone(), tail, sender));
     Ok(records)
@@ -38,7 +38,7 @@ async fn send(
             Ok(None) => return,
             Err(error) => {
                 // The send fails only if the reader has disconnected.
-                let _ = sender.send(Err(failed(error))).await;
+                let _ = sender.send(Err(internal_error(error))).await;
                 return;
             }
         };
@@ -54,14 +54,14 @@ pub(super) async fn digest_at(
     request: &pb::DigestRequest,
 ) -> Result<pb::DigestResponse, Status> {
     let waited = tracker.raft().wait_applied(request.at_least_index, DEADLINE).await;
-    waited.map_err(|error| Status::from(Fault::not_applied(Reason::NodeBehind, error.to_string())))?;
-    Ok(tracker.look(|machine| pb::DigestResponse {
+    waited.map_err(|error| Status::from(RpcError::not_applied(Reason::NodeBehind, error.to_string())))?;
+    Ok(tracker.with_state(|machine| pb::DigestResponse {
         index: machine.applied_index(),
         digest: digest(machine.digest()),
         now: Some(timestamp(machine.now())),
     }))
 }
 
-fn failed(error: impl std::fmt::Display) -> Status {
-    Fault::not_applied(Reason::Internal, error.to_string()).into()
+fn internal_error(error: impl std::fmt::Display) -> Status {
+    RpcError::not_applied(Reason::Internal, error.to_string()).into()
 }

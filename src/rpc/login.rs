@@ -18,68 +18,71 @@ use tokio::time::Instant;
 
 use super::access::COOKIE_NAME;
 use crate::jobtracker::JobTracker;
-use crate::ports::Origin;
+use crate::ports::ConnectionInfo;
 use crate::tls::Mode;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 use crate::{front, http};
 
 /// The cookie's lifetime: one working day, after which the user logs in again.
-const LASTS_SECONDS: u32 = 12 * 3600;
+const COOKIE_LIFETIME_SECONDS: u32 = 12 * 3600;
 /// Rate limit: an address with this many failed logins is blocked until its window ends.
-const TRIES_MAX: u32 = 10;
-const TRIES_WITHIN: Duration = Duration::from_secs(60);
+const FAILURES_MAX: u32 = 10;
+const FAILURE_WINDOW: Duration = Duration::from_secs(60);
 /// The maximum number of addresses whose failed logins are tracked.
 const ADDRESSES_MAX: usize = 10_000;
 const BODY_BYTES_MAX: usize = 4096;
 
 #[derive(Clone)]
-struct Desk {
+struct LoginState {
     tracker: JobTracker,
-    tries: Arc<Mutex<BTreeMap<IpAddr, (Instant, u32)>>>,
+    failures: Arc<Mutex<BTreeMap<IpAddr, (Instant, u32)>>>,
 }
 
 pub(super) fn routes(tracker: JobTracker) -> Router {
-    let desk = Desk { tracker, tries: Arc::default() };
+    let state = LoginState { tracker, failures: Arc::default() };
     Router::new()
         .route("/login", post(login))
         .route("/logout", post(logout))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .with_state(desk)
+        .with_state(state)
 }
 
 /// Handles `POST /login`. The body is the raw token.
 async fn login(
-    State(desk): State<Desk>,
-    origin: Option<Extension<Origin>>,
+    State(state): State<LoginState>,
+    origin: Option<Extension<ConnectionInfo>>,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
     let from = origin.map(|Extension(origin)| origin.from.ip());
-    if from.is_some_and(|from| !desk.may_try(from)) {
-        let mut text = format!("too many failed logins ({TRIES_MAX} within a minute); wait a minute and try again");
-        if front::is_forwarded(&headers) && desk.tracker.options().trusted_proxies.is_empty() {
+    if from.is_some_and(|from| !state.may_try(from)) {
+        let mut text =
+            format!("too many failed logins ({FAILURES_MAX} within a minute); wait a minute and try again");
+        if front::is_forwarded(&headers) && state.tracker.options().trusted_proxies.is_empty() {
             text += ". All clients of a proxy share this limit unless it is in listen.trusted_proxies";
         }
-        return http::refused(&Fault::not_applied(Reason::Busy, text).retry_after(TRIES_WITHIN));
+        return http::rejection_response(
+            &RpcError::not_applied(Reason::Busy, text).retry_after(FAILURE_WINDOW),
+        );
     }
     let text = String::from_utf8_lossy(&body);
-    match desk.tracker.authenticate(&text).await {
-        Ok(_) => desk.cookie(text.trim(), LASTS_SECONDS),
+    match state.tracker.authenticate(&text).await {
+        Ok(_) => state.cookie(text.trim(), COOKIE_LIFETIME_SECONDS),
         Err(why) => {
             if let Some(from) = from {
-                desk.tries.lock().entry(from).or_insert((Instant::now(), 0)).1 += 1;
+                state.failures.lock().entry(from).or_insert((Instant::now(), 0)).1 += 1;
             }
-            desk.tracker.refusals().note(from, "login", &why);
-            http::refused(&Fault::not_applied(Reason::Unauthenticated, why.to_string()))
+            state.tracker.rejections().note(from, "login", &why);
+            http::rejection_response(&RpcError::not_applied(Reason::Unauthenticated, why.to_string()))
         }
     }
 }
 
-async fn logout(State(desk): State<Desk>) -> Response {
-    desk.cookie("", 0)
+async fn logout(State(state): State<LoginState>) -> Response {
+    state.cookie("", 0)
 }
 
-impl Desk {
+impl LoginState {
     /// Sets the cookie. Browsers send cookies to all ports of a host, so it is marked `Secure` if this port
     /// requires TLS.
     fn cookie(&self, token: &str, seconds: u32) -> Response {
@@ -90,11 +93,11 @@ impl Desk {
     }
 
     fn may_try(&self, from: IpAddr) -> bool {
-        let mut tries = self.tries.lock();
-        tries.retain(|_, (since, _)| since.elapsed() < TRIES_WITHIN);
-        match tries.get(&from) {
-            Some((_, wrong)) => *wrong < TRIES_MAX,
-            None => tries.len() < ADDRESSES_MAX,
+        let mut failures = self.failures.lock();
+        failures.retain(|_, (since, _)| since.elapsed() < FAILURE_WINDOW);
+        match failures.get(&from) {
+            Some((_, count)) => *count < FAILURES_MAX,
+            None => failures.len() < ADDRESSES_MAX,
         }
     }
 }

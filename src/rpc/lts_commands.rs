@@ -16,82 +16,89 @@ use axum::routing::get;
 use serde_json::json;
 use tonic::{Request, Status};
 
-use super::access::behind;
-use super::job_service::Jobs;
-use super::rights::Need;
+use super::access::require;
+use super::job_service::JobHandler;
+use super::rights::Requirement;
 use crate::domain::{Clock, FieldError, JobId, Right, SystemClock};
-use crate::front::Rights;
+use crate::front::OriginAccess;
 use crate::jobtracker::{Caller, JobTracker};
-use crate::lts::{Options, job_of_command};
+use crate::lts::{Options, parse_job_command};
 use crate::process::Probe;
 use crate::wire::pb::job_service_server::JobService;
-use crate::wire::{ANY_IDENTITY, Fault, LtsAnswer, Reason, lts_parameters, pb};
+use crate::wire::{ANY_IDENTITY, LtsResponse, Reason, RpcError, lts_parameters, pb};
 
 /// Enough for one job and its parameters after form encoding.
 const BODY_BYTES_MAX: usize = 256 << 10;
 
 /// Commands that change nothing.
-const LOOKS: [&str; 2] = ["status_check_cmd", "job_load_cmd"];
+const READ_COMMANDS: [&str; 2] = ["status_check_cmd", "job_load_cmd"];
 /// Commands that describe the JobTracker's process, which is in no token's scope.
-const ABOUT_THE_PROCESS: [&str; 1] = ["jvm_info_get_cmd"];
+const PROCESS_COMMANDS: [&str; 1] = ["jvm_info_get_cmd"];
 /// Commands that change state, even when they are sent by GET.
-const CHANGES: [&str; 2] = ["job_add_cmd", "trigger_job_manually_cmd"];
+const WRITE_COMMANDS: [&str; 2] = ["job_add_cmd", "trigger_job_manually_cmd"];
 
 #[derive(Clone)]
-struct Commands {
+struct LtsHandler {
     tracker: JobTracker,
     probe: Arc<Probe>,
 }
 
 type Parameters = BTreeMap<String, String>;
-type Said = Result<LtsAnswer, Fault>;
+type CommandResult = Result<LtsResponse, RpcError>;
 
 pub(super) fn routes(tracker: JobTracker) -> Router {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let commands = Commands { tracker: tracker.clone(), probe: Arc::new(Probe::new(clock)) };
-    let looks = behind(&tracker, Need::Scoped(Right::See), of(&LOOKS, commands.clone()));
-    let process = behind(&tracker, Need::Right(Right::See), of(&ABOUT_THE_PROCESS, commands.clone()));
+    let commands = LtsHandler { tracker: tracker.clone(), probe: Arc::new(Probe::new(clock)) };
+    let reads =
+        require(&tracker, Requirement::Scoped(Right::See), routes_for(&READ_COMMANDS, commands.clone()));
+    let process =
+        require(&tracker, Requirement::Right(Right::See), routes_for(&PROCESS_COMMANDS, commands.clone()));
     // The scope of a change is checked when its command is proposed.
-    looks.merge(process).merge(behind(&tracker, Need::Scoped(Right::Submit), of(&CHANGES, commands)))
+    reads.merge(process).merge(require(
+        &tracker,
+        Requirement::Scoped(Right::Submit),
+        routes_for(&WRITE_COMMANDS, commands),
+    ))
 }
 
-fn of(names: &[&'static str], commands: Commands) -> Router {
+fn routes_for(names: &[&'static str], commands: LtsHandler) -> Router {
     let mut router = Router::new();
     for command in names.iter().copied() {
-        let handle =
-            move |commands: State<Commands>,
-                  may: (Extension<Rights>, Extension<Caller>),
-                  identity: Path<String>,
-                  query: RawQuery,
-                  body: Bytes| { answer(commands, may, identity, query, body, command) };
+        let handle = move |commands: State<LtsHandler>,
+                           rights: (Extension<OriginAccess>, Extension<Caller>),
+                           identity: Path<String>,
+                           query: RawQuery,
+                           body: Bytes| {
+            handle_command(commands, rights, identity, query, body, command)
+        };
         router = router.route(&format!("/{{identity}}/{command}"), get(handle).post(handle));
     }
     router.layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).with_state(commands)
 }
 
-async fn answer(
-    State(commands): State<Commands>,
-    (Extension(may), Extension(caller)): (Extension<Rights>, Extension<Caller>),
+async fn handle_command(
+    State(commands): State<LtsHandler>,
+    (Extension(rights), Extension(caller)): (Extension<OriginAccess>, Extension<Caller>),
     Path(identity): Path<String>,
     RawQuery(query): RawQuery,
     body: Bytes,
     command: &'static str,
 ) -> Response {
-    if CHANGES.contains(&command)
-        && let Err(refused) = may.to_change()
+    if WRITE_COMMANDS.contains(&command)
+        && let Err(rejected) = rights.require_write()
     {
-        return refused.into_response();
+        return rejected.into_response();
     }
     let parameters = lts_parameters(query.as_deref(), &body);
-    let said = match commands.meant(&identity) {
+    let result = match commands.check_identity(&identity) {
         Ok(()) => commands.run(command, parameters, &caller).await,
-        Err(wrong) => Err(wrong),
+        Err(error) => Err(error),
     };
-    let (status, said) = match said {
-        Ok(said) => (StatusCode::OK, said),
-        Err(fault) => (status_of(fault.reason), refused(&fault)),
+    let (status, result) = match result {
+        Ok(result) => (StatusCode::OK, result),
+        Err(rpc_error) => (status_of(rpc_error.reason), error_response(&rpc_error)),
     };
-    let body = serde_json::to_string(&said).expect("the response serializes") + "\n";
+    let body = serde_json::to_string(&result).expect("the response serializes") + "\n";
     (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
@@ -104,14 +111,17 @@ fn status_of(reason: Reason) -> StatusCode {
     }
 }
 
-fn refused(fault: &Fault) -> LtsAnswer {
-    let fields: Vec<String> = fault.violations.iter().map(ToString::to_string).collect();
-    let text = if fields.is_empty() { fault.message.clone() } else { fields.join("; ") };
-    LtsAnswer::refused(fault.reason.as_str(), text)
+fn error_response(rpc_error: &RpcError) -> LtsResponse {
+    let fields: Vec<String> = rpc_error.violations.iter().map(ToString::to_string).collect();
+    let text = if fields.is_empty() { rpc_error.message.clone() } else { fields.join("; ") };
+    LtsResponse::rejected(rpc_error.reason.as_str(), text)
 }
 
-fn missing(parameter: &'static str) -> Fault {
-    Fault::wrong_fields(vec![FieldError::new(parameter, "is missing; add it as a query or form parameter")])
+fn missing(parameter: &'static str) -> RpcError {
+    RpcError::invalid_fields(vec![FieldError::new(
+        parameter,
+        "is missing; add it as a query or form parameter",
+    )])
 }
 
 /// Takes the optional `requestId` parameter, which makes retries idempotent.
@@ -120,47 +130,48 @@ fn request_id(parameters: &mut Parameters) -> Option<pb::Idempotency> {
     Some(pb::Idempotency { request_id, ..pb::Idempotency::default() })
 }
 
-impl Commands {
-    fn meant(&self, identity: &str) -> Result<(), Fault> {
+impl LtsHandler {
+    fn check_identity(&self, identity: &str) -> Result<(), RpcError> {
         let name = self.tracker.name();
         if [name, ANY_IDENTITY].contains(&identity) {
             return Ok(());
         }
         let problem = format!("this node is {name:?}, not {identity:?}; use its name, or - for any node");
-        Err(Fault::wrong_fields(vec![FieldError::new("identity", problem)]))
+        Err(RpcError::invalid_fields(vec![FieldError::new("identity", problem)]))
     }
 
-    async fn run(&self, command: &str, parameters: Parameters, caller: &Caller) -> Said {
+    async fn run(&self, command: &str, parameters: Parameters, caller: &Caller) -> CommandResult {
         // The body may have arrived long after the token was checked.
         if let Some(Err(why)) = caller.validity.as_ref().map(|validity| validity.check(&self.tracker)) {
-            return Err(Fault::not_applied(Reason::Unauthenticated, why.to_string()));
+            return Err(RpcError::not_applied(Reason::Unauthenticated, why.to_string()));
         }
         match command {
-            "status_check_cmd" => Ok(LtsAnswer::success("ok")),
-            "jvm_info_get_cmd" => Ok(LtsAnswer::success("ok").with(self.probe.look().to_json())),
+            "status_check_cmd" => Ok(LtsResponse::success("ok")),
+            "jvm_info_get_cmd" => Ok(LtsResponse::success("ok").with(self.probe.sample().to_json())),
             "job_add_cmd" => self.add(parameters).await,
-            "job_load_cmd" => Ok(LtsAnswer::success("not needed: jobs are not preloaded")),
+            "job_load_cmd" => Ok(LtsResponse::success("not needed: jobs are not preloaded")),
             _ => self.trigger(parameters).await,
         }
     }
 
-    async fn add(&self, mut parameters: Parameters) -> Said {
+    async fn add(&self, mut parameters: Parameters) -> CommandResult {
         let text = parameters.remove("job").ok_or_else(|| missing("job"))?;
-        let job = job_of_command(&text, &Options::default(), self.tracker.now())
-            .map_err(|wrong| Fault::wrong_fields(vec![wrong]))?;
+        let job = parse_job_command(&text, &Options::default(), self.tracker.now())
+            .map_err(|error| RpcError::invalid_fields(vec![error]))?;
         let idempotency = request_id(&mut parameters);
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
-        let done = Jobs(self.tracker.clone()).submit(Request::new(request)).await.map_err(fault)?;
+        let done =
+            JobHandler(self.tracker.clone()).submit(Request::new(request)).await.map_err(to_rpc_error)?;
         let result = done.into_inner().results.into_iter().next().unwrap_or_default();
-        if let Some(refusal) = result.refusal {
-            return Err(refusal.into());
+        if let Some(rejection) = result.refusal {
+            return Err(rejection.into());
         }
         let outcome = result.outcome().as_str_name().trim_start_matches("SUBMIT_OUTCOME_").to_owned();
         let obj = json!({ "job_id": result.job_id, "outcome": outcome, "revision": result.revision });
-        Ok(LtsAnswer::success(outcome.to_lowercase()).with(obj))
+        Ok(LtsResponse::success(outcome.to_lowercase()).with(obj))
     }
 
-    async fn trigger(&self, mut parameters: Parameters) -> Said {
+    async fn trigger(&self, mut parameters: Parameters) -> CommandResult {
         // LTS reported success even when one of these parameters was missing.
         let node_group = parameters.remove("nodeGroup").ok_or_else(|| missing("nodeGroup"))?;
         let job = parameters.remove("jobId").ok_or_else(|| missing("jobId"))?;
@@ -171,18 +182,24 @@ impl Commands {
         let reason = "trigger_job_manually_cmd".into();
         let idempotency = request_id(&mut parameters);
         let request = pb::TriggerRequest { target: Some(target), reason, idempotency, ..Default::default() };
-        let done =
-            Jobs(self.tracker.clone()).trigger(Request::new(request)).await.map_err(fault)?.into_inner();
+        let done = JobHandler(self.tracker.clone())
+            .trigger(Request::new(request))
+            .await
+            .map_err(to_rpc_error)?
+            .into_inner();
         if done.outcome() == pb::TriggerOutcome::NotFound {
-            return Err(Fault::not_applied(Reason::JobNotFound, "no such job exists; check jobId and nodeGroup"));
+            return Err(RpcError::not_applied(
+                Reason::JobNotFound,
+                "no such job exists; check jobId and nodeGroup",
+            ));
         }
         let outcome = done.outcome().as_str_name().trim_start_matches("TRIGGER_OUTCOME_").to_owned();
         let obj = json!({ "job_id": done.job_id, "outcome": outcome, "run_id": done.run_id });
-        Ok(LtsAnswer::success(outcome.to_lowercase()).with(obj))
+        Ok(LtsResponse::success(outcome.to_lowercase()).with(obj))
     }
 }
 
-fn fault(status: Status) -> Fault {
+fn to_rpc_error(status: Status) -> RpcError {
     status.into()
 }
 
@@ -191,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_four_statuses_of_the_documentation_come() {
+    fn only_documented_statuses_are_returned() {
         for reason in Reason::ALL {
             assert!([400, 500, 503].contains(&status_of(*reason).as_u16()), "{reason}");
         }

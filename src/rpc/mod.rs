@@ -75,15 +75,15 @@ use tonic::transport::Server;
 use tonic_reflection::server::Builder;
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
 
-use called::{Called, Over};
+use called::{CallMetrics, Transport};
 
-use rights::Need;
+use rights::Requirement;
 
 use crate::console;
-use crate::front::{self, Hosts};
+use crate::front::{self, AllowedHosts};
 use crate::http;
 use crate::jobtracker::{ClientPort, JobTracker};
-use crate::ports::{self, Counted};
+use crate::ports::{self, TrackedService};
 use crate::process;
 use crate::wire::FRAME_BYTES;
 use crate::wire::json::DESCRIPTORS;
@@ -117,54 +117,56 @@ const WINDOW_BYTES: u32 = 4 << 20;
 /// If the listener fails.
 pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::transport::Error> {
     let stopping = tracker.stopping().clone();
-    let (limits, places) = (tracker.options().connections, tracker.client_connections().clone());
-    let _answering = tracker.answering();
-    let request = REQUEST_BYTES_MAX;
+    let (limits, permits) = (tracker.options().connections, tracker.client_connections().clone());
+    let _serving = tracker.serving_guard();
+    let request_bytes_max = REQUEST_BYTES_MAX;
     let routes = Routes::new(
-        JobServiceServer::new(job_service::Jobs(tracker.clone()))
-            .max_decoding_message_size(request)
+        JobServiceServer::new(job_service::JobHandler(tracker.clone()))
+            .max_decoding_message_size(request_bytes_max)
             .max_encoding_message_size(SESSION_BYTES_MAX),
     )
     .add_service(
-        TaskTrackerServiceServer::new(task_tracker_service::Sessions::of(&tracker))
+        TaskTrackerServiceServer::new(task_tracker_service::TaskTrackerHandler::of(&tracker))
             .max_decoding_message_size(SESSION_BYTES_MAX)
             .max_encoding_message_size(SESSION_BYTES_MAX),
     )
     .add_service(
-        JobClientServiceServer::new(job_client_service::Clients::of(&tracker))
-            .max_decoding_message_size(request)
+        JobClientServiceServer::new(job_client_service::JobClientHandler::of(&tracker))
+            .max_decoding_message_size(request_bytes_max)
             .max_encoding_message_size(SESSION_BYTES_MAX),
     )
-    .add_service(LeadershipServiceServer::new(leadership_service::LeadershipFeed(tracker.clone())))
-    .add_service(ClusterServiceServer::new(cluster_service::Cluster::of(&tracker)))
-    .add_service(NodeServiceServer::new(node_service::Nodes(tracker.clone())))
-    .add_service(MonitorServiceServer::new(monitor_service::Monitor(tracker.clone())))
-    .add_service(AlarmServiceServer::new(alarm_service::Alarms(tracker.clone())))
-    .add_service(CalendarServiceServer::new(calendar_service::Calendar(tracker.clone())))
-    .add_service(SelectionServiceServer::new(selection_service::Selections(tracker.clone())))
-    .add_service(AccessServiceServer::new(access_service::Tokens(tracker.clone())))
-    .add_service(AuditServiceServer::new(audit_service::Audit(tracker.clone())))
+    .add_service(LeadershipServiceServer::new(leadership_service::LeadershipHandler(tracker.clone())))
+    .add_service(ClusterServiceServer::new(cluster_service::ClusterHandler::of(&tracker)))
+    .add_service(NodeServiceServer::new(node_service::NodeHandler(tracker.clone())))
+    .add_service(MonitorServiceServer::new(monitor_service::MonitorHandler(tracker.clone())))
+    .add_service(AlarmServiceServer::new(alarm_service::AlarmHandler(tracker.clone())))
+    .add_service(CalendarServiceServer::new(calendar_service::CalendarHandler(tracker.clone())))
+    .add_service(SelectionServiceServer::new(selection_service::SelectionHandler(tracker.clone())))
+    .add_service(AccessServiceServer::new(access_service::AccessHandler(tracker.clone())))
+    .add_service(AuditServiceServer::new(audit_service::AuditHandler(tracker.clone())))
     .add_service(health::service(tracker.clone()))
     .add_service(reflection());
     let calls = routes
         .into_axum_router()
-        .layer(axum::middleware::map_response(unread::explained))
-        .layer(from_fn_with_state(tracker.clone(), access::permit))
+        .layer(axum::middleware::map_response(unread::add_error_reason))
+        .layer(from_fn_with_state(tracker.clone(), access::authorize))
         .layer(from_fn_with_state(tracker.clone(), init::guard))
         .layer(axum::middleware::map_request(intake::limit_messages))
-        .layer(from_fn(paths::only_calls));
-    let hosts = hosts(&tracker);
-    let called = Called::none();
-    let over_http = http::routes(called.counting(calls.clone(), Over::Http));
-    let all =
-        called.counting(calls, Over::Grpc).merge(over_http).merge(probes::routes(tracker.clone(), called));
+        .layer(from_fn(paths::require_grpc));
+    let hosts = allowed_hosts(&tracker);
+    let call_metrics = CallMetrics::new();
+    let over_http = http::routes(call_metrics.instrument(calls.clone(), Transport::Http));
+    let all = call_metrics
+        .instrument(calls, Transport::Grpc)
+        .merge(over_http)
+        .merge(probes::routes(tracker.clone(), call_metrics));
     let all = all.merge(lts_commands::routes(tracker.clone())).merge(login::routes(tracker.clone()));
-    let pages = access::behind(&tracker, Need::Token, http::pages());
-    let all = all.merge(pages).merge(console::routes()).fallback(paths::nothing);
-    let router = front::guarded(all.layer(from_fn_with_state(tracker.clone(), access::find_out)), hosts);
+    let pages = access::require(&tracker, Requirement::Token, http::docs_routes());
+    let all = all.merge(pages).merge(console::routes()).fallback(paths::not_found);
+    let router = front::guarded(all.layer(from_fn_with_state(tracker.clone(), access::authenticate)), hosts);
     let router = router.layer(from_fn_with_state(tracker, intake::receive));
-    let incoming = ports::accept(port.listener, port.tls, places, limits.head_within);
-    let counted = Router::new().fallback_service(Counted(router));
+    let incoming = ports::accept(port.listener, port.tls, permits, limits.head_timeout);
+    let counted = Router::new().fallback_service(TrackedService(router));
     Server::builder()
         .accept_http1(true)
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -184,9 +186,9 @@ fn reflection() -> ServerReflectionServer<impl ServerReflection> {
 }
 
 /// Returns the accepted `Host` names: every name and address of this node in its settings, and the host name.
-fn hosts(tracker: &JobTracker) -> Hosts {
-    let (options, node, machine) = (tracker.options(), tracker.node(), process::host());
-    let own = [tracker.name(), &node.client_addr, &node.peer_addr, &machine];
+fn allowed_hosts(tracker: &JobTracker) -> AllowedHosts {
+    let (options, node, host_name) = (tracker.options(), tracker.node(), process::host());
+    let own = [tracker.name(), &node.client_addr, &node.peer_addr, &host_name];
     let own = own.into_iter().chain(options.join.iter().map(String::as_str));
-    Hosts::new(own, options.hosts.iter().map(String::as_str), "listen.hosts")
+    AllowedHosts::new(own, options.hosts.iter().map(String::as_str), "listen.hosts")
 }

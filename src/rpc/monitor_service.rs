@@ -6,31 +6,31 @@ use tonic::{Request, Response, Status};
 
 use super::access;
 use super::at_leader::not_leader;
-use super::edge::{linearize, read_rows, storage, wrong};
+use super::edge::{invalid_argument, linearize, read_rows, storage_error};
 use super::{log_level, relay};
 use crate::domain::{FieldError, Identity, Millis, NodeGroup, Timestamp};
-use crate::jobtracker::leader::{Slow, SlowEntry};
-use crate::jobtracker::{GroupNow, JobTracker, groups_now};
-use crate::machine::series::{Of, Query, Reading};
+use crate::jobtracker::leader::{SlowEntries, SlowEntry};
+use crate::jobtracker::{JobTracker, NodeGroupStatus, group_statuses};
+use crate::machine::series::{SeriesQuery, SeriesReader, SeriesSubject};
 use crate::machine::stats::{Histogram, MINUTE, TrackerStats};
-use crate::machine::{Machine, Rows, TrackerView};
+use crate::machine::{Rows, StateMachine, TrackerView};
 use crate::process::ProcessInfo;
 use crate::raft::{Member, Role};
 use crate::wire::pb::monitor_service_client::MonitorServiceClient;
 use crate::wire::pb::monitor_service_server::MonitorService;
-use crate::wire::{Fault, Reason, duration, pb, read_duration, read_timestamp, timestamp};
+use crate::wire::{Reason, RpcError, duration, pb, read_duration, read_timestamp, timestamp};
 
 /// The default time range of a query, as in LTS's charts.
-const STRETCH_DEFAULT: Millis = Millis::from_secs(3 * 3600);
+const TIME_RANGE_DEFAULT: Millis = Millis::from_secs(3 * 3600);
 /// The timeout of a request for another JobTracker's process information.
-const ASK_WITHIN: Duration = Duration::from_secs(2);
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many minutes back to search for a TaskTracker's newest sample.
 const SAMPLE_MINUTES: u64 = 10;
 
-pub(super) struct Monitor(pub(super) JobTracker);
+pub(super) struct MonitorHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl MonitorService for Monitor {
+impl MonitorService for MonitorHandler {
     async fn query_series(
         &self,
         request: Request<pb::QuerySeriesRequest>,
@@ -39,9 +39,9 @@ impl MonitorService for Monitor {
         if request.scope() == pb::SeriesScope::Jobtracker {
             access::check_unscoped(&self.0)?;
         }
-        let query = query(&request, self.0.now()).map_err(|error| wrong(vec![error]))?;
+        let query = query(&request, self.0.now()).map_err(|error| invalid_argument(vec![error]))?;
         let read = |rows: &Rows<'_>, ()| {
-            let mut reading = Reading::new(query);
+            let mut reading = SeriesReader::new(query);
             while reading.read(rows)? {}
             Ok(reading)
         };
@@ -59,8 +59,8 @@ impl MonitorService for Monitor {
         request: Request<pb::ListGroupStatsRequest>,
     ) -> Result<Response<pb::ListGroupStatsResponse>, Status> {
         let request = request.into_inner();
-        let note = |machine: &Machine| machine.tables().heads();
-        let (groups, mark) = read_rows(&self.0, request.consistency, note, groups_now).await?;
+        let note = |machine: &StateMachine| machine.tables().queue_heads();
+        let (groups, mark) = read_rows(&self.0, request.consistency, note, group_statuses).await?;
         let now = self.0.now();
         let groups = groups.into_iter().map(|(name, group)| group_stats(&name, &group, now));
         let wanted =
@@ -75,12 +75,12 @@ impl MonitorService for Monitor {
         let name = request.get_ref().identity.as_str();
         let process = if name.is_empty() || name == self.0.name() {
             access::check_unscoped(&self.0)?;
-            self.myself()?
+            self.own_process()?
         } else if let Some(member) = self.member(name) {
             access::check_unscoped(&self.0)?;
-            return ask(&self.0, &member, &request).await;
-        } else if let Some(told) = self.ask_leader(&request).await {
-            return Ok(told);
+            return process_from_peer(&self.0, &member, &request).await;
+        } else if let Some(reported) = self.process_from_leader(&request).await {
+            return Ok(reported);
         } else {
             self.tasktracker(request.get_ref()).await?
         };
@@ -92,18 +92,19 @@ impl MonitorService for Monitor {
         request: Request<pb::ListSlowEntriesRequest>,
     ) -> Result<Response<pb::ListSlowEntriesResponse>, Status> {
         let last = request.get_ref().last.map(read_duration).transpose();
-        let last =
-            last.map_err(|problem| wrong(vec![FieldError::new("last", problem)]))?.unwrap_or(Slow::REACH);
-        let of_leader = relay::from_leader(&self.0, &request, |leader, request| async move {
+        let last = last
+            .map_err(|problem| invalid_argument(vec![FieldError::new("last", problem)]))?
+            .unwrap_or(SlowEntries::RETENTION);
+        let from_leader = relay::from_leader(&self.0, &request, |leader, request| async move {
             MonitorServiceClient::new(leader).list_slow_entries(request).await
         });
-        if let Some(told) = of_leader.await {
-            return Ok(told);
+        if let Some(reported) = from_leader.await {
+            return Ok(reported);
         }
         if self.0.leader().is_none() {
             return Err(not_leader("only the leader tracks slow entries, and it is not reachable; retry"));
         }
-        let entries = self.0.slow().since(self.0.now() - last).iter().map(slow_entry).collect();
+        let entries = self.0.slow_entries().since(self.0.now() - last).iter().map(slow_entry).collect();
         Ok(Response::new(pb::ListSlowEntriesResponse { jobtracker: self.0.name().to_owned(), entries }))
     }
 
@@ -122,8 +123,8 @@ impl MonitorService for Monitor {
     }
 }
 
-impl Monitor {
-    async fn ask_leader(
+impl MonitorHandler {
+    async fn process_from_leader(
         &self,
         request: &Request<pb::GetProcessRequest>,
     ) -> Option<Response<pb::GetProcessResponse>> {
@@ -133,8 +134,8 @@ impl Monitor {
         .await
     }
 
-    fn myself(&self) -> Result<pb::ProcessInfo, Status> {
-        let process = self.0.process().ok_or_else(|| unknown(self.0.name()))?;
+    fn own_process(&self) -> Result<pb::ProcessInfo, Status> {
+        let process = self.0.process().ok_or_else(|| node_not_found(self.0.name()))?;
         let (metrics, disk) = (self.0.raft().metrics(), self.0.disk_usage());
         Ok(pb::ProcessInfo {
             identity: self.0.name().to_owned(),
@@ -165,67 +166,78 @@ impl Monitor {
 
     async fn tasktracker(&self, request: &pb::GetProcessRequest) -> Result<pb::ProcessInfo, Status> {
         linearize(&self.0).await?;
-        let is_it = |view: &TrackerView| {
+        let is_match = |view: &TrackerView| {
             view.identity.as_str() == request.identity
                 && (request.node_group.is_empty() || view.node_group.as_str() == request.node_group)
         };
         let find = |rows: &Rows<'_>, busy| {
-            let mut views = rows.trackers(&busy)?.into_iter().filter(is_it);
+            let mut views = rows.trackers(&busy)?.into_iter().filter(is_match);
             let Some(view) = views.next() else { return Ok(None) };
             let sample = rows.newest_sample(&view.node_group, &view.identity, SAMPLE_MINUTES)?;
             Ok(Some((view, sample)))
         };
-        let found = self.0.read_rows(|machine| machine.tables().busy(), find).await;
+        let found = self.0.read_rows(|machine| machine.tables().load_snapshot(), find).await;
         let (view, sample) =
-            found.map_err(|error| storage(&error))?.ok_or_else(|| unknown(&request.identity))?;
-        let about = self.0.introductions().of(&view.node_group, &view.identity).unwrap_or_default();
-        let (version, host, pid) = (about.version, about.host, about.pid);
+            found.map_err(|error| storage_error(&error))?.ok_or_else(|| node_not_found(&request.identity))?;
+        let details = self.0.tasktracker_info().get(&view.node_group, &view.identity).unwrap_or_default();
+        let (version, host, pid) = (details.version, details.host, details.pid);
         Ok(pb::ProcessInfo { version, host, pid, ..tracker_info(&view, sample) })
     }
 }
 
-fn unknown(name: &str) -> Status {
-    Fault::not_applied(Reason::NodeNotFound, format!("no JobTracker or TaskTracker is named {name:?}; check the name with `raftsman node list`")).into()
+fn node_not_found(name: &str) -> Status {
+    RpcError::not_applied(
+        Reason::NodeNotFound,
+        format!("no JobTracker or TaskTracker is named {name:?}; check the name with `raftsman node list`"),
+    )
+    .into()
 }
 
 /// Forwards the request to the JobTracker that it names (one hop).
-async fn ask(
+async fn process_from_peer(
     tracker: &JobTracker,
     member: &Member,
     request: &Request<pb::GetProcessRequest>,
 ) -> Result<Response<pb::GetProcessResponse>, Status> {
     let unreachable = |problem: String| {
-        let text = format!("JobTracker {} is not reachable: {problem}; check `raftsman cluster status`", member.node.name);
-        Status::from(Fault::not_applied(Reason::NodeNotFound, text))
+        let text = format!(
+            "JobTracker {} is not reachable: {problem}; check `raftsman cluster status`",
+            member.node.name
+        );
+        Status::from(RpcError::not_applied(Reason::NodeNotFound, text))
     };
-    let asked = async {
+    let call = async {
         let channel = relay::connect(tracker, &member.node.client_addr).await;
         let channel = channel.map_err(|error| unreachable(error.to_string()))?;
         // The forwarded request names no node, so two nodes that disagree about names cannot forward it in a
         // loop.
-        let itself = relay::relayed(relay::with(request, pb::GetProcessRequest::default()));
-        let answer = MonitorServiceClient::new(channel).get_process(itself).await?;
+        let itself = relay::forwarded_request(relay::with_message(request, pb::GetProcessRequest::default()));
+        let response = MonitorServiceClient::new(channel).get_process(itself).await?;
         let name = &request.get_ref().identity;
-        let is_it = answer.get_ref().process.as_ref().is_some_and(|it| it.identity == *name);
-        if is_it { Ok(answer) } else { Err(unreachable("a different JobTracker is listening at its address".into())) }
+        let is_match = response.get_ref().process.as_ref().is_some_and(|it| it.identity == *name);
+        if is_match {
+            Ok(response)
+        } else {
+            Err(unreachable("a different JobTracker is listening at its address".into()))
+        }
     };
-    tokio::time::timeout(ASK_WITHIN, asked).await.map_err(|_| unreachable("the request timed out".into()))?
+    tokio::time::timeout(PEER_TIMEOUT, call).await.map_err(|_| unreachable("the request timed out".into()))?
 }
 
-fn query(request: &pb::QuerySeriesRequest, now: Timestamp) -> Result<Query, FieldError> {
+fn query(request: &pb::QuerySeriesRequest, now: Timestamp) -> Result<SeriesQuery, FieldError> {
     let of = match request.scope() {
-        pb::SeriesScope::Unspecified | pb::SeriesScope::NodeGroup => Of::NodeGroup,
-        pb::SeriesScope::Tasktracker => Of::TaskTracker,
-        pb::SeriesScope::Jobtracker => Of::JobTracker,
+        pb::SeriesScope::Unspecified | pb::SeriesScope::NodeGroup => SeriesSubject::NodeGroup,
+        pb::SeriesScope::Tasktracker => SeriesSubject::TaskTracker,
+        pb::SeriesScope::Jobtracker => SeriesSubject::JobTracker,
     };
     let time = |field: &'static str, at: Option<prost_types::Timestamp>| {
         at.map(read_timestamp).transpose().map_err(|problem| FieldError::new(field, problem))
     };
     let to = time("to_time", request.to_time)?.unwrap_or(now);
-    let from = time("from_time", request.from_time)?.unwrap_or(to - STRETCH_DEFAULT);
+    let from = time("from_time", request.from_time)?.unwrap_or(to - TIME_RANGE_DEFAULT);
     let step =
         request.step.map(read_duration).transpose().map_err(|problem| FieldError::new("step", problem))?;
-    let mut query = Query::new(of, from, to, step.unwrap_or(MINUTE))?.only(&request.names)?;
+    let mut query = SeriesQuery::new(of, from, to, step.unwrap_or(MINUTE))?.only(&request.names)?;
     if !request.node_group.is_empty() {
         query.node_group = Some(NodeGroup::new(request.node_group.as_str())?);
     }
@@ -247,9 +259,9 @@ fn slow_entry(entry: &SlowEntry) -> pb::SlowEntry {
         queue: exact(parts.queue),
         disk: exact(parts.disk),
         peers: exact(parts.peers),
-        room: exact(parts.room),
+        room: exact(parts.buffer_wait),
         apply: exact(parts.apply),
-        answer: exact(parts.answer),
+        answer: exact(parts.respond),
     }
 }
 
@@ -257,8 +269,8 @@ fn point((at, value): (Timestamp, u64)) -> pb::SeriesPoint {
     pb::SeriesPoint { time: Some(timestamp(at)), value }
 }
 
-fn group_stats(name: &NodeGroup, group: &GroupNow, now: Timestamp) -> pb::GroupStats {
-    let (depth, counts, last) = (&group.depth, &group.counts, &group.last);
+fn group_stats(name: &NodeGroup, group: &NodeGroupStatus, now: Timestamp) -> pb::GroupStats {
+    let (depth, counts, last) = (&group.depth, &group.counts, &group.last_minute);
     pb::GroupStats {
         node_group: name.to_string(),
         waiting: depth.waiting,
@@ -279,10 +291,10 @@ fn group_stats(name: &NodeGroup, group: &GroupNow, now: Timestamp) -> pb::GroupS
     }
 }
 
-fn quantiles(spans: &Histogram) -> Option<pb::Quantiles> {
-    let quantile = |percent| spans.quantile(percent).map(duration);
-    (!spans.is_empty()).then(|| pb::Quantiles {
-        count: spans.count(),
+fn quantiles(durations: &Histogram) -> Option<pb::Quantiles> {
+    let quantile = |percent| durations.quantile(percent).map(duration);
+    (!durations.is_empty()).then(|| pb::Quantiles {
+        count: durations.count(),
         p50: quantile(50),
         p90: quantile(90),
         p99: quantile(99),
@@ -317,7 +329,7 @@ fn process_info(process: &ProcessInfo) -> pb::ProcessInfo {
 /// Describes a TaskTracker from its newest sample. Without a sample, only its identity and slots are filled
 /// in.
 fn tracker_info(view: &TrackerView, sample: Option<(Timestamp, TrackerStats)>) -> pb::ProcessInfo {
-    let who = pb::ProcessInfo {
+    let base = pb::ProcessInfo {
         identity: view.identity.to_string(),
         r#type: "tasktracker".into(),
         node_group: view.node_group.to_string(),
@@ -325,17 +337,17 @@ fn tracker_info(view: &TrackerView, sample: Option<(Timestamp, TrackerStats)>) -
         running: view.executing as u64,
         ..pb::ProcessInfo::default()
     };
-    let Some((minute, told)) = sample else { return who };
+    let Some((minute, reported)) = sample else { return base };
     pb::ProcessInfo {
         time: Some(timestamp(minute + MINUTE)),
-        memory_bytes: told.process.memory_bytes,
-        cpu: Some(duration(told.process.cpu)),
-        cpu_cores: told.process.cpu.get() as f64 / MINUTE.get() as f64,
-        threads: told.process.threads,
-        tasks: told.process.tasks,
-        open_files: told.process.open_files,
-        fail_store_bytes: told.fail_store_bytes,
-        ..who
+        memory_bytes: reported.process.memory_bytes,
+        cpu: Some(duration(reported.process.cpu)),
+        cpu_cores: reported.process.cpu.get() as f64 / MINUTE.get() as f64,
+        threads: reported.process.threads,
+        tasks: reported.process.tasks,
+        open_files: reported.process.open_files,
+        fail_store_bytes: reported.fail_store_bytes,
+        ..base
     }
 }
 
@@ -344,24 +356,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_query_has_defaults_and_names_what_is_wrong() {
+    fn query_has_defaults_and_names_invalid_fields() {
         let now = Timestamp::from_millis(7 * 3_600_000);
-        let ask = |request: pb::QuerySeriesRequest| query(&request, now);
-        let plain = ask(pb::QuerySeriesRequest::default()).expect("the defaults are valid");
+        let parse = |request: pb::QuerySeriesRequest| query(&request, now);
+        let plain = parse(pb::QuerySeriesRequest::default()).expect("the defaults are valid");
         assert_eq!(
-            (plain.of, plain.series.first().map(|series| series.name)),
-            (Of::NodeGroup, Some("receiveJobNum"))
+            (plain.subject, plain.series.first().map(|series| series.name)),
+            (SeriesSubject::NodeGroup, Some("receiveJobNum"))
         );
         let names = vec!["memorybytes".to_owned()];
         let scope = pb::SeriesScope::Tasktracker.into();
-        let told = ask(pb::QuerySeriesRequest { scope, names: names.clone(), ..Default::default() });
-        assert_eq!(told.expect("names are case-insensitive").series[0].name, "memoryBytes");
-        let wrong =
-            ask(pb::QuerySeriesRequest { names, ..Default::default() }).expect_err("the series belongs to another scope");
-        assert_eq!(wrong.field, "names");
+        let reported = parse(pb::QuerySeriesRequest { scope, names: names.clone(), ..Default::default() });
+        assert_eq!(reported.expect("names are case-insensitive").series[0].name, "memoryBytes");
+        let error = parse(pb::QuerySeriesRequest { names, ..Default::default() })
+            .expect_err("the series belongs to another scope");
+        assert_eq!(error.field, "names");
         let step = Some(duration(Millis::new(1500)));
         assert_eq!(
-            ask(pb::QuerySeriesRequest { step, ..Default::default() }).expect_err("the step is not a whole number of minutes").field,
+            parse(pb::QuerySeriesRequest { step, ..Default::default() })
+                .expect_err("the step is not a whole number of minutes")
+                .field,
             "step"
         );
     }

@@ -6,27 +6,29 @@ use std::str::FromStr;
 
 use tonic::{Request, Response, Status};
 
-use super::asked::Asked;
-use super::edge::{committed, read_rows, refused, wrong};
+use super::asked::IdempotencyKey;
+use super::edge::{commit_info, invalid_argument, read_rows, rejection_status};
 use super::holds;
 use super::job_client_service::listeners;
-use super::lists::{self, Problems};
-use super::page::{self, Filters};
+use super::lists::{self, FilterErrors};
+use super::page::{self, FilterFingerprint};
 use super::relay;
 use crate::domain::{FieldError, Identity, NodeGroup, Position};
-use crate::jobtracker::{JobTracker, Listening};
+use crate::jobtracker::{JobTracker, Subscription};
 use crate::machine::command::{DeleteGroup, OfflineReason};
 use crate::machine::row::{NodeEvent, NodeType};
-use crate::machine::{Command, GroupView, Machine, NodeEventFilter, NodeEventView, Reply, Rows, TrackerView};
+use crate::machine::{
+    Command, GroupView, NodeEventFilter, NodeEventView, Reply, Rows, StateMachine, TrackerView,
+};
 use crate::raft::NodeMetrics;
 use crate::wire::pb::node_service_client::NodeServiceClient;
 use crate::wire::pb::node_service_server::NodeService;
 use crate::wire::{pb, timestamp};
 
-pub(super) struct Nodes(pub(super) JobTracker);
+pub(super) struct NodeHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl NodeService for Nodes {
+impl NodeService for NodeHandler {
     async fn list_nodes(
         &self,
         request: Request<pb::ListNodesRequest>,
@@ -34,23 +36,24 @@ impl NodeService for Nodes {
         // Only the leader knows the listening JobClients and the details that TaskTrackers report about
         // themselves.
         if request.get_ref().consistency() != pb::Consistency::Stale {
-            let told = relay::from_leader(&self.0, &request, |leader, request| async move {
+            let forwarded = relay::from_leader(&self.0, &request, |leader, request| async move {
                 NodeServiceClient::new(leader).list_nodes(request).await
             });
-            if let Some(told) = told.await {
-                return Ok(told);
+            if let Some(forwarded) = forwarded.await {
+                return Ok(forwarded);
             }
         }
         let request = request.into_inner();
-        let same = pb::ListNodesRequest {
+        let without_paging = pb::ListNodesRequest {
             page_size: 0,
             page_token: String::new(),
             consistency: 0,
             ..request.clone()
         };
-        let (filters, limit) = (Filters::of("nodes", &same), page::size(request.page_size));
-        let after: Option<Place> = filters.place(&request.page_token)?;
-        let note = |machine: &Machine| machine.tables().busy();
+        let (filters, limit) =
+            (FilterFingerprint::of("nodes", &without_paging), page::size(request.page_size));
+        let after: Option<NodeCursor> = filters.parse_cursor(&request.page_token)?;
+        let note = |machine: &StateMachine| machine.tables().load_snapshot();
         let (trackers, mark) =
             read_rows(&self.0, request.consistency, note, |rows, busy| rows.trackers(&busy)).await?;
         let mut nodes = jobtrackers(&self.0.raft().metrics());
@@ -64,7 +67,7 @@ impl NodeService for Nodes {
         };
         nodes.retain(wanted);
         let (nodes, next) = one_page(nodes, after.as_ref(), limit);
-        let next_page_token = next.map(|place| filters.token(&place)).unwrap_or_default();
+        let next_page_token = next.map(|cursor| filters.token(&cursor)).unwrap_or_default();
         Ok(Response::new(pb::ListNodesResponse { nodes, next_page_token, read: mark }))
     }
 
@@ -74,16 +77,17 @@ impl NodeService for Nodes {
     ) -> Result<Response<pb::ListNodeEventsResponse>, Status> {
         let request = request.into_inner();
         let filter = event_filter(&request)?;
-        let same = pb::ListNodeEventsRequest {
+        let without_paging = pb::ListNodeEventsRequest {
             page_size: 0,
             page_token: String::new(),
             consistency: 0,
             ..request.clone()
         };
-        let (filters, limit) = (Filters::of("node events", &same), page::size(request.page_size));
-        let before: Option<Position> = filters.place(&request.page_token)?;
-        let look = |rows: &Rows<'_>, ()| rows.node_events(&filter, before, limit);
-        let (found, mark) = read_rows(&self.0, request.consistency, |_| (), look).await?;
+        let (filters, limit) =
+            (FilterFingerprint::of("node events", &without_paging), page::size(request.page_size));
+        let before: Option<Position> = filters.parse_cursor(&request.page_token)?;
+        let read = |rows: &Rows<'_>, ()| rows.node_events(&filter, before, limit);
+        let (found, mark) = read_rows(&self.0, request.consistency, |_| (), read).await?;
         let next_page_token = found.next.map(|position| filters.token(&position)).unwrap_or_default();
         let events = found.rows.iter().map(event).collect();
         Ok(Response::new(pb::ListNodeEventsResponse { events, next_page_token, read: mark }))
@@ -94,10 +98,10 @@ impl NodeService for Nodes {
         request: Request<pb::ListNodeGroupsRequest>,
     ) -> Result<Response<pb::ListNodeGroupsResponse>, Status> {
         let request = request.into_inner();
-        let mut problems = Problems::default();
-        let only = problems.name("node_group", &request.node_group, NodeGroup::new);
-        let only = problems.done(only)?;
-        let note = |machine: &Machine| machine.tables().counted();
+        let mut errors = FilterErrors::default();
+        let only = errors.name("node_group", &request.node_group, NodeGroup::new);
+        let only = errors.finish(only)?;
+        let note = |machine: &StateMachine| machine.tables().counts_snapshot();
         let (groups, mark) =
             read_rows(&self.0, request.consistency, note, |rows, counted| rows.groups(&counted)).await?;
         let wanted = groups.iter().filter(|view| only.as_ref().is_none_or(|only| *only == view.node_group));
@@ -110,13 +114,14 @@ impl NodeService for Nodes {
         request: Request<pb::DeleteNodeGroupRequest>,
     ) -> Result<Response<pb::DeleteNodeGroupResponse>, Status> {
         let mut request = request.into_inner();
-        let asked = Asked::of(request.idempotency.take(), "delete_node_group", &request)?;
+        let key = IdempotencyKey::of(request.idempotency.take(), "delete_node_group", &request)?;
         let node_group = NodeGroup::new(request.name);
-        let node_group = node_group.map_err(|e| wrong(vec![FieldError::new("name", e.problem)]))?;
-        let done = asked.command(&self.0, Command::DeleteGroup(DeleteGroup { node_group })).await?;
+        let node_group =
+            node_group.map_err(|e| invalid_argument(vec![FieldError::new("name", e.problem)]))?;
+        let done = key.propose(&self.0, Command::DeleteGroup(DeleteGroup { node_group })).await?;
         match &done.reply {
-            Reply::Refused(refusal) => Err(refused(&done, refusal)),
-            _ => Ok(Response::new(pb::DeleteNodeGroupResponse { committed: committed(&done) })),
+            Reply::Rejected(rejection) => Err(rejection_status(&done, rejection)),
+            _ => Ok(Response::new(pb::DeleteNodeGroupResponse { committed: commit_info(&done) })),
         }
     }
 
@@ -158,52 +163,63 @@ impl NodeService for Nodes {
 
 /// A node's sort position in the list. The id distinguishes two JobClients with the same identity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Place {
+struct NodeCursor {
     node_type: i32,
     node_group: String,
     identity: String,
     id: String,
 }
 
-impl Place {
-    fn of(node: &pb::Node) -> Place {
+impl NodeCursor {
+    fn of(node: &pb::Node) -> NodeCursor {
         let (node_group, identity) = (node.node_group.clone(), node.identity.clone());
-        Place { node_type: node.r#type, node_group, identity, id: node.id.clone() }
+        NodeCursor { node_type: node.r#type, node_group, identity, id: node.id.clone() }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for NodeCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Names never contain a line break, so it can serve as the separator.
         write!(f, "{}\n{}\n{}\n{}", self.node_type, self.node_group, self.identity, self.id)
     }
 }
 
-impl FromStr for Place {
+impl FromStr for NodeCursor {
     type Err = ();
 
-    fn from_str(text: &str) -> Result<Place, ()> {
+    fn from_str(text: &str) -> Result<NodeCursor, ()> {
         let parts: Vec<&str> = text.split('\n').collect();
         let [node_type, node_group, identity, id] = parts[..] else { return Err(()) };
         let [node_group, identity, id] = [node_group, identity, id].map(str::to_owned);
-        Ok(Place { node_type: node_type.parse().map_err(|_| ())?, node_group, identity, id })
+        Ok(NodeCursor { node_type: node_type.parse().map_err(|_| ())?, node_group, identity, id })
     }
 }
 
 /// Returns the first `limit` nodes after a cursor, and the cursor of the last one if more nodes follow.
-fn one_page(nodes: Vec<pb::Node>, after: Option<&Place>, limit: usize) -> (Vec<pb::Node>, Option<Place>) {
-    let mut placed: Vec<(Place, pb::Node)> = nodes.into_iter().map(|node| (Place::of(&node), node)).collect();
-    placed.retain(|(place, _)| after.is_none_or(|after| place > after));
-    placed.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
-    let next = placed.get(limit).and_then(|_| Some(placed[limit.checked_sub(1)?].0.clone()));
-    (placed.into_iter().take(limit).map(|(_, node)| node).collect(), next)
+fn one_page(
+    nodes: Vec<pb::Node>,
+    after: Option<&NodeCursor>,
+    limit: usize,
+) -> (Vec<pb::Node>, Option<NodeCursor>) {
+    let mut sorted: Vec<(NodeCursor, pb::Node)> =
+        nodes.into_iter().map(|node| (NodeCursor::of(&node), node)).collect();
+    sorted.retain(|(cursor, _)| after.is_none_or(|after| cursor > after));
+    sorted.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+    let next = sorted.get(limit).and_then(|_| Some(sorted[limit.checked_sub(1)?].0.clone()));
+    (sorted.into_iter().take(limit).map(|(_, node)| node).collect(), next)
 }
 
 fn event_filter(request: &pb::ListNodeEventsRequest) -> Result<NodeEventFilter, Status> {
-    let mut problems = Problems::default();
+    let mut errors = FilterErrors::default();
     if pb::NodeType::try_from(request.r#type).is_err() {
-        problems.add("type", format!("{} is not a node type that this JobTracker supports; choose another or upgrade the \
-         JobTracker", request.r#type));
+        errors.add(
+            "type",
+            format!(
+                "{} is not a node type that this JobTracker supports; choose another or upgrade the \
+         JobTracker",
+                request.r#type
+            ),
+        );
     }
     let filter = NodeEventFilter {
         node_type: match request.r#type() {
@@ -212,12 +228,12 @@ fn event_filter(request: &pb::ListNodeEventsRequest) -> Result<NodeEventFilter, 
             pb::NodeType::Tasktracker => Some(NodeType::TaskTracker),
             pb::NodeType::Jobclient => Some(NodeType::JobClient),
         },
-        node_group: problems.name("node_group", &request.node_group, NodeGroup::new),
-        identity: problems.name("identity", &request.identity, Identity::new),
+        node_group: errors.name("node_group", &request.node_group, NodeGroup::new),
+        identity: errors.name("identity", &request.identity, Identity::new),
         online: request.online,
-        at: problems.span("time", request.time),
+        at: errors.time_range("time", request.time),
     };
-    problems.done(filter)
+    errors.finish(filter)
 }
 
 fn event(view: &NodeEventView) -> pb::NodeEvent {
@@ -263,7 +279,7 @@ fn jobtrackers(metrics: &NodeMetrics) -> Vec<pb::Node> {
         identity: member.node.name.clone(),
         id: member.id.to_string(),
         online: member.id == metrics.id
-            || metrics.silence.get(&member.id).is_none_or(|silence| silence.as_secs() < 2),
+            || metrics.time_since_ack.get(&member.id).is_none_or(|silence| silence.as_secs() < 2),
         host: member.node.client_addr.clone(),
         role: match () {
             () if metrics.leader == Some(member.id) => "leader",
@@ -277,7 +293,7 @@ fn jobtrackers(metrics: &NodeMetrics) -> Vec<pb::Node> {
 }
 
 fn tasktracker(tracker: &JobTracker, view: &TrackerView) -> pb::Node {
-    let about = tracker.introductions().of(&view.node_group, &view.identity).unwrap_or_default();
+    let details = tracker.tasktracker_info().get(&view.node_group, &view.identity).unwrap_or_default();
     pb::Node {
         r#type: pb::NodeType::Tasktracker.into(),
         identity: view.identity.to_string(),
@@ -292,18 +308,18 @@ fn tasktracker(tracker: &JobTracker, view: &TrackerView) -> pb::Node {
         drained: view.row.drained.as_ref().map(|drained| holds::hold(&drained.hold)),
         executing: u32::try_from(view.executing).unwrap_or(u32::MAX),
         kinds: view.row.kinds.iter().map(ToString::to_string).collect(),
-        version: about.version,
-        host: about.host,
+        version: details.version,
+        host: details.host,
         ..pb::Node::default()
     }
 }
 
-fn jobclient(listening: &Listening) -> pb::Node {
+fn jobclient(listening: &Subscription) -> pb::Node {
     pb::Node {
         r#type: pb::NodeType::Jobclient.into(),
         identity: listening.identity.to_string(),
         node_group: listening.node_group.to_string(),
-        id: format!("{:016x}", listening.start),
+        id: format!("{:016x}", listening.incarnation),
         online: true,
         since_time: Some(timestamp(listening.since)),
         ..pb::Node::default()
@@ -324,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_is_on_one_page_whoever_comes_and_goes_meanwhile() {
+    fn paging_is_stable_while_nodes_connect_and_disconnect() {
         let all = |workers: &[&str]| {
             let workers = workers.iter().map(|name| node(pb::NodeType::Tasktracker, "g", name));
             let others = [node(pb::NodeType::Jobclient, "", "a b"), node(pb::NodeType::Jobtracker, "", "n1")];
@@ -333,10 +349,11 @@ mod tests {
         let names = |page: &[pb::Node]| page.iter().map(|node| node.identity.clone()).collect::<Vec<_>>();
         let (page, next) = one_page(all(&["w3", "w1", "w2"]), None, 2);
         assert_eq!(names(&page), ["n1", "w1"]);
-        let next: Place = next.expect("more nodes follow").to_string().parse().expect("a printed cursor can be parsed");
+        let next: NodeCursor =
+            next.expect("more nodes follow").to_string().parse().expect("a printed cursor can be parsed");
         let (page, next) = one_page(all(&["w0", "w2", "w3"]), Some(&next), 3);
         assert_eq!(names(&page), ["w2", "w3", "a b"]);
         assert_eq!(next, None, "that was the last page");
-        assert_eq!("1\nx".parse::<Place>(), Err(()));
+        assert_eq!("1\nx".parse::<NodeCursor>(), Err(()));
     }
 }

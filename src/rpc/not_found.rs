@@ -3,9 +3,9 @@
 use tonic::Status;
 
 use crate::domain::{Millis, NodeGroup, RunId};
-use crate::jobtracker::{Asking, JobTracker};
+use crate::jobtracker::{CallerContext, JobTracker};
 use crate::machine::command::JobRef;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 pub(super) fn job(tracker: &JobTracker, job: &JobRef) -> Status {
     let text = match job {
@@ -14,29 +14,29 @@ pub(super) fn job(tracker: &JobTracker, job: &JobRef) -> Status {
             format!("no job {task} is known in node group {group}; {}", retention(tracker, Some(group)))
         }
     };
-    Fault::not_applied(Reason::JobNotFound, text).into()
+    RpcError::not_applied(Reason::JobNotFound, text).into()
 }
 
 pub(super) fn run(tracker: &JobTracker, run: RunId) -> Status {
-    let row = tracker.look(|machine| machine.tables().job_row(run.job)).ok().flatten();
-    let row = row.filter(|row| Asking::scope().has_job(&row.spec));
+    let row = tracker.with_state(|machine| machine.tables().job_row(run.job)).ok().flatten();
+    let row = row.filter(|row| CallerContext::scope().has_job(&row.spec));
     let retention = retention(tracker, row.as_ref().map(|row| &row.spec.node_group));
-    Fault::not_applied(Reason::RunNotFound, format!("run {run} is unknown or expired; {retention}")).into()
+    RpcError::not_applied(Reason::RunNotFound, format!("run {run} is unknown or expired; {retention}")).into()
 }
 
 /// Nothing is stored about a removed run, so the limit that applied is inferred: the count limit removes runs only from a
 /// full node group.
 fn retention(tracker: &JobTracker, group: Option<&NodeGroup>) -> String {
-    let (limits, is_full) =
-        tracker.look(|machine| (machine.tables().meta().limits, machine.tables().is_history_full(group)));
-    let (kept, runs_max) = (in_largest_unit(limits.finished_kept), limits.finished_runs_max);
+    let (limits, is_full) = tracker
+        .with_state(|machine| (machine.tables().meta().limits, machine.tables().is_history_full(group)));
+    let (max_age, runs_max) = (in_largest_unit(limits.finished_kept), limits.finished_runs_max);
     if !is_full {
-        return format!("finished runs are removed after `finished_retention` = {kept}");
+        return format!("finished runs are removed after `finished_retention` = {max_age}");
     }
     let which = group.map_or("a node group".to_owned(), |group| format!("node group {group}"));
     format!(
         "{which} has reached `finished_runs_max` = {runs_max}, so its oldest finished runs are \
-         removed before `finished_retention` = {kept}"
+         removed before `finished_retention` = {max_age}"
     )
 }
 

@@ -5,32 +5,42 @@ use bytes::Bytes;
 use prost::Message;
 use tonic::Status;
 
-use super::asked::Asked;
-use super::edge::refusal_fault;
-use crate::jobtracker::{Answered, JobTracker, in_the_same_name};
-use crate::machine::reply::Refusal;
-use crate::wire::{Certainty, Fault, Reason};
+use super::asked::IdempotencyKey;
+use super::edge::rejection_error;
+use crate::jobtracker::{CachedResponse, JobTracker, with_current_caller};
+use crate::machine::reply::Rejection;
+use crate::wire::{Certainty, Reason, RpcError};
 
 /// Runs `operation` unless the same request was seen before. The operation continues even if the caller
 /// disconnects.
-pub(super) async fn once<A: Message + Default + 'static>(
+pub(super) async fn run_once<A: Message + Default + 'static>(
     tracker: &JobTracker,
-    asked: Asked,
-    act: impl Future<Output = Result<A, Status>> + Send + 'static,
+    key: IdempotencyKey,
+    operation: impl Future<Output = Result<A, Status>> + Send + 'static,
 ) -> Result<A, Status> {
     // The operation runs in its own task, so it needs the caller's context.
-    let act = in_the_same_name(act);
-    let act = async move { act.await.map(|answer| answer.encode_to_vec().into()).map_err(Fault::from) };
-    match tracker.own_acts().once(asked.named(tracker), act, was_not_done).await {
-        Answered::Now(answer) | Answered::Again(answer) => {
-            Ok(A::decode(answer?).expect("a message that was just encoded can be decoded"))
+    let operation = with_current_caller(operation);
+    let operation = async move {
+        operation.await.map(|response| response.encode_to_vec().into()).map_err(RpcError::from)
+    };
+    match tracker
+        .local_responses()
+        .run_once(key.for_local_operation(tracker), operation, was_not_applied)
+        .await
+    {
+        CachedResponse::Fresh(response) | CachedResponse::Replayed(response) => {
+            Ok(A::decode(response?).expect("a message that was just encoded can be decoded"))
         }
-        Answered::Mismatch => Err(refusal_fault(&Refusal::RequestMismatch).into()),
-        Answered::Lost => Err(Fault::unknown(Reason::OutcomeUnknown, "the operation ended without a result and may have been applied; check its effect \
-         before you retry").into()),
+        CachedResponse::Mismatch => Err(rejection_error(&Rejection::RequestMismatch).into()),
+        CachedResponse::Lost => Err(RpcError::unknown(
+            Reason::OutcomeUnknown,
+            "the operation ended without a result and may have been applied; check its effect \
+         before you retry",
+        )
+        .into()),
     }
 }
 
-fn was_not_done(answer: &Result<Bytes, Fault>) -> bool {
-    answer.as_ref().is_err_and(|fault| fault.certainty == Certainty::NotApplied)
+fn was_not_applied(response: &Result<Bytes, RpcError>) -> bool {
+    response.as_ref().is_err_and(|rpc_error| rpc_error.certainty == Certainty::NotApplied)
 }

@@ -10,7 +10,7 @@ use tonic::Status;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::machine::Order;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 const SIZE_DEFAULT: usize = 50;
 const SIZE_MAX: usize = 1000;
@@ -20,10 +20,10 @@ const BYTES_MAX: usize = 3 << 20;
 const FINGERPRINT_DIGITS: usize = 16;
 
 /// Returns the number of rows per page: 50 by default and at most 1,000.
-pub(super) fn size(asked: i32) -> usize {
-    match usize::try_from(asked) {
+pub(super) fn size(requested: i32) -> usize {
+    match usize::try_from(requested) {
         Ok(0) | Err(_) => SIZE_DEFAULT,
-        Ok(asked) => asked.min(SIZE_MAX),
+        Ok(requested) => requested.min(SIZE_MAX),
     }
 }
 
@@ -34,27 +34,27 @@ pub(super) fn order(newest_first: bool) -> Order {
 /// Reads a page that fits into one response. If the rows are too large, the page is read again with as many
 /// rows as fit, and the next page continues after them. The closure applies [`rows_that_fit`] to the
 /// response's rows.
-pub(super) async fn within_an_answer<Answer, Reading>(
+pub(super) async fn read_size_limited<Resp, Reading>(
     page_size: i32,
-    fitting: impl Fn(&Answer) -> Option<usize>,
+    fitting: impl Fn(&Resp) -> Option<usize>,
     mut read: impl FnMut(i32) -> Reading,
-) -> Result<Answer, Status>
+) -> Result<Resp, Status>
 where
-    Reading: Future<Output = Result<Answer, Status>>,
+    Reading: Future<Output = Result<Resp, Status>>,
 {
     let mut limit = size(page_size);
     loop {
-        let answer = read(i32::try_from(limit).expect("at most 1,000")).await?;
-        match fitting(&answer) {
+        let response = read(i32::try_from(limit).expect("at most 1,000")).await?;
+        match fitting(&response) {
             Some(fewer) if fewer < limit => limit = fewer,
-            Some(_) | None => return Ok(answer),
+            Some(_) | None => return Ok(response),
         }
     }
 }
 
 /// Returns how many rows fit into a response, or `None` if all do. One row always fits, because a job is at
 /// most slightly larger than 1 MiB.
-pub(super) fn fitting(rows: &[impl Message]) -> Option<usize> {
+pub(super) fn rows_that_fit(rows: &[impl Message]) -> Option<usize> {
     let mut bytes = 0;
     let too_many = rows.iter().position(|row| {
         bytes += encoded_len(1, row);
@@ -68,52 +68,57 @@ pub(super) fn after<T: FromStr>(token: &str) -> Result<Option<T>, Status> {
     if token.is_empty() {
         return Ok(None);
     }
-    token.parse().map(Some).map_err(|_| wrong(token))
+    token.parse().map(Some).map_err(|_| invalid_token(token))
 }
 
-fn wrong(token: &str) -> Status {
-    Fault::not_applied(Reason::PageTokenInvalid, format!("{token:?} is not a valid page token for this listing; start again from the first page")).into()
+fn invalid_token(token: &str) -> Status {
+    RpcError::not_applied(
+        Reason::PageTokenInvalid,
+        format!("{token:?} is not a valid page token for this listing; start again from the first page"),
+    )
+    .into()
 }
 
 /// A fingerprint of a request's filters, that is, of the fields that stay the same from page to page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Filters(u64);
+pub(super) struct FilterFingerprint(u64);
 
-impl Filters {
+impl FilterFingerprint {
     /// Hashes a listing's name and its request. The caller must first clear the page size, the page token and
     /// the consistency.
-    pub(super) fn of(listing: &str, request: &impl Message) -> Filters {
-        Filters(xxh3_64(&[listing.as_bytes(), &request.encode_to_vec()].concat()))
+    pub(super) fn of(listing: &str, request: &impl Message) -> FilterFingerprint {
+        FilterFingerprint(xxh3_64(&[listing.as_bytes(), &request.encode_to_vec()].concat()))
     }
 
     /// Returns the token of the page that starts after `cursor`.
-    pub(super) fn token(self, place: &impl Display) -> String {
-        let place: String = place.to_string().bytes().map(|byte| format!("{byte:02x}")).collect();
-        format!("{:016x}{place}", self.0)
+    pub(super) fn token(self, cursor: &impl Display) -> String {
+        let cursor: String = cursor.to_string().bytes().map(|byte| format!("{byte:02x}")).collect();
+        format!("{:016x}{cursor}", self.0)
     }
 
     /// Returns the cursor in a token, or `None` for the first page.
     ///
     /// # Errors
     /// If the token is malformed or was issued for different filters.
-    pub(super) fn place<T: FromStr>(self, token: &str) -> Result<Option<T>, Status> {
+    pub(super) fn parse_cursor<T: FromStr>(self, token: &str) -> Result<Option<T>, Status> {
         if token.is_empty() {
             return Ok(None);
         }
         let parts = token.split_at_checked(FINGERPRINT_DIGITS);
-        let parts =
-            parts.and_then(|(filters, place)| Some((u64::from_str_radix(filters, 16).ok()?, text(place)?)));
-        let Some((filters, place)) = parts else { return Err(wrong(token)) };
+        let parts = parts.and_then(|(filters, cursor)| {
+            Some((u64::from_str_radix(filters, 16).ok()?, decode_hex(cursor)?))
+        });
+        let Some((filters, cursor)) = parts else { return Err(invalid_token(token)) };
         if filters != self.0 {
             let text = "the page token was issued for other filters; start again from the first page";
-            return Err(Fault::not_applied(Reason::PageTokenInvalid, text).into());
+            return Err(RpcError::not_applied(Reason::PageTokenInvalid, text).into());
         }
-        place.parse().map(Some).map_err(|_| wrong(token))
+        cursor.parse().map(Some).map_err(|_| invalid_token(token))
     }
 }
 
 /// Decodes hexadecimal digits into a string.
-fn text(digits: &str) -> Option<String> {
+fn decode_hex(digits: &str) -> Option<String> {
     let digits = digits.as_bytes();
     let pair = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok();
     let bytes: Option<Vec<u8>> =
@@ -124,7 +129,7 @@ fn text(digits: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::Place;
+    use crate::machine::ListCursor;
     use crate::wire::pb;
 
     #[test]
@@ -136,7 +141,7 @@ mod tests {
     async fn rows_of_a_page(row_bytes: usize, page_size: i32) -> usize {
         let row = || pb::JobLogEntry { text: "x".repeat(row_bytes), ..Default::default() };
         let read = async |rows| Ok(std::iter::repeat_with(row).take(size(rows)).collect::<Vec<_>>());
-        let rows = within_an_answer(page_size, |rows: &Vec<_>| fitting(rows), read).await.unwrap();
+        let rows = read_size_limited(page_size, |rows: &Vec<_>| rows_that_fit(rows), read).await.unwrap();
         assert!(rows.len() == 1 || rows.iter().map(Message::encoded_len).sum::<usize>() <= BYTES_MAX);
         rows.len()
     }
@@ -150,18 +155,22 @@ mod tests {
     }
 
     #[test]
-    fn a_token_of_another_listing_or_of_other_filters_is_refused() {
+    fn malformed_or_mismatched_token_is_rejected() {
         let request = |group: &str| pb::ListJobsRequest { node_group: group.into(), ..Default::default() };
-        let (trade, stock) = (Filters::of("jobs", &request("trade")), Filters::of("jobs", &request("stock")));
-        let place: Place = "e 1000 42.0/0 42.0/3".parse().unwrap();
-        let token = trade.token(&place);
-        assert_eq!(trade.place::<Place>(&token).unwrap(), Some(place));
-        assert_eq!(trade.place::<Place>("").unwrap(), None);
-        let told =
-            |token: &str, filters: Filters| filters.place::<Place>(token).unwrap_err().message().to_owned();
-        assert!(told(&token, stock).contains("other filters"));
-        for wrong in ["42.0", "é", &token[..20], &format!("{token}0"), &format!("{}zz", &token[..16])] {
-            assert!(told(wrong, trade).contains("not a valid page token"), "{wrong}");
+        let (trade, stock) = (
+            FilterFingerprint::of("jobs", &request("trade")),
+            FilterFingerprint::of("jobs", &request("stock")),
+        );
+        let cursor: ListCursor = "e 1000 42.0/0 42.0/3".parse().unwrap();
+        let token = trade.token(&cursor);
+        assert_eq!(trade.parse_cursor::<ListCursor>(&token).unwrap(), Some(cursor));
+        assert_eq!(trade.parse_cursor::<ListCursor>("").unwrap(), None);
+        let error_message = |token: &str, filters: FilterFingerprint| {
+            filters.parse_cursor::<ListCursor>(token).unwrap_err().message().to_owned()
+        };
+        assert!(error_message(&token, stock).contains("other filters"));
+        for invalid in ["42.0", "é", &token[..20], &format!("{token}0"), &format!("{}zz", &token[..16])] {
+            assert!(error_message(invalid, trade).contains("not a valid page token"), "{invalid}");
         }
         assert!(after::<u64>("x").is_err());
     }

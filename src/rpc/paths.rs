@@ -12,7 +12,7 @@ use tonic::Status;
 use super::unread;
 use crate::console;
 
-const WHAT_THERE_IS: &str = "no route matches this path. The HTTP API is at /v1 and is documented at /docs. /livez, \
+const NOT_FOUND_TEXT: &str = "no route matches this path. The HTTP API is at /v1 and is documented at /docs. /livez, \
  /readyz, /metrics and /version accept GET, LTS's commands are at /-/COMMAND, and all other \
  paths are gRPC.\n";
 
@@ -23,9 +23,13 @@ pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
 
 /// Rejects non-gRPC requests to gRPC paths. tonic would treat a request with any method and content type as a
 /// call, and web pages can send `text/plain` to any host without a CORS preflight.
-pub(super) async fn only_calls(request: Request, next: Next) -> Response {
+pub(super) async fn require_grpc(request: Request, next: Next) -> Response {
     if request.method() != Method::POST {
-        return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "POST")], "this path accepts only gRPC calls, which use POST\n")
+        return (
+            StatusCode::METHOD_NOT_ALLOWED,
+            [(ALLOW, "POST")],
+            "this path accepts only gRPC calls, which use POST\n",
+        )
             .into_response();
     }
     if !is_grpc(request.headers()) {
@@ -35,12 +39,12 @@ pub(super) async fn only_calls(request: Request, next: Next) -> Response {
     next.run(request).await
 }
 
-pub(super) async fn nothing(request: Request) -> Response {
+pub(super) async fn not_found(request: Request) -> Response {
     if is_grpc(request.headers()) {
-        return unread::explained(Status::unimplemented("").into_http::<Body>()).await;
+        return unread::add_error_reason(Status::unimplemented("").into_http::<Body>()).await;
     }
-    if console::is_for_page(&request) {
+    if console::is_browser_navigation(&request) {
         return console::page(request.uri().path(), request.headers());
     }
-    (StatusCode::NOT_FOUND, WHAT_THERE_IS).into_response()
+    (StatusCode::NOT_FOUND, NOT_FOUND_TEXT).into_response()
 }

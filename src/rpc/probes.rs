@@ -11,9 +11,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::routing::get;
 
-use super::access::behind;
-use super::called::Called;
-use super::rights::Need;
+use super::access::require;
+use super::called::CallMetrics;
+use super::rights::Requirement;
 use crate::domain::Right;
 use crate::jobtracker::JobTracker;
 
@@ -25,16 +25,18 @@ const BEHIND_MAX: Duration = Duration::from_secs(10);
 /// several times per second.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-pub(super) fn routes(tracker: JobTracker, called: Arc<Called>) -> Router {
-    let numbers = if tracker.options().open_metrics { Need::Nothing } else { Need::Right(Right::See) };
-    let metrics = Router::new().route("/metrics", get(move |tracker| metrics(tracker, Arc::clone(&called))));
+pub(super) fn routes(tracker: JobTracker, call_metrics: Arc<CallMetrics>) -> Router {
+    let metrics_requirement =
+        if tracker.options().open_metrics { Requirement::Public } else { Requirement::Right(Right::See) };
+    let metrics =
+        Router::new().route("/metrics", get(move |tracker| metrics(tracker, Arc::clone(&call_metrics))));
     let version = Router::new().route("/version", get(async || concat!(env!("CARGO_PKG_VERSION"), "\n")));
     Router::new()
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
         .with_state(tracker.clone())
-        .merge(behind(&tracker, numbers, metrics.with_state(tracker.clone())))
-        .merge(behind(&tracker, Need::Token, version))
+        .merge(require(&tracker, metrics_requirement, metrics.with_state(tracker.clone())))
+        .merge(require(&tracker, Requirement::Token, version))
 }
 
 async fn livez(State(tracker): State<JobTracker>) -> (StatusCode, &'static str) {
@@ -50,15 +52,17 @@ async fn livez(State(tracker): State<JobTracker>) -> (StatusCode, &'static str) 
 async fn readyz(State(tracker): State<JobTracker>) -> (StatusCode, String) {
     match why_not_ready(&tracker) {
         Some(why) => (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")),
-        None => (StatusCode::OK, format!("ok\n{}", what_is_wrong(&tracker))),
+        None => (StatusCode::OK, format!("ok\n{}", warnings(&tracker))),
     }
 }
 
 /// Returns warnings that operators should see but that do not make the node unready.
-fn what_is_wrong(tracker: &JobTracker) -> String {
-    tracker.time_stands_for().map_or_else(String::new, |ahead| {
-        format!("cluster time is {ahead} ahead of the clocks, so scheduled runs and retries are \
-         delayed; see `raftsman help operations`\n")
+fn warnings(tracker: &JobTracker) -> String {
+    tracker.time_paused_for().map_or_else(String::new, |ahead| {
+        format!(
+            "cluster time is {ahead} ahead of the clocks, so scheduled runs and retries are \
+         delayed; see `raftsman help operations`\n"
+        )
     })
 }
 
@@ -80,10 +84,10 @@ pub(super) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     };
     // A restarted node remembers the last leader, which does not prove that the leader can reach it.
     let silence = match leader.id == raft.id() {
-        true => raft.quorum_silence().filter(|_| metrics.voters.len() > 1).unwrap_or_default(),
-        false => raft.leader_silence().unwrap_or(Duration::MAX),
+        true => raft.time_since_quorum_ack().filter(|_| metrics.voters.len() > 1).unwrap_or_default(),
+        false => raft.time_since_leader_contact().unwrap_or(Duration::MAX),
     };
-    let behind = raft.behind_for();
+    let behind = raft.apply_lag();
     if tracker.stopping().is_cancelled() {
         Some("stopping".into())
     } else if silence == Duration::MAX {
@@ -97,6 +101,6 @@ pub(super) fn why_not_ready(tracker: &JobTracker) -> Option<String> {
     }
 }
 
-async fn metrics(State(tracker): State<JobTracker>, called: Arc<Called>) -> String {
-    crate::jobtracker::metrics::render(&tracker).await + &called.render()
+async fn metrics(State(tracker): State<JobTracker>, call_metrics: Arc<CallMetrics>) -> String {
+    crate::jobtracker::metrics::render(&tracker).await + &call_metrics.render()
 }

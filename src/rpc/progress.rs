@@ -8,7 +8,7 @@ use crate::wire::pb;
 pub(super) fn add(tracker: &JobTracker, run: Option<&mut pb::Run>) {
     let Some(run) = run.filter(|run| run.state() == pb::RunState::Executing) else { return };
     let Some(attempt) = run.attempts.last() else { return };
-    let Ok(who) = Identity::new(attempt.tasktracker.as_str()) else { return };
-    let told = tracker.progress().of(ExecutionId::from_u64(attempt.execution), &who);
-    run.progress = told.map(|(done, total)| pb::RunProgress { done, total });
+    let Ok(identity) = Identity::new(attempt.tasktracker.as_str()) else { return };
+    let reported = tracker.progress().of(ExecutionId::from_u64(attempt.execution), &identity);
+    run.progress = reported.map(|(done, total)| pb::RunProgress { done, total });
 }

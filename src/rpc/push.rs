@@ -11,7 +11,7 @@ use crate::wire::{duration, pb, timestamp};
 const PUSH_BYTES_MAX: usize = 2 << 20;
 
 /// Packs the executions, in order, into as few messages as possible.
-pub(super) fn in_messages(pushes: Vec<Push>, term: u64) -> Vec<pb::Push> {
+pub(super) fn pack_messages(pushes: Vec<Push>, term: u64) -> Vec<pb::Push> {
     let mut messages = vec![pb::Push::default()];
     let mut bytes = 0;
     for job in pushes.into_iter().map(|push| job_push(push, term)) {
@@ -83,7 +83,7 @@ mod tests {
     /// Returns the number of jobs in each message, and asserts that every message is within the size limit.
     fn split(pushes: Vec<Push>) -> Vec<usize> {
         let count = pushes.len() as u64;
-        let messages = in_messages(pushes, 3);
+        let messages = pack_messages(pushes, 3);
         assert!(messages.iter().all(|message| message.encoded_len() <= PUSH_BYTES_MAX));
         let pushed = messages.iter().flat_map(|message| &message.jobs).map(|job| job.execution);
         assert!(pushed.eq(1..=count), "every job is pushed once, in order");
@@ -91,12 +91,12 @@ mod tests {
     }
 
     #[test]
-    fn a_job_says_until_when_it_may_begin() {
+    fn push_carries_the_start_deadline() {
         assert_eq!(job_push(push(1, 0), 3).deadline, Some(timestamp(Timestamp::from_millis(61_000))));
     }
 
     #[test]
-    fn a_burst_of_large_jobs_is_several_messages_and_one_of_small_jobs_is_one() {
+    fn large_jobs_are_split_and_small_jobs_share_a_message() {
         assert_eq!(split((1..=8).map(|n| push(n, PAYLOAD_BYTES_MAX)).collect()), [1; 8]);
         assert_eq!(split((1..=9).map(|n| push(n, 500_000)).collect()), [4, 4, 1]);
         assert_eq!(split((1..=1000).map(|n| push(n, 100)).collect()), [1000]);

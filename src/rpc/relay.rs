@@ -12,11 +12,11 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
 use super::KEEPALIVE_TIMEOUT;
-use crate::jobtracker::{Asking, Caller, JobTracker};
-use crate::machine::{Machine, level};
+use crate::jobtracker::{Caller, CallerContext, JobTracker};
+use crate::machine::{StateMachine, level};
 use crate::raft::Member;
 use crate::tls::Connector;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 /// The random id that links a forwarded call to its announcement.
 #[derive(Clone, Copy, Debug)]
@@ -24,50 +24,52 @@ struct Ticket(u64);
 
 /// The header that marks a forwarded call, so that it is not forwarded again. Its value is the ticket, if the
 /// call was announced.
-const RELAYED: &str = "x-raftsman-relayed";
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+const FORWARDED_HEADER: &str = "x-raftsman-relayed";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The idle time after which the forwarding node pings. The caller is connected only to this node, so this
 /// node must detect a dead peer.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 
 /// Returns the ticket of a call that another JobTracker announced and forwarded.
 pub(super) fn ticket(headers: &HeaderMap) -> Option<u64> {
-    headers.get(RELAYED)?.to_str().ok()?.parse().ok()
+    headers.get(FORWARDED_HEADER)?.to_str().ok()?.parse().ok()
 }
 
 /// Sends the original caller's address to `member` ahead of a forwarded call. This is skipped at feature
 /// levels whose releases do not use it.
 pub(super) async fn announce<T>(tracker: &JobTracker, member: &Member, request: &mut Request<T>) {
-    if tracker.look(Machine::feature_level) < level::AUDIT {
+    if tracker.with_state(StateMachine::feature_level) < level::AUDIT {
         return;
     }
-    let Some(from) = Asking::now().and_then(|asking| asking.from) else { return };
+    let Some(from) = CallerContext::current().and_then(|context| context.from) else { return };
     let ticket = fastrand::u64(..);
-    match tracker.raft().announce(member, ticket, from, CONNECT_WITHIN).await {
+    match tracker.raft().announce_relay(member, ticket, from, CONNECT_TIMEOUT).await {
         Ok(()) => drop(request.extensions_mut().insert(Ticket(ticket))),
-        Err(error) => tracing::debug!(%error, member = member.node.name, "could not announce a forwarded call"),
+        Err(error) => {
+            tracing::debug!(%error, member = member.node.name, "could not announce a forwarded call")
+        }
     }
 }
 
-pub(super) fn is_relayed<T>(request: &Request<T>) -> bool {
-    request.metadata().contains_key(RELAYED)
+pub(super) fn is_forwarded<T>(request: &Request<T>) -> bool {
+    request.metadata().contains_key(FORWARDED_HEADER)
 }
 
 /// Builds the request to forward, with the original caller's credentials.
-pub(super) fn relayed<T>(request: Request<T>) -> Request<T> {
+pub(super) fn forwarded_request<T>(request: Request<T>) -> Request<T> {
     let bearer = request.extensions().get::<Caller>().and_then(Caller::bearer);
     let ticket = request.extensions().get::<Ticket>().copied();
     let mut request = Request::new(request.into_inner());
     if let Some(bearer) = bearer {
         request.metadata_mut().insert(AUTHORIZATION.as_str(), bearer);
     }
-    let shown = ticket.map_or(MetadataValue::from_static("1"), |Ticket(ticket)| ticket.into());
-    request.metadata_mut().insert(RELAYED, shown);
+    let marker = ticket.map_or(MetadataValue::from_static("1"), |Ticket(ticket)| ticket.into());
+    request.metadata_mut().insert(FORWARDED_HEADER, marker);
     request
 }
 
 /// Builds a request with a different message for the same caller.
-pub(super) fn with<T, U>(request: &Request<T>, message: U) -> Request<U> {
+pub(super) fn with_message<T, U>(request: &Request<T>, message: U) -> Request<U> {
     let mut other = Request::new(message);
     other.extensions_mut().clone_from(request.extensions());
     other
@@ -79,7 +81,7 @@ pub(super) async fn connect(
     client_addr: &str,
 ) -> Result<Channel, tonic::transport::Error> {
     let connector =
-        Connector { dialer: tracker.dialer().clone(), address: client_addr.into(), within: CONNECT_WITHIN };
+        Connector { dialer: tracker.dialer().clone(), address: client_addr.into(), within: CONNECT_TIMEOUT };
     Endpoint::from_shared(format!("http://{client_addr}"))?
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE_TIMEOUT)
@@ -99,34 +101,37 @@ where
     Calling: Future<Output = Result<A, Status>>,
 {
     let leader = tracker.leadership().borrow().leader.clone();
-    let leader = leader.filter(|leader| leader.id != tracker.raft().id() && !is_relayed(request))?;
-    let asked = async {
+    let leader = leader.filter(|leader| leader.id != tracker.raft().id() && !is_forwarded(request))?;
+    let fetch = async {
         let channel = connect(tracker, &leader.node.client_addr).await.ok()?;
-        call(channel, relayed(with(request, request.get_ref().clone()))).await.ok()
+        call(channel, forwarded_request(with_message(request, request.get_ref().clone()))).await.ok()
     };
-    tokio::time::timeout(CONNECT_WITHIN, asked).await.ok().flatten()
+    tokio::time::timeout(CONNECT_TIMEOUT, fetch).await.ok().flatten()
 }
 
 /// Maps the error of a forwarded call. The other JobTracker's error is unchanged, and a transport error
 /// becomes an unknown outcome.
-pub(super) fn failed(status: Status) -> Status {
-    no_answer(status, Reason::OutcomeUnknown)
+pub(super) fn call_error(status: Status) -> Status {
+    map_transport_error(status, Reason::OutcomeUnknown)
 }
 
 /// Maps the error of a forwarded stream. A transport error becomes NOT_LEADER, so that the client reopens the
 /// stream at the current leader.
-pub(super) fn stream_failed(status: Status) -> Status {
-    no_answer(status, Reason::NotLeader)
+pub(super) fn stream_error(status: Status) -> Status {
+    map_transport_error(status, Reason::NotLeader)
 }
 
 /// Only a JobTracker's errors have details, so a status without them is a transport error.
-fn no_answer(status: Status, reason: Reason) -> Status {
+fn map_transport_error(status: Status, reason: Reason) -> Status {
     if !status.details().is_empty() {
         return status;
     }
-    let text = format!("the call was forwarded to another JobTracker, which did not respond ({}); retry with the \
-     same request id or sequence number", status.message());
-    Fault::unknown(reason, text).retry_after(Duration::from_millis(50)).into()
+    let text = format!(
+        "the call was forwarded to another JobTracker, which did not respond ({}); retry with the \
+     same request id or sequence number",
+        status.message()
+    );
+    RpcError::unknown(reason, text).retry_after(Duration::from_millis(50)).into()
 }
 
 #[cfg(test)]
@@ -137,25 +142,26 @@ mod tests {
     /// These are the errors that a forwarding node gets when a hung leader is killed. Reporting them as
     /// rejections would stop TaskTrackers permanently.
     #[test]
-    fn a_broken_hop_is_never_a_refusal() {
+    fn transport_error_is_never_reported_as_a_rejection() {
         for broken in [
             Status::unknown("h2 protocol error: error reading a body from connection"),
             Status::internal("h2 protocol error: stream closed because of a broken pipe"),
             Status::unavailable("error trying to connect"),
             Status::cancelled("operation was canceled"),
         ] {
-            let call = Fault::from(failed(broken.clone()));
+            let call = RpcError::from(call_error(broken.clone()));
             assert_eq!((call.reason, call.certainty), (Reason::OutcomeUnknown, Certainty::Unknown));
-            let stream = Fault::from(stream_failed(broken));
+            let stream = RpcError::from(stream_error(broken));
             assert_eq!((stream.reason, stream.certainty), (Reason::NotLeader, Certainty::Unknown));
             assert!(stream.reason.is_retryable());
         }
     }
 
     #[test]
-    fn what_a_jobtracker_answered_passes_as_it_is() {
-        let refused = Fault::not_applied(Reason::MajorityAtRisk, "only 1 of the 2 remaining voters is reachable");
-        assert_eq!(Fault::from(failed(refused.clone().into())), refused);
-        assert_eq!(Fault::from(stream_failed(refused.clone().into())), refused);
+    fn jobtracker_error_is_passed_on_unchanged() {
+        let rejected =
+            RpcError::not_applied(Reason::MajorityAtRisk, "only 1 of the 2 remaining voters is reachable");
+        assert_eq!(RpcError::from(call_error(rejected.clone().into())), rejected);
+        assert_eq!(RpcError::from(stream_error(rejected.clone().into())), rejected);
     }
 }

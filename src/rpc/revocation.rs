@@ -19,20 +19,20 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::Status;
 
 use super::rights::CallShape;
-use crate::jobtracker::{JobTracker, Stranger, Validity};
-use crate::wire::{Fault, Reason};
+use crate::jobtracker::{AuthError, CredentialValidity, JobTracker};
+use crate::wire::{Reason, RpcError};
 
 type Polled = Poll<Option<Result<Frame<Bytes>, axum::Error>>>;
 
 /// Runs a call for as long as its credential is valid.
 pub(super) async fn while_valid(
     tracker: &JobTracker,
-    validity: Validity,
+    validity: CredentialValidity,
     shape: CallShape,
     request: Request,
     next: Next,
 ) -> Response {
-    let watch = || Watch::new(tracker, &validity);
+    let watch = || CredentialWatch::new(tracker, &validity);
     let request = request.map(|body| Body::new(RequestBody { body, watch: watch(), shape }));
     if shape == CallShape::Short {
         return next.run(request).await;
@@ -48,26 +48,26 @@ pub(super) async fn while_valid(
         (Some(response), Ok(())) => {
             response.map(|body| Body::new(ResponseBody { body: Some(body), watch: watch() }))
         }
-        (_, checked) => interrupted(&checked.err().unwrap_or(Stranger::Silent)).into_http(),
+        (_, checked) => interrupted(&checked.err().unwrap_or(AuthError::Missing)).into_http(),
     }
 }
 
 /// The error for an interrupted call. Its outcome is unknown, because acknowledgements in the call may have
 /// been applied.
-fn interrupted(why: &Stranger) -> Status {
-    Fault::unknown(Reason::Unauthenticated, why.to_string()).into()
+fn interrupted(why: &AuthError) -> Status {
+    RpcError::unknown(Reason::Unauthenticated, why.to_string()).into()
 }
 
-struct Watch {
+struct CredentialWatch {
     tracker: JobTracker,
-    validity: Validity,
+    validity: CredentialValidity,
     ended: Pin<Box<WaitForCancellationFutureOwned>>,
 }
 
-impl Watch {
-    fn new(tracker: &JobTracker, validity: &Validity) -> Watch {
+impl CredentialWatch {
+    fn new(tracker: &JobTracker, validity: &CredentialValidity) -> CredentialWatch {
         let ended = Box::pin(validity.ended().clone().cancelled_owned());
-        Watch { tracker: tracker.clone(), validity: validity.clone(), ended }
+        CredentialWatch { tracker: tracker.clone(), validity: validity.clone(), ended }
     }
 
     /// Whether the credential has ended. Also registers the task to be woken when it does.
@@ -75,7 +75,7 @@ impl Watch {
         self.ended.poll_unpin(context).is_ready()
     }
 
-    fn problem(&self) -> Option<Stranger> {
+    fn problem(&self) -> Option<AuthError> {
         self.validity.check(&self.tracker).err()
     }
 }
@@ -83,7 +83,7 @@ impl Watch {
 /// Stops reading when the credential ends. This closes a session even if its client no longer reads the responses.
 struct RequestBody {
     body: Body,
-    watch: Watch,
+    watch: CredentialWatch,
     shape: CallShape,
 }
 
@@ -100,7 +100,7 @@ impl http_body::Body for RequestBody {
         // message that is already buffered would be executed.
         let problem = this.watch.problem().filter(|_| this.shape != CallShape::Bidirectional);
         let status =
-            problem.map(|why| Status::from(Fault::not_applied(Reason::Unauthenticated, why.to_string())));
+            problem.map(|why| Status::from(RpcError::not_applied(Reason::Unauthenticated, why.to_string())));
         Poll::Ready(status.map(|status| Err(axum::Error::new(status))))
     }
 
@@ -117,7 +117,7 @@ impl http_body::Body for RequestBody {
 struct ResponseBody {
     /// `None` after the last frame.
     body: Option<Body>,
-    watch: Watch,
+    watch: CredentialWatch,
 }
 
 impl http_body::Body for ResponseBody {

@@ -9,9 +9,9 @@ use crate::wire::json::PROTOCOL;
 
 /// The requirement that a caller must meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Need {
+pub(super) enum Requirement {
     /// No requirement: probes, and calls that authorize the caller themselves.
-    Nothing,
+    Public,
     /// Any valid token.
     Token,
     Right(Right),
@@ -35,12 +35,12 @@ pub(super) fn shape_of(path: &str) -> Option<CallShape> {
         let mut shapes = BTreeMap::new();
         for service in PROTOCOL.services() {
             for call in service.methods() {
-                let shape = match (of_call(service.name(), call.name()), call.name()) {
-                    (Need::Nothing, _) => None,
+                let shape = match (requirement_of(service.name(), call.name()), call.name()) {
+                    (Requirement::Public, _) => None,
                     _ if call.is_client_streaming() => Some(CallShape::Bidirectional),
                     _ if call.is_server_streaming() => Some(CallShape::ServerStream),
                     // Every read may wait, if only for a leader.
-                    (Need::Right(Right::See), _) | (_, "Poll" | "Hear") => Some(CallShape::LongPoll),
+                    (Requirement::Right(Right::See), _) | (_, "Poll" | "Hear") => Some(CallShape::LongPoll),
                     _ => Some(CallShape::Short),
                 };
                 shapes.insert(format!("/{}/{}", service.full_name(), call.name()), shape);
@@ -54,17 +54,17 @@ pub(super) fn shape_of(path: &str) -> Option<CallShape> {
 }
 
 /// Returns the requirement of a gRPC call. A call that is not listed is restricted to admins.
-pub(super) fn of_call(service: &str, method: &str) -> Need {
-    listed(service, method).unwrap_or(Need::Right(Right::Administer))
+pub(super) fn requirement_of(service: &str, method: &str) -> Requirement {
+    listed_requirement(service, method).unwrap_or(Requirement::Right(Right::Administer))
 }
 
-fn listed(service: &str, method: &str) -> Option<Need> {
-    use Need::{Nothing, Token};
+fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
+    use Requirement::{Public, Token};
     let [see, submit, work, operate, administer] =
-        [Right::See, Right::Submit, Right::Work, Right::Operate, Right::Administer].map(Need::Right);
+        [Right::See, Right::Submit, Right::Work, Right::Operate, Right::Administer].map(Requirement::Right);
     Some(match (service, method) {
         // `Init` is called before any token exists, and authorizes the caller itself.
-        ("ClusterService", "Init") => Nothing,
+        ("ClusterService", "Init") => Public,
         ("LeadershipService", "Subscribe")
         | ("CalendarService", "PreviewCron")
         | ("AccessService", "GetCaller") => Token,
@@ -134,7 +134,7 @@ pub(super) fn is_about_all_kinds(service: &str, method: &str) -> bool {
 
 /// Whether the call acts on a whole node group or TaskTracker, regardless of the kinds of its jobs.
 pub(super) fn affects_all_kinds(service: &str, method: &str) -> bool {
-    service == "NodeService" && of_call(service, method) != Need::Right(Right::See)
+    service == "NodeService" && requirement_of(service, method) != Requirement::Right(Right::See)
 }
 
 /// Whether the call checks each job when it reaches it: commands through `machine::guard`, other calls by
@@ -162,7 +162,7 @@ pub(super) fn checks_each_job(service: &str, method: &str) -> bool {
 
 /// Whether the handler checks the node group itself. This applies to streams and to calls that may name runs
 /// of any group.
-pub(super) fn looks_itself(service: &str, method: &str) -> bool {
+pub(super) fn checks_group_in_handler(service: &str, method: &str) -> bool {
     matches!((service, method), ("TaskTrackerService", "Session") | ("JobClientService", "Listen" | "Hear"))
 }
 
@@ -171,11 +171,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_call_has_its_need() {
+    fn every_call_has_a_listed_requirement() {
         for service in PROTOCOL.services().filter(|service| service.full_name().starts_with("raftsman.v1.")) {
             for call in service.methods() {
                 let (service, method) = (service.name(), call.name());
-                assert!(listed(service, method).is_some(), "{service}.{method} is missing from the table of rights");
+                assert!(
+                    listed_requirement(service, method).is_some(),
+                    "{service}.{method} is missing from the table of rights"
+                );
             }
         }
     }

@@ -11,59 +11,60 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status};
 
-use super::asked::{Asked, Step};
-use super::edge::{DEADLINE, linearize, read_rows, wrong};
-use super::job_service::{Jobs, reason};
+use super::asked::{IdempotencyKey, StepKey};
+use super::edge::{DEADLINE, invalid_argument, linearize, read_rows};
+use super::job_service::{JobHandler, parse_reason};
 use super::{acts, bulk_guards, lists};
 use crate::domain::{FieldError, JobId, RunId};
-use crate::jobtracker::{Asking, JobTracker};
-use crate::machine::{Entry, JobList, Machine, Order, Rows};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::machine::{JobListRequest, ListEntry, Order, Rows, StateMachine};
 use crate::wire::pb::job_service_server::JobService as _;
 use crate::wire::pb::selection_service_server::SelectionService;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The maximum number of ids in a selection: about 1.5 MB, within the 4 MiB that gRPC clients accept.
 const SELECTED_MAX: usize = 100_000;
 /// The number of rows per read while a selection is built.
-const PAGE: usize = 2_000;
+const READ_PAGE_ROWS: usize = 2_000;
 /// The maximum number of operations in one request.
-const ACTS_MAX: usize = 1_000;
+const OPERATIONS_MAX: usize = 1_000;
 /// The number of operations in flight: enough to share log entries, and few enough not to crowd out other
 /// requests.
-const TOGETHER: usize = 256;
+const IN_FLIGHT_MAX: usize = 256;
 /// The default delay before an operation is retried.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-pub(super) struct Selections(pub(super) JobTracker);
+pub(super) struct SelectionHandler(pub(super) JobTracker);
 
 #[tonic::async_trait]
-impl SelectionService for Selections {
+impl SelectionService for SelectionHandler {
     async fn select_jobs(
         &self,
         request: Request<pb::SelectJobsRequest>,
     ) -> Result<Response<pb::SelectJobsResponse>, Status> {
-        let asked = request.get_ref().filter.clone().unwrap_or_default();
-        let (queue, mut filter) = lists::filter(&asked)?;
-        filter.kinds = lists::kinds(&self.0, &request, &asked.kind)?;
+        let parsed = request.get_ref().filter.clone().unwrap_or_default();
+        let (queue, mut filter) = lists::filter(&parsed)?;
+        filter.kinds = lists::kinds(&self.0, &request, &parsed.kind)?;
         linearize(&self.0).await?;
-        let mut list = JobList { queue, filter, order: Order::Oldest, after: None, limit: PAGE };
-        let (mut taken, scope) = (BTreeSet::new(), Asking::scope());
+        let mut list =
+            JobListRequest { queue, filter, order: Order::Oldest, after: None, limit: READ_PAGE_ROWS };
+        let (mut selection, scope) = (BTreeSet::new(), CallerContext::scope());
         loop {
-            let note = |machine: &Machine| machine.tables().noted(&list);
+            let note = |machine: &StateMachine| machine.tables().list_snapshot(&list);
             let read = |rows: &Rows<'_>, noted| {
                 let mut page = rows.list(&list, noted)?;
                 page.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
-                Ok((page.rows.iter().map(Taken::of).collect::<Vec<_>>(), page.next))
+                Ok((page.rows.iter().map(SelectedId::of).collect::<Vec<_>>(), page.next))
             };
             let ((found, next), _) = read_rows(&self.0, pb::Consistency::Stale.into(), note, read).await?;
-            for one in found {
-                if taken.len() == SELECTED_MAX && !taken.contains(&one) {
-                    return Ok(selected(&taken, true));
+            for item in found {
+                if selection.len() == SELECTED_MAX && !selection.contains(&item) {
+                    return Ok(selected(&selection, true));
                 }
-                taken.insert(one);
+                selection.insert(item);
             }
             if next.is_none() {
-                return Ok(selected(&taken, false));
+                return Ok(selected(&selection, false));
             }
             list.after = next;
         }
@@ -74,62 +75,74 @@ impl SelectionService for Selections {
         request: Request<pb::ActOnJobsRequest>,
     ) -> Result<Response<pb::ActOnJobsResponse>, Status> {
         let mut request = request.into_inner();
-        let act = checked(&request)?;
-        if act == pb::JobAct::Dismiss {
-            acts::may_dismiss(&self.0)?;
+        let action = validate(&request)?;
+        if action == pb::JobAct::Dismiss {
+            acts::require_dismiss_support(&self.0)?;
         }
-        let asked = Asked::of(request.idempotency.take(), "act_on_jobs", &request)?;
-        let until = Instant::now() + DEADLINE;
-        let one = |(number, id): (u32, &String)| {
-            let one = One { act, id: id.clone(), reason: request.reason.clone(), step: asked.step(number) };
-            async move { one.done(&self.0, until).await }
+        let parsed = IdempotencyKey::of(request.idempotency.take(), "act_on_jobs", &request)?;
+        let deadline = Instant::now() + DEADLINE;
+        let item = |(number, id): (u32, &String)| {
+            let item = Operation {
+                action,
+                id: id.clone(),
+                reason: request.reason.clone(),
+                step: parsed.step(number),
+            };
+            async move { item.run_with_retries(&self.0, deadline).await }
         };
-        let acts: Vec<_> = (0..).zip(&request.ids).map(one).collect();
-        let answers: Vec<Answer> = stream::iter(acts).buffered(TOGETHER).try_collect().await?;
-        let refused: Vec<pb::RefusedAct> = answers.into_iter().filter_map(Result::err).collect();
-        let done = (request.ids.len() - refused.len()) as u64;
-        Ok(Response::new(pb::ActOnJobsResponse { done, refused }))
+        let operations: Vec<_> = (0..).zip(&request.ids).map(item).collect();
+        let results: Vec<OperationResult> =
+            stream::iter(operations).buffered(IN_FLIGHT_MAX).try_collect().await?;
+        let rejected: Vec<pb::RefusedAct> = results.into_iter().filter_map(Result::err).collect();
+        let done = (request.ids.len() - rejected.len()) as u64;
+        Ok(Response::new(pb::ActOnJobsResponse { done, refused: rejected }))
     }
 }
 
 /// The job or run that a listed row selects. Values sort in submission order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Taken {
+enum SelectedId {
     Job(JobId),
     Run(RunId),
 }
 
-impl Taken {
-    fn of(entry: &Entry) -> Taken {
+impl SelectedId {
+    fn of(entry: &ListEntry) -> SelectedId {
         match &entry.view.run {
-            Some(run) if entry.of_run => Taken::Run(run.id),
-            Some(_) | None => Taken::Job(entry.view.id),
+            Some(run) if entry.is_run => SelectedId::Run(run.id),
+            Some(_) | None => SelectedId::Job(entry.view.id),
         }
     }
 }
 
-fn selected(taken: &BTreeSet<Taken>, more: bool) -> Response<pb::SelectJobsResponse> {
-    let id = |taken: &Taken| match taken {
-        Taken::Job(job) => job.to_string(),
-        Taken::Run(run) => run.to_string(),
+fn selected(selection: &BTreeSet<SelectedId>, more: bool) -> Response<pb::SelectJobsResponse> {
+    let id = |selection: &SelectedId| match selection {
+        SelectedId::Job(job) => job.to_string(),
+        SelectedId::Run(run) => run.to_string(),
     };
-    Response::new(pb::SelectJobsResponse { ids: taken.iter().map(id).collect(), more })
+    Response::new(pb::SelectJobsResponse { ids: selection.iter().map(id).collect(), more })
 }
 
 /// Validates a bulk request. All violations are reported before any operation is applied.
-fn checked(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
-    let act = request.act();
+fn validate(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
+    let action = request.act();
     let mut problems = Vec::new();
-    if act == pb::JobAct::Unspecified {
-        problems.push(FieldError::new("act", "is missing or not supported by this JobTracker; give an action such as CANCEL"));
+    if action == pb::JobAct::Unspecified {
+        problems.push(FieldError::new(
+            "act",
+            "is missing or not supported by this JobTracker; give an action such as CANCEL",
+        ));
     }
-    if request.ids.len() > ACTS_MAX {
-        let problem = format!("has {} ids; at most {ACTS_MAX} are allowed in one request", request.ids.len());
+    if request.ids.len() > OPERATIONS_MAX {
+        let problem =
+            format!("has {} ids; at most {OPERATIONS_MAX} are allowed in one request", request.ids.len());
         problems.push(FieldError::new("ids", problem));
     }
-    let is_of_runs =
-        matches!(act, pb::JobAct::Terminate | pb::JobAct::Retry | pb::JobAct::Dismiss | pb::JobAct::Delete);
-    let is_of_jobs = act != pb::JobAct::Terminate;
+    let is_of_runs = matches!(
+        action,
+        pb::JobAct::Terminate | pb::JobAct::Retry | pb::JobAct::Dismiss | pb::JobAct::Delete
+    );
+    let is_of_jobs = action != pb::JobAct::Terminate;
     let fits =
         |id: &str| is_of_jobs && id.parse::<JobId>().is_ok() || is_of_runs && id.parse::<RunId>().is_ok();
     if let Some(id) = request.ids.iter().find(|id| !fits(id)) {
@@ -140,74 +153,78 @@ fn checked(request: &pb::ActOnJobsRequest) -> Result<pb::JobAct, Status> {
         };
         problems.push(FieldError::new("ids", format!("has {id:?}, which is not {wanted}")));
     }
-    reason(&request.reason)?;
-    if problems.is_empty() { Ok(act) } else { Err(wrong(problems)) }
+    parse_reason(&request.reason)?;
+    if problems.is_empty() { Ok(action) } else { Err(invalid_argument(problems)) }
 }
 
 /// The result of one operation: applied, or the reason why not.
-type Answer = Result<(), pb::RefusedAct>;
+type OperationResult = Result<(), pb::RefusedAct>;
 
 /// One operation of a bulk request.
-struct One {
-    act: pb::JobAct,
+struct Operation {
+    action: pb::JobAct,
     id: String,
     reason: String,
-    step: Step,
+    step: StepKey,
 }
 
-impl One {
+impl Operation {
     /// Runs the operation, and retries transient errors until the deadline. A leader change therefore only
     /// delays it.
-    async fn done(self, tracker: &JobTracker, until: Instant) -> Result<Answer, Status> {
+    async fn run_with_retries(
+        self,
+        tracker: &JobTracker,
+        deadline: Instant,
+    ) -> Result<OperationResult, Status> {
         loop {
-            let refused = |outcome: &str, message: &str| {
+            let rejected = |outcome: &str, message: &str| {
                 Err(pb::RefusedAct { id: self.id.clone(), outcome: outcome.into(), message: message.into() })
             };
-            let fault = match self.ask(tracker).await {
+            let rpc_error = match self.call(tracker).await {
                 Ok((true, _)) => return Ok(Ok(())),
-                Ok((false, outcome)) => return Ok(refused(outcome, in_words(outcome))),
-                Err(status) => Fault::from(status),
+                Ok((false, outcome)) => return Ok(rejected(outcome, describe_outcome(outcome))),
+                Err(status) => RpcError::from(status),
             };
-            if fault.reason == Reason::JobNotFound {
+            if rpc_error.reason == Reason::JobNotFound {
                 // A scoped token gets this error where other tokens get the outcome.
-                return Ok(refused("NOT_FOUND", in_words("NOT_FOUND")));
+                return Ok(rejected("NOT_FOUND", describe_outcome("NOT_FOUND")));
             }
-            let may_yet = fault.reason.is_retryable();
-            if fault.reason == Reason::IdempotencyMismatch || may_yet && Instant::now() >= until {
-                return Err(fault.into());
+            let is_retryable = rpc_error.reason.is_retryable();
+            if rpc_error.reason == Reason::IdempotencyMismatch || is_retryable && Instant::now() >= deadline {
+                return Err(rpc_error.into());
             }
-            if !may_yet {
-                return Ok(refused(fault.reason.as_str(), &fault.message));
+            if !is_retryable {
+                return Ok(rejected(rpc_error.reason.as_str(), &rpc_error.message));
             }
-            sleep(fault.retry_after.unwrap_or(PAUSE)).await;
+            sleep(rpc_error.retry_after.unwrap_or(RETRY_DELAY)).await;
         }
     }
 
     /// Makes the single-job call. Returns whether the operation was applied, and the name of its outcome.
-    async fn ask(&self, tracker: &JobTracker) -> Result<(bool, &'static str), Status> {
+    async fn call(&self, tracker: &JobTracker) -> Result<(bool, &'static str), Status> {
         let (id, reason, idempotency) = (self.id.clone(), self.reason.clone(), self.step.idempotency());
         macro_rules! on_job {
             ($request:ident, $target:ident, $call:expr, $prefix:literal, $done:pat) => {{
                 let target = Some(pb::$target::Target::JobId(id));
                 let request = pb::$request { target, reason, idempotency, ..Default::default() };
                 let outcome = $call(tracker, request).await?.outcome();
-                (matches!(outcome, $done), word(outcome.as_str_name(), $prefix))
+                (matches!(outcome, $done), outcome_name(outcome.as_str_name(), $prefix))
             }};
         }
-        Ok(match self.act {
+        Ok(match self.action {
             pb::JobAct::Cancel => {
                 use pb::CancelOutcome::{CancelRequested, Cancelled};
                 let target = Some(pb::cancel_request::Target::JobId(id));
                 let request = Request::new(pb::CancelRequest { target, reason, idempotency });
-                let outcome = Jobs(tracker.clone()).cancel(request).await?.into_inner().outcome();
+                let outcome = JobHandler(tracker.clone()).cancel(request).await?.into_inner().outcome();
                 let done = matches!(outcome, Cancelled | CancelRequested);
-                (done, word(outcome.as_str_name(), "CANCEL_OUTCOME_"))
+                (done, outcome_name(outcome.as_str_name(), "CANCEL_OUTCOME_"))
             }
             pb::JobAct::Terminate => {
                 let request = pb::TerminateRequest { run_id: id, reason, idempotency };
                 let outcome = acts::terminate(tracker, request).await?.outcome();
                 let done = outcome == pb::TerminateOutcome::Requested;
-                (done, word(outcome.as_str_name(), "TERMINATE_OUTCOME_"))
+                (done, outcome_name(outcome.as_str_name(), "TERMINATE_OUTCOME_"))
             }
             pb::JobAct::Retry => {
                 let mut request = pb::RetryRequest { reason, idempotency, ..Default::default() };
@@ -226,7 +243,10 @@ impl One {
                     request.last_dead_of = Some(pb::dismiss_run_request::LastDeadOf::JobId(id));
                 }
                 let outcome = acts::dismiss(tracker, request).await?.outcome();
-                (outcome == pb::DismissOutcome::Dismissed, word(outcome.as_str_name(), "DISMISS_OUTCOME_"))
+                (
+                    outcome == pb::DismissOutcome::Dismissed,
+                    outcome_name(outcome.as_str_name(), "DISMISS_OUTCOME_"),
+                )
             }
             pb::JobAct::Suspend => {
                 use pb::SuspendOutcome::Suspended;
@@ -257,12 +277,12 @@ fn applied_unless(skipped: bulk_guards::Skipped) -> (bool, &'static str) {
     (skipped.is_none(), skipped.unwrap_or_default())
 }
 
-fn word(name: &'static str, prefix: &str) -> &'static str {
+fn outcome_name(name: &'static str, prefix: &str) -> &'static str {
     name.trim_start_matches(prefix)
 }
 
 /// Describes an outcome in which the operation had no effect, or not the intended one.
-fn in_words(outcome: &str) -> &'static str {
+fn describe_outcome(outcome: &str) -> &'static str {
     match outcome {
         "ALREADY_DISMISSED" => "was already dismissed",
         "ALREADY_FINISHED" => "had already finished",

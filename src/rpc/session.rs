@@ -8,48 +8,53 @@ use crate::domain::{
     limits,
 };
 use crate::jobtracker::SessionTimes;
-use crate::jobtracker::session::{ExecutionResult, FromTracker, Hello, Lines, Refused, Sample, ToTracker};
+use crate::jobtracker::session::{
+    ExecutionResult, FromTracker, Hello, LogLines, Sample, SessionRejection, ToTracker,
+};
 use crate::machine::limits::{CAPACITY_MAX, Limits};
-use crate::machine::reply::CompleteAnswer;
+use crate::machine::reply::CompleteReply;
 use crate::machine::stats::{ProcessStats, TrackerStats};
 use crate::wire::pb::session_request::Message as Request;
 use crate::wire::pb::session_response::Message as Response;
-use crate::wire::{Reason, cut, duration, parse_result, pb, read_duration, read_timestamp};
+use crate::wire::{Reason, duration, parse_result, pb, read_duration, read_timestamp, truncate_utf8};
 
 /// The maximum length of a job log line in bytes. A longer line is truncated.
 const LINE_BYTES_MAX: usize = 8 << 10;
 
 pub(super) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     let (group, identity) = (NodeGroup::new(hello.node_group), Identity::new(hello.identity));
     // Without a start number, two processes would look like one and would share executions and fencing
     // tokens.
-    wrong.extend(undrawn(hello.start_number));
+    violations.extend(missing_start_number(hello.start_number));
     if !(1..=CAPACITY_MAX).contains(&hello.capacity) {
-        wrong.push(FieldError::new("capacity", format!("is {}; must be between 1 and {CAPACITY_MAX}", hello.capacity)));
+        violations.push(FieldError::new(
+            "capacity",
+            format!("is {}; must be between 1 and {CAPACITY_MAX}", hello.capacity),
+        ));
     }
     let kinds: Result<BTreeSet<Kind>, FieldError> = hello.kinds.into_iter().map(Kind::new).collect();
     match (group, identity, kinds) {
-        (Ok(node_group), Ok(identity), Ok(kinds)) if wrong.is_empty() => Ok(Hello {
+        (Ok(node_group), Ok(identity), Ok(kinds)) if violations.is_empty() => Ok(Hello {
             node_group,
             identity,
             start: hello.start_number,
             capacity: hello.capacity,
             kinds,
             running: ids(hello.running),
-            owed: ids(hello.owed),
+            unacknowledged: ids(hello.owed),
             draining: hello.draining,
             stream_number: hello.stream_number,
         }),
         (group, identity, kinds) => {
-            wrong.extend(group.err().into_iter().chain(identity.err()).chain(kinds.err()));
-            Err(wrong)
+            violations.extend(group.err().into_iter().chain(identity.err()).chain(kinds.err()));
+            Err(violations)
         }
     }
 }
 
 /// Returns a violation if the start number, the random id of a process incarnation, is missing.
-pub(super) fn undrawn(start_number: u64) -> Option<FieldError> {
+pub(super) fn missing_start_number(start_number: u64) -> Option<FieldError> {
     let problem = "is 0; generate a random non-zero number when the process starts, and use it until the \
      process exits";
     (start_number == 0).then(|| FieldError::new("start_number", problem))
@@ -62,7 +67,9 @@ fn ids(ids: Vec<u64>) -> BTreeSet<ExecutionId> {
 /// Parses a message. Returns `None` for progress, which the leader's loop does not need.
 pub(super) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<FieldError>> {
     Ok(Some(match message {
-        Request::Hello(_) => return Err(vec![FieldError::new("hello", "was sent twice; send only one per stream")]),
+        Request::Hello(_) => {
+            return Err(vec![FieldError::new("hello", "was sent twice; send only one per stream")]);
+        }
         Request::Pull(pull) => FromTracker::Accepting(pull.free_slots > 0),
         Request::Completed(completed) => FromTracker::Completed {
             results: (0..).zip(completed.results).map(result).collect::<Result<_, _>>()?,
@@ -71,16 +78,16 @@ pub(super) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
         Request::BizLogs(logs) => {
             FromTracker::BizLogs(logs.executions.into_iter().filter_map(lines).collect())
         }
-        Request::Heartbeat(beat) => {
-            FromTracker::Heartbeat { sequence: beat.sequence, running: ids(beat.running) }
+        Request::Heartbeat(heartbeat) => {
+            FromTracker::Heartbeat { sequence: heartbeat.sequence, running: ids(heartbeat.running) }
         }
         Request::Returned(returned) => {
             let began = returned.reason() == pb::ReturnReason::Interrupted;
             FromTracker::Returned { executions: ids(returned.executions).into_iter().collect(), began }
         }
-        Request::AskAnswer(answer) => {
+        Request::AskAnswer(reply) => {
             let unknown = |standing: &pb::ExecutionStanding| standing.standing() == pb::Standing::Unknown;
-            let unknown = answer.executions.into_iter().filter(unknown);
+            let unknown = reply.executions.into_iter().filter(unknown);
             FromTracker::Unknown(unknown.map(|standing| ExecutionId::from_u64(standing.execution)).collect())
         }
         Request::Leave(leave) if leave.done => FromTracker::Left,
@@ -92,95 +99,101 @@ pub(super) fn from_tracker(message: Request) -> Result<Option<FromTracker>, Vec<
             let problem = format!("is {slots}; must be between 1 and {CAPACITY_MAX}");
             return Err(vec![FieldError::new("resize.slots", problem)]);
         }
-        Request::Samples(told) => {
-            FromTracker::Samples(told.samples.into_iter().map(sample).collect::<Result<_, _>>()?)
+        Request::Samples(reported) => {
+            FromTracker::Samples(reported.samples.into_iter().map(sample).collect::<Result<_, _>>()?)
         }
         Request::Progress(_) => return Ok(None),
     }))
 }
 
-fn sample(told: pb::Sample) -> Result<Sample, Vec<FieldError>> {
-    let minute = told.minute.ok_or("is missing; give the minute that the sample covers".to_owned()).and_then(read_timestamp);
+fn sample(reported: pb::Sample) -> Result<Sample, Vec<FieldError>> {
+    let minute = reported
+        .minute
+        .ok_or("is missing; give the minute that the sample covers".to_owned())
+        .and_then(read_timestamp);
     let minute = minute.map_err(|problem| vec![FieldError::new("samples.minute", problem)])?;
-    let span = |span: Option<prost_types::Duration>| {
-        span.and_then(|span| read_duration(span).ok()).unwrap_or(Millis::ZERO)
+    let to_millis = |to_millis: Option<prost_types::Duration>| {
+        to_millis.and_then(|to_millis| read_duration(to_millis).ok()).unwrap_or(Millis::ZERO)
     };
     let stats = TrackerStats {
-        exe_success: told.exe_success,
-        exe_failed: told.exe_failed,
-        exe_later: told.exe_later,
-        exe_exception: told.exe_exception,
-        running_time: span(told.running_time),
-        fail_store_bytes: told.fail_store_bytes,
-        running: told.running,
-        slots: told.slots,
+        exe_success: reported.exe_success,
+        exe_failed: reported.exe_failed,
+        exe_later: reported.exe_later,
+        exe_exception: reported.exe_exception,
+        running_time: to_millis(reported.running_time),
+        fail_store_bytes: reported.fail_store_bytes,
+        running: reported.running,
+        slots: reported.slots,
         process: ProcessStats {
-            memory_bytes: told.memory_bytes,
-            cpu: span(told.cpu),
-            threads: told.threads,
-            tasks: told.tasks,
-            open_files: told.open_files,
+            memory_bytes: reported.memory_bytes,
+            cpu: to_millis(reported.cpu),
+            threads: reported.threads,
+            tasks: reported.tasks,
+            open_files: reported.open_files,
         },
     };
-    Ok(Sample { number: told.number, minute, stats })
+    Ok(Sample { number: reported.number, minute, stats })
 }
 
-fn result((place, result): (usize, pb::ExecutionResult)) -> Result<ExecutionResult, Vec<FieldError>> {
+fn result((index, result): (usize, pb::ExecutionResult)) -> Result<ExecutionResult, Vec<FieldError>> {
     // The run id is used only for the job log, so a result without it is still valid.
     let run: Option<RunId> = result.run_id.parse().ok();
     let read = |at: Option<prost_types::Timestamp>| at.and_then(|at| read_timestamp(at).ok());
     let took = read(result.end_time).zip(read(result.start_time)).map(|(end, start)| end.since(start));
     let resent = result.resent;
-    let (execution, outcome) = parse_result(result).map_err(|wrong| -> Vec<FieldError> {
-        wrong.into_iter().map(|wrong| wrong.under(&format!("completed.results[{place}]"))).collect()
+    let (execution, outcome) = parse_result(result).map_err(|violations| -> Vec<FieldError> {
+        violations
+            .into_iter()
+            .map(|violations| violations.under(&format!("completed.results[{index}]")))
+            .collect()
     })?;
     Ok(ExecutionResult { execution, run, outcome, resent, took })
 }
 
 /// Parses the lines of one execution. Their numbers have no gaps, because a lost line is resent.
-fn lines(of: pb::ExecutionLines) -> Option<Lines> {
-    let first = of.lines.first()?.number;
+fn lines(batch: pb::ExecutionLines) -> Option<LogLines> {
+    let first = batch.lines.first()?.number;
     let line = |line: pb::BizLogLine| {
         let level = line.level().to_domain().unwrap_or(BizLogLevel::Info);
         let at = line.time.and_then(|at| read_timestamp(at).ok()).unwrap_or(Timestamp::ZERO);
-        BizLogLine { at, level, text: cut(line.text, LINE_BYTES_MAX) }
+        BizLogLine { at, level, text: truncate_utf8(line.text, LINE_BYTES_MAX) }
     };
-    let lines = of.lines.into_iter().map(line).collect();
-    Some(Lines { execution: ExecutionId::from_u64(of.execution), first, lines })
+    let lines = batch.lines.into_iter().map(line).collect();
+    Some(LogLines { execution: ExecutionId::from_u64(batch.execution), first, lines })
 }
 
 /// The parameters that the leader sends to a session.
-pub(super) struct Terms {
+pub(super) struct SessionParams {
     pub(super) times: SessionTimes,
     pub(super) limits: Limits,
     pub(super) leader: String,
 }
 
 /// Converts a message to its wire form. The result is a single message, except for a push of large jobs.
-pub(super) fn to_tracker(message: ToTracker, terms: &Terms) -> Vec<pb::SessionResponse> {
+pub(super) fn to_tracker(message: ToTracker, params: &SessionParams) -> Vec<pb::SessionResponse> {
     let message = match message {
         ToTracker::Push { term, pushes } => {
-            let messages = push::in_messages(pushes, term).into_iter().map(Response::Push);
+            let messages = push::pack_messages(pushes, term).into_iter().map(Response::Push);
             return messages.map(|message| pb::SessionResponse { message: Some(message) }).collect();
         }
         ToTracker::Welcome { session, term } => Response::Welcome(pb::Welcome {
             session_id: session.to_string(),
             term,
-            heartbeat_interval: Some(duration(terms.times.heartbeat.into())),
-            stop_working_after: Some(duration(terms.times.stop_working_after.into())),
+            heartbeat_interval: Some(duration(params.times.heartbeat.into())),
+            stop_working_after: Some(duration(params.times.stop_working_after.into())),
             limits: Some(pb::SessionLimits {
                 result_bytes_max: u32::try_from(limits::RESULT_BYTES_MAX).expect("64 KiB"),
                 error_bytes_max: u32::try_from(limits::ERROR_BYTES_MAX).expect("8 KiB"),
-                biz_log_bytes_max: terms.limits.biz_log_bytes_max,
-                terminate_grace: Some(duration(terms.times.terminate_grace.into())),
+                biz_log_bytes_max: params.limits.biz_log_bytes_max,
+                terminate_grace: Some(duration(params.times.terminate_grace.into())),
             }),
-            leader: terms.leader.clone(),
+            leader: params.leader.clone(),
         }),
-        ToTracker::Refused(refused) => Response::Refused(refusal(refused)),
+        ToTracker::Rejected(rejected) => Response::Refused(rejection(rejected)),
         ToTracker::HeartbeatAck(sequence) => Response::HeartbeatAck(pb::HeartbeatAck { sequence }),
-        ToTracker::CompletedAck(answers) => {
-            Response::CompletedAck(pb::CompletedAck { answers: answers.into_iter().map(answer).collect() })
-        }
+        ToTracker::CompletedAck(replies) => Response::CompletedAck(pb::CompletedAck {
+            answers: replies.into_iter().map(result_ack).collect(),
+        }),
         ToTracker::BizLogsAck(acks) => {
             let ack = |(execution, up_to): (ExecutionId, u64)| pb::ExecutionLinesAck {
                 execution: execution.as_u64(),
@@ -192,7 +205,7 @@ pub(super) fn to_tracker(message: ToTracker, terms: &Terms) -> Vec<pb::SessionRe
         ToTracker::Terminate { execution, why } => Response::Terminate(pb::Terminate {
             execution: execution.as_u64(),
             reason: why,
-            grace: Some(duration(terms.times.terminate_grace.into())),
+            grace: Some(duration(params.times.terminate_grace.into())),
         }),
         ToTracker::Ask(executions) => {
             Response::Ask(pb::Ask { executions: executions.into_iter().map(ExecutionId::as_u64).collect() })
@@ -205,13 +218,21 @@ pub(super) fn to_tracker(message: ToTracker, terms: &Terms) -> Vec<pb::SessionRe
     vec![pb::SessionResponse { message: Some(message) }]
 }
 
-fn refusal(refused: Refused) -> pb::Refused {
-    let (reason, message) = match refused {
-        Refused::IdentityInUse => (Reason::IdentityInUse, "another running TaskTracker has this identity; give each TaskTracker its own identity"),
-        Refused::Replaced => (Reason::StreamReplaced, "another stream of this TaskTracker has taken over the session; continue with the \
-         newest stream"),
-        Refused::SessionEnded => (Reason::SessionUnknown, "the session has ended; send a new hello"),
-        Refused::NotLeader => (Reason::NotLeader, "this JobTracker is no longer the leader; reconnect"),
+fn rejection(rejected: SessionRejection) -> pb::Refused {
+    let (reason, message) = match rejected {
+        SessionRejection::IdentityInUse => (
+            Reason::IdentityInUse,
+            "another running TaskTracker has this identity; give each TaskTracker its own identity",
+        ),
+        SessionRejection::Replaced => (
+            Reason::StreamReplaced,
+            "another stream of this TaskTracker has taken over the session; continue with the \
+         newest stream",
+        ),
+        SessionRejection::SessionEnded => (Reason::SessionUnknown, "the session has ended; send a new hello"),
+        SessionRejection::NotLeader => {
+            (Reason::NotLeader, "this JobTracker is no longer the leader; reconnect")
+        }
     };
     pb::Refused {
         reason: reason.as_str().to_owned(),
@@ -221,10 +242,10 @@ fn refusal(refused: Refused) -> pb::Refused {
     }
 }
 
-pub(super) fn answer((execution, answer): (ExecutionId, CompleteAnswer)) -> pb::CompletedAnswer {
-    let outcome = match answer {
-        CompleteAnswer::Accepted => pb::CompletedOutcome::Accepted,
-        CompleteAnswer::Stale => pb::CompletedOutcome::Stale,
+pub(super) fn result_ack((execution, reply): (ExecutionId, CompleteReply)) -> pb::CompletedAnswer {
+    let outcome = match reply {
+        CompleteReply::Accepted => pb::CompletedOutcome::Accepted,
+        CompleteReply::Stale => pb::CompletedOutcome::Stale,
     };
     pb::CompletedAnswer { execution: execution.as_u64(), outcome: outcome.into() }
 }

@@ -18,22 +18,22 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::at_leader::not_leader;
-use super::edge::wrong;
-use super::last_word::{LastWord, ended_by_a_word, said};
-use super::session::{Terms, from_tracker, hello as read_hello, to_tracker};
+use super::edge::invalid_argument;
+use super::last_word::{ErrorSender, unwrap_message, with_error_channel};
+use super::session::{SessionParams, from_tracker, hello as read_hello, to_tracker};
 use super::tracker_scope::TrackerScope;
 use crate::domain::ExecutionId;
 use crate::jobtracker::JobTracker;
-use crate::jobtracker::introductions::{About, Introduced};
-use crate::jobtracker::leader::{Lane, LeaderHandle, ToLeader, weight_of};
-use crate::jobtracker::progress::Telling;
-use crate::jobtracker::session::{FromTracker, Lines, OUTBOX_MESSAGES_MAX, ToTracker};
+use crate::jobtracker::introductions::{TaskTrackerInfo, TaskTrackerRegistration};
+use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader, weight_of};
+use crate::jobtracker::progress::ProgressReporter;
+use crate::jobtracker::session::{FromTracker, LogLines, OUTBOX_MESSAGES_MAX, ToTracker};
 use crate::planted::{self, Bug};
 use crate::wire::pb::session_request::Message;
-use crate::wire::{cut, pb};
+use crate::wire::{pb, truncate_utf8};
 
 /// The version and host name that a TaskTracker reports are truncated to this length.
-const ABOUT_BYTES_MAX: usize = 128;
+const DETAIL_BYTES_MAX: usize = 128;
 /// A stream that misses this many heartbeats is considered dead and receives no more pushes.
 pub(super) const HEARTBEATS_MISSED: u32 = 3;
 
@@ -46,48 +46,49 @@ pub(super) fn open(
     hello: pb::Hello,
     messages: impl Stream<Item = Result<pb::SessionRequest, Status>> + Send + Unpin + 'static,
 ) -> Result<Responses, Status> {
-    let [version, host] = [&hello.sdk_version, &hello.host].map(|text| cut(text.clone(), ABOUT_BYTES_MAX));
-    let about = About { version, host, pid: hello.pid };
-    let hello = read_hello(hello).map_err(wrong)?;
+    let [version, host] =
+        [&hello.sdk_version, &hello.host].map(|text| truncate_utf8(text.clone(), DETAIL_BYTES_MAX));
+    let details = TaskTrackerInfo { version, host, pid: hello.pid };
+    let hello = read_hello(hello).map_err(invalid_argument)?;
     let scope = TrackerScope::of(tracker, &hello.node_group, &hello.identity)?;
     let identity = hello.identity.clone();
     let (outbox, inbox) = mpsc::channel(OUTBOX_MESSAGES_MAX);
     let number = tracker.next_stream();
-    let who = (hello.node_group.clone(), identity.clone(), number);
+    let key = (hello.node_group.clone(), identity.clone(), number);
     // Only the leader's loop holds the outbox open, so the response stream ends when the loop drops it.
-    let way_back = outbox.downgrade();
-    let said_hello = leader.messages.send(ToLeader::Hello { hello, outbox, stream: number });
-    said_hello.map_err(|_| not_leader("this JobTracker is no longer the leader; reconnect"))?;
+    let weak_outbox = outbox.downgrade();
+    let sent = leader.messages.send(ToLeader::Hello { hello, outbox, stream: number });
+    sent.map_err(|_| not_leader("this JobTracker is no longer the leader; reconnect"))?;
     let ended = CancellationToken::new();
     let responses_live = ended.clone().drop_guard();
     let (heartbeats, beats) = watch::channel(0);
-    tokio::spawn(answer_heartbeats(tracker.clone(), way_back.clone(), beats));
-    let terms = Terms {
+    tokio::spawn(acknowledge_heartbeats(tracker.clone(), weak_outbox.clone(), beats));
+    let params = SessionParams {
         times: tracker.options().sessions,
-        limits: tracker.look(|machine| machine.tables().meta().limits),
+        limits: tracker.with_state(|machine| machine.tables().meta().limits),
         leader: tracker.name().to_owned(),
     };
     let responses = ReceiverStream::new(inbox).flat_map(move |message| {
         let _ = &responses_live;
-        stream::iter(to_tracker(message, &terms).into_iter().map(Ok))
+        stream::iter(to_tracker(message, &params).into_iter().map(Ok))
     });
-    let (last_word, responses) = ended_by_a_word(responses, tracker.stopping().clone());
+    let (error_sender, responses) = with_error_channel(responses, tracker.stopping().clone());
     let dropped = BTreeMap::new();
-    let silence = HEARTBEATS_MISSED * tracker.options().sessions.heartbeat;
-    let listener = Listener {
+    let idle_timeout = HEARTBEATS_MISSED * tracker.options().sessions.heartbeat;
+    let listener = SessionReader {
         tracker: tracker.clone(),
         leader,
-        outbox: way_back,
+        outbox: weak_outbox,
         heartbeats,
         stream: number,
         dropped,
-        progress: Telling::new(Arc::clone(tracker.progress()), identity, number),
+        progress: ProgressReporter::new(Arc::clone(tracker.progress()), identity, number),
         scope,
-        silence,
+        idle_timeout,
         ended,
-        last_word,
+        error_sender,
     };
-    let introduced = Introduced::new(Arc::clone(tracker.introductions()), who, about);
+    let introduced = TaskTrackerRegistration::new(Arc::clone(tracker.tasktracker_info()), key, details);
     tokio::spawn(async move {
         listener.listen(messages).await;
         drop(introduced);
@@ -96,7 +97,7 @@ pub(super) fn open(
 }
 
 /// The reading half of a session's stream.
-struct Listener {
+struct SessionReader {
     tracker: JobTracker,
     leader: LeaderHandle,
     outbox: WeakSender<ToTracker>,
@@ -105,30 +106,34 @@ struct Listener {
     stream: u64,
     /// The next line number of each execution whose latest lines were dropped under backpressure.
     dropped: BTreeMap<ExecutionId, u64>,
-    progress: Telling,
+    progress: ProgressReporter,
     scope: TrackerScope,
     /// How long the stream may be idle.
-    silence: Duration,
+    idle_timeout: Duration,
     /// Cancelled when the response stream ends, which ends the session even if the TaskTracker keeps sending.
     ended: CancellationToken,
-    last_word: LastWord,
+    error_sender: ErrorSender,
 }
 
-impl Listener {
+impl SessionReader {
     /// Reads until the stream ends. An invalid message ends the stream with an error that describes it.
     async fn listen(mut self, messages: impl Stream<Item = Result<pb::SessionRequest, Status>> + Unpin) {
         let stream = self.stream;
-        let ended = self.hear_all(messages).await;
+        let ended = self.read_messages(messages).await;
         // The send fails only if the leader term has ended, which has already removed the stream.
         let _ = self.leader.messages.send(ToLeader::Detached { stream });
         if let Err(status) = ended {
-            tracing::warn!(stream, problem = status.message(), "closing a TaskTracker's stream after an invalid message");
+            tracing::warn!(
+                stream,
+                problem = status.message(),
+                "closing a TaskTracker's stream after an invalid message"
+            );
             // The TaskTracker may already have disconnected.
-            let _ = self.last_word.send(status);
+            let _ = self.error_sender.send(status);
         }
     }
 
-    async fn hear_all(
+    async fn read_messages(
         &mut self,
         mut messages: impl Stream<Item = Result<pb::SessionRequest, Status>> + Unpin,
     ) -> Result<(), Status> {
@@ -138,29 +143,29 @@ impl Listener {
                 message = messages.next() => message.transpose(),
                 () = self.ended.cancelled() => return Ok(()),
                 () = self.tracker.stopping().cancelled() => return Ok(()),
-                () = tokio::time::sleep(self.silence) => {
-                    tracing::info!(stream = self.stream, silence = ?self.silence, "closing a TaskTracker's stream after missed heartbeats");
+                () = tokio::time::sleep(self.idle_timeout) => {
+                    tracing::info!(stream = self.stream, silence = ?self.idle_timeout, "closing a TaskTracker's stream after missed heartbeats");
                     return Ok(());
                 }
             };
-            let Some(message) = said(message, |envelope| envelope.message)? else { return Ok(()) };
-            if let Message::Progress(told) = message {
-                for one in told.executions {
-                    let execution = ExecutionId::from_u64(one.execution);
+            let Some(message) = unwrap_message(message, |envelope| envelope.message)? else { return Ok(()) };
+            if let Message::Progress(reported) = message {
+                for report in reported.executions {
+                    let execution = ExecutionId::from_u64(report.execution);
                     if self.scope.may_report_progress(&self.tracker, execution) {
-                        self.progress.tell(execution, (one.done, one.total));
+                        self.progress.report(execution, (report.done, report.total));
                     }
                 }
                 continue;
             }
-            let Some(what) = from_tracker(message).map_err(wrong)? else { continue };
+            let Some(parsed) = from_tracker(message).map_err(invalid_argument)? else { continue };
             let (ended, tracker) = (self.ended.clone(), self.tracker.clone());
-            let goes_on = tokio::select! {
-                goes_on = self.take(what) => goes_on,
+            let is_open = tokio::select! {
+                is_open = self.handle_message(parsed) => is_open,
                 () = ended.cancelled() => false,
                 () = tracker.stopping().cancelled() => false,
             };
-            if !goes_on {
+            if !is_open {
                 return Ok(());
             }
         }
@@ -168,18 +173,18 @@ impl Listener {
 
     /// Passes a message to the leader's loop, and returns false if the leader term has ended. Waits for
     /// admission, so that a TaskTracker is read no faster than its messages are applied.
-    async fn take(&mut self, mut what: FromTracker) -> bool {
-        match what {
-            FromTracker::BizLogs(lines) => return self.take_lines(lines),
+    async fn handle_message(&mut self, mut parsed: FromTracker) -> bool {
+        match parsed {
+            FromTracker::BizLogs(lines) => return self.handle_lines(lines),
             FromTracker::Heartbeat { sequence, .. } => {
                 self.heartbeats.send_replace(sequence);
             }
             FromTracker::Completed { ref mut results, .. } => {
                 self.scope.strip_foreign_runs(&self.tracker, results);
-                results.iter().for_each(|result| self.progress.forget(result.execution));
+                results.iter().for_each(|result| self.progress.remove(result.execution));
             }
             FromTracker::Returned { ref executions, .. } => {
-                executions.iter().for_each(|execution| self.progress.forget(*execution));
+                executions.iter().for_each(|execution| self.progress.remove(*execution));
             }
             FromTracker::Unknown(_)
             | FromTracker::Accepting(_)
@@ -187,33 +192,46 @@ impl Listener {
             | FromTracker::Resize(_)
             | FromTracker::Left => {}
         }
-        self.tell_dropped().await && self.tell(what).await
+        self.report_dropped().await && self.send_to_leader(parsed).await
     }
 
-    async fn tell(&self, what: FromTracker) -> bool {
-        let (_, weight) = weight_of(&what);
-        let pass = self.leader.door.wait(Lane::Drain, weight).await;
-        self.leader.messages.send(ToLeader::From { stream: self.stream, what, pass }).is_ok()
+    async fn send_to_leader(&self, parsed: FromTracker) -> bool {
+        let (_, weight) = weight_of(&parsed);
+        let permit = self.leader.admission.acquire(AdmissionQueue::Completion, weight).await;
+        self.leader
+            .messages
+            .send(ToLeader::FromTracker { stream: self.stream, message: parsed, permit })
+            .is_ok()
     }
 
     /// Passes log lines on, or drops them if the admission queue is full or the disk is low. Logs must not
     /// delay results.
-    fn take_lines(&mut self, lines: Vec<Lines>) -> bool {
-        let what = FromTracker::BizLogs(lines);
-        let (lane, weight) = weight_of(&what);
-        let pass = self.leader.door.enter(lane, weight).ok().filter(|_| !self.tracker.lacks_disk_space());
-        let FromTracker::BizLogs(lines) = &what else { return true };
-        if let Some(pass) = pass {
+    fn handle_lines(&mut self, lines: Vec<LogLines>) -> bool {
+        let parsed = FromTracker::BizLogs(lines);
+        let (queue, weight) = weight_of(&parsed);
+        let permit = self
+            .leader
+            .admission
+            .try_acquire(queue, weight)
+            .ok()
+            .filter(|_| !self.tracker.lacks_disk_space());
+        let FromTracker::BizLogs(lines) = &parsed else { return true };
+        if let Some(permit) = permit {
             // Lines that were dropped earlier appear as a gap in the numbers.
-            self.dropped.retain(|execution, _| lines.iter().all(|of| of.execution != *execution));
-            return self.leader.messages.send(ToLeader::From { stream: self.stream, what, pass }).is_ok();
+            self.dropped.retain(|execution, _| lines.iter().all(|batch| batch.execution != *execution));
+            return self
+                .leader
+                .messages
+                .send(ToLeader::FromTracker { stream: self.stream, message: parsed, permit })
+                .is_ok();
         }
-        let next = |of: &Lines| (of.execution, of.first + of.lines.len() as u64);
+        let next = |batch: &LogLines| (batch.execution, batch.first + batch.lines.len() as u64);
         self.dropped.extend(lines.iter().map(next));
         if let Some(outbox) = self.outbox.upgrade() {
             // Acknowledge the dropped lines, so that the TaskTracker can discard them. If the acknowledgement
             // is lost, it resends them, and they may be admitted then.
-            let up_to = lines.iter().map(|of| (of.execution, next(of).1.saturating_sub(1))).collect();
+            let up_to =
+                lines.iter().map(|batch| (batch.execution, next(batch).1.saturating_sub(1))).collect();
             let _ = outbox.try_send(ToTracker::BizLogsAck(up_to));
         }
         true
@@ -221,19 +239,19 @@ impl Listener {
 
     /// Sends an empty batch with the next line number, so that the state machine sees the gap and records how
     /// many lines were dropped.
-    async fn tell_dropped(&mut self) -> bool {
+    async fn report_dropped(&mut self) -> bool {
         if self.dropped.is_empty() {
             return true;
         }
-        let nothing = |(execution, first)| Lines { execution, first, lines: Vec::new() };
-        let lines = std::mem::take(&mut self.dropped).into_iter().map(nothing).collect();
-        self.tell(FromTracker::BizLogs(lines)).await
+        let empty_batch = |(execution, first)| LogLines { execution, first, lines: Vec::new() };
+        let lines = std::mem::take(&mut self.dropped).into_iter().map(empty_batch).collect();
+        self.send_to_leader(FromTracker::BizLogs(lines)).await
     }
 }
 
 /// Acknowledges heartbeats one at a time until the stream ends. An acknowledgement also covers all earlier
 /// heartbeats.
-async fn answer_heartbeats(
+async fn acknowledge_heartbeats(
     tracker: JobTracker,
     outbox: WeakSender<ToTracker>,
     mut heartbeats: watch::Receiver<u64>,

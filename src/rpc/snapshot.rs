@@ -8,44 +8,50 @@ use tonic::Status;
 
 use super::edge::linearize;
 use crate::jobtracker::backup::SaveError;
-use crate::jobtracker::{JobTracker, in_the_same_name};
-use crate::machine::audit::NoteOf;
-use crate::wire::{Fault, Reason, pb};
+use crate::jobtracker::{JobTracker, with_current_caller};
+use crate::machine::audit::NoteKind;
+use crate::wire::{Reason, RpcError, pb};
 
-pub(super) type Parts = Pin<Box<dyn Stream<Item = Result<pb::SaveSnapshotResponse, Status>> + Send>>;
+pub(super) type ChunkStream = Pin<Box<dyn Stream<Item = Result<pb::SaveSnapshotResponse, Status>> + Send>>;
 
-pub(super) async fn save(tracker: &JobTracker, request: &pb::SaveSnapshotRequest) -> Result<Parts, Status> {
+pub(super) async fn save(
+    tracker: &JobTracker,
+    request: &pb::SaveSnapshotRequest,
+) -> Result<ChunkStream, Status> {
     if !request.stale {
         linearize(tracker).await?;
     }
-    let chunks = tracker.save_snapshot().await.map_err(|error| failed(&error))?;
-    let noting = tracker.clone();
+    let chunks = tracker.save_snapshot().await.map_err(|error| save_error_status(&error))?;
+    let auditor = tracker.clone();
     // Do not wait for the audit record: the snapshot may be needed because there is no leader.
-    let note = async move { noting.note(NoteOf::SnapshotSaved, noting.name(), "").await };
-    tokio::spawn(in_the_same_name(note));
-    let begun = Some((chunks, tracker.stopping().clone()));
-    Ok(Box::pin(stream::unfold(begun, async |left| {
-        let (mut chunks, stopping) = left?;
+    let note = async move { auditor.record_audit_event(NoteKind::SnapshotSaved, auditor.name(), "").await };
+    tokio::spawn(with_current_caller(note));
+    let initial = Some((chunks, tracker.stopping().clone()));
+    Ok(Box::pin(stream::unfold(initial, async |remaining| {
+        let (mut chunks, stopping) = remaining?;
         let next = tokio::select! {
-            next = chunks.recv() => next?.map_err(|error| failed(&error)),
+            next = chunks.recv() => next?.map_err(|error| save_error_status(&error)),
             // End with an error, because a stream that ends normally looks like a complete file.
-            () = stopping.cancelled() => Err(stops()),
+            () = stopping.cancelled() => Err(stopping_error()),
         };
-        let left = next.is_ok().then_some((chunks, stopping));
-        Some((next.map(|data| pb::SaveSnapshotResponse { data }), left))
+        let remaining = next.is_ok().then_some((chunks, stopping));
+        Some((next.map(|data| pb::SaveSnapshotResponse { data }), remaining))
     })))
 }
 
-fn stops() -> Status {
-    Fault::not_applied(Reason::NoJobTracker, "this JobTracker is stopping; save the snapshot from another one")
-        .into()
+fn stopping_error() -> Status {
+    RpcError::not_applied(
+        Reason::NoJobTracker,
+        "this JobTracker is stopping; save the snapshot from another one",
+    )
+    .into()
 }
 
-fn failed(error: &SaveError) -> Status {
+fn save_error_status(error: &SaveError) -> Status {
     let reason = match error {
         SaveError::Busy => Reason::Busy,
         SaveError::NoCluster => Reason::NotInitialized,
         SaveError::Io(_) => Reason::Internal,
     };
-    Fault::not_applied(reason, error.to_string()).into()
+    RpcError::not_applied(reason, error.to_string()).into()
 }

@@ -8,10 +8,10 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::access;
-use super::at_leader::{Place, greeting, not_leader, place};
-use super::polls::Polls;
+use super::at_leader::{LeaderLocation, locate_leader, not_leader, read_hello};
+use super::polls::TaskTrackerPolls;
 use super::session_stream::{self, Responses};
-use super::way::{Answering, Way, connect};
+use super::way::{LeaderRouter, Route, connect};
 use super::{SESSION_BYTES_MAX, relay};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
@@ -22,72 +22,76 @@ use crate::wire::pb::task_tracker_service_client::TaskTrackerServiceClient;
 use crate::wire::pb::task_tracker_service_server::TaskTrackerService;
 
 type Client = TaskTrackerServiceClient<Channel>;
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
-pub(super) struct Sessions {
+pub(super) struct TaskTrackerHandler {
     tracker: JobTracker,
-    polls: Polls,
-    way: Way,
+    polls: TaskTrackerPolls,
+    router: LeaderRouter,
 }
 
 #[tonic::async_trait]
-impl TaskTrackerService for Sessions {
+impl TaskTrackerService for TaskTrackerHandler {
     type SessionStream = Responses;
 
-    async fn session(&self, request: Request<Streaming<pb::SessionRequest>>) -> Answer<Responses> {
-        match place(&self.tracker).await? {
-            Place::Here(leader) => self.attach(leader, request).await.map(Response::new),
-            Place::At(_) if relay::is_relayed(&request) => {
+    async fn session(&self, request: Request<Streaming<pb::SessionRequest>>) -> RpcResult<Responses> {
+        match locate_leader(&self.tracker).await? {
+            LeaderLocation::Local(leader) => self.attach(leader, request).await.map(Response::new),
+            LeaderLocation::Remote(_) if relay::is_forwarded(&request) => {
                 Err(not_leader("the call was forwarded to a JobTracker that is not the leader; retry"))
             }
-            Place::At(leader) => self.relay(&leader, request).await.map(Response::new),
+            LeaderLocation::Remote(leader) => self.forward_session(&leader, request).await.map(Response::new),
         }
     }
 
-    async fn poll(&self, request: Request<pb::PollRequest>) -> Answer<pb::PollResponse> {
-        match self.way.answering(&request).await? {
-            Answering::Here(leader) => {
-                let kinds = access::kinds(&self.tracker, &request, &request.get_ref().kinds)?;
+    async fn poll(&self, request: Request<pb::PollRequest>) -> RpcResult<pb::PollResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(leader) => {
+                let kinds = access::allowed_kinds(&self.tracker, &request, &request.get_ref().kinds)?;
                 let poll = pb::PollRequest { kinds, ..request.into_inner() };
                 self.polls.poll(&leader, poll).await.map(Response::new)
             }
-            Answering::Elsewhere(leader) => {
-                client(leader).poll(relay::relayed(request)).await.map_err(relay::failed)
+            Route::Remote(leader) => {
+                client(leader).poll(relay::forwarded_request(request)).await.map_err(relay::call_error)
             }
         }
     }
 
-    async fn report(&self, request: Request<pb::ReportRequest>) -> Answer<pb::ReportResponse> {
-        match self.way.answering(&request).await? {
-            Answering::Here(_) => self.polls.report(request.into_inner()).await.map(Response::new),
-            Answering::Elsewhere(leader) => {
-                client(leader).report(relay::relayed(request)).await.map_err(relay::failed)
+    async fn report(&self, request: Request<pb::ReportRequest>) -> RpcResult<pb::ReportResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(_) => self.polls.report(request.into_inner()).await.map(Response::new),
+            Route::Remote(leader) => {
+                client(leader).report(relay::forwarded_request(request)).await.map_err(relay::call_error)
             }
         }
     }
 
-    async fn complete(&self, request: Request<pb::CompleteRequest>) -> Answer<pb::CompleteResponse> {
-        match self.way.answering(&request).await? {
-            Answering::Here(_) => self.polls.complete(request.into_inner()).await.map(Response::new),
-            Answering::Elsewhere(leader) => {
-                client(leader).complete(relay::relayed(request)).await.map_err(relay::failed)
+    async fn complete(&self, request: Request<pb::CompleteRequest>) -> RpcResult<pb::CompleteResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(_) => self.polls.complete(request.into_inner()).await.map(Response::new),
+            Route::Remote(leader) => {
+                client(leader).complete(relay::forwarded_request(request)).await.map_err(relay::call_error)
             }
         }
     }
 
-    async fn r#return(&self, request: Request<pb::ReturnRequest>) -> Answer<pb::ReturnResponse> {
-        match self.way.answering(&request).await? {
-            Answering::Here(_) => self.polls.give_back(request.into_inner()).await.map(Response::new),
-            Answering::Elsewhere(leader) => {
-                client(leader).r#return(relay::relayed(request)).await.map_err(relay::failed)
+    async fn r#return(&self, request: Request<pb::ReturnRequest>) -> RpcResult<pb::ReturnResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(_) => self.polls.return_executions(request.into_inner()).await.map(Response::new),
+            Route::Remote(leader) => {
+                client(leader).r#return(relay::forwarded_request(request)).await.map_err(relay::call_error)
             }
         }
     }
 }
 
-impl Sessions {
-    pub(super) fn of(tracker: &JobTracker) -> Sessions {
-        Sessions { tracker: tracker.clone(), polls: Polls::of(tracker), way: Way::of(tracker) }
+impl TaskTrackerHandler {
+    pub(super) fn of(tracker: &JobTracker) -> TaskTrackerHandler {
+        TaskTrackerHandler {
+            tracker: tracker.clone(),
+            polls: TaskTrackerPolls::of(tracker),
+            router: LeaderRouter::of(tracker),
+        }
     }
 
     async fn attach(
@@ -95,28 +99,28 @@ impl Sessions {
         leader: LeaderHandle,
         mut request: Request<Streaming<pb::SessionRequest>>,
     ) -> Result<Responses, Status> {
-        let hello = greeting(request.get_mut(), |first| match first.message? {
+        let hello = read_hello(request.get_mut(), |first| match first.message? {
             Message::Hello(hello) => Some(hello),
             _ => None,
         });
         let mut hello = hello.await?;
         access::check_group(&self.tracker, &request, &hello.node_group)?;
-        hello.kinds = access::kinds(&self.tracker, &request, &hello.kinds)?;
+        hello.kinds = access::allowed_kinds(&self.tracker, &request, &hello.kinds)?;
         session_stream::open(&self.tracker, leader, hello, request.into_inner())
     }
 
-    async fn relay(
+    async fn forward_session(
         &self,
         leader: &Leader,
         request: Request<Streaming<pb::SessionRequest>>,
     ) -> Result<Responses, Status> {
-        let until_wrong = |messages: Streaming<pb::SessionRequest>| {
+        let until_error = |messages: Streaming<pb::SessionRequest>| {
             messages.take_while(|m| ready(m.is_ok())).filter_map(|m| ready(m.ok()))
         };
-        let request = relay::relayed(request.map(until_wrong));
+        let request = relay::forwarded_request(request.map(until_error));
         let mut client = client(connect(&self.tracker, leader).await?);
-        let responses = client.session(request).await.map_err(relay::stream_failed)?.into_inner();
-        let responses = responses.map(|response| response.map_err(relay::stream_failed));
+        let responses = client.session(request).await.map_err(relay::stream_error)?.into_inner();
+        let responses = responses.map(|response| response.map_err(relay::stream_error));
         Ok(Box::pin(responses.take_until(self.tracker.stopping().clone().cancelled_owned())))
     }
 }

@@ -3,7 +3,7 @@
 
 use tonic::metadata::MetadataMap;
 
-use crate::jobtracker::traces::Parent;
+use crate::jobtracker::traces::TraceParent;
 use crate::wire::pb;
 
 const PARENT: &str = "traceparent";
@@ -14,9 +14,9 @@ const STATE_BYTES_MAX: usize = 512;
 
 /// Returns the submitter's trace context. An invalid header is ignored, because W3C requires that it does not
 /// fail the call.
-pub(super) fn sent(call: &MetadataMap) -> Option<pb::TraceContext> {
-    let text = |name| call.get(name).and_then(|value| value.to_str().ok());
-    let traceparent = text(PARENT).filter(|parent| Parent::read(parent).is_some())?;
+pub(super) fn from_metadata(metadata: &MetadataMap) -> Option<pb::TraceContext> {
+    let text = |name| metadata.get(name).and_then(|value| value.to_str().ok());
+    let traceparent = text(PARENT).filter(|parent| TraceParent::parse(parent).is_some())?;
     let tracestate = text(STATE).filter(|state| state.len() <= STATE_BYTES_MAX).unwrap_or_default();
     Some(pb::TraceContext { traceparent: traceparent.into(), tracestate: tracestate.into() })
 }

@@ -7,11 +7,11 @@
 use tonic::Status;
 
 use super::access;
-use super::edge::storage;
+use super::edge::storage_error;
 use crate::domain::{ExecutionId, Identity, NodeGroup, RunId, Scope};
 use crate::jobtracker::session::ExecutionResult;
-use crate::jobtracker::{Asking, JobTracker};
-use crate::machine::Machine;
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::machine::StateMachine;
 
 /// The scope of the current call, for one TaskTracker.
 #[derive(Debug)]
@@ -31,10 +31,10 @@ impl TrackerScope {
         group: &NodeGroup,
         identity: &Identity,
     ) -> Result<TrackerScope, Status> {
-        let scope = Asking::scope();
+        let scope = CallerContext::scope();
         if !scope.kinds.is_empty() {
             let row = tracker.read(|machine| machine.tables().tracker_row(group, identity));
-            let online = row.map_err(|error| storage(&error))?.filter(|row| row.is_online());
+            let online = row.map_err(|error| storage_error(&error))?.filter(|row| row.is_online());
             if online
                 .is_some_and(|row| row.kinds.is_empty() || row.kinds.iter().any(|kind| !scope.has_kind(kind)))
             {
@@ -54,7 +54,7 @@ impl TrackerScope {
             return;
         }
         // The usual result names the run of its execution, and needs no row from the disk.
-        let doubtful: Vec<&mut ExecutionResult> = tracker.look(|machine| {
+        let doubtful: Vec<&mut ExecutionResult> = tracker.with_state(|machine| {
             let is_doubtful = |result: &&mut ExecutionResult| {
                 result.run.is_some() && result.run != self.run_of(machine, result.execution)
             };
@@ -70,11 +70,11 @@ impl TrackerScope {
 
     /// Progress is stored by identity, and other node groups may use the same identity.
     pub(super) fn may_report_progress(&self, tracker: &JobTracker, execution: ExecutionId) -> bool {
-        self.scope.is_all() || tracker.look(|machine| self.run_of(machine, execution).is_some())
+        self.scope.is_all() || tracker.with_state(|machine| self.run_of(machine, execution).is_some())
     }
 
     /// The run of an execution that this TaskTracker holds.
-    fn run_of(&self, machine: &Machine, execution: ExecutionId) -> Option<RunId> {
+    fn run_of(&self, machine: &StateMachine, execution: ExecutionId) -> Option<RunId> {
         let indexes = machine.tables().indexes();
         let (run, session) = indexes.execution(execution)?;
         (indexes.session(session) == Some(&self.name)).then_some(run)

@@ -8,57 +8,68 @@ use axum::body::Body;
 use tonic::codegen::http::Response;
 use tonic::{Code, Status};
 
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 /// Adds a reason to an error that tonic produced. Handlers' errors, which have details, and all other
 /// responses are unchanged.
-pub(super) async fn explained(response: Response<Body>) -> Response<Body> {
+pub(super) async fn add_error_reason(response: Response<Body>) -> Response<Body> {
     let from_handler = response.headers().contains_key("grpc-status-details-bin");
     let status = response.headers().contains_key("grpc-status") && !from_handler;
     let status = status.then(|| Status::from_header_map(response.headers())).flatten();
-    match status.and_then(|status| fault(&status)) {
-        Some(fault) => Status::from(fault).into_http(),
+    match status.and_then(|status| translate(&status)) {
+        Some(rpc_error) => Status::from(rpc_error).into_http(),
         None => response,
     }
 }
 
 /// Translates a status that tonic produced, or returns `None` if it needs no translation.
-pub(super) fn fault(status: &Status) -> Option<Fault> {
+pub(super) fn translate(status: &Status) -> Option<RpcError> {
     let (reason, text) = match status.code() {
-        Code::Internal | Code::Unknown => (Reason::InvalidArgument, "the request cannot be decoded; send a valid protobuf message"),
-        Code::OutOfRange | Code::ResourceExhausted => (Reason::RequestTooLarge, "the request is too large; send several smaller requests"),
-        Code::Unimplemented => (Reason::Unsupported, "this JobTracker does not support the call; check the method name or upgrade the JobTracker"),
+        Code::Internal | Code::Unknown => {
+            (Reason::InvalidArgument, "the request cannot be decoded; send a valid protobuf message")
+        }
+        Code::OutOfRange | Code::ResourceExhausted => {
+            (Reason::RequestTooLarge, "the request is too large; send several smaller requests")
+        }
+        Code::Unimplemented => (
+            Reason::Unsupported,
+            "this JobTracker does not support the call; check the method name or upgrade the JobTracker",
+        ),
         // Other codes come from the health service or need no translation.
         _ => return None,
     };
-    let told = if status.message().is_empty() { String::new() } else { format!(" ({})", status.message()) };
-    Some(Fault::not_applied(reason, format!("{text}{told}")))
+    let detail = if status.message().is_empty() { String::new() } else { format!(" ({})", status.message()) };
+    Some(RpcError::not_applied(reason, format!("{text}{detail}")))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    async fn told(status: Status) -> Status {
-        let response = explained(status.into_http()).await;
+    async fn pass_through(status: Status) -> Status {
+        let response = add_error_reason(status.into_http()).await;
         Status::from_header_map(response.headers()).expect("the response still carries a status")
     }
 
     #[tokio::test]
-    async fn what_cannot_be_read_is_the_callers_fault_and_was_not_applied() {
-        let status = told(Status::internal("failed to decode Protobuf message: buffer underflow")).await;
-        let fault = Fault::from(status);
-        assert_eq!(fault.reason, Reason::InvalidArgument);
-        assert_eq!(fault.certainty, crate::wire::Certainty::NotApplied);
-        assert!(fault.message.contains("buffer underflow"), "{fault}");
-        assert_eq!(Fault::from(told(Status::out_of_range("5 MiB")).await).reason, Reason::RequestTooLarge);
-        assert_eq!(Fault::from(told(Status::unimplemented("")).await).reason, Reason::Unsupported);
+    async fn undecodable_request_is_a_client_error_and_not_applied() {
+        let status =
+            pass_through(Status::internal("failed to decode Protobuf message: buffer underflow")).await;
+        let rpc_error = RpcError::from(status);
+        assert_eq!(rpc_error.reason, Reason::InvalidArgument);
+        assert_eq!(rpc_error.certainty, crate::wire::Certainty::NotApplied);
+        assert!(rpc_error.message.contains("buffer underflow"), "{rpc_error}");
+        assert_eq!(
+            RpcError::from(pass_through(Status::out_of_range("5 MiB")).await).reason,
+            Reason::RequestTooLarge
+        );
+        assert_eq!(RpcError::from(pass_through(Status::unimplemented("")).await).reason, Reason::Unsupported);
     }
 
     #[tokio::test]
-    async fn what_a_handler_said_stays_as_it_is() {
-        let status = told(Fault::unknown(Reason::Internal, "the disk fails").into()).await;
-        assert_eq!(Fault::from(status), Fault::unknown(Reason::Internal, "the disk fails"));
-        assert_eq!(told(Status::not_found("no such service")).await.code(), Code::NotFound);
+    async fn handler_errors_are_unchanged() {
+        let status = pass_through(RpcError::unknown(Reason::Internal, "the disk fails").into()).await;
+        assert_eq!(RpcError::from(status), RpcError::unknown(Reason::Internal, "the disk fails"));
+        assert_eq!(pass_through(Status::not_found("no such service")).await.code(), Code::NotFound);
     }
 }

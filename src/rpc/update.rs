@@ -8,14 +8,17 @@ use std::collections::BTreeSet;
 
 use tonic::Status;
 
-use super::edge::{at_level, command, committed, job_ref, linearize, mismatch, request_key, storage, wrong};
-use super::job_service::{check_cron, failed, reason, resolve, spell};
+use super::edge::{
+    commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, request_key,
+    require_level, storage_error,
+};
+use super::job_service::{check_cron, normalize_cron, parse_reason, reply_error, resolve};
 use super::views;
 use crate::domain::extension::PatchExtension;
 use crate::domain::{FieldError, JobId, JobPatch, JobSpec, JobType, Schedule, SchedulePatch, Timestamp};
-use crate::jobtracker::{Asking, Committed, JobTracker};
+use crate::jobtracker::{CallerContext, Committed, JobTracker};
 use crate::machine::command::{RequestKey, Update};
-use crate::machine::reply::UpdateAnswer;
+use crate::machine::reply::UpdateReply;
 use crate::machine::{Command, Reply, level};
 use crate::wire::{parse_job, pb};
 
@@ -59,85 +62,92 @@ pub(super) async fn update(
     tracker: &JobTracker,
     mut request: pb::UpdateRequest,
 ) -> Result<pb::UpdateResponse, Status> {
-    let said = reason(&request.reason)?;
+    let reason_text = parse_reason(&request.reason)?;
     let key = request_key(request.idempotency.take(), "update", &request)?;
     let (id, task) = match request.target.take() {
         Some(pb::update_request::Target::JobId(id)) => (Some(id), None),
         Some(pb::update_request::Target::Task(task)) => (None, Some(task)),
         None => (None, None),
     };
-    let job = job_ref(id, task)?;
+    let job = parse_job_ref(id, task)?;
     let paths = paths(request.update_mask.take().unwrap_or_default().paths)?;
     let expected_revision = u32::try_from(request.expected_revision).map_err(|_| {
-        let problem = format!("is {}, which is out of range; give the job's current revision", request.expected_revision);
-        wrong(vec![FieldError::new("expected_revision", problem)])
+        let problem = format!(
+            "is {}, which is out of range; give the job's current revision",
+            request.expected_revision
+        );
+        invalid_argument(vec![FieldError::new("expected_revision", problem)])
     })?;
     let values = request.job.take().unwrap_or_default();
     if paths.contains("secret_params") {
-        at_level(tracker, level::AUDIT, "secret params")?;
+        require_level(tracker, level::AUDIT, "secret params")?;
     }
     linearize(tracker).await?;
-    let found = tracker.look(|machine| match resolve(machine.tables(), &job)? {
+    let found = tracker.with_state(|machine| match resolve(machine.tables(), &job)? {
         Some(id) => machine.tables().job_row(id),
         None => Ok(None),
     });
     // Validation errors would describe a job that the caller may not read.
-    let current = found.map_err(|error| storage(&error))?.filter(|row| Asking::scope().has_job(&row.spec));
+    let current =
+        found.map_err(|error| storage_error(&error))?.filter(|row| CallerContext::scope().has_job(&row.spec));
     let patch = current.map(|row| patch(&row.spec, values, &paths, tracker.now())).transpose();
     let (patch, violations) = match patch {
         Ok(patch) => (patch, None),
-        Err(violations) if key == RequestKey::None => return Err(wrong(violations)),
+        Err(violations) if key == RequestKey::None => return Err(invalid_argument(violations)),
         Err(violations) => (None, Some(violations)),
     };
-    let update = Update { request: key, job, expected_revision, patch: patch.map(Box::new), reason: said };
-    let done = command(tracker, Command::Update(update)).await?;
+    let update =
+        Update { request: key, job, expected_revision, patch: patch.map(Box::new), reason: reason_text };
+    let done = propose_command(tracker, Command::Update(update)).await?;
     match &done.reply {
-        Reply::Updated(answer) => answered(&done, answer, violations),
-        _ => Err(failed(&done)),
+        Reply::Updated(result) => to_response(&done, result, violations),
+        _ => Err(reply_error(&done)),
     }
 }
 
-fn answered(
+fn to_response(
     done: &Committed,
-    answer: &UpdateAnswer,
+    result: &UpdateReply,
     violations: Option<Vec<FieldError>>,
 ) -> Result<pb::UpdateResponse, Status> {
     let response = |outcome: pb::UpdateOutcome, job: Option<&JobId>, revision: u32| pb::UpdateResponse {
         outcome: outcome.into(),
         job_id: job.map(ToString::to_string).unwrap_or_default(),
         revision: revision.into(),
-        committed: committed(done),
+        committed: commit_info(done),
         ..pb::UpdateResponse::default()
     };
-    Ok(match answer {
-        UpdateAnswer::Updated(job, revision) => response(pb::UpdateOutcome::Updated, Some(job), *revision),
-        UpdateAnswer::RevisionConflict(job, revision) => {
+    Ok(match result {
+        UpdateReply::Updated(job, revision) => response(pb::UpdateOutcome::Updated, Some(job), *revision),
+        UpdateReply::RevisionConflict(job, revision) => {
             response(pb::UpdateOutcome::RevisionConflict, Some(job), *revision)
         }
-        UpdateAnswer::AlreadyFinished(job, fate) => pb::UpdateResponse {
-            finished_as: views::fate_as_job_state(*fate).into(),
+        UpdateReply::AlreadyFinished(job, final_state) => pb::UpdateResponse {
+            finished_as: views::final_job_state(*final_state).into(),
             ..response(pb::UpdateOutcome::AlreadyFinished, Some(job), 0)
         },
-        UpdateAnswer::NotFound => response(pb::UpdateOutcome::NotFound, None, 0),
-        UpdateAnswer::KeyTaken(holder) => pb::UpdateResponse {
+        UpdateReply::NotFound => response(pb::UpdateOutcome::NotFound, None, 0),
+        UpdateReply::KeyTaken(holder) => pb::UpdateResponse {
             holder_job_id: holder.to_string(),
             ..response(pb::UpdateOutcome::KeyTaken, None, 0)
         },
-        UpdateAnswer::TypeDiffers(job) => {
+        UpdateReply::TypeDiffers(job) => {
             let problem = format!("would change the type of job {job}; {TYPE_ADVICE}");
-            return Err(wrong(vec![FieldError::new("update_mask", problem)]));
+            return Err(invalid_argument(vec![FieldError::new("update_mask", problem)]));
         }
-        UpdateAnswer::Wrong(problem) => return Err(wrong(vec![FieldError::new("job", problem.clone())])),
-        UpdateAnswer::Refused => match violations {
-            Some(violations) => return Err(wrong(violations)),
+        UpdateReply::Invalid(problem) => {
+            return Err(invalid_argument(vec![FieldError::new("job", problem.clone())]));
+        }
+        UpdateReply::Rejected => match violations {
+            Some(violations) => return Err(invalid_argument(violations)),
             // Either the job was created between the read and the commit, or the first attempt of this
             // request was rejected.
             None if done.replayed => {
                 let problem = "the update was rejected in the first attempt of this request; send it again \
                  as a new request";
-                return Err(wrong(vec![FieldError::new("job", problem)]));
+                return Err(invalid_argument(vec![FieldError::new("job", problem)]));
             }
-            None => return Err(mismatch(done)),
+            None => return Err(mismatch_status(done)),
         },
     })
 }
@@ -155,11 +165,11 @@ fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
     let wrong_paths: Vec<FieldError> =
         named.iter().filter(is_unknown).take(PATHS.len()).map(unknown).collect();
     if !wrong_paths.is_empty() {
-        return Err(wrong(wrong_paths));
+        return Err(invalid_argument(wrong_paths));
     }
     if named.is_empty() {
         let problem = format!("is empty; name at least one of {}", PATHS.join(", "));
-        return Err(wrong(vec![FieldError::new("update_mask", problem)]));
+        return Err(invalid_argument(vec![FieldError::new("update_mask", problem)]));
     }
     Ok(named.into_iter().collect())
 }
@@ -183,29 +193,34 @@ fn patch(
         && touches_cron
         && !cron.expression.trim().is_empty()
     {
-        let checked = spell(cron, Some(has)).and_then(|()| check_cron(cron.clone(), now));
+        let checked = normalize_cron(cron, Some(has)).and_then(|()| check_cron(cron.clone(), now));
         found.extend(checked.err().into_iter().flatten());
     }
     match parse_job(merged, now) {
-        Ok(spec) if found.is_empty() => Ok(named_of(&spec, paths)),
+        Ok(spec) if found.is_empty() => Ok(patch_of_paths(&spec, paths)),
         parsed => Err(found.into_iter().chain(parsed.err().into_iter().flatten()).collect()),
     }
 }
 
 /// Copies one field of `values` into the job.
-fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, is: JobType) -> Result<(), FieldError> {
+fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -> Result<(), FieldError> {
     if FIXED_PATHS.contains(&path) {
         return check_unchanged(job, values, path);
     }
-    let missing = || FieldError::new(format!("job.{path}"), "is named in update_mask but missing; set it or remove it from the mask");
+    let missing = || {
+        FieldError::new(
+            format!("job.{path}"),
+            "is named in update_mask but missing; set it or remove it from the mask",
+        )
+    };
     let wanted = match path.split('.').next().unwrap_or_default() {
         "trigger_time" | "trigger_delay" => Some(JobType::TriggerTime),
         "cron" => Some(JobType::Cron),
         "repeat" => Some(JobType::Repeat),
         _ => None,
     };
-    if let Some(wanted) = wanted.filter(|wanted| *wanted != is) {
-        let problem = format!("applies to {wanted} jobs, but this is a {is} job; {TYPE_ADVICE}");
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != job_type) {
+        let problem = format!("applies to {wanted} jobs, but this is a {job_type} job; {TYPE_ADVICE}");
         return Err(FieldError::new(format!("update_mask.{path}"), problem));
     }
     match path {
@@ -237,15 +252,16 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, is: JobType) -> Resu
 }
 
 fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), FieldError> {
-    let about_the_submit = "applies only to the submit and cannot be changed later; remove it from the mask";
+    let submit_only = "applies only to the submit and cannot be changed later; remove it from the mask";
     let is_real_time = matches!(job.schedule, Some(pb::job::Schedule::RealTime(_)));
     let (is_unchanged, problem) = match path {
-        "task_id" => {
-            (values.task_id == job.task_id, "identifies the job and cannot be changed; submit a new job instead".into())
-        }
+        "task_id" => (
+            values.task_id == job.task_id,
+            "identifies the job and cannot be changed; submit a new job instead".into(),
+        ),
         "real_time" => (is_real_time, format!("would change the type of the job; {TYPE_ADVICE}")),
-        "on_conflict" => (values.on_conflict == job.on_conflict, about_the_submit.into()),
-        _ => (values.trace == job.trace, about_the_submit.into()),
+        "on_conflict" => (values.on_conflict == job.on_conflict, submit_only.into()),
+        _ => (values.trace == job.trace, submit_only.into()),
     };
     if is_unchanged { Ok(()) } else { Err(FieldError::new(format!("update_mask.{path}"), problem)) }
 }
@@ -271,7 +287,7 @@ fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<(
 }
 
 /// Builds a patch from the named fields of a valid job.
-fn named_of(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
+fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
     let has = |path: &str| paths.contains(path);
     let part = |whole: &str, part: &str| has(whole) || paths.contains(&format!("{whole}.{part}"));
     let touches = |whole: &str| paths.iter().any(|path| path.split('.').next() == Some(whole));
@@ -342,21 +358,21 @@ mod tests {
     }
 
     fn problems(values: pb::Job, named: &[&str]) -> String {
-        let wrong = patch(&cron(), values, &set(named), NOW).expect_err("the update is invalid");
-        wrong.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+        let violations = patch(&cron(), values, &set(named), NOW).expect_err("the update is invalid");
+        violations.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     }
 
     #[test]
-    fn a_part_of_the_schedule_leaves_the_rest_and_params_can_be_cleared() {
-        let made = patch(&cron(), with_cron("0 0 * * * ?"), &set(&["cron.expression", "params"]), NOW);
+    fn partial_schedule_update_keeps_other_fields_and_params_can_be_cleared() {
+        let actual = patch(&cron(), with_cron("0 0 * * * ?"), &set(&["cron.expression", "params"]), NOW);
         let expression = Some("0 0 * * * ?".to_owned());
         let schedule = Some(SchedulePatch::Cron { expression, time_zone: None, dst: None });
         let params = Some(std::collections::BTreeMap::new());
-        assert_eq!(made, Ok(JobPatch { schedule, params, ..JobPatch::default() }));
+        assert_eq!(actual, Ok(JobPatch { schedule, params, ..JobPatch::default() }));
     }
 
     #[test]
-    fn a_new_expression_is_spelled_and_an_old_one_stays() {
+    fn new_expression_is_normalized_and_existing_one_is_unchanged() {
         let expression = |current: &JobSpec, text: &str, named: &[&str]| {
             let patch = patch(current, with_cron(text), &set(named), NOW);
             patch.map(|patch| match patch.schedule {
@@ -364,8 +380,8 @@ mod tests {
                 _ => None,
             })
         };
-        let spelled = expression(&cron(), "0 0 9 ？ * MONDAY", &["cron.expression"]);
-        assert_eq!(spelled, Ok(Some("0 0 9 ? * MON".into())));
+        let normalized = expression(&cron(), "0 0 9 ？ * MONDAY", &["cron.expression"]);
+        assert_eq!(normalized, Ok(Some("0 0 9 ? * MON".into())));
         assert!(expression(&cron(), "0 0 9 * * 1-5", &["cron.expression"]).is_err());
         let mut old = cron();
         let Schedule::Cron(has) = &mut old.schedule else { panic!("a cron job") };
@@ -376,22 +392,22 @@ mod tests {
     }
 
     #[test]
-    fn what_is_named_and_absent_is_cleared_or_the_default_again() {
+    fn named_but_absent_field_is_cleared_or_reset() {
         let named = set(&["run_timeout", "priority", "misfire_after"]);
-        let made = patch(&cron(), pb::Job::default(), &named, NOW);
+        let actual = patch(&cron(), pb::Job::default(), &named, NOW);
         let wanted = JobPatch {
             run_timeout: Some(None),
             priority: Some(100),
             misfire_after: Some(Millis::from_secs(60)),
             ..JobPatch::default()
         };
-        assert_eq!(made, Ok(wanted));
+        assert_eq!(actual, Ok(wanted));
     }
 
     #[test]
-    fn what_could_not_be_submitted_is_refused_by_its_field() {
+    fn invalid_update_is_rejected_by_field() {
         let later = pb::Job { kind: String::new(), ..with_cron("0 0 0 31 2 ?") };
-        let told = [
+        let messages = [
             problems(later.clone(), &["cron.expression"]),
             problems(later, &["kind", "cron.time_zone"]),
             problems(pb::Job::default(), &["cron"]),
@@ -404,7 +420,7 @@ mod tests {
             kind: is empty; give 1 to 64 printable characters
             job.cron: is named in update_mask but missing; set it or remove it from the mask
             update_mask.repeat.interval: applies to repeat jobs, but this is a cron job; to change a job's type, submit it again with on_conflict REPLACE
-            submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear"#]].assert_eq(&told);
+            submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear"#]].assert_eq(&messages);
     }
 
     #[test]
@@ -417,11 +433,12 @@ mod tests {
     }
 
     #[test]
-    fn unknown_paths_are_refused_by_name() {
-        let told = ["nonsense", ""]
-            .map(|path| paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned());
+    fn unknown_paths_are_rejected_by_name() {
+        let messages = ["nonsense", ""].map(|path| {
+            paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
+        });
         expect_test::expect![[r#"
             update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group"#]].assert_eq(&told.join("\n"));
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group"#]].assert_eq(&messages.join("\n"));
     }
 }

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeMap;
 
-use super::waits::Reasons;
+use super::waits::WaitExplainer;
 use crate::domain::{ExecutionId, JobSpec, RunId, Timestamp};
 use crate::machine::command::ReclaimReason;
 use crate::machine::row::{
-    Attempt, AttemptEnd, Fate, JobAct, LedgerRow, LiveRun, LiveState, SkipReason, Stop, Why,
+    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, LoggedOperation, Requester,
+    SkipReason, StopReason,
 };
-use crate::machine::{BaseError, JobState, JobView, LogView, LogWhat, RunState, RunView};
+use crate::machine::{BaseError, JobState, JobView, LogEvent, LogView, RunState, RunView};
 use crate::wire::{pb, timestamp};
 
-pub(super) fn fate_as_job_state(fate: Fate) -> pb::JobState {
-    match fate {
-        Fate::Succeeded => pb::JobState::Succeeded,
-        Fate::Failed => pb::JobState::Failed,
-        Fate::Dead => pb::JobState::Dead,
-        Fate::Cancelled => pb::JobState::Cancelled,
-        Fate::Skipped { .. } => pb::JobState::Skipped,
+pub(super) fn final_job_state(final_state: FinalState) -> pb::JobState {
+    match final_state {
+        FinalState::Succeeded => pb::JobState::Succeeded,
+        FinalState::Failed => pb::JobState::Failed,
+        FinalState::Dead => pb::JobState::Dead,
+        FinalState::Cancelled => pb::JobState::Cancelled,
+        FinalState::Skipped { .. } => pb::JobState::Skipped,
     }
 }
 
@@ -27,42 +28,42 @@ pub(super) fn job_state(state: JobState) -> pb::JobState {
         JobState::Ready => pb::JobState::Ready,
         JobState::Executing => pb::JobState::Executing,
         JobState::Suspended => pb::JobState::Suspended,
-        JobState::Ended(fate) => fate_as_job_state(fate),
+        JobState::Ended(final_state) => final_job_state(final_state),
     }
 }
 
 /// Converts a state filter to the domain's state. Returns `None` for a state that this release does not have.
-pub(super) fn wanted_state(state: pb::JobState) -> Option<JobState> {
+pub(super) fn state_filter(state: pb::JobState) -> Option<JobState> {
     let any = Timestamp::ZERO;
     match state {
         pb::JobState::Waiting => Some(JobState::Waiting),
         pb::JobState::Ready => Some(JobState::Ready),
         pb::JobState::Executing => Some(JobState::Executing),
-        pb::JobState::Succeeded => Some(JobState::Ended(Fate::Succeeded)),
-        pb::JobState::Failed => Some(JobState::Ended(Fate::Failed)),
-        pb::JobState::Dead => Some(JobState::Ended(Fate::Dead)),
-        pb::JobState::Cancelled => Some(JobState::Ended(Fate::Cancelled)),
+        pb::JobState::Succeeded => Some(JobState::Ended(FinalState::Succeeded)),
+        pb::JobState::Failed => Some(JobState::Ended(FinalState::Failed)),
+        pb::JobState::Dead => Some(JobState::Ended(FinalState::Dead)),
+        pb::JobState::Cancelled => Some(JobState::Ended(FinalState::Cancelled)),
         pb::JobState::Skipped => {
-            Some(JobState::Ended(Fate::Skipped { reason: SkipReason::Misfired, last: any, count: 0 }))
+            Some(JobState::Ended(FinalState::Skipped { reason: SkipReason::Misfired, last: any, count: 0 }))
         }
         pb::JobState::Suspended => Some(JobState::Suspended),
         pb::JobState::Unspecified => None,
     }
 }
 
-fn run_state_of_fate(fate: Fate) -> pb::RunState {
-    match fate {
-        Fate::Succeeded => pb::RunState::Succeeded,
-        Fate::Failed => pb::RunState::Failed,
-        Fate::Dead => pb::RunState::Dead,
-        Fate::Cancelled => pb::RunState::Cancelled,
-        Fate::Skipped { .. } => pb::RunState::Skipped,
+fn final_run_state(final_state: FinalState) -> pb::RunState {
+    match final_state {
+        FinalState::Succeeded => pb::RunState::Succeeded,
+        FinalState::Failed => pb::RunState::Failed,
+        FinalState::Dead => pb::RunState::Dead,
+        FinalState::Cancelled => pb::RunState::Cancelled,
+        FinalState::Skipped { .. } => pb::RunState::Skipped,
     }
 }
 
 fn skip_reason(reason: SkipReason) -> pb::SkipReason {
     match reason {
-        SkipReason::PreviousStillLive | SkipReason::TooManyLive => pb::SkipReason::PreviousLive,
+        SkipReason::PreviousStillActive | SkipReason::TooManyActive => pb::SkipReason::PreviousLive,
         SkipReason::Misfired => pb::SkipReason::Misfire,
         SkipReason::DeadlinePassed => pb::SkipReason::StartDeadline,
         SkipReason::Superseded => pb::SkipReason::Replaced,
@@ -72,21 +73,21 @@ fn skip_reason(reason: SkipReason) -> pb::SkipReason {
 
 pub(super) fn run(view: &RunView) -> pb::Run {
     match &view.state {
-        RunState::Live(live) => live_run(view.id, live),
+        RunState::Active(active) => active_run(view.id, active),
         RunState::Ended(row) => ended_run(view.id, row),
     }
 }
 
-fn live_run(id: RunId, live: &LiveRun) -> pb::Run {
-    let (state, due) = match &live.state {
-        LiveState::Waiting { .. } if live.is_queued() => (pb::RunState::Waiting, live.due),
-        LiveState::Waiting { until } => (pb::RunState::Waiting, *until),
-        LiveState::Ready { .. } => (pb::RunState::Ready, live.due),
-        LiveState::Suspended { until } => (pb::RunState::Suspended, until.unwrap_or(live.due)),
-        LiveState::Executing { .. } => (pb::RunState::Executing, live.due),
+fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
+    let (state, due) = match &active.state {
+        ActiveState::Waiting { .. } if active.is_queued() => (pb::RunState::Waiting, active.due),
+        ActiveState::Waiting { until } => (pb::RunState::Waiting, *until),
+        ActiveState::Ready { .. } => (pb::RunState::Ready, active.due),
+        ActiveState::Suspended { until } => (pb::RunState::Suspended, until.unwrap_or(active.due)),
+        ActiveState::Executing { .. } => (pb::RunState::Executing, active.due),
     };
-    let mut attempts: Vec<pb::Attempt> = live.attempts.iter().map(attempt).collect();
-    if let LiveState::Executing { execution, session, tracker, since } = &live.state {
+    let mut attempts: Vec<pb::Attempt> = active.attempts.iter().map(attempt).collect();
+    if let ActiveState::Executing { execution, session, tracker, since } = &active.state {
         attempts.push(pb::Attempt {
             execution: execution.as_u64(),
             execution_id: execution.to_string(),
@@ -99,26 +100,26 @@ fn live_run(id: RunId, live: &LiveRun) -> pb::Run {
     pb::Run {
         run_id: id.to_string(),
         job_id: id.job.to_string(),
-        revision: live.revision.into(),
-        planned_time: Some(timestamp(live.planned())),
+        revision: active.revision.into(),
+        planned_time: Some(timestamp(active.planned())),
         count: 1,
         state: state.into(),
         due_time: Some(timestamp(due)),
-        retries: live.retries,
-        reclaims: live.reclaims,
+        retries: active.retries,
+        reclaims: active.reclaims,
         attempts,
-        stop_requested: live.stop.is_some(),
-        manual: live.by_hand,
+        stop_requested: active.stop.is_some(),
+        manual: active.manual,
         ..pb::Run::default()
     }
 }
 
-fn ended_run(id: RunId, row: &LedgerRow) -> pb::Run {
-    let (skip, last, count) = match row.fate {
-        Fate::Skipped { reason, last, count } => {
+fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
+    let (skip, last, count) = match row.final_state {
+        FinalState::Skipped { reason, last, count } => {
             (skip_reason(reason), Some(timestamp(row.extension.planned.unwrap_or(last))), count)
         }
-        Fate::Succeeded | Fate::Failed | Fate::Dead | Fate::Cancelled => {
+        FinalState::Succeeded | FinalState::Failed | FinalState::Dead | FinalState::Cancelled => {
             (pb::SkipReason::Unspecified, None, 1)
         }
     };
@@ -129,7 +130,7 @@ fn ended_run(id: RunId, row: &LedgerRow) -> pb::Run {
         planned_time: Some(timestamp(row.planned())),
         planned_until_time: last,
         count,
-        state: run_state_of_fate(row.fate).into(),
+        state: final_run_state(row.final_state).into(),
         skip_reason: skip.into(),
         due_time: Some(timestamp(row.due)),
         retries: row.retries,
@@ -138,7 +139,7 @@ fn ended_run(id: RunId, row: &LedgerRow) -> pb::Run {
         result: row.result.clone(),
         error: row.error.clone(),
         attempts: row.attempts.iter().map(attempt).collect(),
-        manual: row.by_hand,
+        manual: row.manual,
         retried_by: row
             .extension
             .retried_by
@@ -186,7 +187,7 @@ fn reclaim_reason(reason: ReclaimReason) -> pb::ReclaimReason {
     }
 }
 
-pub(super) fn job(reasons: &Reasons<'_>, view: &JobView) -> Result<pb::StoredJob, BaseError> {
+pub(super) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::StoredJob, BaseError> {
     let spec = &view.row.spec;
     let ended = match &view.run {
         Some(RunView { state: RunState::Ended(row), .. }) if view.periodic.is_none() => {
@@ -194,8 +195,8 @@ pub(super) fn job(reasons: &Reasons<'_>, view: &JobView) -> Result<pb::StoredJob
         }
         Some(_) | None => None,
     };
-    let stop = matches!(&view.run, Some(RunView { state: RunState::Live(live), .. }) if live.stop == Some(Stop::Cancel));
-    let waits = reasons.of(view)?;
+    let stop = matches!(&view.run, Some(RunView { state: RunState::Active(active), .. }) if active.stop == Some(StopReason::Cancel));
+    let waiting = reasons.explain(view)?;
     Ok(pb::StoredJob {
         job_id: view.id.to_string(),
         spec: Some(JobSpec::clone(spec).into()),
@@ -208,69 +209,73 @@ pub(super) fn job(reasons: &Reasons<'_>, view: &JobView) -> Result<pb::StoredJob
         next_time: next_time(view).map(timestamp),
         run: view.run.as_ref().map(run),
         counts: None,
-        why_waiting: waits.as_ref().map(|waits| waits.sentence.clone()).unwrap_or_default(),
-        waiting: waits.map(|waits| waits.told),
+        why_waiting: waiting.as_ref().map(|waiting| waiting.sentence.clone()).unwrap_or_default(),
+        waiting: waiting.map(|waiting| waiting.details),
         suspend_time: view.row.suspended.map(timestamp),
         submitted_by: spec.submitted_by.clone(),
     })
 }
 
 /// Converts the number of occurrences in each final state to its wire form.
-pub(super) fn counts(fates: &BTreeMap<&'static str, u64>) -> pb::RunCounts {
-    let of = |name| fates.get(name).copied().unwrap_or(0);
+pub(super) fn counts(final_states: &BTreeMap<&'static str, u64>) -> pb::RunCounts {
+    let count_of = |name| final_states.get(name).copied().unwrap_or(0);
     pb::RunCounts {
-        succeeded: of("succeeded"),
-        failed: of("failed"),
-        dead: of("dead"),
-        skipped: of("skipped"),
-        cancelled: of("cancelled"),
+        succeeded: count_of("succeeded"),
+        failed: count_of("failed"),
+        dead: count_of("dead"),
+        skipped: count_of("skipped"),
+        cancelled: count_of("cancelled"),
     }
 }
 
 /// Returns the time at which the job is next due.
 pub(super) fn next_time(view: &JobView) -> Option<Timestamp> {
-    let waits = match &view.run {
-        Some(RunView { state: RunState::Live(live), .. }) => match live.state {
-            LiveState::Waiting { until } => Some(until).filter(|_| !live.is_queued()),
-            LiveState::Ready { .. } | LiveState::Executing { .. } | LiveState::Suspended { .. } => None,
+    let waiting = match &view.run {
+        Some(RunView { state: RunState::Active(active), .. }) => match active.state {
+            ActiveState::Waiting { until } => Some(until).filter(|_| !active.is_queued()),
+            ActiveState::Ready { .. } | ActiveState::Executing { .. } | ActiveState::Suspended { .. } => None,
         },
         Some(_) | None => None,
     };
-    waits.or_else(|| view.periodic.as_ref()?.next_instant())
+    waiting.or_else(|| view.periodic.as_ref()?.next_scheduled_time())
 }
 
 /// Converts a job log line to its wire form.
 pub(super) fn log_entry(line: &LogView) -> pb::JobLogEntry {
-    let (kind, level, text) = match &line.what {
-        LogWhat::Received => (pb::JobLogType::Receive, pb::LogLevel::Info, String::new()),
-        LogWhat::Sent => (pb::JobLogType::Sent, pb::LogLevel::Info, String::new()),
-        LogWhat::Ended(AttemptEnd::Completed(action), error) => {
+    let (kind, level, text) = match &line.event {
+        LogEvent::Received => (pb::JobLogType::Receive, pb::LogLevel::Info, String::new()),
+        LogEvent::Sent => (pb::JobLogType::Sent, pb::LogLevel::Info, String::new()),
+        LogEvent::Ended(AttemptEnd::Completed(action), error) => {
             (pb::JobLogType::Finished, pb::LogLevel::Info, with_error(action.to_string(), error))
         }
-        LogWhat::Ended(AttemptEnd::Reclaimed(reason), _) => {
+        LogEvent::Ended(AttemptEnd::Reclaimed(reason), _) => {
             (pb::JobLogType::FixedDead, pb::LogLevel::Warn, reclaim_text(*reason).to_owned())
         }
-        LogWhat::Ended(AttemptEnd::Interrupted, _) => {
+        LogEvent::Ended(AttemptEnd::Interrupted, _) => {
             let text = "its TaskTracker interrupted it and gave it back".to_owned();
             (pb::JobLogType::Returned, pb::LogLevel::Warn, text)
         }
-        LogWhat::StopRequested(Stop::Cancel) => (pb::JobLogType::Cancel, pb::LogLevel::Info, String::new()),
-        LogWhat::StopRequested(Stop::Terminate) => {
+        LogEvent::StopRequested(StopReason::Cancel) => {
+            (pb::JobLogType::Cancel, pb::LogLevel::Info, String::new())
+        }
+        LogEvent::StopRequested(StopReason::Terminate) => {
             (pb::JobLogType::Terminate, pb::LogLevel::Info, String::new())
         }
-        LogWhat::Fate(fate, error) => fate_line(*fate, error),
-        LogWhat::Biz(level, text) => (pb::JobLogType::Biz, pb::LogLevel::from(*level), text.clone()),
-        LogWhat::BizDropped(lines) => {
+        LogEvent::FinalState(final_state, error) => final_state_line(*final_state, error),
+        LogEvent::Biz(level, text) => (pb::JobLogType::Biz, pb::LogLevel::from(*level), text.clone()),
+        LogEvent::BizDropped(lines) => {
             (pb::JobLogType::Biz, pb::LogLevel::Warn, format!("{lines} lines were dropped"))
         }
-        LogWhat::Resent => {
+        LogEvent::Resent => {
             (pb::JobLogType::Resend, pb::LogLevel::Info, "its TaskTracker sent the result again".to_owned())
         }
-        LogWhat::Stale => {
+        LogEvent::Stale => {
             let text = "a result of an older execution came late and changed nothing".to_owned();
             (pb::JobLogType::Resend, pb::LogLevel::Warn, text)
         }
-        LogWhat::Act(act, why) => (act_type(*act), pb::LogLevel::Info, act_text(*act, why)),
+        LogEvent::Operation(operation, why) => {
+            (operation_log_type(*operation), pb::LogLevel::Info, operation_text(*operation, why))
+        }
     };
     pb::JobLogEntry {
         r#type: kind.into(),
@@ -285,31 +290,34 @@ pub(super) fn log_entry(line: &LogView) -> pb::JobLogEntry {
     }
 }
 
-fn act_type(act: JobAct) -> pb::JobLogType {
-    match act {
-        JobAct::Updated(_) => pb::JobLogType::Update,
-        JobAct::Cancelled => pb::JobLogType::Cancel,
-        JobAct::Suspended => pb::JobLogType::Suspend,
-        JobAct::Resumed => pb::JobLogType::Resume,
-        JobAct::Triggered(_) => pb::JobLogType::Trigger,
-        JobAct::Retried(_) => pb::JobLogType::Retry,
-        JobAct::Terminated(_) => pb::JobLogType::Terminate,
-        JobAct::Dismissed => pb::JobLogType::Update,
+fn operation_log_type(operation: LoggedOperation) -> pb::JobLogType {
+    match operation {
+        LoggedOperation::Updated(_) => pb::JobLogType::Update,
+        LoggedOperation::Cancelled => pb::JobLogType::Cancel,
+        LoggedOperation::Suspended => pb::JobLogType::Suspend,
+        LoggedOperation::Resumed => pb::JobLogType::Resume,
+        LoggedOperation::Triggered(_) => pb::JobLogType::Trigger,
+        LoggedOperation::Retried(_) => pb::JobLogType::Retry,
+        LoggedOperation::Terminated(_) => pb::JobLogType::Terminate,
+        LoggedOperation::Dismissed => pb::JobLogType::Update,
     }
 }
 
 /// Describes an operation: its effect, the client session that requested it, and the reason.
-fn act_text(act: JobAct, why: &Why) -> String {
-    let done = match act {
-        JobAct::Updated(revision) => format!("revision {revision}"),
-        JobAct::Triggered(run) | JobAct::Retried(run) => format!("as run {run}"),
-        JobAct::Dismissed => "dismissed".to_owned(),
-        JobAct::Cancelled | JobAct::Suspended | JobAct::Resumed | JobAct::Terminated(_) => String::new(),
+fn operation_text(operation: LoggedOperation, why: &Requester) -> String {
+    let done = match operation {
+        LoggedOperation::Updated(revision) => format!("revision {revision}"),
+        LoggedOperation::Triggered(run) | LoggedOperation::Retried(run) => format!("as run {run}"),
+        LoggedOperation::Dismissed => "dismissed".to_owned(),
+        LoggedOperation::Cancelled
+        | LoggedOperation::Suspended
+        | LoggedOperation::Resumed
+        | LoggedOperation::Terminated(_) => String::new(),
     };
     let by = why.by.map(|client| format!("by client session {client}")).unwrap_or_default();
-    let said: Vec<&str> =
+    let parts: Vec<&str> =
         [&done, &by].into_iter().map(String::as_str).filter(|text| !text.is_empty()).collect();
-    with_error(said.join(" "), &why.reason)
+    with_error(parts.join(" "), &why.reason)
 }
 
 fn with_error(text: String, error: &str) -> String {
@@ -320,13 +328,13 @@ fn with_error(text: String, error: &str) -> String {
     }
 }
 
-fn fate_line(fate: Fate, error: &str) -> (pb::JobLogType, pb::LogLevel, String) {
-    let (kind, level, text) = match fate {
-        Fate::Succeeded => (pb::JobLogType::Finished, pb::LogLevel::Info, "succeeded".to_owned()),
-        Fate::Failed => (pb::JobLogType::Finished, pb::LogLevel::Error, "failed".to_owned()),
-        Fate::Dead => (pb::JobLogType::Dead, pb::LogLevel::Error, "dead".to_owned()),
-        Fate::Cancelled => (pb::JobLogType::Cancel, pb::LogLevel::Info, "cancelled".to_owned()),
-        Fate::Skipped { reason, last, count } => {
+fn final_state_line(final_state: FinalState, error: &str) -> (pb::JobLogType, pb::LogLevel, String) {
+    let (kind, level, text) = match final_state {
+        FinalState::Succeeded => (pb::JobLogType::Finished, pb::LogLevel::Info, "succeeded".to_owned()),
+        FinalState::Failed => (pb::JobLogType::Finished, pb::LogLevel::Error, "failed".to_owned()),
+        FinalState::Dead => (pb::JobLogType::Dead, pb::LogLevel::Error, "dead".to_owned()),
+        FinalState::Cancelled => (pb::JobLogType::Cancel, pb::LogLevel::Info, "cancelled".to_owned()),
+        FinalState::Skipped { reason, last, count } => {
             let text = format!("{count} skipped up to {last}: {}", skip_text(reason));
             (pb::JobLogType::Skipped, pb::LogLevel::Warn, text)
         }
@@ -336,11 +344,11 @@ fn fate_line(fate: Fate, error: &str) -> (pb::JobLogType, pb::LogLevel, String) 
 
 fn skip_text(reason: SkipReason) -> &'static str {
     match reason {
-        SkipReason::PreviousStillLive => "the previous run was still active",
+        SkipReason::PreviousStillActive => "the previous run was still active",
         SkipReason::Misfired => "the scheduled time was missed (misfire)",
         SkipReason::DeadlinePassed => "could not start before the start deadline",
         SkipReason::Superseded => "a newer revision of the job replaced it",
-        SkipReason::TooManyLive => "the job had too many active runs",
+        SkipReason::TooManyActive => "the job had too many active runs",
         SkipReason::Suspended => "the job was suspended",
     }
 }
@@ -366,7 +374,7 @@ mod tests {
     const CHINESE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/words/zh-said.js"));
 
     #[test]
-    fn what_has_a_name_is_known_in_chinese() {
+    fn named_values_have_chinese_translations() {
         let wait = (1..).map_while(|number| pb::WaitReason::try_from(number).ok());
         let wait =
             wait.map(|reason| format!("wait.{}", reason.as_str_name().trim_start_matches("WAIT_REASON_")));
@@ -379,7 +387,7 @@ mod tests {
 
     /// The console looks these translations up by their English text.
     #[test]
-    fn what_the_job_log_says_by_itself_is_known_in_chinese() {
+    fn fixed_job_log_texts_have_chinese_translations() {
         let reclaims = [
             ReclaimReason::TrackerSilent,
             ReclaimReason::TrackerLeft,
@@ -387,14 +395,15 @@ mod tests {
             ReclaimReason::Unknown,
             ReclaimReason::TimedOut,
         ];
-        let reclaimed = reclaims.map(|why| LogWhat::Ended(AttemptEnd::Reclaimed(why), String::new()));
-        let fates = [Fate::Succeeded, Fate::Failed, Fate::Dead, Fate::Cancelled];
-        let fates = fates.map(|fate| LogWhat::Fate(fate, String::new()));
+        let reclaimed = reclaims.map(|why| LogEvent::Ended(AttemptEnd::Reclaimed(why), String::new()));
+        let final_states =
+            [FinalState::Succeeded, FinalState::Failed, FinalState::Dead, FinalState::Cancelled];
+        let final_states = final_states.map(|final_state| LogEvent::FinalState(final_state, String::new()));
         let others =
-            [LogWhat::Ended(AttemptEnd::Interrupted, String::new()), LogWhat::Resent, LogWhat::Stale];
-        for what in reclaimed.into_iter().chain(fates).chain(others) {
+            [LogEvent::Ended(AttemptEnd::Interrupted, String::new()), LogEvent::Resent, LogEvent::Stale];
+        for event in reclaimed.into_iter().chain(final_states).chain(others) {
             let (at, run) = (Timestamp::ZERO, RunId::default());
-            let line = LogView { at, run, execution: None, tracker: None, position: None, what };
+            let line = LogView { at, run, execution: None, tracker: None, position: None, event };
             let text = log_entry(&line).text.replace('\'', "\\'");
             assert!(CHINESE.contains(&format!("'line.{text}': '")), "{text}");
         }

@@ -5,46 +5,48 @@ use parking_lot::Mutex;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use super::at_leader::{Place, not_leader, place};
+use super::at_leader::{LeaderLocation, locate_leader, not_leader};
 use super::relay;
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
 use crate::raft::Leader;
 
 /// Where a call is served.
-pub(super) enum Answering {
-    Here(LeaderHandle),
-    Elsewhere(Channel),
+pub(super) enum Route {
+    Local(LeaderHandle),
+    Remote(Channel),
 }
 
-pub(super) struct Way {
+pub(super) struct LeaderRouter {
     tracker: JobTracker,
     /// The cached connection to a remote leader, with its address. Calls share it, because most pollers make
     /// a call every second.
-    known: Mutex<Option<(String, Channel)>>,
+    connection: Mutex<Option<(String, Channel)>>,
 }
 
-impl Way {
-    pub(super) fn of(tracker: &JobTracker) -> Way {
-        Way { tracker: tracker.clone(), known: Mutex::default() }
+impl LeaderRouter {
+    pub(super) fn of(tracker: &JobTracker) -> LeaderRouter {
+        LeaderRouter { tracker: tracker.clone(), connection: Mutex::default() }
     }
 
-    pub(super) async fn answering<T>(&self, request: &Request<T>) -> Result<Answering, Status> {
-        let leader = match place(&self.tracker).await? {
-            Place::Here(leader) => return Ok(Answering::Here(leader)),
-            Place::At(_) if relay::is_relayed(request) => {
-                return Err(not_leader("the call was forwarded to a JobTracker that is not the leader; retry"));
+    pub(super) async fn route<T>(&self, request: &Request<T>) -> Result<Route, Status> {
+        let leader = match locate_leader(&self.tracker).await? {
+            LeaderLocation::Local(leader) => return Ok(Route::Local(leader)),
+            LeaderLocation::Remote(_) if relay::is_forwarded(request) => {
+                return Err(not_leader(
+                    "the call was forwarded to a JobTracker that is not the leader; retry",
+                ));
             }
-            Place::At(leader) => leader,
+            LeaderLocation::Remote(leader) => leader,
         };
         let address = &leader.node.client_addr;
-        let known = self.known.lock().clone().filter(|(to, _)| to == address);
-        if let Some((_, channel)) = known {
-            return Ok(Answering::Elsewhere(channel));
+        let cached = self.connection.lock().clone().filter(|(to, _)| to == address);
+        if let Some((_, channel)) = cached {
+            return Ok(Route::Remote(channel));
         }
         let channel = connect(&self.tracker, &leader).await?;
-        *self.known.lock() = Some((address.clone(), channel.clone()));
-        Ok(Answering::Elsewhere(channel))
+        *self.connection.lock() = Some((address.clone(), channel.clone()));
+        Ok(Route::Remote(channel))
     }
 }
 

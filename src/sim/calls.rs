@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::Broken;
-use super::rare::Rare;
-use super::world::{Happening, World};
+use super::history::CheckFailure;
+use super::rare::RareEvent;
+use super::world::{SimEvent, World};
 use crate::domain::{ClientId, JobId, NodeGroup, RequestId, TaskId};
 use crate::machine::command::{ClientOpen, Fingerprint, RequestKey};
-use crate::machine::reply::SubmitAnswer;
+use crate::machine::reply::SubmitReply;
 use crate::machine::{Command, Reply};
 
 /// The number of JobClients.
@@ -18,7 +18,7 @@ pub(super) const CLIENTS: usize = 2;
 struct Call {
     command: Command,
     has_key: bool,
-    answer: Option<Reply>,
+    reply: Option<Reply>,
 }
 
 #[derive(Debug, Default)]
@@ -36,69 +36,72 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty()
     }
 }
 
 impl World {
     /// Picks the idempotency key of a new request: a session sequence number, a request id, or none.
-    pub(super) fn key(&mut self) -> RequestKey {
+    pub(super) fn request_key(&mut self) -> RequestKey {
         let client = self.rng.below(CLIENTS);
         match (self.calls.sessions[client], self.rng.between(0, 9)) {
             (Some(session), 0..=5) => {
                 self.calls.sequences[client] += 1;
                 let sequence = self.calls.sequences[client];
-                RequestKey::Session { client: session, sequence, asks: Fingerprint::default() }
+                RequestKey::Session { client: session, sequence, fingerprint: Fingerprint::default() }
             }
             (_, 6) => RequestKey::None,
             (Some(_) | None, _) => {
                 self.calls.ids += 1;
                 let id = format!("r{}", self.calls.ids);
-                RequestKey::Id { id: RequestId::new(id).expect("a short name"), asks: Fingerprint::default() }
+                RequestKey::Id {
+                    id: RequestId::new(id).expect("a short name"),
+                    fingerprint: Fingerprint::default(),
+                }
             }
         }
     }
 
     pub(super) fn open_session(&mut self, client: usize) {
         let identity = crate::domain::Identity::new(format!("c{client}")).expect("a short name");
-        let call = self.ask(1, Command::ClientOpen(ClientOpen { identity }), false);
+        let call = self.schedule_call(1, Command::ClientOpen(ClientOpen { identity }), false);
         self.calls.opening.insert(call, client);
     }
 
     /// Schedules a request to be sent after `delay` and returns its call number.
-    pub(super) fn ask(&mut self, delay: u64, command: Command, has_key: bool) -> u64 {
+    pub(super) fn schedule_call(&mut self, delay: u64, command: Command, has_key: bool) -> u64 {
         let call = self.calls.next;
         self.calls.next += 1;
-        self.calls.all.insert(call, Call { command, has_key, answer: None });
+        self.calls.all.insert(call, Call { command, has_key, reply: None });
         self.calls.open.insert(call);
-        self.after(delay, Happening::Call { call });
+        self.after(delay, SimEvent::Call { call });
         call
     }
 
     /// Delivers a call to the leader. Without a leader, the call was certainly not proposed and is retried.
-    pub(super) fn call(&mut self, call: u64) {
+    pub(super) fn deliver_call(&mut self, call: u64) {
         let command = self.calls.all[&call].command.clone();
-        match &mut self.office {
-            Some(office) => office.call(call, command),
+        match &mut self.leader_term {
+            Some(leader_term) => leader_term.call(call, command),
             None => {
                 let pause = self.rng.between(20, 400);
-                self.after(pause, Happening::Call { call });
+                self.after(pause, SimEvent::Call { call });
             }
         }
     }
 
     /// Handles an unknown outcome. The proposal may have been committed, so only a call with a key may be
     /// resent.
-    pub(super) fn unknown(&mut self, call: u64) {
+    pub(super) fn handle_unknown_outcome(&mut self, call: u64) {
         let (is_open, has_key) = (self.calls.open.contains(&call), self.calls.all[&call].has_key);
         if !is_open {
             return;
         }
-        self.history.saw(Rare::UnknownOutcomes);
-        if has_key && (self.calm || self.rng.percent(90)) {
+        self.history.count_event(RareEvent::UnknownOutcomes);
+        if has_key && (self.healing || self.rng.percent(90)) {
             let pause = self.rng.between(5, 1_500);
-            self.after(pause, Happening::Call { call });
+            self.after(pause, SimEvent::Call { call });
         } else {
             self.calls.open.remove(&call);
             if let Some(client) = self.calls.opening.remove(&call) {
@@ -107,26 +110,26 @@ impl World {
         }
     }
 
-    pub(super) fn answered(&mut self, number: u64, reply: Reply) -> Result<(), Broken> {
-        let reply = reply.answer().clone();
+    pub(super) fn handle_reply(&mut self, number: u64, reply: Reply) -> Result<(), CheckFailure> {
+        let reply = reply.original().clone();
         self.calls.open.remove(&number);
         if let (Some(client), Reply::ClientOpened(session)) = (self.calls.opening.remove(&number), &reply) {
             (self.calls.sessions[client], self.calls.sequences[client]) = (Some(*session), 0);
         }
-        let again = !self.calm && self.rng.percent(4);
+        let again = !self.healing && self.rng.percent(4);
         let pause = self.rng.between(1, 4_000);
         let call = self.calls.all.get_mut(&number).expect("the call exists");
-        if let Some(first) = call.answer.replace(reply.clone())
+        if let Some(first) = call.reply.replace(reply.clone())
             && first != reply
         {
             return Err(format!("a client received {first:?} and then {reply:?} for {:?}", call.command));
         }
-        if let (Command::Submit(submit), Reply::Submitted(answers)) = (&call.command, &reply) {
-            for (spec, answer) in submit.jobs.iter().zip(answers) {
-                let (SubmitAnswer::Accepted(job)
-                | SubmitAnswer::Exists(job)
-                | SubmitAnswer::Replaced(job, _)
-                | SubmitAnswer::Conflict(job)) = answer
+        if let (Command::Submit(submit), Reply::Submitted(responses)) = (&call.command, &reply) {
+            for (spec, response) in submit.jobs.iter().zip(responses) {
+                let (SubmitReply::Accepted(job)
+                | SubmitReply::Exists(job)
+                | SubmitReply::Replaced(job, _)
+                | SubmitReply::Conflict(job)) = response
                 else {
                     continue;
                 };
@@ -134,7 +137,7 @@ impl World {
             }
         }
         if again && call.has_key {
-            self.after(pause, Happening::Call { call: number });
+            self.after(pause, SimEvent::Call { call: number });
         }
         Ok(())
     }

@@ -3,46 +3,47 @@
 //! cover the streams.
 
 use super::jobs;
-use super::rare::Rare;
+use super::rare::RareEvent;
 use super::world::World;
 use crate::domain::RunId;
 use crate::machine::Command;
-use crate::machine::command::{FeedbackFailed, FeedbackFailure, FeedbackHeard};
+use crate::machine::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
 
 /// The maximum number of feedback items per poll.
-const HEARD_MAX: usize = 4;
+const POLL_ITEMS_MAX: usize = 4;
 /// The maximum number of failed deliveries. With more, the backoff would outlast the drain phase.
 const FAILED_MAX: u32 = 4;
 
 impl World {
     /// Delivers the due feedback to a client of the group.
-    pub(super) fn clients_hear(&mut self) {
-        let now = self.cluster.time(self.truth());
-        let Some(office) = &mut self.office else { return };
-        let tables = self.cluster.replicas[office.node].machine.tables();
+    pub(super) fn deliver_feedback(&mut self) {
+        let now = self.cluster.time(self.true_time());
+        let Some(leader_term) = &mut self.leader_term else { return };
+        let tables = self.cluster.replicas[leader_term.node].machine.tables();
         let group = jobs::client_group();
         let of_group = tables.indexes().feedback(&group);
         let due =
             of_group.into_iter().flat_map(|it| it.pending()).take_while(|(next_try, _)| *next_try <= now);
-        let due: Vec<RunId> = due.map(|(_, run)| run).take(HEARD_MAX).collect();
+        let due: Vec<RunId> = due.map(|(_, run)| run).take(POLL_ITEMS_MAX).collect();
         for run in due {
             let Some(row) = tables.feedback_row(&group, run).expect("memory does not fail") else { continue };
-            let heard =
-                Command::FeedbackHeard(FeedbackHeard { client_group: group.clone(), runs: vec![run] });
+            let ack = Command::AckFeedback(AckFeedback { client_group: group.clone(), runs: vec![run] });
             match self.rng.between(0, 99) {
-                _ if self.calm => office.answer_feedback(heard),
-                0..=39 => office.answer_feedback(heard),
+                _ if self.healing => leader_term.propose_feedback_result(ack),
+                0..=39 => leader_term.propose_feedback_result(ack),
                 40..=49 => {
-                    self.history.counts.saw(Rare::FeedbackHeardTwice);
-                    office.answer_feedback(heard.clone());
-                    office.answer_feedback(heard);
+                    self.history.counts.count_event(RareEvent::FeedbackAckedTwice);
+                    leader_term.propose_feedback_result(ack.clone());
+                    leader_term.propose_feedback_result(ack);
                 }
                 50..=64 if row.tries < FAILED_MAX => {
-                    self.history.counts.saw(Rare::FeedbackFailed);
+                    self.history.counts.count_event(RareEvent::FeedbackFailed);
                     let failures = vec![FeedbackFailure { run, attempt: row.tries + 1, error: "no".into() }];
                     let client_group = group.clone();
-                    office
-                        .answer_feedback(Command::FeedbackFailed(FeedbackFailed { client_group, failures }));
+                    leader_term.propose_feedback_result(Command::FeedbackFailed(FeedbackFailed {
+                        client_group,
+                        failures,
+                    }));
                 }
                 _ => {}
             }
@@ -50,8 +51,8 @@ impl World {
     }
 
     /// Returns whether any feedback is unacknowledged.
-    pub(super) fn feedback_waits(&self) -> bool {
-        let node = self.office.as_ref().map_or(0, |office| office.node);
+    pub(super) fn has_pending_feedback(&self) -> bool {
+        let node = self.leader_term.as_ref().map_or(0, |leader_term| leader_term.node);
         let indexes = self.cluster.replicas[node].machine.tables().indexes();
         indexes.feedback_groups().any(|(_, of_group)| of_group.pending().next().is_some())
     }

@@ -12,7 +12,7 @@ pub(super) const NODES: usize = 3;
 
 /// A committed entry. A new leader's first entry is blank.
 #[derive(Debug)]
-pub(super) struct Logged {
+pub(super) struct CommittedEntry {
     pub(super) entry: Option<LogEntry>,
     /// The result and the digest of the first replica that applied the entry.
     pub(super) applied: Option<(Applied, u64)>,
@@ -20,30 +20,30 @@ pub(super) struct Logged {
 
 #[derive(Debug)]
 pub(super) struct Cluster {
-    pub(super) log: Vec<Logged>,
+    pub(super) log: Vec<CommittedEntry>,
     pub(super) replicas: [Replica; NODES],
     /// The error of each node's wall clock in milliseconds.
     pub(super) offsets: [i64; NODES],
     /// The latest cluster time that a leader has used.
-    floor: Timestamp,
+    latest_time: Timestamp,
 }
 
 impl Cluster {
     pub(super) fn new() -> Cluster {
         let replicas = std::array::from_fn(|_| Replica::new());
-        Cluster { log: Vec::new(), replicas, offsets: [0; NODES], floor: Timestamp::ZERO }
+        Cluster { log: Vec::new(), replicas, offsets: [0; NODES], latest_time: Timestamp::ZERO }
     }
 
     /// Returns the cluster time: the latest time that a majority of the clocks have reached. It never
     /// decreases.
-    pub(super) fn time(&mut self, truth: Timestamp) -> Timestamp {
+    pub(super) fn time(&mut self, true_time: Timestamp) -> Timestamp {
         let mut shown = self.offsets;
         shown.sort_unstable();
         let median = shown[NODES / 2];
         let off = Millis::new(median.unsigned_abs());
-        let time = if median < 0 { truth - off } else { truth + off };
-        self.floor = self.floor.max(time);
-        self.floor
+        let time = if median < 0 { true_time - off } else { true_time + off };
+        self.latest_time = self.latest_time.max(time);
+        self.latest_time
     }
 
     /// Returns a log entry, or `None` if it is blank.
@@ -53,7 +53,7 @@ impl Cluster {
     }
 
     pub(super) fn commit(&mut self, entry: Option<LogEntry>) -> u64 {
-        self.log.push(Logged { entry, applied: None });
+        self.log.push(CommittedEntry { entry, applied: None });
         self.log.len() as u64
     }
 

@@ -35,7 +35,10 @@ mod planted;
 mod promises;
 #[cfg_attr(
     not(test),
-    expect(dead_code, reason = "the full-cluster simulation covers fewer events and sums them from text output")
+    expect(
+        dead_code,
+        reason = "the full-cluster simulation covers fewer events and sums them from text output"
+    )
 )]
 mod rare;
 #[cfg(test)]

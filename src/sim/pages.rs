@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::history::Broken;
-use crate::machine::{Entry, JobList, Machine, Place, Queue, RunState};
+use super::history::CheckFailure;
+use crate::machine::{JobListRequest, ListCursor, ListEntry, Queue, RunState, StateMachine};
 
 /// The number of log entries between two pages.
 pub(super) const PAGE_EVERY: u64 = 7;
@@ -15,28 +15,28 @@ const QUEUES: [Queue; 2] = [Queue::Ready, Queue::Executing];
 
 /// A paginated listing in progress.
 #[derive(Debug, Default)]
-pub(super) struct Pages {
-    readings: usize,
+pub(super) struct PaginationCheck {
+    listings: usize,
     before: BTreeSet<String>,
     seen: BTreeMap<String, usize>,
-    place: Option<Place>,
+    cursor: Option<ListCursor>,
 }
 
-impl Pages {
+impl PaginationCheck {
     /// Reads the next page.
-    pub(super) fn turn(&mut self, machine: &Machine) -> Result<(), Broken> {
-        let queue = QUEUES[self.readings % QUEUES.len()];
-        if self.place.is_none() {
+    pub(super) fn read_next_page(&mut self, machine: &StateMachine) -> Result<(), CheckFailure> {
+        let queue = QUEUES[self.listings % QUEUES.len()];
+        if self.cursor.is_none() {
             self.before = all(machine, queue)?;
             self.seen.clear();
         }
-        let (rows, next) = page(machine, queue, self.place.as_ref(), PAGE_ROWS)?;
+        let (rows, next) = page(machine, queue, self.cursor.as_ref(), PAGE_ROWS)?;
         rows.into_iter().for_each(|row| *self.seen.entry(row).or_default() += 1);
-        self.place = next;
-        if self.place.is_some() {
+        self.cursor = next;
+        if self.cursor.is_some() {
             return Ok(());
         }
-        self.readings += 1;
+        self.listings += 1;
         let after = all(machine, queue)?;
         for row in self.before.intersection(&after) {
             let times = self.seen.get(row).copied().unwrap_or_default();
@@ -48,27 +48,27 @@ impl Pages {
     }
 }
 
-fn all(machine: &Machine, queue: Queue) -> Result<BTreeSet<String>, Broken> {
+fn all(machine: &StateMachine, queue: Queue) -> Result<BTreeSet<String>, CheckFailure> {
     Ok(page(machine, queue, None, usize::MAX)?.0.into_iter().collect())
 }
 
 fn page(
-    machine: &Machine,
+    machine: &StateMachine,
     queue: Queue,
-    after: Option<&Place>,
+    after: Option<&ListCursor>,
     limit: usize,
-) -> Result<(Vec<String>, Option<Place>), Broken> {
-    let list = JobList { queue, after: after.cloned(), limit, ..JobList::default() };
+) -> Result<(Vec<String>, Option<ListCursor>), CheckFailure> {
+    let list = JobListRequest { queue, after: after.cloned(), limit, ..JobListRequest::default() };
     let page = machine.tables().list(&list);
     let page = page.map_err(|error| error.to_string())?;
-    Ok((page.rows.iter().map(told).collect(), page.next))
+    Ok((page.rows.iter().map(describe_row).collect(), page.next))
 }
 
 /// Formats the identity and state of a row's run, or its job id if it has no run yet.
-fn told(entry: &Entry) -> String {
+fn describe_row(entry: &ListEntry) -> String {
     match entry.view.run.as_ref().map(|run| (run.id, &run.state)) {
-        Some((run, RunState::Live(live))) => format!("{run} {:?} {}", live.state, live.executions),
-        Some((run, RunState::Ended(row))) => format!("{run} {:?}", row.fate),
+        Some((run, RunState::Active(active))) => format!("{run} {:?} {}", active.state, active.executions),
+        Some((run, RunState::Ended(row))) => format!("{run} {:?}", row.final_state),
         None => entry.view.id.to_string(),
     }
 }

@@ -10,8 +10,8 @@ use std::thread;
 
 use parking_lot::Mutex;
 
-use super::tests::{CHECK_EVERY, live, number};
-use crate::planted::{ALL, Lane, Planting, VARIABLE, plant_here};
+use super::tests::{CHECK_EVERY, env_number, simulate};
+use crate::planted::{ALL, BugInfo, Suite, VARIABLE, plant_in_thread};
 
 /// A bug counts as missed if this many seeds pass.
 const SEEDS_MAX: u64 = 50;
@@ -19,20 +19,21 @@ const SEEDS_MAX: u64 = 50;
 /// The seed that detected a bug, with its failure message.
 type Found = Option<(u64, String)>;
 
-fn look_for(planting: &Planting, seeds: u64) -> Found {
-    plant_here(Some(planting.bug));
-    let found = (0..seeds).find_map(|seed| live(seed, CHECK_EVERY).err().map(|broken| (seed, broken)));
-    plant_here(None);
+fn look_for(bug_info: &BugInfo, seeds: u64) -> Found {
+    plant_in_thread(Some(bug_info.bug));
+    let found = (0..seeds).find_map(|seed| simulate(seed, CHECK_EVERY).err().map(|failure| (seed, failure)));
+    plant_in_thread(None);
     found
 }
 
-fn line(planting: &Planting, found: &Found) -> String {
-    let Planting { name, promise, lts, checker, .. } = planting;
-    let mut line = format!("{name:<30} guarantee {promise} {lts:<4} {checker:<3} ");
+fn line(bug_info: &BugInfo, found: &Found) -> String {
+    let BugInfo { name, guarantee, lts, checker, .. } = bug_info;
+    let mut line = format!("{name:<30} guarantee {guarantee} {lts:<4} {checker:<3} ");
     match found {
-        Some((seed, broken)) => {
-            let said: String = broken.lines().next().unwrap_or_default().chars().take(170).collect();
-            write!(line, "caught after {:>2} seeds: {said}", seed + 1).expect("writing to a String cannot fail");
+        Some((seed, failure)) => {
+            let message: String = failure.lines().next().unwrap_or_default().chars().take(170).collect();
+            write!(line, "caught after {:>2} seeds: {message}", seed + 1)
+                .expect("writing to a String cannot fail");
         }
         None => line += "MISSED",
     }
@@ -40,20 +41,20 @@ fn line(planting: &Planting, found: &Found) -> String {
 }
 
 #[test]
-fn the_world_sees_every_bug_that_is_planted_in_it() {
+fn simulation_detects_every_planted_bug() {
     let only = std::env::var(VARIABLE).ok();
-    let wanted = |planting: &&Planting| {
-        planting.lane == Lane::World && only.as_ref().is_none_or(|only| only == planting.name)
+    let wanted = |bug_info: &&BugInfo| {
+        bug_info.suite == Suite::World && only.as_ref().is_none_or(|only| only == bug_info.name)
     };
-    let bugs: Vec<&Planting> = ALL.iter().filter(wanted).collect();
-    let seeds = number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_MAX);
+    let bugs: Vec<&BugInfo> = ALL.iter().filter(wanted).collect();
+    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_MAX);
     let (next, found) = (AtomicUsize::new(0), Mutex::new(vec![None; bugs.len()]));
     let work = || {
-        while let Some((at, planting)) = Some(next.fetch_add(1, Ordering::Relaxed))
-            .and_then(|at| bugs.get(at).map(|planting| (at, planting)))
+        while let Some((at, bug_info)) = Some(next.fetch_add(1, Ordering::Relaxed))
+            .and_then(|at| bugs.get(at).map(|bug_info| (at, bug_info)))
         {
-            let outcome = look_for(planting, seeds);
-            println!("{}", line(planting, &outcome));
+            let outcome = look_for(bug_info, seeds);
+            println!("{}", line(bug_info, &outcome));
             found.lock()[at] = outcome;
         }
     };

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 macro_rules! rare {
     ($($name:ident: $least:literal per mille, $what:literal;)+) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(super) enum Rare { $($name),+ }
+        pub(super) enum RareEvent { $($name),+ }
 
         /// The description of each event and its minimum count per thousand seeds.
         const EVENTS: &[(&str, u64)] = &[$(($what, $least)),+];
@@ -19,7 +19,7 @@ rare! {
     Executions: 100_000 per mille, "executions started";
     Completions: 100_000 per mille, "results accepted";
     StaleCompletions: 1_000 per mille, "stale results that were ignored";
-    ResultsAgain: 1_000 per mille, "duplicates of accepted results";
+    DuplicateResults: 1_000 per mille, "duplicates of accepted results";
     ReclaimsSilent: 4_000 per mille, "reclaims from a silent TaskTracker";
     ReclaimsRestarted: 7_000 per mille, "reclaims from a restarted TaskTracker";
     ReclaimsUnknown: 200 per mille, "reclaims of executions unknown to their TaskTracker";
@@ -27,7 +27,7 @@ rare! {
     ReclaimsLeft: 90 per mille, "reclaims from a TaskTracker that left";
     DeadByReclaims: 700 per mille, "runs that exhausted their reclaims";
     DeadByRetries: 10_000 per mille, "runs that exhausted their retries";
-    LostPushesAgain: 3_000 per mille, "lost pushes that were resent";
+    LostPushesResent: 3_000 per mille, "lost pushes that were resent";
     DuplicatePushes: 1_000 per mille, "duplicate pushes";
     PushesDropped: 800 per mille, "dropped pushes";
     LatePushes: 1_000 per mille, "pushes delayed by more than half a second";
@@ -35,8 +35,8 @@ rare! {
     Interrupts: 500 per mille, "executions returned after they started";
     SelfFenced: 2_000 per mille, "executions interrupted because the cluster was silent";
     Zombies: 1_000 per mille, "TaskTrackers that returned after they were declared offline";
-    OwedAfterRestart: 600 per mille, "restarts with unacknowledged results";
-    OwedLost: 100 per mille, "restarts that lost unacknowledged results";
+    UnackedAfterRestart: 600 per mille, "restarts with unacknowledged results";
+    UnackedLost: 100 per mille, "restarts that lost unacknowledged results";
     TakenOver: 300 per mille, "executions taken over by a restarted TaskTracker";
     Drains: 700 per mille, "TaskTrackers that drained and left";
     IdentityInUse: 600 per mille, "hellos rejected because the identity was in use";
@@ -46,7 +46,7 @@ rare! {
     ProposalsLost: 200 per mille, "proposals that were lost";
     ProposalsCommittedLater: 200 per mille, "proposals that were committed without their proposer";
     UnknownOutcomes: 3_000 per mille, "requests whose outcome was unknown";
-    AnswersAgain: 5_000 per mille, "duplicate requests that got the original reply";
+    DuplicateRequests: 5_000 per mille, "duplicate requests that got the original reply";
     Crashes: 3_000 per mille, "JobTrackers that crashed and replayed";
     Snapshots: 100 per mille, "snapshots installed";
     PowerCuts: 200 per mille, "power cuts of all JobTrackers";
@@ -59,7 +59,7 @@ rare! {
     AlreadyFinished: 10_000 per mille, "cancels that returned ALREADY_FINISHED";
     NotFound: 2_000 per mille, "cancels that returned NOT_FOUND";
     Terminated: 5_000 per mille, "executions terminated";
-    RetriedByHand: 1_000 per mille, "manual retries";
+    ManualRetries: 1_000 per mille, "manual retries";
     Suspended: 1_500 per mille, "suspends that returned SUSPENDED";
     SuspendedWhileExecuting: 300 per mille, "suspends while executing";
     Resumed: 500 per mille, "suspended jobs that were resumed";
@@ -71,15 +71,15 @@ rare! {
     ReplacedWhileExecuting: 500 per mille, "replacements while executing";
     Superseded: 3_000 per mille, "runs that a newer revision superseded";
     RetriesSuperseded: 700 per mille, "retries that the next cycle superseded";
-    SkippedPreviousLive: 30_000 per mille, "occurrences skipped because the previous cycle was active";
+    SkippedPreviousActive: 30_000 per mille, "occurrences skipped because the previous cycle was active";
     SkippedMisfired: 4_000 per mille, "occurrences skipped as misfires";
     SkippedDeadline: 5_000 per mille, "occurrences skipped after their start deadline";
-    Instants: 90_000 per mille, "occurrences of periodic jobs";
-    CronInstants: 40_000 per mille, "occurrences of cron jobs";
+    Occurrences: 90_000 per mille, "occurrences of periodic jobs";
+    CronOccurrences: 40_000 per mille, "occurrences of cron jobs";
     EndedByThemselves: 1_000 per mille, "periodic jobs that reached the end of their schedule";
-    FeedbackHeardTwice: 1_000 per mille, "feedback that was acknowledged twice";
+    FeedbackAckedTwice: 1_000 per mille, "feedback that was acknowledged twice";
     FeedbackFailed: 1_000 per mille, "feedback whose handler failed";
-    FeedbackHeard: 10_000 per mille, "acknowledged feedback";
+    FeedbackAcked: 10_000 per mille, "acknowledged feedback";
     BizLines: 5_000 per mille, "entries with business log lines";
     Checks: 5_000 per mille, "checks of all tables";
 }
@@ -87,40 +87,40 @@ rare! {
 const COUNT: usize = EVENTS.len();
 
 #[derive(Clone, Debug)]
-pub(super) struct Counts([u64; COUNT]);
+pub(super) struct EventCounts([u64; COUNT]);
 
-impl Default for Counts {
-    fn default() -> Counts {
-        Counts([0; COUNT])
+impl Default for EventCounts {
+    fn default() -> EventCounts {
+        EventCounts([0; COUNT])
     }
 }
 
-impl Counts {
-    pub(super) fn saw(&mut self, what: Rare) {
-        self.add(what, 1);
+impl EventCounts {
+    pub(super) fn count_event(&mut self, event: RareEvent) {
+        self.add(event, 1);
     }
 
-    pub(super) fn add(&mut self, what: Rare, count: u64) {
-        self.0[what as usize] += count;
+    pub(super) fn add(&mut self, event: RareEvent, count: u64) {
+        self.0[event as usize] += count;
     }
 
-    pub(super) fn merge(&mut self, other: &Counts) {
+    pub(super) fn merge(&mut self, other: &EventCounts) {
         self.0.iter_mut().zip(other.0).for_each(|(mine, theirs)| *mine += theirs);
     }
 
     /// Describes the events that were too rare for this number of seeds.
     pub(super) fn missing(&self, seeds: u64) -> Vec<String> {
-        let too_few = |((what, least), count): (&(&str, u64), u64)| {
-            let least = least * seeds / 1000;
-            (count < least).then(|| format!("{what}: {count}, expected at least {least}"))
+        let too_few = |((event, minimum), count): (&(&str, u64), u64)| {
+            let minimum = minimum * seeds / 1000;
+            (count < minimum).then(|| format!("{event}: {count}, expected at least {minimum}"))
         };
         EVENTS.iter().zip(self.0).filter_map(too_few).collect()
     }
 
     pub(super) fn report(&self) -> String {
         let mut report = String::new();
-        for ((what, _), count) in EVENTS.iter().zip(self.0) {
-            writeln!(report, "{count:>9} {what}").expect("writing to a String cannot fail");
+        for ((event, _), count) in EVENTS.iter().zip(self.0) {
+            writeln!(report, "{count:>9} {event}").expect("writing to a String cannot fail");
         }
         report
     }

@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::machine::{Base, BaseError, Layer, Machine, RawRow};
+use crate::machine::{BaseError, BaseStore, RawRow, StateMachine, WriteBuffer};
 
 /// The flushed rows. Each write buffer is written as one batch, so a crash never leaves a partial one.
 #[derive(Debug, Default)]
 pub(super) struct Disk(Mutex<BTreeMap<Vec<u8>, Vec<u8>>>);
 
 impl Disk {
-    fn write(&self, layer: &Layer) {
+    fn write(&self, buffer: &WriteBuffer) {
         let mut rows = self.0.lock();
-        layer.cleared().for_each(|(from, to)| rows.retain(|key, _| !(&from..&to).contains(&key)));
-        for (key, row) in layer.encoded() {
+        buffer.deleted_ranges().for_each(|(from, to)| rows.retain(|key, _| !(&from..&to).contains(&key)));
+        for (key, row) in buffer.encoded() {
             match row {
                 Some(row) => rows.insert(key, row.to_vec()),
                 None => rows.remove(&key),
@@ -29,7 +29,7 @@ impl Disk {
     }
 }
 
-impl Base for Disk {
+impl BaseStore for Disk {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         Ok(self.0.lock().get(key).cloned())
     }
@@ -46,17 +46,17 @@ impl Base for Disk {
         Ok(range.take(limit).map(|(key, row)| (key.clone(), row.clone())).collect())
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         Arc::new(self)
     }
 }
 
 #[derive(Debug)]
 pub(super) struct Replica {
-    pub(super) machine: Machine,
+    pub(super) machine: StateMachine,
     disk: Arc<Disk>,
     /// The sealed write buffers that wait to be flushed, oldest first.
-    sealed: VecDeque<Arc<Layer>>,
+    sealed: VecDeque<Arc<WriteBuffer>>,
     pub(super) up: bool,
 }
 
@@ -67,7 +67,7 @@ impl Replica {
 
     fn on(disk: Disk) -> Replica {
         let disk = Arc::new(disk);
-        let machine = Machine::open(disk.clone()).expect("a disk in memory does not fail");
+        let machine = StateMachine::open(disk.clone()).expect("a disk in memory does not fail");
         Replica { machine, disk, sealed: VecDeque::new(), up: true }
     }
 
@@ -79,16 +79,16 @@ impl Replica {
     }
 
     pub(super) fn flush(&mut self) {
-        if let Some(layer) = self.sealed.pop_front() {
-            self.disk.write(&layer);
-            self.machine.flushed(&layer);
+        if let Some(buffer) = self.sealed.pop_front() {
+            self.disk.write(&buffer);
+            self.machine.flushed(&buffer);
         }
     }
 
     /// Crashes the process. Unflushed changes are lost and will be replayed from the log.
     pub(super) fn crash(&mut self) {
         self.sealed.clear();
-        self.machine = Machine::open(self.disk.clone()).expect("a disk in memory does not fail");
+        self.machine = StateMachine::open(self.disk.clone()).expect("a disk in memory does not fail");
         self.up = false;
     }
 

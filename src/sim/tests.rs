@@ -6,7 +6,7 @@ use std::thread;
 
 use parking_lot::Mutex;
 
-use super::rare::Counts;
+use super::rare::EventCounts;
 use super::world::World;
 use crate::domain::{Clock, SystemClock};
 
@@ -19,20 +19,20 @@ const SEEDS_TO_COUNT: u64 = 40;
 /// The number of entries between table checks. One check costs as much as twenty entries.
 pub(super) const CHECK_EVERY: u64 = 151;
 /// The run stops after this many failing seeds.
-const BROKEN_MAX: usize = 3;
+const FAILURES_MAX: usize = 3;
 
 /// The coverage and the final digest of a passing seed.
-pub(super) struct Life {
-    counts: Counts,
+pub(super) struct SeedResult {
+    counts: EventCounts,
     digest: u64,
 }
 
 /// Runs the simulation of one seed.
-pub(super) fn live(seed: u64, check_every: u64) -> Result<Life, String> {
+pub(super) fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
     let mut world = World::new(seed, check_every);
     world.history.trace = std::env::var("RAFTSMAN_TRACE").ok();
     let mut step = 0;
-    let lived = catch_unwind(AssertUnwindSafe(|| {
+    let outcome = catch_unwind(AssertUnwindSafe(|| {
         world.prepare();
         while step < STEPS {
             world.step()?;
@@ -40,25 +40,25 @@ pub(super) fn live(seed: u64, check_every: u64) -> Result<Life, String> {
         }
         world.end()
     }));
-    let broken = match lived {
+    let failure = match outcome {
         Ok(Ok(())) => {
             let digest = world.cluster.replicas[0].machine.digest();
-            return Ok(Life { counts: world.history.counts.clone(), digest });
+            return Ok(SeedResult { counts: world.history.counts.clone(), digest });
         }
-        Ok(Err(broken)) => broken,
+        Ok(Err(failure)) => failure,
         Err(panic) => match panic.downcast_ref::<String>() {
             Some(text) => format!("panic: {text}"),
             None => format!("panic: {:?}", panic.downcast_ref::<&str>()),
         },
     };
-    Err(format!("step {step}, {} ms: {broken}", world.now))
+    Err(format!("step {step}, {} ms: {failure}", world.now))
 }
 
 /// Runs a seed. If it fails, runs it again with a table check after every entry, because the cause may be
 /// much earlier than the symptom.
-fn judge(seed: u64) -> Result<Life, String> {
-    live(seed, CHECK_EVERY).map_err(|seen| {
-        let first = live(seed, 1).err().unwrap_or_else(|| "nothing".to_owned());
+fn simulate_and_diagnose(seed: u64) -> Result<SeedResult, String> {
+    simulate(seed, CHECK_EVERY).map_err(|seen| {
+        let first = simulate(seed, 1).err().unwrap_or_else(|| "nothing".to_owned());
         let earlier =
             if first == seen { String::new() } else { format!("  checking every entry: {first}\n") };
         let again =
@@ -67,45 +67,53 @@ fn judge(seed: u64) -> Result<Life, String> {
     })
 }
 
-pub(super) fn number(name: &str) -> Option<u64> {
+pub(super) fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))
 }
 
 #[test]
-fn the_world_keeps_its_promises() {
-    if let Some(seed) = number("RAFTSMAN_SEED") {
-        let life = judge(seed).unwrap_or_else(|broken| panic!("{broken}"));
-        println!("seed {seed} passed, digest {:016x}\n{}", life.digest, life.counts.report());
+fn simulation_upholds_the_guarantees() {
+    if let Some(seed) = env_number("RAFTSMAN_SEED") {
+        let result = simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}"));
+        println!("seed {seed} passed, digest {:016x}\n{}", result.digest, result.counts.report());
         return;
     }
-    let seeds = number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT);
+    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT);
     let began = SystemClock.monotonic();
-    let (next, met, broken) = (AtomicU64::new(0), Mutex::new(Counts::default()), Mutex::new(Vec::new()));
+    let (next, covered, failure) =
+        (AtomicU64::new(0), Mutex::new(EventCounts::default()), Mutex::new(Vec::new()));
     let work = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds || broken.lock().len() >= BROKEN_MAX {
+            if seed >= seeds || failure.lock().len() >= FAILURES_MAX {
                 return;
             }
-            match judge(seed) {
-                Ok(life) => met.lock().merge(&life.counts),
-                Err(text) => broken.lock().push(text),
+            match simulate_and_diagnose(seed) {
+                Ok(result) => covered.lock().merge(&result.counts),
+                Err(text) => failure.lock().push(text),
             }
         }
     };
     let cores = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(work))));
-    let (met, broken) = (met.into_inner(), broken.into_inner());
-    assert!(broken.is_empty(), "{}", broken.join("\n"));
+    let (covered, failure) = (covered.into_inner(), failure.into_inner());
+    assert!(failure.is_empty(), "{}", failure.join("\n"));
     let seconds = SystemClock.monotonic().duration_since(began).as_secs_f64();
-    println!("{seeds} seeds of {STEPS} steps in {seconds:.1} s on {cores} cores covered\n{}", met.report());
-    let missing = met.missing(seeds);
-    assert!(seeds < SEEDS_TO_COUNT || missing.is_empty(), "these events were too rare:\n{}", missing.join("\n"));
+    println!(
+        "{seeds} seeds of {STEPS} steps in {seconds:.1} s on {cores} cores covered\n{}",
+        covered.report()
+    );
+    let missing = covered.missing(seeds);
+    assert!(
+        seeds < SEEDS_TO_COUNT || missing.is_empty(),
+        "these events were too rare:\n{}",
+        missing.join("\n")
+    );
 }
 
 #[test]
-fn a_seed_is_the_same_history_again() {
+fn same_seed_gives_the_same_history() {
     // The frequency of table checks must not affect the history either.
-    let digests = [CHECK_EVERY, 1].map(|check_every| live(7, check_every).expect("seed 7 passes").digest);
+    let digests = [CHECK_EVERY, 1].map(|check_every| simulate(7, check_every).expect("seed 7 passes").digest);
     assert_eq!(digests[0], digests[1]);
 }

@@ -10,7 +10,7 @@ use crate::domain::{
     Action, BizLogLevel, BizLogLine, ExecutionId, Identity, Kind, NodeGroup, Outcome, RunId, Timestamp,
 };
 use crate::machine::command::{Completion, ExecutionLines};
-use crate::machine::reply::{CompleteAnswer, Push};
+use crate::machine::reply::{CompleteReply, Push};
 
 /// Milliseconds since the start of the simulation.
 pub(super) type Ms = u64;
@@ -21,7 +21,7 @@ pub(super) const STOP_WORKING_AFTER: Ms = 2_100;
 pub(super) const RECLAIM_AFTER: Ms = 3_000;
 /// The maximum time that an interrupted execution takes to stop.
 pub(super) const STOP_GRACE: Ms = 400;
-const WELCOME_PATIENCE: Ms = 1_500;
+const WELCOME_TIMEOUT: Ms = 1_500;
 const SILENCE_MAX: Ms = 2_000;
 const REOPEN_PAUSE: Ms = 100;
 
@@ -33,7 +33,7 @@ pub(super) struct Hello {
     pub(super) capacity: u32,
     pub(super) kinds: BTreeSet<Kind>,
     pub(super) running: BTreeSet<ExecutionId>,
-    pub(super) owed: BTreeSet<ExecutionId>,
+    pub(super) unacked: BTreeSet<ExecutionId>,
     pub(super) draining: bool,
 }
 
@@ -57,16 +57,16 @@ pub(super) enum FromTracker {
 #[derive(Clone, Debug)]
 pub(super) enum ToTracker {
     Welcome { term: u64 },
-    Refused,
+    Rejected,
     Push { term: u64, pushes: Vec<Push> },
-    CompletedAck(Vec<(ExecutionId, CompleteAnswer)>),
+    CompletedAck(Vec<(ExecutionId, CompleteReply)>),
     HeartbeatAck(u64),
     Terminate(ExecutionId),
     Ask(Vec<ExecutionId>),
 }
 
 #[derive(Debug)]
-pub(super) enum Act {
+pub(super) enum TrackerAction {
     Open,
     Close,
     Send(FromTracker),
@@ -114,7 +114,7 @@ pub(super) struct Tracker {
     term: u64,
     running: BTreeMap<ExecutionId, Running>,
     /// The unacknowledged results, as in the FailStore.
-    owed: BTreeMap<ExecutionId, Completion>,
+    unacked: BTreeMap<ExecutionId, Completion>,
     unsent: BTreeSet<ExecutionId>,
     finished: BTreeSet<ExecutionId>,
     returned: Vec<ExecutionId>,
@@ -127,8 +127,8 @@ pub(super) struct Tracker {
     /// The send times of the unacknowledged heartbeats.
     sent: BTreeMap<u64, Ms>,
     /// The send time of the last acknowledged heartbeat, or `None` before the first welcome.
-    answered: Option<Ms>,
-    heard: Ms,
+    last_acked_heartbeat: Option<Ms>,
+    received: Ms,
     cut_off: bool,
     pub(super) draining: bool,
 }
@@ -152,7 +152,7 @@ impl Tracker {
             phase: Phase::Detached { reopen_at: 0 },
             term: 0,
             running: BTreeMap::new(),
-            owed: BTreeMap::new(),
+            unacked: BTreeMap::new(),
             unsent: BTreeSet::new(),
             finished: BTreeSet::new(),
             returned: Vec::new(),
@@ -162,8 +162,8 @@ impl Tracker {
             heartbeat_at: 0,
             sequence: 0,
             sent: BTreeMap::new(),
-            answered: None,
-            heard: 0,
+            last_acked_heartbeat: None,
+            received: 0,
             cut_off: false,
             draining: false,
         }
@@ -176,18 +176,18 @@ impl Tracker {
     }
 
     /// Restarts the process with the same identity, with or without its FailStore.
-    pub(super) fn restart(&mut self, keeps_owed: bool) {
+    pub(super) fn restart(&mut self, keeps_fail_store: bool) {
         let mut fresh =
             Tracker::new(self.node_group.clone(), self.identity.clone(), self.kinds.clone(), self.capacity);
         fresh.start = self.start + 1;
-        if keeps_owed {
-            fresh.owed = std::mem::take(&mut self.owed);
+        if keeps_fail_store {
+            fresh.unacked = std::mem::take(&mut self.unacked);
         }
         *self = fresh;
     }
 
-    pub(super) fn owes(&self) -> usize {
-        self.owed.len()
+    pub(super) fn unacked_count(&self) -> usize {
+        self.unacked.len()
     }
 
     /// Returns the execution of `run` that is running here, if any.
@@ -200,24 +200,24 @@ impl Tracker {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.running.is_empty() && self.owed.is_empty()
+        self.running.is_empty() && self.unacked.is_empty()
     }
 
     /// Sends the hello on a newly opened stream.
-    pub(super) fn opened(&mut self, now: Ms, stream: u64, acts: &mut Vec<Act>) {
+    pub(super) fn opened(&mut self, now: Ms, stream: u64, actions: &mut Vec<TrackerAction>) {
         (self.stream, self.phase) = (Some(stream), Phase::Greeting { since: now });
-        self.unsent = self.owed.keys().copied().collect();
+        self.unsent = self.unacked.keys().copied().collect();
         self.returned.clear();
         self.interrupted.clear();
         self.sent.clear();
-        acts.push(Act::Send(FromTracker::Hello(Hello {
+        actions.push(TrackerAction::Send(FromTracker::Hello(Hello {
             node_group: self.node_group.clone(),
             identity: self.identity.clone(),
             start: self.start,
             capacity: self.capacity,
             kinds: self.kinds.clone(),
             running: self.running.keys().copied().collect(),
-            owed: self.owed.keys().copied().collect(),
+            unacked: self.unacked.keys().copied().collect(),
             draining: self.draining,
         })));
     }
@@ -226,20 +226,20 @@ impl Tracker {
         (self.stream, self.phase) = (None, Phase::Detached { reopen_at: now + REOPEN_PAUSE });
     }
 
-    pub(super) fn heard(&mut self, now: Ms, message: ToTracker, acts: &mut Vec<Act>) {
-        self.heard = now;
+    pub(super) fn received(&mut self, now: Ms, message: ToTracker, actions: &mut Vec<TrackerAction>) {
+        self.received = now;
         match message {
-            ToTracker::Welcome { term } => self.welcome(now, term, acts),
-            ToTracker::Refused => self.close(now, acts),
+            ToTracker::Welcome { term } => self.welcome(now, term, actions),
+            ToTracker::Rejected => self.close(now, actions),
             ToTracker::Push { term, pushes } => {
                 if self.phase == Phase::Attached && term >= self.term {
                     self.term = term;
-                    pushes.into_iter().for_each(|push| self.pushed(push, acts));
+                    pushes.into_iter().for_each(|push| self.pushed(push, actions));
                 }
             }
-            ToTracker::CompletedAck(answers) => {
-                for (execution, _) in answers {
-                    if self.owed.remove(&execution).is_some() {
+            ToTracker::CompletedAck(responses) => {
+                for (execution, _) in responses {
+                    if self.unacked.remove(&execution).is_some() {
                         self.unsent.remove(&execution);
                         self.finished.insert(execution);
                     }
@@ -247,38 +247,38 @@ impl Tracker {
             }
             ToTracker::HeartbeatAck(sequence) => {
                 if let Some(sent) = self.sent.remove(&sequence) {
-                    self.answered = self.answered.max(Some(sent));
+                    self.last_acked_heartbeat = self.last_acked_heartbeat.max(Some(sent));
                     self.cut_off &= self.is_cut_off(now);
                 }
             }
-            ToTracker::Terminate(execution) => self.stop(execution, Stopping::Ordered, acts),
+            ToTracker::Terminate(execution) => self.stop(execution, Stopping::Ordered, actions),
             ToTracker::Ask(executions) => {
-                let known = |id: &ExecutionId| self.running.contains_key(id) || self.owed.contains_key(id);
+                let known = |id: &ExecutionId| self.running.contains_key(id) || self.unacked.contains_key(id);
                 let unknown = executions.into_iter().filter(|id| !known(id)).collect();
-                acts.push(Act::Send(FromTracker::Unknown(unknown)));
+                actions.push(TrackerAction::Send(FromTracker::Unknown(unknown)));
             }
         }
-        self.report(acts);
+        self.report(actions);
     }
 
-    fn welcome(&mut self, now: Ms, term: u64, acts: &mut Vec<Act>) {
+    fn welcome(&mut self, now: Ms, term: u64, actions: &mut Vec<TrackerAction>) {
         let Phase::Greeting { since } = self.phase else { return };
         if term < self.term {
-            return self.close(now, acts);
+            return self.close(now, actions);
         }
         (self.term, self.phase) = (term, Phase::Attached);
-        self.answered = self.answered.or(Some(since));
+        self.last_acked_heartbeat = self.last_acked_heartbeat.or(Some(since));
         self.heartbeat_at = now;
     }
 
-    fn close(&mut self, now: Ms, acts: &mut Vec<Act>) {
+    fn close(&mut self, now: Ms, actions: &mut Vec<TrackerAction>) {
         self.lost(now);
-        acts.push(Act::Close);
+        actions.push(TrackerAction::Close);
     }
 
-    fn pushed(&mut self, push: Push, acts: &mut Vec<Act>) {
+    fn pushed(&mut self, push: Push, actions: &mut Vec<TrackerAction>) {
         let execution = push.execution;
-        if self.owed.contains_key(&execution) {
+        if self.unacked.contains_key(&execution) {
             self.unsent.insert(execution);
         } else if self.running.contains_key(&execution) || self.finished.contains(&execution) {
             // Ignore the duplicate push.
@@ -288,97 +288,108 @@ impl Tracker {
             self.returned.push(execution);
         } else {
             self.running.insert(execution, Running { run: push.run, stopping: Stopping::No });
-            acts.push(Act::Begin(push));
+            actions.push(TrackerAction::Begin(push));
         }
     }
 
-    fn stop(&mut self, execution: ExecutionId, why: Stopping, acts: &mut Vec<Act>) {
+    fn stop(&mut self, execution: ExecutionId, why: Stopping, actions: &mut Vec<TrackerAction>) {
         if let Some(running) = self.running.get_mut(&execution)
             && running.stopping == Stopping::No
         {
             running.stopping = why;
-            acts.push(Act::Interrupt(execution, why));
+            actions.push(TrackerAction::Interrupt(execution, why));
         }
     }
 
     /// Handles the end of user code, whether or not it was asked to stop.
-    pub(super) fn ended(&mut self, execution: ExecutionId, outcome: Outcome, acts: &mut Vec<Act>) {
+    pub(super) fn ended(
+        &mut self,
+        execution: ExecutionId,
+        outcome: Outcome,
+        actions: &mut Vec<TrackerAction>,
+    ) {
         let Some(running) = self.running.remove(&execution) else { return };
         if running.stopping == Stopping::CutOff && outcome.action == Action::ExecuteException {
             self.interrupted.push(execution);
             self.given_up.insert(execution);
         } else {
-            self.owed.insert(execution, Completion { execution, run: running.run, outcome, resent: false });
+            self.unacked
+                .insert(execution, Completion { execution, run: running.run, outcome, resent: false });
             self.unsent.insert(execution);
         }
-        self.report(acts);
+        self.report(actions);
     }
 
     /// Records a log line from user code.
-    pub(super) fn line(&mut self, execution: ExecutionId, at: Timestamp) {
+    pub(super) fn log_line(&mut self, execution: ExecutionId, at: Timestamp) {
         let line = BizLogLine { at, level: BizLogLevel::Info, text: "half done".into() };
         self.lines.push(ExecutionLines { execution, first: 0, lines: vec![line] });
     }
 
     fn is_cut_off(&self, now: Ms) -> bool {
-        self.answered.is_some_and(|answered| answered + STOP_WORKING_AFTER <= now)
+        self.last_acked_heartbeat.is_some_and(|acked| acked + STOP_WORKING_AFTER <= now)
     }
 
     /// Handles timers.
-    pub(super) fn wake(&mut self, now: Ms, acts: &mut Vec<Act>) {
+    pub(super) fn wake(&mut self, now: Ms, actions: &mut Vec<TrackerAction>) {
         if self.is_cut_off(now) {
             self.cut_off = true;
             let running: Vec<ExecutionId> = self.running.keys().copied().collect();
-            running.into_iter().for_each(|execution| self.stop(execution, Stopping::CutOff, acts));
+            running.into_iter().for_each(|execution| self.stop(execution, Stopping::CutOff, actions));
         }
         match self.phase {
-            Phase::Detached { reopen_at } if reopen_at <= now => acts.push(Act::Open),
-            Phase::Greeting { since } if since + WELCOME_PATIENCE <= now => self.close(now, acts),
-            Phase::Attached if self.heard + SILENCE_MAX <= now => self.close(now, acts),
-            Phase::Attached if self.heartbeat_at <= now => self.heartbeat(now, acts),
+            Phase::Detached { reopen_at } if reopen_at <= now => actions.push(TrackerAction::Open),
+            Phase::Greeting { since } if since + WELCOME_TIMEOUT <= now => self.close(now, actions),
+            Phase::Attached if self.received + SILENCE_MAX <= now => self.close(now, actions),
+            Phase::Attached if self.heartbeat_at <= now => self.heartbeat(now, actions),
             Phase::Detached { .. } | Phase::Greeting { .. } | Phase::Attached => {}
         }
-        self.report(acts);
+        self.report(actions);
     }
 
-    fn heartbeat(&mut self, now: Ms, acts: &mut Vec<Act>) {
+    fn heartbeat(&mut self, now: Ms, actions: &mut Vec<TrackerAction>) {
         self.heartbeat_at = now + HEARTBEAT;
         self.sequence += 1;
         self.sent.insert(self.sequence, now);
         let running = self.running.keys().copied().collect();
-        acts.push(Act::Send(FromTracker::Heartbeat { sequence: self.sequence, running }));
+        actions.push(TrackerAction::Send(FromTracker::Heartbeat { sequence: self.sequence, running }));
     }
 
     /// Sends all pending messages to the cluster.
-    fn report(&mut self, acts: &mut Vec<Act>) {
+    fn report(&mut self, actions: &mut Vec<TrackerAction>) {
         if self.phase != Phase::Attached {
             return;
         }
         if !self.lines.is_empty() {
-            acts.push(Act::Send(FromTracker::BizLogs(std::mem::take(&mut self.lines))));
+            actions.push(TrackerAction::Send(FromTracker::BizLogs(std::mem::take(&mut self.lines))));
         }
         let unsent = std::mem::take(&mut self.unsent);
         if !unsent.is_empty() {
-            let results = unsent.iter().filter_map(|execution| self.owed.get(execution).cloned()).collect();
-            acts.push(Act::Send(FromTracker::Completed(results)));
+            let results =
+                unsent.iter().filter_map(|execution| self.unacked.get(execution).cloned()).collect();
+            actions.push(TrackerAction::Send(FromTracker::Completed(results)));
         }
         if !self.returned.is_empty() {
-            acts.push(Act::Send(FromTracker::Returned(std::mem::take(&mut self.returned), false)));
+            actions
+                .push(TrackerAction::Send(FromTracker::Returned(std::mem::take(&mut self.returned), false)));
         }
         if !self.interrupted.is_empty() {
-            acts.push(Act::Send(FromTracker::Returned(std::mem::take(&mut self.interrupted), true)));
+            actions.push(TrackerAction::Send(FromTracker::Returned(
+                std::mem::take(&mut self.interrupted),
+                true,
+            )));
         }
         if self.draining && self.is_idle() {
-            acts.push(Act::Send(FromTracker::Left));
-            acts.push(Act::Leave);
+            actions.push(TrackerAction::Send(FromTracker::Left));
+            actions.push(TrackerAction::Leave);
         }
     }
 
     /// Starts draining: the process accepts no new jobs, finishes its work and exits.
-    pub(super) fn drain(&mut self, acts: &mut Vec<Act>) {
+    pub(super) fn drain(&mut self, actions: &mut Vec<TrackerAction>) {
         self.draining = true;
         if self.phase == Phase::Attached {
-            acts.push(Act::Send(FromTracker::Accepting(false)));
+            actions.push(TrackerAction::Send(FromTracker::Accepting(false)));
         }
     }
 }

@@ -3,11 +3,13 @@
 
 use std::collections::VecDeque;
 
-use super::history::{Broken, End};
+use super::history::{CheckFailure, ExecutionEnd};
 use super::jobs;
-use super::rare::Rare;
-use super::tracker::{Act, FromTracker, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker};
-use super::world::{Happening, Link, World};
+use super::rare::RareEvent;
+use super::tracker::{
+    FromTracker, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker, TrackerAction,
+};
+use super::world::{SessionStream, SimEvent, World};
 use crate::domain::{Action, ExecutionId, Millis, Outcome};
 use crate::machine::command::ReclaimReason;
 use crate::machine::reply::Push;
@@ -20,43 +22,43 @@ impl World {
         self.trackers[tracker].frozen_until > self.now
     }
 
-    pub(super) fn tell_tracker(&mut self, what: Happening) -> Result<(), Broken> {
-        let (Happening::ToTracker { tracker, .. }
-        | Happening::Lost { tracker, .. }
-        | Happening::Ended { tracker, .. }) = &what
+    pub(super) fn deliver_to_tracker(&mut self, event: SimEvent) -> Result<(), CheckFailure> {
+        let (SimEvent::ToTracker { tracker, .. }
+        | SimEvent::Lost { tracker, .. }
+        | SimEvent::Ended { tracker, .. }) = &event
         else {
             return Ok(());
         };
         let tracker = *tracker;
         if self.is_frozen(tracker) {
-            self.backlogs[tracker].push(what);
+            self.backlogs[tracker].push(event);
             return Ok(());
         }
-        match what {
-            Happening::ToTracker { stream, sent, message, .. }
+        match event {
+            SimEvent::ToTracker { stream, sent, message, .. }
                 if self.trackers[tracker].alive && self.trackers[tracker].stream == Some(stream) =>
             {
                 if matches!(message, ToTracker::Push { .. }) && sent + 500 < self.now {
-                    self.history.saw(Rare::LatePushes);
+                    self.history.count_event(RareEvent::LatePushes);
                 }
-                self.with_tracker(tracker, |tracker, now, acts| tracker.heard(now, message, acts))?;
+                self.with_tracker(tracker, |tracker, now, actions| tracker.received(now, message, actions))?;
             }
-            Happening::Lost { stream, .. } if self.trackers[tracker].stream == Some(stream) => {
+            SimEvent::Lost { stream, .. } if self.trackers[tracker].stream == Some(stream) => {
                 self.trackers[tracker].lost(self.now);
             }
             // The event belongs to a stream that the TaskTracker has abandoned.
-            Happening::ToTracker { .. } | Happening::Lost { .. } => {}
-            Happening::Ended { start, execution, interrupted, .. } => {
-                let at = self.truth();
+            SimEvent::ToTracker { .. } | SimEvent::Lost { .. } => {}
+            SimEvent::Ended { start, execution, interrupted, .. } => {
+                let at = self.true_time();
                 let process = &self.trackers[tracker];
                 if process.alive && process.start == start && process.is_running(execution) {
                     let outcome = self.outcome(interrupted);
                     let wrote = self.rng.percent(5);
-                    self.with_tracker(tracker, |tracker, _, acts| {
+                    self.with_tracker(tracker, |tracker, _, actions| {
                         if wrote {
-                            tracker.line(execution, at);
+                            tracker.log_line(execution, at);
                         }
-                        tracker.ended(execution, outcome, acts);
+                        tracker.ended(execution, outcome, actions);
                     })?;
                 }
             }
@@ -73,8 +75,8 @@ impl World {
             73..=86 => Action::ExecuteLater,
             _ => Action::ExecuteException,
         };
-        let wishes = action.is_retryable() && self.rng.percent(10);
-        let retry_after = wishes.then(|| Millis::new(self.rng.between(0, 1_000)));
+        let requests_delay = action.is_retryable() && self.rng.percent(10);
+        let retry_after = requests_delay.then(|| Millis::new(self.rng.between(0, 1_000)));
         Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after }
     }
 
@@ -82,77 +84,82 @@ impl World {
     pub(super) fn with_tracker(
         &mut self,
         number: usize,
-        does: impl FnOnce(&mut Tracker, Ms, &mut Vec<Act>),
-    ) -> Result<(), Broken> {
-        let mut acts = Vec::new();
+        step: impl FnOnce(&mut Tracker, Ms, &mut Vec<TrackerAction>),
+    ) -> Result<(), CheckFailure> {
+        let mut actions = Vec::new();
         if self.trackers[number].alive {
-            does(&mut self.trackers[number], self.now, &mut acts);
+            step(&mut self.trackers[number], self.now, &mut actions);
         }
-        let mut todo: VecDeque<Act> = acts.into();
-        while let Some(act) = todo.pop_front() {
+        let mut todo: VecDeque<TrackerAction> = actions.into();
+        while let Some(action) = todo.pop_front() {
             let mut more = Vec::new();
-            self.act(number, act, &mut more)?;
+            self.perform(number, action, &mut more)?;
             todo.extend(more);
         }
         Ok(())
     }
 
-    fn act(&mut self, number: usize, act: Act, more: &mut Vec<Act>) -> Result<(), Broken> {
-        match act {
-            Act::Open => self.open(number, more),
-            Act::Close => {
+    fn perform(
+        &mut self,
+        number: usize,
+        action: TrackerAction,
+        more: &mut Vec<TrackerAction>,
+    ) -> Result<(), CheckFailure> {
+        match action {
+            TrackerAction::Open => self.open(number, more),
+            TrackerAction::Close => {
                 let open =
                     self.links.iter().find(|(_, link)| link.tracker == number).map(|(stream, _)| *stream);
                 if let Some(stream) = open {
-                    self.after(2, Happening::Detached { stream });
+                    self.after(2, SimEvent::Detached { stream });
                 }
             }
-            Act::Send(message) => self.say(number, message),
-            Act::Begin(push) => self.begin(number, &push)?,
-            Act::Interrupt(execution, why) => {
+            TrackerAction::Send(message) => self.send_to_leader(number, message),
+            TrackerAction::Begin(push) => self.begin(number, &push)?,
+            TrackerAction::Interrupt(execution, why) => {
                 if why == Stopping::CutOff {
-                    self.history.saw(Rare::SelfFenced);
-                } else if !self.history.may_be_stopped(execution, self.truth() + CLOCK_SLACK) {
+                    self.history.count_event(RareEvent::SelfFenced);
+                } else if !self.history.may_be_stopped(execution, self.true_time() + CLOCK_SLACK) {
                     return Err(format!("execution {execution} was asked to stop without a reason"));
                 }
                 let start = self.trackers[number].start;
-                if !self.deaf.contains(&execution) {
+                if !self.ignores_stop.contains(&execution) {
                     let delay = self.rng.between(1, STOP_GRACE);
-                    let ended = Happening::Ended { tracker: number, start, execution, interrupted: true };
+                    let ended = SimEvent::Ended { tracker: number, start, execution, interrupted: true };
                     self.after(delay, ended);
                 }
             }
-            Act::Leave => {
-                self.history.saw(Rare::Drains);
+            TrackerAction::Leave => {
+                self.history.count_event(RareEvent::Drains);
                 self.trackers[number].die();
                 let delay = self.rng.between(200, 3_000);
-                self.after(delay, Happening::Restart { tracker: number });
+                self.after(delay, SimEvent::Restart { tracker: number });
             }
         }
         Ok(())
     }
 
-    fn open(&mut self, number: usize, more: &mut Vec<Act>) {
-        let Some(term) = self.office.as_ref().map(|office| office.term) else { return };
+    fn open(&mut self, number: usize, more: &mut Vec<TrackerAction>) {
+        let Some(term) = self.leader_term.as_ref().map(|leader_term| leader_term.term) else { return };
         self.streams += 1;
-        let link = Link { tracker: number, term, to_tracker_at: 0, to_leader_at: 0, slow: 0 };
+        let link = SessionStream { tracker: number, term, to_tracker_at: 0, to_leader_at: 0, slow: 0 };
         self.links.insert(self.streams, link);
         self.trackers[number].opened(self.now, self.streams, more);
     }
 
-    fn say(&mut self, number: usize, message: FromTracker) {
+    fn send_to_leader(&mut self, number: usize, message: FromTracker) {
         let delay = self.rng.between(1, 4);
         let Some(stream) = self.trackers[number].stream else { return };
         let Some(link) = self.links.get_mut(&stream) else { return };
         link.to_leader_at = link.to_leader_at.max(self.now) + delay;
         let at = link.to_leader_at;
-        self.at(at, Happening::ToLeader { stream, message });
+        self.at(at, SimEvent::ToLeader { stream, message });
     }
 
     /// Starts user code.
-    fn begin(&mut self, number: usize, push: &Push) -> Result<(), Broken> {
+    fn begin(&mut self, number: usize, push: &Push) -> Result<(), CheckFailure> {
         let (tracker, start, execution) = (number, self.trackers[number].start, push.execution);
-        self.may_begin(number, push)?;
+        self.check_start(number, push)?;
         self.history.begun.insert(execution);
         let long = match self.rng.between(0, 9) {
             0..=5 => self.rng.between(2, 100),
@@ -160,21 +167,21 @@ impl World {
             _ => self.rng.between(1_500, 8_000),
         };
         if jobs::is_poison(&push.spec) {
-            self.after(long.min(300), Happening::Crash { tracker, start });
+            self.after(long.min(300), SimEvent::Crash { tracker, start });
             return Ok(());
         }
-        if self.rng.percent(3) && !self.calm {
-            self.deaf.insert(execution);
+        if self.rng.percent(3) && !self.healing {
+            self.ignores_stop.insert(execution);
         }
-        self.after(long, Happening::Ended { tracker, start, execution, interrupted: false });
+        self.after(long, SimEvent::Ended { tracker, start, execution, interrupted: false });
         if let Some(timeout) = push.spec.run_timeout {
-            self.after(timeout.get(), Happening::TimedOut { tracker, start, execution });
+            self.after(timeout.get(), SimEvent::TimedOut { tracker, start, execution });
         }
         Ok(())
     }
 
     /// Checks that the execution is committed and that no other healthy TaskTracker is running the same run.
-    fn may_begin(&self, number: usize, push: &Push) -> Result<(), Broken> {
+    fn check_start(&self, number: usize, push: &Push) -> Result<(), CheckFailure> {
         let (run, execution) = (push.run, push.execution);
         let Some(known) = self.history.executions.get(&execution) else {
             return Err(format!("execution {execution} of run {run} was started but never committed"));
@@ -185,7 +192,7 @@ impl World {
                 known.run
             ));
         }
-        if matches!(known.end, Some(End::Returned | End::Interrupted)) {
+        if matches!(known.end, Some(ExecutionEnd::Returned | ExecutionEnd::Interrupted)) {
             return Err(format!("execution {execution} of run {run} was started after it had been returned"));
         }
         if self.is_stalled(number) {
@@ -193,7 +200,7 @@ impl World {
             return Ok(());
         }
         for (other, tracker) in self.trackers.iter().enumerate().filter(|(other, _)| *other != number) {
-            let same = tracker.running_of(run).filter(|older| !self.is_excused(other, *older));
+            let same = tracker.running_of(run).filter(|older| !self.may_overlap(other, *older));
             if let Some(older) = same {
                 return Err(format!(
                     "run {run} was started as {execution} while {older} was running on \
@@ -206,12 +213,12 @@ impl World {
 
     /// Returns whether an overlap is permitted: the process is dead or stalled, the user code ignores stop
     /// requests, or it was too slow to stop after its run timeout.
-    fn is_excused(&self, tracker: usize, execution: ExecutionId) -> bool {
-        let timed_out = End::Reclaimed(ReclaimReason::TimedOut);
+    fn may_overlap(&self, tracker: usize, execution: ExecutionId) -> bool {
+        let timed_out = ExecutionEnd::Reclaimed(ReclaimReason::TimedOut);
         let end = self.history.executions.get(&execution).and_then(|execution| execution.end);
         !self.trackers[tracker].alive
             || self.is_stalled(tracker)
-            || self.deaf.contains(&execution)
+            || self.ignores_stop.contains(&execution)
             || end == Some(timed_out)
     }
 
@@ -226,34 +233,38 @@ impl World {
         self.backlogs[number].clear();
         // A crashed process resets its connections, but a crashed host does not.
         if let Some(stream) = stream.filter(|_| self.rng.percent(70)) {
-            self.after(3, Happening::Detached { stream });
+            self.after(3, SimEvent::Detached { stream });
         }
         let delay = self.rng.between(100, 4_000);
-        self.after(delay, Happening::Restart { tracker: number });
+        self.after(delay, SimEvent::Restart { tracker: number });
     }
 
     pub(super) fn restart(&mut self, number: usize) {
         if self.trackers[number].alive {
             return;
         }
-        let keeps = self.calm || self.rng.percent(75);
-        if self.trackers[number].owes() > 0 {
-            self.history.saw(if keeps { Rare::OwedAfterRestart } else { Rare::OwedLost });
+        let keeps = self.healing || self.rng.percent(75);
+        if self.trackers[number].unacked_count() > 0 {
+            self.history.count_event(if keeps {
+                RareEvent::UnackedAfterRestart
+            } else {
+                RareEvent::UnackedLost
+            });
         }
         self.trackers[number].restart(keeps);
     }
 
-    pub(super) fn thaw(&mut self, number: usize) -> Result<(), Broken> {
+    pub(super) fn thaw(&mut self, number: usize) -> Result<(), CheckFailure> {
         if self.is_frozen(number) || self.trackers[number].frozen_until == 0 {
             return Ok(());
         }
         self.trackers[number].frozen_until = 0;
         self.thawed[number] = self.now;
         if self.rng.percent(50) {
-            self.with_tracker(number, |tracker, now, acts| tracker.wake(now, acts))?;
+            self.with_tracker(number, |tracker, now, actions| tracker.wake(now, actions))?;
         }
-        for what in std::mem::take(&mut self.backlogs[number]) {
-            self.tell_tracker(what)?;
+        for event in std::mem::take(&mut self.backlogs[number]) {
+            self.deliver_to_tracker(event)?;
         }
         Ok(())
     }

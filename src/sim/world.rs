@@ -9,23 +9,23 @@ use std::time::{Duration, Instant};
 
 use super::calls::Calls;
 use super::cluster::{Cluster, NODES};
-use super::history::{Broken, History};
+use super::history::{CheckFailure, History};
 use super::jobs;
-use super::office::{Now, Office};
-use super::pages::Pages;
-use super::rare::Rare;
+use super::office::{LeaderTerm, Now};
+use super::pages::PaginationCheck;
+use super::rare::RareEvent;
 use super::rng::Rng;
 use super::tracker::{FromTracker, Ms, ToTracker, Tracker};
 use crate::domain::{Clock, ExecutionId, Identity, Millis, NodeGroup, SystemClock, Timestamp};
 use crate::machine::Reply;
 use crate::machine::command::JobPlan;
 
-const TRACKER_WAKES: Ms = 100;
+const TRACKER_WAKE_INTERVAL: Ms = 100;
 /// The maximum error of a correct clock.
 pub(super) const SKEW: Ms = 15;
 
 #[derive(Debug)]
-pub(super) enum Happening {
+pub(super) enum SimEvent {
     Commit {
         term: u64,
     },
@@ -34,7 +34,7 @@ pub(super) enum Happening {
         up_to: u64,
     },
     /// The leader's loop receives the result of an applied entry. Its tables may be further ahead by then.
-    Heard {
+    AppliedResult {
         term: u64,
         index: u64,
     },
@@ -93,7 +93,7 @@ pub(super) enum Happening {
     Call {
         call: u64,
     },
-    Answer {
+    Reply {
         call: u64,
         reply: Reply,
     },
@@ -104,7 +104,7 @@ pub(super) enum Happening {
 
 /// A stream between a TaskTracker and the leader of one term. Messages stay in order.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct SessionStream {
     pub(super) tracker: usize,
     pub(super) term: u64,
     pub(super) to_tracker_at: Ms,
@@ -119,30 +119,30 @@ pub(super) struct World {
     pub(super) now: Ms,
     pub(super) epoch: Timestamp,
     beginning: Instant,
-    queue: BTreeMap<(Ms, u64), Happening>,
-    happenings: u64,
+    queue: BTreeMap<(Ms, u64), SimEvent>,
+    events_scheduled: u64,
     pub(super) cluster: Cluster,
-    pub(super) office: Option<Office>,
+    pub(super) leader_term: Option<LeaderTerm>,
     pub(super) term: u64,
     /// The time at which the last proposal will be committed.
     pub(super) commit_at: Ms,
-    pub(super) heard_at: Ms,
+    pub(super) result_at: Ms,
     pub(super) trackers: Vec<Tracker>,
     /// The events that reached each TaskTracker while it was frozen.
-    pub(super) backlogs: Vec<Vec<Happening>>,
+    pub(super) backlogs: Vec<Vec<SimEvent>>,
     /// The time at which each TaskTracker was last unfrozen.
     pub(super) thawed: Vec<Ms>,
-    pub(super) links: BTreeMap<u64, Link>,
+    pub(super) links: BTreeMap<u64, SessionStream>,
     pub(super) streams: u64,
     /// Executions whose user code does not stop when asked.
-    pub(super) deaf: BTreeSet<ExecutionId>,
+    pub(super) ignores_stop: BTreeSet<ExecutionId>,
     pub(super) calls: Calls,
     pub(super) history: History,
-    pub(super) pages: Pages,
+    pub(super) pagination: PaginationCheck,
     /// The number of entries between checks of all tables.
     pub(super) check_every: u64,
     /// Whether the healing phase has begun, in which no faults are injected.
-    pub(super) calm: bool,
+    pub(super) healing: bool,
 }
 
 impl World {
@@ -157,51 +157,51 @@ impl World {
             epoch: Timestamp::from_millis(epoch),
             beginning: SystemClock.monotonic(),
             queue: BTreeMap::new(),
-            happenings: 0,
+            events_scheduled: 0,
             cluster: Cluster::new(),
-            office: None,
+            leader_term: None,
             term: 0,
             commit_at: 0,
-            heard_at: 0,
+            result_at: 0,
             trackers: Vec::new(),
             backlogs: Vec::new(),
             thawed: Vec::new(),
             links: BTreeMap::new(),
             streams: 0,
-            deaf: BTreeSet::new(),
+            ignores_stop: BTreeSet::new(),
             calls: Calls::default(),
             history: History::default(),
-            pages: Pages::default(),
+            pagination: PaginationCheck::default(),
             check_every,
-            calm: false,
+            healing: false,
         };
-        world.people();
-        world.after(1, Happening::Elect);
+        world.populate();
+        world.after(1, SimEvent::Elect);
         world
     }
 
     /// Sets the clock errors and creates the TaskTrackers. Each group has one that accepts all kinds, and
     /// some have more.
-    fn people(&mut self) {
+    fn populate(&mut self) {
         for node in 0..NODES {
             self.cluster.offsets[node] = self.rng.between(0, 2 * SKEW) as i64 - SKEW as i64;
         }
         let extra = self.rng.below(4);
         for number in 0..jobs::GROUPS.len() + extra {
             let group = NodeGroup::new(jobs::GROUPS[number % 2]).expect("a short name");
-            let who = Identity::new(format!("w{number}")).expect("a short name");
+            let identity = Identity::new(format!("w{number}")).expect("a short name");
             let takes_all = number < jobs::GROUPS.len() || self.rng.percent(50);
             let kinds = if takes_all { BTreeSet::new() } else { [jobs::kind(jobs::KINDS[0])].into() };
             let capacity = self.rng.between(1, 6) as u32;
-            self.trackers.push(Tracker::new(group, who, kinds, capacity));
+            self.trackers.push(Tracker::new(group, identity, kinds, capacity));
             self.backlogs.push(Vec::new());
             self.thawed.push(0);
-            self.after(TRACKER_WAKES, Happening::TrackerWake { tracker: number });
+            self.after(TRACKER_WAKE_INTERVAL, SimEvent::TrackerWake { tracker: number });
         }
     }
 
     /// Returns the true time, which no clock error affects.
-    pub(super) fn truth(&self) -> Timestamp {
+    pub(super) fn true_time(&self) -> Timestamp {
         self.epoch + Millis::new(self.now)
     }
 
@@ -209,92 +209,103 @@ impl World {
         Now { instant: self.beginning + Duration::from_millis(self.now), ms: self.now }
     }
 
-    pub(super) fn after(&mut self, delay: Ms, what: Happening) {
-        self.at(self.now + delay, what);
+    pub(super) fn after(&mut self, delay: Ms, event: SimEvent) {
+        self.at(self.now + delay, event);
     }
 
-    pub(super) fn at(&mut self, when: Ms, what: Happening) {
-        self.happenings += 1;
-        self.queue.insert((when, self.happenings), what);
+    pub(super) fn at(&mut self, when: Ms, event: SimEvent) {
+        self.events_scheduled += 1;
+        self.queue.insert((when, self.events_scheduled), event);
     }
 
     /// Processes all events up to `when`.
     ///
     /// # Errors
     /// Returns the first violated guarantee.
-    pub(super) fn run_until(&mut self, when: Ms) -> Result<(), Broken> {
+    pub(super) fn run_until(&mut self, when: Ms) -> Result<(), CheckFailure> {
         while let Some(next) = self.queue.first_entry() {
             let (at, _) = *next.key();
             if at > when {
                 break;
             }
-            let what = next.remove();
+            let event = next.remove();
             self.now = at;
-            self.happens(what)?;
+            self.handle_event(event)?;
         }
         self.now = when;
         Ok(())
     }
 
-    fn happens(&mut self, what: Happening) -> Result<(), Broken> {
-        match what {
-            Happening::Commit { term } => self.commit(term),
-            Happening::Apply { node, up_to } => self.apply(node, up_to)?,
-            Happening::Heard { term, index } => {
+    fn handle_event(&mut self, event: SimEvent) -> Result<(), CheckFailure> {
+        match event {
+            SimEvent::Commit { term } => self.commit(term),
+            SimEvent::Apply { node, up_to } => self.apply(node, up_to)?,
+            SimEvent::AppliedResult { term, index } => {
                 let now = self.present();
-                if let Some(office) = self.office.as_mut().filter(|office| office.term == term) {
+                if let Some(leader_term) =
+                    self.leader_term.as_mut().filter(|leader_term| leader_term.term == term)
+                {
                     let applied = self.cluster.applied(index).clone();
-                    office.applied(now, &self.cluster.replicas[office.node].machine, index, applied);
+                    leader_term.applied(
+                        now,
+                        &self.cluster.replicas[leader_term.node].machine,
+                        index,
+                        applied,
+                    );
                 }
             }
-            Happening::ToLeader { stream, message } => self.tell_leader(stream, message),
-            Happening::Detached { stream } => {
+            SimEvent::ToLeader { stream, message } => self.deliver_to_leader(stream, message),
+            SimEvent::Detached { stream } => {
                 self.links.remove(&stream);
                 let now = self.present();
-                self.office.iter_mut().for_each(|office| office.detached(now, stream));
+                self.leader_term.iter_mut().for_each(|leader_term| leader_term.detached(now, stream));
             }
-            Happening::TrackerWake { tracker } => {
-                self.after(TRACKER_WAKES, Happening::TrackerWake { tracker });
+            SimEvent::TrackerWake { tracker } => {
+                self.after(TRACKER_WAKE_INTERVAL, SimEvent::TrackerWake { tracker });
                 if !self.is_frozen(tracker) {
-                    self.with_tracker(tracker, |tracker, now, acts| tracker.wake(now, acts))?;
+                    self.with_tracker(tracker, |tracker, now, actions| tracker.wake(now, actions))?;
                 }
             }
-            Happening::ToTracker { .. } | Happening::Lost { .. } | Happening::Ended { .. } => {
-                self.tell_tracker(what)?;
+            SimEvent::ToTracker { .. } | SimEvent::Lost { .. } | SimEvent::Ended { .. } => {
+                self.deliver_to_tracker(event)?;
             }
-            Happening::TimedOut { tracker, start, execution } => {
+            SimEvent::TimedOut { tracker, start, execution } => {
                 if self.trackers[tracker].start == start && !self.is_frozen(tracker) {
                     let terminate = ToTracker::Terminate(execution);
-                    self.with_tracker(tracker, |tracker, now, acts| tracker.heard(now, terminate, acts))?;
+                    self.with_tracker(tracker, |tracker, now, actions| {
+                        tracker.received(now, terminate, actions)
+                    })?;
                 }
             }
-            Happening::Crash { tracker, start } => {
+            SimEvent::Crash { tracker, start } => {
                 if self.trackers[tracker].start == start && self.trackers[tracker].alive {
                     self.kill_tracker(tracker);
                 }
             }
-            Happening::Restart { tracker } => self.restart(tracker),
-            Happening::Thaw { tracker } => self.thaw(tracker)?,
-            Happening::LeaderWake { term } => self.leader_wake(term),
-            Happening::Planned { term, plans } => {
-                let twice = self.rng.percent(2) && !self.calm;
-                if let Some(office) = self.office.as_mut().filter(|office| office.term == term) {
+            SimEvent::Restart { tracker } => self.restart(tracker),
+            SimEvent::Thaw { tracker } => self.thaw(tracker)?,
+            SimEvent::LeaderWake { term } => self.leader_wake(term),
+            SimEvent::Planned { term, plans } => {
+                let twice = self.rng.percent(2) && !self.healing;
+                if let Some(leader_term) =
+                    self.leader_term.as_mut().filter(|leader_term| leader_term.term == term)
+                {
                     if twice && !plans.is_empty() {
-                        self.history.saw(Rare::PlansTwice);
-                        office.planned(plans.clone());
+                        self.history.count_event(RareEvent::PlansTwice);
+                        leader_term.planned(plans.clone());
                     }
-                    office.planned(plans);
+                    leader_term.planned(plans);
                 }
             }
-            Happening::Elect => self.elect()?,
-            Happening::NodeUp { node } => {
+            SimEvent::Elect => self.elect()?,
+            SimEvent::NodeUp { node } => {
                 self.cluster.replicas[node].up = true;
                 let up_to = self.cluster.committed();
-                self.after(1, Happening::Apply { node, up_to });
+                self.after(1, SimEvent::Apply { node, up_to });
             }
-            Happening::Call { call } => self.call(call),
-            Happening::Answer { call, reply } => self.answered(call, reply)?,
-            Happening::Unknown { call } => self.unknown(call),
+            SimEvent::Call { call } => self.deliver_call(call),
+            SimEvent::Reply { call, reply } => self.handle_reply(call, reply)?,
+            SimEvent::Unknown { call } => self.handle_unknown_outcome(call),
         }
         self.lead();
         Ok(())

@@ -19,18 +19,18 @@ use super::engine::Engines;
 use super::fatal::OnFatal;
 use super::log::{FlushedIndex, LogError, LogStore};
 use super::salvage::Salvage;
-use super::state::{DurableIndex, State, StateError, load_state};
+use super::state::{DurableIndex, StateError, StateStore, load_state};
 use super::types::{LogId, Membership, Node, NodeId, Payload, StoredMembership, Vote, log_id};
 use super::{RocksEngines, StateOptions, StoreError, open_intact, repair};
 use crate::domain::Timestamp;
-use crate::machine::{BaseError, IdFloor, Inventory, Machine, NoIdsLeft, RawRow};
+use crate::machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, StateMachine};
 
 /// The margin added to the last known term. It is far more terms than a cluster goes through in its lifetime.
-const TERMS: u64 = 1_000_000;
+const TERM_MARGIN: u64 = 1_000_000;
 
 /// An error while restoring or recovering a cluster.
 #[derive(Debug, thiserror::Error)]
-pub enum AnewError {
+pub enum BootstrapError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
     #[error(transparent)]
@@ -44,24 +44,24 @@ pub enum AnewError {
     #[error("disk I/O failed: {0}")]
     Io(#[from] io::Error),
     #[error("the rows read back from disk differ from the restored rows; check the disk")]
-    Differs,
+    VerificationFailed,
     #[error("this node has not joined a cluster yet; start it and run `raftsman cluster init`")]
     NoCluster,
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("too little of this node's data is readable ({0}); recover another node, or restore a snapshot")]
-    NothingLeft(String),
+    Unrecoverable(String),
 }
 
-impl From<BaseError> for AnewError {
-    fn from(error: BaseError) -> AnewError {
-        AnewError::State(error.into())
+impl From<BaseError> for BootstrapError {
+    fn from(error: BaseError) -> BootstrapError {
+        BootstrapError::State(error.into())
     }
 }
 
 /// The identity of a newly bootstrapped cluster and of its only member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Begun {
+pub struct NewCluster {
     pub cluster_id: String,
     pub node_id: NodeId,
 }
@@ -80,32 +80,32 @@ pub async fn restore(
     node: Node,
     (rows, expected): (RowsToRestore, Inventory),
     (term, floor): (u64, IdFloor),
-    change: impl FnMut(&mut Machine) -> Result<bool, BaseError>,
-) -> Result<Begun, AnewError> {
+    change: impl FnMut(&mut StateMachine) -> Result<bool, BaseError>,
+) -> Result<NewCluster, BootstrapError> {
     let unfinished = UnfinishedDir::begin(dir)?;
     let (state_dir, engines) = (unfinished.state_dir(), engines());
     let loading = Arc::clone(&engines);
     let loaded = blocking(move || load_state(&state_dir, &*loading, rows)).await;
     if loaded.map_err(io::Error::other)?? != expected {
-        return Err(AnewError::Differs);
+        return Err(BootstrapError::VerificationFailed);
     }
     let durable = Arc::new(DurableIndex::default());
-    let state = open_state(&unfinished.state_dir(), &engines, &durable, StateOptions::quiet())?;
+    let state = open_state(&unfinished.state_dir(), &engines, &durable, StateOptions::offline())?;
     let first_index = state.machine().write().raise_ids(floor)?;
-    state.rework(change).await?;
-    let log = LogStore::open_on(engines.open_log(&unfinished.log_dir())?, durable, told())?;
-    let begun = Begun { cluster_id: new_cluster(), node_id: unfinished.node_id() };
-    begin(&state, log, (begun.node_id, node), first_term(term, first_index)).await?;
+    state.modify_in_steps(change).await?;
+    let log = LogStore::open_on(engines.open_log(&unfinished.log_dir())?, durable, log_fatal_error())?;
+    let created = NewCluster { cluster_id: random_cluster_id(), node_id: unfinished.node_id() };
+    initialize_raft(&state, log, (created.node_id, node), first_term(term, first_index)).await?;
     let level = state.machine().read().feature_level();
     drop(state);
-    unfinished.finish(&begun.cluster_id, level)?;
-    Ok(begun)
+    unfinished.finish(&created.cluster_id, level)?;
+    Ok(created)
 }
 
 /// The storage of a stopped node, opened for offline inspection or recovery.
 #[derive(Debug)]
 pub struct StoppedNode {
-    state: State,
+    state: StateStore,
     log: LogStore,
     /// Set if `state` and `log` were salvaged from damaged files.
     salvage: Option<Salvage>,
@@ -130,7 +130,7 @@ impl StoppedNode {
     ///
     /// # Errors
     /// If `dir` is not a data directory, the node is running, or its files are damaged.
-    pub fn open(dir: &Path) -> Result<StoppedNode, AnewError> {
+    pub fn open(dir: &Path) -> Result<StoppedNode, BootstrapError> {
         let data_dir = DataDir::open_existing(dir)?;
         let (log, state) = open_stopped(&data_dir)?;
         Ok(StoppedNode { state, log, salvage: None, data_dir })
@@ -140,16 +140,16 @@ impl StoppedNode {
     ///
     /// # Errors
     /// If `dir` is not a data directory, the node is running, or the disk fails.
-    pub async fn open_or_salvage(dir: &Path) -> Result<StoppedNode, AnewError> {
+    pub async fn open_or_salvage(dir: &Path) -> Result<StoppedNode, BootstrapError> {
         let data_dir = DataDir::open_existing(dir)?;
         let repair = match open_stopped(&data_dir) {
             Ok((log, state)) => return Ok(StoppedNode { state, log, salvage: None, data_dir }),
             Err(error) if error.is_damage() => {
-                data_dir.repair().unwrap_or_else(|| repair::needed(&data_dir, &error))
+                data_dir.repair().unwrap_or_else(|| repair::required_repair(&data_dir, &error))
             }
             Err(error) => return Err(error.into()),
         };
-        let options = StateOptions { on_level: data_dir.on_level(), ..StateOptions::quiet() };
+        let options = StateOptions { on_level: data_dir.on_level(), ..StateOptions::offline() };
         let (state, log, salvage) = Salvage::collect(&data_dir, repair, options).await?;
         Ok(StoppedNode { state, log, salvage: Some(salvage), data_dir })
     }
@@ -163,9 +163,9 @@ impl StoppedNode {
     ///
     /// # Errors
     /// If the node never joined a cluster, or the disk fails.
-    pub fn cluster(&self) -> Result<KnownCluster, AnewError> {
+    pub fn cluster(&self) -> Result<KnownCluster, BootstrapError> {
         let (applied, mut members) = self.state.position()?;
-        let end = self.end();
+        let end = self.end_index();
         let mut next = applied.map_or(0, |applied| applied.index + 1);
         while next < end {
             let entries = self.log.entries(next, end)?;
@@ -181,10 +181,10 @@ impl StoppedNode {
         let voters: BTreeMap<NodeId, Node> = voters.collect();
         let cluster_id = self.data_dir.cluster_id().filter(|_| !voters.is_empty());
         if let Some(damage) = self.damage().filter(|_| !voters.contains_key(&self.data_dir.node_id())) {
-            return Err(AnewError::NothingLeft(damage.to_owned()));
+            return Err(BootstrapError::Unrecoverable(damage.to_owned()));
         }
         Ok(KnownCluster {
-            cluster_id: cluster_id.ok_or(AnewError::NoCluster)?,
+            cluster_id: cluster_id.ok_or(BootstrapError::NoCluster)?,
             node_id: self.data_dir.node_id(),
             voters,
             last_index: end.saturating_sub(1).max(applied.map_or(0, |applied| applied.index)),
@@ -200,14 +200,14 @@ impl StoppedNode {
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn begin_anew(mut self, floor: IdFloor) -> Result<Begun, AnewError> {
+    pub async fn bootstrap_new_cluster(mut self, floor: IdFloor) -> Result<NewCluster, BootstrapError> {
         let known = self.cluster()?;
-        let begun = Begun { cluster_id: new_cluster(), node_id: known.node_id };
+        let created = NewCluster { cluster_id: random_cluster_id(), node_id: known.node_id };
         if let Some(salvage) = &self.salvage {
             salvage.begin(&self.data_dir)?;
         }
-        self.data_dir.leave_for(&begun.cluster_id)?;
-        self.state.replay(&self.log, self.end()).await?;
+        self.data_dir.replace_cluster_id(&created.cluster_id)?;
+        self.state.replay(&self.log, self.end_index()).await?;
         let first_index = self.state.machine().write().raise_ids(floor)?;
         let vote = self.log.last_vote();
         let last = self.log.last_log_id().map(|last| last.leader_id.term);
@@ -215,7 +215,7 @@ impl StoppedNode {
         let applied = applied.map(|applied| applied.leader_id.term);
         let term = [vote.map(|vote| vote.leader_id.term), last, applied].into_iter().flatten().max();
         let node = known.voters.get(&known.node_id).cloned().unwrap_or_default();
-        begin(
+        initialize_raft(
             &self.state,
             self.log,
             (known.node_id, node),
@@ -226,7 +226,7 @@ impl StoppedNode {
         if let Some(salvage) = self.salvage {
             salvage.finish(&self.data_dir)?;
         }
-        Ok(begun)
+        Ok(created)
     }
 
     /// Replays the entries that are known to be committed, as startup does, and passes the state machine to
@@ -234,10 +234,10 @@ impl StoppedNode {
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn look<T>(&self, look: impl FnOnce(&Machine) -> T) -> Result<T, AnewError> {
+    pub async fn inspect<T>(&self, inspect: impl FnOnce(&StateMachine) -> T) -> Result<T, BootstrapError> {
         let committed = self.log.committed()?.map_or(0, |committed| committed.index + 1);
-        self.state.replay(&self.log, committed.min(self.end())).await?;
-        Ok(look(&self.state.machine().read()))
+        self.state.replay(&self.log, committed.min(self.end_index())).await?;
+        Ok(inspect(&self.state.machine().read()))
     }
 
     /// Returns the indexes of the first and last log entries, or `None` if the log is empty.
@@ -251,7 +251,7 @@ impl StoppedNode {
     }
 
     /// Returns the index after the last log entry.
-    fn end(&self) -> u64 {
+    fn end_index(&self) -> u64 {
         self.log.last_log_id().map_or(0, |last| last.index + 1)
     }
 }
@@ -260,16 +260,16 @@ impl StoppedNode {
 /// seen. Terms grow far more slowly than `first_index`, the index at which ids continue, so that index also
 /// exceeds the terms of every earlier cluster.
 fn first_term(last_known: u64, first_index: u64) -> u64 {
-    if last_known < first_index { first_index } else { last_known + TERMS }
+    if last_known < first_index { first_index } else { last_known + TERM_MARGIN }
 }
 
 /// Initializes Raft with a single member and a log that starts after the current state.
-async fn begin(
-    state: &State,
+async fn initialize_raft(
+    state: &StateStore,
     mut log: LogStore,
     (id, node): (NodeId, Node),
     term: u64,
-) -> Result<(), AnewError> {
+) -> Result<(), BootstrapError> {
     let members = Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, node)]));
     let members = members.map_err(io::Error::other)?;
     let applied = state.machine().read().applied_index();
@@ -277,13 +277,13 @@ async fn begin(
     let at: LogId = log_id(term, applied.max(last) + 1);
     // Save the vote first, so that the node can never vote in an earlier term.
     log.save_vote(&Vote::new(term, id)).await?;
-    state.begin_at(at, &members).await?;
+    state.initialize_at(at, &members).await?;
     log.purge(at).await?;
     Ok(())
 }
 
-fn open_stopped(data_dir: &DataDir) -> Result<(LogStore, State), StoreError> {
-    let (log, state) = open_intact(data_dir, &engines(), StateOptions::quiet(), LogStore::open_on)?;
+fn open_stopped(data_dir: &DataDir) -> Result<(LogStore, StateStore), StoreError> {
+    let (log, state) = open_intact(data_dir, &engines(), StateOptions::offline(), LogStore::open_on)?;
     // The log was synced when it was opened, and the state of a new cluster must be able to advance past its
     // end.
     log.flushed_index().raise(u64::MAX);
@@ -295,10 +295,10 @@ fn open_state(
     engines: &Arc<dyn Engines>,
     durable: &Arc<DurableIndex>,
     options: StateOptions,
-) -> Result<State, StateError> {
+) -> Result<StateStore, StateError> {
     // The whole log was synced when it was opened.
     let flushed = Arc::new(FlushedIndex::everything());
-    State::open(dir, Arc::clone(engines), flushed, Arc::clone(durable), options)
+    StateStore::open(dir, Arc::clone(engines), flushed, Arc::clone(durable), options)
 }
 
 fn engines() -> Arc<dyn Engines> {
@@ -307,16 +307,16 @@ fn engines() -> Arc<dyn Engines> {
 
 /// Returns a handler that logs a fatal error without aborting the process. The caller receives the error as a
 /// result.
-fn told() -> OnFatal {
+fn log_fatal_error() -> OnFatal {
     Arc::new(|why| tracing::error!(why, "the data directory cannot be used"))
 }
 
-fn new_cluster() -> String {
+fn random_cluster_id() -> String {
     format!("{:016x}", fastrand::u64(1..))
 }
 
 impl StateOptions {
-    fn quiet() -> StateOptions {
-        StateOptions { on_fatal: told(), ..StateOptions::production() }
+    fn offline() -> StateOptions {
+        StateOptions { on_fatal: log_fatal_error(), ..StateOptions::production() }
     }
 }

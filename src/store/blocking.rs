@@ -29,19 +29,19 @@ pub fn blocking_in_place<T>(work: impl FnOnce() -> T) -> T {
 
 /// The nice value for work that a caller is waiting for. Under CPU contention, threads that handle
 /// submissions go first. A value of 10 starved readers when other programs also competed for the CPU.
-const GIVING_WAY_NICE: i32 = 5;
+const LOW_PRIORITY_NICE: i32 = 5;
 /// The nice value for work that may take seconds. It gets a tenth of a core that a normal thread also wants.
-const UNHURRIED_NICE: i32 = 10;
+const BACKGROUND_NICE: i32 = 10;
 
 /// Lowers the CPU priority of the current thread. The thread must not hold locks that higher-priority threads
 /// wait for.
-pub(super) fn give_way() {
-    lower_priority(GIVING_WAY_NICE);
+pub(super) fn lower_thread_priority() {
+    set_nice(LOW_PRIORITY_NICE);
 }
 
 /// Sets the nice value. On Linux it applies only to the current thread and to threads that it spawns. An
 /// unprivileged process cannot raise the priority again.
-fn lower_priority(nice: i32) {
+fn set_nice(nice: i32) {
     if let Err(error) = rustix::process::setpriority_process(None, nice) {
         tracing::debug!(%error, "failed to lower the thread priority");
     }
@@ -51,9 +51,9 @@ fn lower_priority(nice: i32) {
 ///
 /// # Errors
 /// If the thread cannot be spawned.
-pub fn thread_giving_way(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
+pub fn spawn_low_priority(name: &str, work: impl FnOnce() + Send + 'static) -> std::io::Result<()> {
     let thread = thread::Builder::new().name(name.into()).spawn(|| {
-        give_way();
+        lower_thread_priority();
         work();
     });
     thread.map(drop)
@@ -61,23 +61,23 @@ pub fn thread_giving_way(name: &str, work: impl FnOnce() + Send + 'static) -> st
 
 /// Runs a large read on a dedicated low-priority thread and waits for its result. On a single-threaded
 /// runtime it runs inline.
-pub fn giving_way<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+pub fn run_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return work();
     }
-    blocking_in_place(|| on_own_thread("read", GIVING_WAY_NICE, work))
+    blocking_in_place(|| on_own_thread("read", LOW_PRIORITY_NICE, work))
 }
 
 /// Runs `work` on a dedicated thread at the lowest priority used here, and waits for its result.
-pub(super) fn unhurried<T: Send>(name: &str, work: impl FnOnce() -> T + Send) -> T {
-    on_own_thread(name, UNHURRIED_NICE, work)
+pub(super) fn run_at_background_priority<T: Send>(name: &str, work: impl FnOnce() -> T + Send) -> T {
+    on_own_thread(name, BACKGROUND_NICE, work)
 }
 
 fn on_own_thread<T: Send>(name: &str, nice: i32, work: impl FnOnce() -> T + Send) -> T {
     let mut work = Some(work);
     let done = thread::scope(|scope| {
         let thread = thread::Builder::new().name(name.into()).spawn_scoped(scope, || {
-            lower_priority(nice);
+            set_nice(nice);
             work.take().map(|work| work())
         });
         thread.ok().map(thread::ScopedJoinHandle::join)

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use super::data_dir::DataDir;
 use super::engine::Engines;
 use super::fatal::OnFatal;
-use super::log::{self, LogError, LogStore, Synced};
-use super::state::{State, StateError};
+use super::log::{self, LogError, LogStore, SyncedPosition};
+use super::state::{StateError, StateStore};
 use super::{StoreError, files};
-use crate::machine::{Base, BaseError};
+use crate::machine::{BaseError, BaseStore};
 
 /// The name of a marker file in `log/` or `state/` that holds the corruption error found by a running node.
 /// Compaction also reads obsolete blocks, which startup does not verify. Without the marker, the node would
@@ -37,29 +37,31 @@ impl StoreError {
             StoreError::State(StateError::Base(BaseError::Storage(message))) => reports_damage(message),
             StoreError::State(StateError::Io(error)) => error.kind() == io::ErrorKind::NotFound,
             StoreError::Log(
-                LogError::Hole { .. }
-                | LogError::Short { .. }
+                LogError::MissingEntry { .. }
+                | LogError::EndsEarly { .. }
                 | LogError::Damaged { .. }
-                | LogError::Mark { .. }
-                | LogError::ForeignKey
+                | LogError::Metadata { .. }
+                | LogError::InvalidKey
                 | LogError::LostEntries { .. }
                 | LogError::LostVote { .. },
             )
             | StoreError::State(
-                StateError::NoCurrent(_) | StateError::NoGeneration(_) | StateError::Position,
+                StateError::NoCurrent(_) | StateError::NoGeneration(_) | StateError::PositionMismatch,
             )
             | StoreError::LogBehindState { .. }
             | StoreError::StateBehindLog { .. }
             | StoreError::LogMissing
-            | StoreError::Marked(_)
+            | StoreError::DamageMarker(_)
             | StoreError::UnderRepair(_) => true,
             // A row that passes its checksum and cannot be decoded is the same on every node.
-            StoreError::State(StateError::Base(BaseError::Corrupt { .. } | BaseError::Level { .. }))
+            StoreError::State(StateError::Base(
+                BaseError::Corrupt { .. } | BaseError::UnsupportedLevel { .. },
+            ))
             | StoreError::Log(
-                LogError::Gap { .. }
+                LogError::NonContiguousAppend { .. }
                 | LogError::PurgeBeyondState { .. }
                 | LogError::Thread(_)
-                | LogError::Record(_),
+                | LogError::SyncRecord(_),
             )
             | StoreError::DataDir(_) => false,
         }
@@ -83,22 +85,24 @@ pub(super) fn check_log(data_dir: &DataDir, engines: &dyn Engines) -> Result<(),
     if data_dir.cluster_id().is_some() && !dir.join("CURRENT").exists() {
         return Err(StoreError::LogMissing);
     }
-    match Synced::read(&data_dir.sync_record()) {
-        Ok(Some(synced)) if synced != Synced::default() => Ok(log::check(engines.read_log(&dir)?, synced)?),
+    match SyncedPosition::read(&data_dir.sync_record_path()) {
+        Ok(Some(synced)) if synced != SyncedPosition::default() => {
+            Ok(log::check(engines.read_log(&dir)?, synced)?)
+        }
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            data_dir.note_damage("the log's sync record is damaged; it is rewritten at startup".into());
+            data_dir.record_damage("the log's sync record is damaged; it is rewritten at startup".into());
             Ok(())
         }
-        Err(error) => Err(LogError::Record(error).into()),
+        Err(error) => Err(LogError::SyncRecord(error).into()),
     }
 }
 
 /// Checks every row, and that the log continues where the state ends.
-pub(super) fn check_state(data_dir: &DataDir, state: &State, log: &LogStore) -> Result<(), StoreError> {
+pub(super) fn check_state(data_dir: &DataDir, state: &StateStore, log: &LogStore) -> Result<(), StoreError> {
     check_marker(&data_dir.state_dir())?;
     if let Some(problem) = state.dropped_snapshot() {
-        data_dir.note_damage(format!("discarded a damaged snapshot: {problem}"));
+        data_dir.record_damage(format!("discarded a damaged snapshot: {problem}"));
     }
     state.verify()?;
     let (applied, _) = state.position().map_err(StateError::from)?;
@@ -109,12 +113,12 @@ pub(super) fn check_state(data_dir: &DataDir, state: &State, log: &LogStore) -> 
 }
 
 /// Reads every row, which makes the database verify the checksum of every block.
-pub(super) fn read_all(base: &dyn Base) -> Result<(), BaseError> {
-    base.each(&[0], &[u8::MAX], &mut |_, _| Ok(()))
+pub(super) fn read_all(base: &dyn BaseStore) -> Result<(), BaseError> {
+    base.for_each(&[0], &[u8::MAX], &mut |_, _| Ok(()))
 }
 
 /// Wraps `on_fatal` so that corruption leaves a [`MARKER`] in `dir`.
-pub(super) fn marking(dir: &Path, on_fatal: &OnFatal) -> OnFatal {
+pub(super) fn with_damage_marker(dir: &Path, on_fatal: &OnFatal) -> OnFatal {
     let (marker, on_fatal) = (dir.join(MARKER), Arc::clone(on_fatal));
     Arc::new(move |why| {
         if reports_corruption(why)
@@ -128,7 +132,7 @@ pub(super) fn marking(dir: &Path, on_fatal: &OnFatal) -> OnFatal {
 
 fn check_marker(dir: &Path) -> Result<(), StoreError> {
     match fs::read(dir.join(MARKER)) {
-        Ok(why) => Err(StoreError::Marked(String::from_utf8_lossy(&why).into_owned())),
+        Ok(why) => Err(StoreError::DamageMarker(String::from_utf8_lossy(&why).into_owned())),
         Err(_) => Ok(()),
     }
 }

@@ -33,7 +33,7 @@ use crate::process::{DirectoryLock, private};
 /// Node ids stay below this bound, so that JSON parsers that read numbers as floats do not lose precision.
 const NODE_ID_END: u64 = 1 << 53;
 /// Names that are ignored when checking whether a directory is empty.
-const NOT_OURS: [&str; 2] = ["lost+found", "LOCK"];
+const IGNORED_NAMES: [&str; 2] = ["lost+found", "LOCK"];
 
 /// Files that may remain in a wiped directory, or after a crash while the first node.json was written.
 const LEFTOVERS: [&str; 4] = [COPY, "node.tmp", SYNCED, "synced.tmp"];
@@ -51,18 +51,20 @@ pub enum DataDirError {
     #[error("another process uses {}", .0.display())]
     Locked(PathBuf),
     #[error("{} contains files but no node.json, so it is not a data directory; use an empty directory", .0.display())]
-    Foreign(PathBuf),
+    NotEmpty(PathBuf),
     #[error("cannot read node.json: {0}")]
     Unreadable(String),
-    #[error("the data directory has format {is}, but this release supports formats up to {NEWEST}; use \
-     a newer release")]
-    Newer { is: u32 },
-    #[error("the directory belongs to cluster {is}, not to {wanted}")]
-    OtherCluster { is: String, wanted: String },
+    #[error(
+        "the data directory has format {actual}, but this release supports formats up to {NEWEST}; use \
+     a newer release"
+    )]
+    NewerFormat { actual: u32 },
+    #[error("the directory belongs to cluster {actual}, not to {wanted}")]
+    OtherCluster { actual: String, wanted: String },
     #[error("{} is already a JobTracker data directory; use an empty directory", .0.display())]
-    Used(PathBuf),
+    AlreadyInitialized(PathBuf),
     #[error("{} is not a JobTracker data directory: it has no node.json", .0.display())]
-    NoNode(PathBuf),
+    NotADataDir(PathBuf),
 }
 
 /// An open, locked data directory. Dropping it releases the lock.
@@ -92,8 +94,8 @@ impl DataDir {
     /// If another process holds the lock, the directory contains unrelated files, or a newer release wrote
     /// it.
     pub fn open(path: &Path) -> Result<DataDir, DataDirError> {
-        private::create_directory(path).map_err(at(path))?;
-        let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
+        private::create_directory(path).map_err(io_error_at(path))?;
+        let lock = DirectoryLock::take(&path.join("LOCK")).map_err(io_error_at(path))?;
         let lock = lock.ok_or_else(|| DataDirError::Locked(path.to_owned()))?;
         let (node, damage) = read_or_create(path)?;
         // The log or the state may be a symbolic link to another disk.
@@ -101,7 +103,7 @@ impl DataDir {
         let node = Arc::new(Mutex::new(node));
         let opened = DataDir { path: path.to_owned(), node, damage_found: Mutex::default(), _lock: lock };
         if let Some(damage) = damage {
-            opened.note_damage(format!("{damage}; restored it from {COPY}"));
+            opened.record_damage(format!("{damage}; restored it from {COPY}"));
         }
         Ok(opened)
     }
@@ -114,7 +116,7 @@ impl DataDir {
         if path.join(NODE).exists() || path.join(COPY).exists() && has_data(path) {
             DataDir::open(path)
         } else {
-            Err(DataDirError::NoNode(path.to_owned()))
+            Err(DataDirError::NotADataDir(path.to_owned()))
         }
     }
 
@@ -138,8 +140,10 @@ impl DataDir {
     pub fn join_cluster(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
         match &node.cluster_id {
-            Some(is) if is == cluster_id => Ok(()),
-            Some(is) => Err(DataDirError::OtherCluster { is: is.clone(), wanted: cluster_id.to_owned() }),
+            Some(actual) if actual == cluster_id => Ok(()),
+            Some(actual) => {
+                Err(DataDirError::OtherCluster { actual: actual.clone(), wanted: cluster_id.to_owned() })
+            }
             None => {
                 node.cluster_id = Some(cluster_id.to_owned());
                 node.write(&self.path)
@@ -151,7 +155,7 @@ impl DataDir {
     ///
     /// # Errors
     /// If node.json cannot be written.
-    pub fn leave_for(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
+    pub fn replace_cluster_id(&mut self, cluster_id: &str) -> Result<(), DataDirError> {
         let mut node = self.node.lock();
         node.cluster_id = Some(cluster_id.to_owned());
         node.write(&self.path)
@@ -179,7 +183,7 @@ impl DataDir {
         self.path.join(STATE)
     }
 
-    pub(super) fn sync_record(&self) -> PathBuf {
+    pub(super) fn sync_record_path(&self) -> PathBuf {
         self.path.join(SYNCED)
     }
 
@@ -188,7 +192,7 @@ impl DataDir {
         self.damage_found.lock().clone()
     }
 
-    pub(super) fn note_damage(&self, damage: String) {
+    pub(super) fn record_damage(&self, damage: String) {
         tracing::warn!(damage, data_dir = %self.path.display(), "found damaged files");
         self.damage_found.lock().push(damage);
     }
@@ -234,18 +238,18 @@ impl DataDir {
                 fs::create_dir_all(&from)?;
                 if to.exists() { fs::remove_dir_all(&from)? } else { fs::rename(&from, &to)? }
             }
-            files::if_present(fs::remove_file(self.sync_record()))?;
+            files::ignore_not_found(fs::remove_file(self.sync_record_path()))?;
             files::sync_dir(&aside)?;
             files::sync_dir(&self.path)
         };
-        set_aside().map_err(at(&aside))
+        set_aside().map_err(io_error_at(&aside))
     }
 
     /// Removes a `damaged/` directory left by a crash at the end of an earlier repair.
     #[cfg(feature = "server")]
     pub(super) fn remove_damaged_files(&self) -> Result<(), DataDirError> {
         let aside = self.path.join(DAMAGED);
-        files::if_present(fs::remove_dir_all(&aside)).map_err(at(&aside))
+        files::ignore_not_found(fs::remove_dir_all(&aside)).map_err(io_error_at(&aside))
     }
 
     /// The directories of the damaged log and state, whether they were set aside or not.
@@ -287,15 +291,15 @@ impl UnfinishedDir {
     /// # Errors
     /// If another process holds the lock, or the directory is not empty.
     pub fn begin(path: &Path) -> Result<UnfinishedDir, DataDirError> {
-        private::create_directory(path).map_err(at(path))?;
+        private::create_directory(path).map_err(io_error_at(path))?;
         // Taking the lock creates a file, which must not be left among unrelated files.
         if !path.join("LOCK").exists() && !path.join(NODE).exists() {
             reject_foreign(path)?;
         }
-        let lock = DirectoryLock::take(&path.join("LOCK")).map_err(at(path))?;
+        let lock = DirectoryLock::take(&path.join("LOCK")).map_err(io_error_at(path))?;
         let lock = lock.ok_or_else(|| DataDirError::Locked(path.to_owned()))?;
         if path.join(NODE).exists() {
-            return Err(DataDirError::Used(path.to_owned()));
+            return Err(DataDirError::AlreadyInitialized(path.to_owned()));
         }
         let node = new_node(path)?;
         private::restrict_tree(path);
@@ -367,9 +371,10 @@ fn has_data(path: &Path) -> bool {
 }
 
 fn reject_foreign(path: &Path) -> Result<(), DataDirError> {
-    let names = files::names(path).map_err(at(path))?;
-    if names.iter().any(|name| !NOT_OURS.contains(&name.as_str()) && !LEFTOVERS.contains(&name.as_str())) {
-        return Err(DataDirError::Foreign(path.to_owned()));
+    let names = files::names(path).map_err(io_error_at(path))?;
+    if names.iter().any(|name| !IGNORED_NAMES.contains(&name.as_str()) && !LEFTOVERS.contains(&name.as_str()))
+    {
+        return Err(DataDirError::NotEmpty(path.to_owned()));
     }
     Ok(())
 }
@@ -379,13 +384,13 @@ fn reject_foreign(path: &Path) -> Result<(), DataDirError> {
 fn new_node(path: &Path) -> Result<NodeFile, DataDirError> {
     reject_foreign(path)?;
     for name in LEFTOVERS {
-        files::if_present(fs::remove_file(path.join(name))).map_err(at(path))?;
+        files::ignore_not_found(fs::remove_file(path.join(name))).map_err(io_error_at(path))?;
     }
     let node_id = fastrand::u64(1..NODE_ID_END).to_string();
     Ok(NodeFile { format: FIRST, node_id, cluster_id: None, repair: None })
 }
 
-fn at(path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
+fn io_error_at(path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
     let path = path.to_owned();
     |error| DataDirError::Io { path, error }
 }
@@ -395,7 +400,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_keeps_its_identity_and_a_wiped_one_is_another_node() {
+    fn identity_persists_and_wiped_directory_gets_new_node_id() {
         let dir = tempfile::tempdir().unwrap();
         let mut opened = DataDir::open(dir.path()).unwrap();
         let id = opened.node_id();
@@ -421,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_says_which_feature_level_it_has_reached() {
+    fn format_records_highest_feature_level() {
         let dir = tempfile::tempdir().unwrap();
         let format = || {
             let node: serde_json::Value =
@@ -439,25 +444,25 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_in_use_is_refused() {
+    fn locked_directory_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let _first = DataDir::open(dir.path()).unwrap();
         assert!(matches!(DataDir::open(dir.path()), Err(DataDirError::Locked(_))));
     }
 
     #[test]
-    fn foreign_and_newer_directories_are_refused() {
+    fn unrelated_and_newer_directories_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("photo.jpg"), b"x").unwrap();
-        assert!(matches!(DataDir::open(dir.path()), Err(DataDirError::Foreign(_))));
+        assert!(matches!(DataDir::open(dir.path()), Err(DataDirError::NotEmpty(_))));
         fs::write(dir.path().join("node.json"), br#"{"format":99,"something":"else"}"#).unwrap();
-        assert!(matches!(DataDir::open(dir.path()), Err(DataDirError::Newer { is: 99 })));
+        assert!(matches!(DataDir::open(dir.path()), Err(DataDirError::NewerFormat { actual: 99 })));
         fs::write(dir.path().join("node.json"), b"{").unwrap();
         assert!(matches!(DataDir::open(dir.path()), Err(DataDirError::Unreadable(_))));
     }
 
     #[test]
-    fn the_disk_says_how_full_it_is() {
+    fn disk_space_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let space = DataDir::open(dir.path()).unwrap().disk_space().unwrap();
         assert!(space.total_bytes > 0 && space.free_bytes <= space.total_bytes);

@@ -39,12 +39,12 @@ pub enum EncodingError {
     Truncated(&'static str),
     #[error("unknown encoding version {0}; the data was written by a newer release")]
     Version(u8),
-    #[error("invalid value {value} for {what}")]
-    Meaning { what: &'static str, value: u64 },
-    #[error("{what} is {is}, which exceeds the limit of {max}")]
-    TooLarge { what: &'static str, is: usize, max: usize },
+    #[error("invalid value {value} for {field}")]
+    InvalidValue { field: &'static str, value: u64 },
+    #[error("{field} is {actual}, which exceeds the limit of {max}")]
+    TooLarge { field: &'static str, actual: usize, max: usize },
     #[error("{0} is not valid UTF-8")]
-    Text(&'static str),
+    InvalidUtf8(&'static str),
     #[error("invalid membership: {0}")]
     Membership(String),
     #[error("{0} unexpected trailing bytes")]
@@ -96,14 +96,14 @@ pub fn decode_membership(bytes: Bytes) -> Result<Membership, EncodingError> {
 /// If it exceeds one of the decoder's limits.
 pub fn check_membership(membership: &Membership) -> Result<(), EncodingError> {
     let configs = membership.get_joint_config();
-    at_most("the number of configurations", configs.len(), CONFIGS_MAX)?;
-    configs.iter().try_for_each(|voters| at_most("the number of voters", voters.len(), NODES_MAX))?;
-    at_most("the number of nodes", membership.nodes().count(), NODES_MAX)?;
+    check_limit("the number of configurations", configs.len(), CONFIGS_MAX)?;
+    configs.iter().try_for_each(|voters| check_limit("the number of voters", voters.len(), NODES_MAX))?;
+    check_limit("the number of nodes", membership.nodes().count(), NODES_MAX)?;
     let texts = membership.nodes().flat_map(|(_, node)| [&node.name, &node.peer_addr, &node.client_addr]);
     let text_max = usize::from(u16::MAX);
     texts
         .map(String::len)
-        .try_for_each(|bytes| at_most("the length of a name or an address", bytes, text_max))
+        .try_for_each(|bytes| check_limit("the length of a name or an address", bytes, text_max))
 }
 
 pub fn encode_stored_membership(stored: &StoredMembership) -> Bytes {
@@ -169,7 +169,9 @@ pub fn decode_entry(bytes: Bytes) -> Result<Entry, EncodingError> {
             kind::BLANK => Payload::Blank,
             kind::PROPOSAL => Payload::Normal(Proposal::from_bytes(bytes.split_to(bytes.len()))?),
             kind::MEMBERSHIP => Payload::Membership(take_membership(bytes)?),
-            other => return Err(EncodingError::Meaning { what: "an entry's kind", value: other.into() }),
+            other => {
+                return Err(EncodingError::InvalidValue { field: "an entry's kind", value: other.into() });
+            }
         };
         Ok(Entry { log_id, payload })
     })
@@ -282,39 +284,43 @@ fn put_count(out: &mut BytesMut, count: usize) {
     out.put_u16(u16::try_from(count).expect("names and memberships are bounded far below 65,536"));
 }
 
-fn take_count(bytes: &mut Bytes, what: &'static str, max: usize) -> Result<usize, EncodingError> {
-    let is = usize::from(need(bytes, 2, what)?.get_u16());
-    at_most(what, is, max).map(|()| is)
+fn take_count(bytes: &mut Bytes, field: &'static str, max: usize) -> Result<usize, EncodingError> {
+    let actual = usize::from(require_bytes(bytes, 2, field)?.get_u16());
+    check_limit(field, actual, max).map(|()| actual)
 }
 
-fn at_most(what: &'static str, is: usize, max: usize) -> Result<(), EncodingError> {
-    if is <= max { Ok(()) } else { Err(EncodingError::TooLarge { what, is, max }) }
+fn check_limit(field: &'static str, actual: usize, max: usize) -> Result<(), EncodingError> {
+    if actual <= max { Ok(()) } else { Err(EncodingError::TooLarge { field, actual, max }) }
 }
 
-fn take_text(bytes: &mut Bytes, what: &'static str) -> Result<String, EncodingError> {
-    let length = take_count(bytes, what, usize::from(u16::MAX))?;
-    let text = need(bytes, length, what)?.split_to(length);
-    String::from_utf8(text.to_vec()).map_err(|_| EncodingError::Text(what))
+fn take_text(bytes: &mut Bytes, field: &'static str) -> Result<String, EncodingError> {
+    let length = take_count(bytes, field, usize::from(u16::MAX))?;
+    let text = require_bytes(bytes, length, field)?.split_to(length);
+    String::from_utf8(text.to_vec()).map_err(|_| EncodingError::InvalidUtf8(field))
 }
 
-fn take_u8(bytes: &mut Bytes, what: &'static str) -> Result<u8, EncodingError> {
-    Ok(need(bytes, 1, what)?.get_u8())
+fn take_u8(bytes: &mut Bytes, field: &'static str) -> Result<u8, EncodingError> {
+    Ok(require_bytes(bytes, 1, field)?.get_u8())
 }
 
-fn take_u64(bytes: &mut Bytes, what: &'static str) -> Result<u64, EncodingError> {
-    Ok(need(bytes, 8, what)?.get_u64())
+fn take_u64(bytes: &mut Bytes, field: &'static str) -> Result<u64, EncodingError> {
+    Ok(require_bytes(bytes, 8, field)?.get_u64())
 }
 
-fn take_flag(bytes: &mut Bytes, what: &'static str) -> Result<bool, EncodingError> {
-    match take_u8(bytes, what)? {
+fn take_flag(bytes: &mut Bytes, field: &'static str) -> Result<bool, EncodingError> {
+    match take_u8(bytes, field)? {
         0 => Ok(false),
         1 => Ok(true),
-        other => Err(EncodingError::Meaning { what, value: other.into() }),
+        other => Err(EncodingError::InvalidValue { field, value: other.into() }),
     }
 }
 
-fn need<'a>(bytes: &'a mut Bytes, length: usize, what: &'static str) -> Result<&'a mut Bytes, EncodingError> {
-    if bytes.len() >= length { Ok(bytes) } else { Err(EncodingError::Truncated(what)) }
+fn require_bytes<'a>(
+    bytes: &'a mut Bytes,
+    length: usize,
+    field: &'static str,
+) -> Result<&'a mut Bytes, EncodingError> {
+    if bytes.len() >= length { Ok(bytes) } else { Err(EncodingError::Truncated(field)) }
 }
 
 #[cfg(test)]
@@ -357,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn encodings_round_trip() {
         let id = log_id(5, 258);
         assert_eq!(decode_log_id(encode_log_id(&id)), Ok(id));
         for vote in [Vote::new(1, u64::MAX), Vote::new_committed(u64::MAX, 0)] {
@@ -380,11 +386,14 @@ mod tests {
     }
 
     #[test]
-    fn truncated_and_foreign_bytes_are_refused_not_guessed() {
+    fn truncated_and_invalid_bytes_are_rejected() {
         let entry = Entry { log_id: log_id(5, 258), payload: Payload::Membership(joint_membership()) };
         let bytes = encode_entry(&entry);
         for length in 0..bytes.len() {
-            assert!(decode_entry(bytes.slice(..length)).is_err(), "an entry truncated to {length} bytes must be rejected");
+            assert!(
+                decode_entry(bytes.slice(..length)).is_err(),
+                "an entry truncated to {length} bytes must be rejected"
+            );
         }
         let mut longer = BytesMut::from(&bytes[..]);
         longer.put_u8(0);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use crate::machine::{Base, BaseError, Layer, RawRow};
+use crate::machine::{BaseError, BaseStore, RawRow, WriteBuffer};
 
 /// A failure of the log database. It stops the node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -80,7 +80,7 @@ pub trait LogEngine: fmt::Debug + Send + Sync + 'static {
     fn sync(&self) -> Result<(), EngineError>;
 
     /// Allows the engine to free the disk space of a key range that will never be read again.
-    fn give_back(&self, from: &[u8], to: &[u8]);
+    fn free_range(&self, from: &[u8], to: &[u8]);
 
     /// Returns the database's resource usage, or zeros if the engine does not report it.
     fn usage(&self) -> DiskUsage {
@@ -89,7 +89,7 @@ pub trait LogEngine: fmt::Debug + Send + Sync + 'static {
 
     /// Returns an asynchronous sync function if syncs take simulated time. The log writer then runs as a task
     /// instead of a thread.
-    fn awaited(&self) -> Option<SyncTask> {
+    fn async_sync(&self) -> Option<SyncTask> {
         None
     }
 }
@@ -99,19 +99,19 @@ pub type SyncTask = Box<dyn Fn() -> BoxFuture<'static, Result<(), EngineError>> 
 
 /// The database of one generation of the state. A write is durable only after a flush; until then it is
 /// recovered from the Raft log.
-pub trait StateEngine: Base {
+pub trait StateEngine: BaseStore {
     /// Writes a write buffer to the memtable as one batch, which is fast for small buffers.
     ///
     /// # Errors
     /// If the disk fails.
-    fn write(&self, layer: &Layer) -> Result<(), BaseError>;
+    fn write(&self, layer: &WriteBuffer) -> Result<(), BaseError>;
 
     /// Writes a write buffer as sorted SST files, which takes a fraction of the work for large buffers. On
     /// return, this buffer and all earlier writes are durable.
     ///
     /// # Errors
     /// If the disk fails.
-    fn write_durably(&self, layer: &Layer) -> Result<(), BaseError>;
+    fn write_durably(&self, layer: &WriteBuffer) -> Result<(), BaseError>;
 
     /// Makes everything written so far durable.
     ///
@@ -130,7 +130,7 @@ pub trait StateEngine: Base {
     ///
     /// # Errors
     /// If the disk fails.
-    fn flush_ended(&self) -> Result<bool, BaseError>;
+    fn is_flush_complete(&self) -> Result<bool, BaseError>;
 
     /// Bulk-loads rows, in key order, into an empty database. They are durable on return.
     ///
@@ -158,10 +158,10 @@ pub trait StateEngine: Base {
     }
 
     /// Marks this generation as replaced. Its directory is deleted when the last reader is dropped.
-    fn let_go(&self);
+    fn mark_obsolete(&self);
 
     /// Converts the engine to the read-only interface that the state machine uses.
-    fn as_base(self: Arc<Self>) -> Arc<dyn Base>;
+    fn as_base(self: Arc<Self>) -> Arc<dyn BaseStore>;
 }
 
 /// Opens the log and state databases.
@@ -186,15 +186,15 @@ pub trait Engines: fmt::Debug + Send + Sync + 'static {
     ///
     /// # Errors
     /// If the database cannot be opened.
-    fn read_state(&self, dir: &Path) -> Result<Arc<dyn Base>, BaseError>;
+    fn read_state(&self, dir: &Path) -> Result<Arc<dyn BaseStore>, BaseError>;
 
     /// Returns whether background I/O runs on threads or on tasks of the current runtime.
-    fn waiting(&self) -> Waiting;
+    fn io_mode(&self) -> IoMode;
 }
 
 /// How the store runs its background I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Waiting {
+pub enum IoMode {
     Threads,
     /// Used by the simulation: nothing blocks, and the runtime provides the time.
     Tasks,

@@ -12,7 +12,7 @@ pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// Returns a handler that aborts the process. Destructors do not run, because they would access the failed
 /// disk again.
-pub fn end_process() -> OnFatal {
+pub fn abort_process() -> OnFatal {
     Arc::new(|why| {
         tracing::error!(why, "fatal error; stopping this node");
         eprintln!("raftsman: fatal error; stopping this node: {why}");

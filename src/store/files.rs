@@ -17,7 +17,7 @@ impl OwnedDir {
         OwnedDir { path, keep: AtomicBool::new(false) }
     }
 
-    pub(super) fn kept(path: PathBuf) -> OwnedDir {
+    pub(super) fn persistent(path: PathBuf) -> OwnedDir {
         OwnedDir { path, keep: AtomicBool::new(true) }
     }
 
@@ -30,7 +30,7 @@ impl OwnedDir {
     }
 
     /// Marks the directory to be deleted on drop.
-    pub(super) fn let_go(&self) {
+    pub(super) fn delete_on_drop(&self) {
         self.keep.store(false, Ordering::Release);
     }
 }
@@ -53,7 +53,7 @@ pub(super) fn remove_dir(path: &Path) {
 }
 
 /// Treats "not found" as success in the result of a removal.
-pub(super) fn if_present(removed: io::Result<()>) -> io::Result<()> {
+pub(super) fn ignore_not_found(removed: io::Result<()>) -> io::Result<()> {
     removed.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 

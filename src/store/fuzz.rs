@@ -17,13 +17,15 @@ pub(crate) fn encoding(data: &[u8]) {
     let Some((which, rest)) = data.split_first() else { return };
     let bytes = || Bytes::copy_from_slice(rest);
     match which % 6 {
-        0 => again(bytes(), encoding::decode_log_id, encoding::encode_log_id),
-        1 => again(bytes(), encoding::decode_vote, encoding::encode_vote),
-        2 => again(bytes(), encoding::decode_membership, encoding::encode_membership),
-        3 => again(bytes(), encoding::decode_stored_membership, encoding::encode_stored_membership),
-        4 => again(bytes(), encoding::decode_snapshot_meta, encoding::encode_snapshot_meta),
+        0 => check_round_trip(bytes(), encoding::decode_log_id, encoding::encode_log_id),
+        1 => check_round_trip(bytes(), encoding::decode_vote, encoding::encode_vote),
+        2 => check_round_trip(bytes(), encoding::decode_membership, encoding::encode_membership),
+        3 => {
+            check_round_trip(bytes(), encoding::decode_stored_membership, encoding::encode_stored_membership)
+        }
+        4 => check_round_trip(bytes(), encoding::decode_snapshot_meta, encoding::encode_snapshot_meta),
         _ => {
-            again(bytes(), encoding::decode_entry, encoding::encode_entry);
+            check_round_trip(bytes(), encoding::decode_entry, encoding::encode_entry);
             if let Ok(entry) = encoding::decode_entry(bytes()) {
                 assert_eq!(encoding::peek_entry_log_id(rest), Ok(entry.log_id), "log ids must match");
             }
@@ -31,7 +33,7 @@ pub(crate) fn encoding(data: &[u8]) {
     }
 }
 
-fn again<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
+fn check_round_trip<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
     bytes: Bytes,
     decode: impl Fn(Bytes) -> Result<T, E>,
     encode: impl Fn(&T) -> Bytes,
@@ -46,7 +48,7 @@ fn again<T: PartialEq + std::fmt::Debug, E: std::fmt::Debug>(
 pub(crate) fn manifest(data: &[u8]) {
     let mut bytes = data.to_vec();
     bytes.extend_from_slice(&crc32fast::hash(data).to_be_bytes());
-    again(bytes.into(), Manifest::decode, Manifest::encode);
+    check_round_trip(bytes.into(), Manifest::decode, Manifest::encode);
     let _ = Manifest::decode(Bytes::copy_from_slice(data));
 }
 
@@ -56,7 +58,8 @@ pub(crate) fn snapshot(data: &[u8]) {
     let home = tempfile::tempdir().expect("failed to create a temporary directory");
     let path = home.path().join("receiving");
     let engines = Arc::new(super::RocksEngines);
-    let receiver = SnapshotReceiver::new(path.clone(), engines).expect("the receiver's directory does not exist yet");
+    let receiver =
+        SnapshotReceiver::new(path.clone(), engines).expect("the receiver's directory does not exist yet");
     receive(receiver, data, &path);
     assert!(!path.exists(), "a snapshot that was not installed must be deleted");
 }
@@ -64,11 +67,11 @@ pub(crate) fn snapshot(data: &[u8]) {
 #[cfg(feature = "server")]
 fn receive(mut receiver: SnapshotReceiver, mut data: &[u8], path: &Path) {
     let (mut files, mut all) = (0, Vec::new());
-    while let Some((what, rest)) = data.split_first() {
+    while let Some((tag, rest)) = data.split_first() {
         let length = usize::from(*rest.first().unwrap_or(&0)).min(rest.len().saturating_sub(1));
         let (body, rest) = rest.get(1..).unwrap_or_default().split_at(length);
         data = rest;
-        let chunk = match what % 8 {
+        let chunk = match tag % 8 {
             // Announce a file with the length of the following chunk.
             0 | 1 => {
                 files += 1;
@@ -80,7 +83,7 @@ fn receive(mut receiver: SnapshotReceiver, mut data: &[u8], path: &Path) {
                 all.extend_from_slice(body);
                 SnapshotChunk::Data(Bytes::copy_from_slice(body))
             }
-            5 => SnapshotChunk::Data(Bytes::from(vec![*what; CHUNK_BYTES_MAX.min(4 * body.len())])),
+            5 => SnapshotChunk::Data(Bytes::from(vec![*tag; CHUNK_BYTES_MAX.min(4 * body.len())])),
             // Send a valid end marker, so that the checks after it are reached.
             6 => {
                 let (bytes, checksum) = (all.len() as u64, crc32fast::hash(&all));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use crate::machine::{Base, BaseError, RawRow};
+use crate::machine::{BaseError, BaseStore, RawRow};
 
 #[derive(Debug, Default)]
 pub struct MemBase {
@@ -44,7 +44,7 @@ impl MemBase {
     }
 }
 
-impl Base for MemBase {
+impl BaseStore for MemBase {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         Ok(self.rows.read().get(key).map(|row| row.to_vec()))
     }
@@ -67,7 +67,7 @@ impl Base for MemBase {
         Ok(range.take(limit).map(|(key, row)| (key.clone(), row.to_vec())).collect())
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         Arc::new(MemBase { rows: RwLock::new(self.rows.read().clone()) })
     }
 }
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_and_rocksdb_give_the_same_answers() {
+    fn memory_and_rocksdb_return_same_results() {
         let mut random = fastrand::Rng::with_seed(seed("store_mem_conformance"));
         let dir = tempfile::tempdir().unwrap();
         let memory = MemBase::default();
@@ -130,6 +130,10 @@ mod tests {
                 _ => compare(&memory, &disk, &mut random),
             }
         }
-        assert!(reopened > 3 && !memory.is_empty(), "too little coverage: {reopened} reopens, {} rows", memory.len());
+        assert!(
+            reopened > 3 && !memory.is_empty(),
+            "too little coverage: {reopened} reopens, {} rows",
+            memory.len()
+        );
     }
 }

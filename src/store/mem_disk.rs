@@ -21,16 +21,16 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::engine::{Change, EngineError, Engines, LogEngine, Records, StateEngine, SyncTask, Waiting};
+use super::engine::{Change, EngineError, Engines, IoMode, LogEngine, Records, StateEngine, SyncTask};
 use super::files::OwnedDir;
-use crate::machine::{Base, BaseError, Layer, RawRow};
+use crate::machine::{BaseError, BaseStore, RawRow, WriteBuffer};
 
 /// The name of the only file in a checkpoint.
 const TABLE: &str = "000001.sst";
 
 /// The messages of injected disk errors, worded like those of the operating system.
 pub const IO_ERROR: &str = "input/output error";
-pub const NO_ROOM: &str = "no space left on device";
+pub const NO_SPACE: &str = "no space left on device";
 
 type Rows = BTreeMap<Vec<u8>, Bytes>;
 
@@ -45,7 +45,7 @@ pub enum Crash {
 
 /// The latency and the injected faults of the simulated disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Temper {
+pub struct DiskBehavior {
     /// The minimum and maximum duration of a sync, in milliseconds.
     pub sync_ms: (u64, u64),
     /// Makes all further syncs fail.
@@ -54,9 +54,9 @@ pub struct Temper {
     pub full: bool,
 }
 
-impl Default for Temper {
-    fn default() -> Temper {
-        Temper { sync_ms: (1, 2), fails: false, full: false }
+impl Default for DiskBehavior {
+    fn default() -> DiskBehavior {
+        DiskBehavior { sync_ms: (1, 2), fails: false, full: false }
     }
 }
 
@@ -69,10 +69,10 @@ pub struct MemDisk {
 struct Inner {
     logs: BTreeMap<PathBuf, Arc<Mutex<Database>>>,
     states: BTreeMap<PathBuf, Arc<Mutex<Database>>>,
-    temper: Temper,
+    behavior: DiskBehavior,
     random: fastrand::Rng,
     /// The number of log records lost in power cuts.
-    lost: u64,
+    lost_records: u64,
 }
 
 /// The current rows of one database and their durable version.
@@ -88,59 +88,60 @@ struct Database {
     flushes: VecDeque<(Instant, u64)>,
 }
 
-type Record = Vec<Step>;
+type Record = Vec<WriteOp>;
 
-enum Step {
+enum WriteOp {
     Put(Vec<u8>, Bytes),
     Delete(Vec<u8>),
     DeleteRange(Vec<u8>, Vec<u8>),
 }
 
-impl Step {
-    fn take_effect(&self, rows: &mut Rows) {
+impl WriteOp {
+    fn apply(&self, rows: &mut Rows) {
         match self {
-            Step::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),
-            Step::Delete(key) => drop(rows.remove(key)),
-            Step::DeleteRange(from, to) if from < to => {
+            WriteOp::Put(key, value) => drop(rows.insert(key.clone(), value.clone())),
+            WriteOp::Delete(key) => drop(rows.remove(key)),
+            WriteOp::DeleteRange(from, to) if from < to => {
                 let keys: Vec<_> = rows.range(from.clone()..to.clone()).map(|(key, _)| key.clone()).collect();
                 keys.iter().for_each(|key| drop(rows.remove(key)));
             }
-            Step::DeleteRange(..) => {}
+            WriteOp::DeleteRange(..) => {}
         }
     }
 }
 
 impl Database {
     fn write(&mut self, record: Record) {
-        record.iter().for_each(|step| step.take_effect(&mut self.rows));
+        record.iter().for_each(|op| op.apply(&mut self.rows));
         self.pending.push_back(record);
         self.written += 1;
     }
 
     /// Makes the first `count` records durable, counted from the creation of the database.
-    fn keep(&mut self, count: u64) {
+    fn make_durable(&mut self, count: u64) {
         let before = self.written - self.pending.len() as u64;
         for _ in before..count {
-            let record = self.pending.pop_front().expect("count does not exceed the number of written records");
-            record.iter().for_each(|step| step.take_effect(&mut self.durable));
+            let record =
+                self.pending.pop_front().expect("count does not exceed the number of written records");
+            record.iter().for_each(|op| op.apply(&mut self.durable));
         }
     }
 
     fn end_flushes(&mut self, now: Instant) {
         while let Some((_, count)) = self.flushes.front().filter(|(at, _)| *at <= now).copied() {
             self.flushes.pop_front();
-            self.keep(count);
+            self.make_durable(count);
         }
     }
 
     /// Discards all records that are not durable, and returns their number.
-    fn forget(&mut self) -> u64 {
-        let lost = self.pending.len() as u64;
-        self.written -= lost;
+    fn discard_unsynced(&mut self) -> u64 {
+        let lost_records = self.pending.len() as u64;
+        self.written -= lost_records;
         self.pending.clear();
         self.flushes.clear();
         self.rows = self.durable.clone();
-        lost
+        lost_records
     }
 }
 
@@ -149,46 +150,46 @@ impl MemDisk {
         let inner = Inner {
             logs: BTreeMap::new(),
             states: BTreeMap::new(),
-            temper: Temper::default(),
+            behavior: DiskBehavior::default(),
             random: fastrand::Rng::with_seed(seed),
-            lost: 0,
+            lost_records: 0,
         };
         MemDisk { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    pub fn set_temper(&self, temper: Temper) {
-        self.inner.lock().temper = temper;
+    pub fn set_behavior(&self, behavior: DiskBehavior) {
+        self.inner.lock().behavior = behavior;
     }
 
     /// Returns the number of log records lost in power cuts so far.
-    pub fn lost(&self) -> u64 {
-        self.inner.lock().lost
+    pub fn lost_records(&self) -> u64 {
+        self.inner.lock().lost_records
     }
 
     /// Returns whether any log has unsynced records, which a power cut could lose.
-    pub fn is_writing(&self) -> bool {
+    pub fn has_unsynced_writes(&self) -> bool {
         self.inner.lock().logs.values().any(|log| !log.lock().pending.is_empty())
     }
 
     /// Simulates the effect of a crash on the data. The process must have stopped using the disk.
     pub fn crash(&self, how: Crash) {
         let mut inner = self.inner.lock();
-        let Inner { logs, states, random, lost, .. } = &mut *inner;
+        let Inner { logs, states, random, lost_records, .. } = &mut *inner;
         for log in logs.values() {
             let mut log = log.lock();
             let pending = log.pending.len();
             let kept = if how == Crash::Killed { pending } else { random.usize(0..=pending) };
             let durable = log.written - (pending - kept) as u64;
-            log.keep(durable);
-            *lost += log.forget();
+            log.make_durable(durable);
+            *lost_records += log.discard_unsynced();
         }
         for state in states.values() {
             let mut state = state.lock();
             // A flush in progress may have completed just before the crash.
             if let Some((_, count)) = state.flushes.front().copied().filter(|_| random.bool()) {
-                state.keep(count);
+                state.make_durable(count);
             }
-            state.forget();
+            state.discard_unsynced();
         }
     }
 
@@ -223,22 +224,22 @@ impl Engines for MemDisk {
     }
 
     fn open_state(&self, dir: &Path) -> Result<Arc<dyn StateEngine>, BaseError> {
-        let database = self.state(dir).map_err(failed)?;
-        Ok(Arc::new(MemState { disk: self.clone(), database, dir: OwnedDir::kept(dir.to_owned()) }))
+        let database = self.state(dir).map_err(storage_error)?;
+        Ok(Arc::new(MemState { disk: self.clone(), database, dir: OwnedDir::persistent(dir.to_owned()) }))
     }
 
-    fn read_state(&self, dir: &Path) -> Result<Arc<dyn Base>, BaseError> {
-        Ok(Arc::new(Table(read_table(&dir.join(TABLE)).map_err(failed)?)))
+    fn read_state(&self, dir: &Path) -> Result<Arc<dyn BaseStore>, BaseError> {
+        Ok(Arc::new(Checkpoint(read_table(&dir.join(TABLE)).map_err(storage_error)?)))
     }
 
-    fn waiting(&self) -> Waiting {
-        Waiting::Tasks
+    fn io_mode(&self) -> IoMode {
+        IoMode::Tasks
     }
 }
 
 impl fmt::Debug for MemDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("MemDisk").field("temper", &self.inner.lock().temper).finish_non_exhaustive()
+        f.debug_struct("MemDisk").field("temper", &self.inner.lock().behavior).finish_non_exhaustive()
     }
 }
 
@@ -253,21 +254,21 @@ impl LogEngine for MemLog {
     }
 
     fn write(&self, changes: &[Change<'_>]) -> Result<(), EngineError> {
-        if self.disk.inner.lock().temper.full {
-            return Err(EngineError(NO_ROOM.into()));
+        if self.disk.inner.lock().behavior.full {
+            return Err(EngineError(NO_SPACE.into()));
         }
-        let step = |change: &Change<'_>| match change {
-            Change::Put(key, value) => Step::Put(key.to_vec(), Bytes::copy_from_slice(value)),
-            Change::Delete(key) => Step::Delete(key.to_vec()),
-            Change::DeleteRange(from, to) => Step::DeleteRange(from.to_vec(), to.to_vec()),
+        let op = |change: &Change<'_>| match change {
+            Change::Put(key, value) => WriteOp::Put(key.to_vec(), Bytes::copy_from_slice(value)),
+            Change::Delete(key) => WriteOp::Delete(key.to_vec()),
+            Change::DeleteRange(from, to) => WriteOp::DeleteRange(from.to_vec(), to.to_vec()),
         };
-        self.database.lock().write(changes.iter().map(step).collect());
+        self.database.lock().write(changes.iter().map(op).collect());
         Ok(())
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Records<'_> {
         let database = self.database.lock();
-        let found: Vec<_> = within(&database.rows, from, to)
+        let found: Vec<_> = rows_in_range(&database.rows, from, to)
             .map(|(key, value)| Ok((key.clone().into_boxed_slice(), value.clone())))
             .collect();
         Box::new(found.into_iter())
@@ -276,28 +277,28 @@ impl LogEngine for MemLog {
     fn sync(&self) -> Result<(), EngineError> {
         let mut database = self.database.lock();
         let all = database.written;
-        database.keep(all);
+        database.make_durable(all);
         Ok(())
     }
 
-    fn give_back(&self, _from: &[u8], _to: &[u8]) {}
+    fn free_range(&self, _from: &[u8], _to: &[u8]) {}
 
-    fn awaited(&self) -> Option<SyncTask> {
+    fn async_sync(&self) -> Option<SyncTask> {
         let (disk, database) = (self.disk.clone(), Arc::clone(&self.database));
         Some(Box::new(move || {
             let (disk, database) = (disk.clone(), Arc::clone(&database));
             Box::pin(async move {
                 let written = database.lock().written;
-                let took = {
+                let latency_ms = {
                     let mut inner = disk.inner.lock();
-                    let (from, to) = inner.temper.sync_ms;
+                    let (from, to) = inner.behavior.sync_ms;
                     inner.random.u64(from..=to)
                 };
-                tokio::time::sleep(Duration::from_millis(took)).await;
-                if disk.inner.lock().temper.fails {
+                tokio::time::sleep(Duration::from_millis(latency_ms)).await;
+                if disk.inner.lock().behavior.fails {
                     return Err(EngineError(IO_ERROR.into()));
                 }
-                database.lock().keep(written);
+                database.lock().make_durable(written);
                 Ok(())
             })
         }))
@@ -318,40 +319,41 @@ struct MemState {
 
 impl MemState {
     fn check(&self) -> Result<(), BaseError> {
-        match self.disk.inner.lock().temper {
-            Temper { fails: true, .. } => Err(BaseError::Storage(IO_ERROR.into())),
-            Temper { full: true, .. } => Err(BaseError::Storage(NO_ROOM.into())),
-            Temper { .. } => Ok(()),
+        match self.disk.inner.lock().behavior {
+            DiskBehavior { fails: true, .. } => Err(BaseError::Storage(IO_ERROR.into())),
+            DiskBehavior { full: true, .. } => Err(BaseError::Storage(NO_SPACE.into())),
+            DiskBehavior { .. } => Ok(()),
         }
     }
 }
 
-impl Base for MemState {
+impl BaseStore for MemState {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         Ok(self.database.lock().rows.get(key).map(|row| row.to_vec()))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
-        Ok(raw(&self.database.lock().rows, from, to, limit))
+        Ok(scan_rows(&self.database.lock().rows, from, to, limit))
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
-        Ok(raw_back(&self.database.lock().rows, from, to, limit))
+        Ok(scan_rows_back(&self.database.lock().rows, from, to, limit))
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         Arc::new(self)
     }
 }
 
 impl StateEngine for MemState {
-    fn write(&self, layer: &Layer) -> Result<(), BaseError> {
+    fn write(&self, layer: &WriteBuffer) -> Result<(), BaseError> {
         self.check()?;
-        let mut record: Record = layer.cleared().map(|(from, to)| Step::DeleteRange(from, to)).collect();
-        layer.each_encoded(|key, row| {
+        let mut record: Record =
+            layer.deleted_ranges().map(|(from, to)| WriteOp::DeleteRange(from, to)).collect();
+        layer.for_each_encoded(|key, row| {
             record.push(match row {
-                Some(row) => Step::Put(key.to_vec(), Bytes::copy_from_slice(row)),
-                None => Step::Delete(key.to_vec()),
+                Some(row) => WriteOp::Put(key.to_vec(), Bytes::copy_from_slice(row)),
+                None => WriteOp::Delete(key.to_vec()),
             });
             Ok::<_, BaseError>(())
         })?;
@@ -359,7 +361,7 @@ impl StateEngine for MemState {
         Ok(())
     }
 
-    fn write_durably(&self, layer: &Layer) -> Result<(), BaseError> {
+    fn write_durably(&self, layer: &WriteBuffer) -> Result<(), BaseError> {
         self.write(layer)?;
         self.flush()
     }
@@ -368,25 +370,25 @@ impl StateEngine for MemState {
         self.check()?;
         let mut database = self.database.lock();
         let all = database.written;
-        database.keep(all);
+        database.make_durable(all);
         database.flushes.clear();
         Ok(())
     }
 
     fn begin_flush(&self) -> Result<(), BaseError> {
         self.check()?;
-        let took = {
+        let latency_ms = {
             let mut inner = self.disk.inner.lock();
-            let (from, to) = inner.temper.sync_ms;
+            let (from, to) = inner.behavior.sync_ms;
             inner.random.u64(from..=to * 20)
         };
         let mut database = self.database.lock();
-        let (at, written) = (Instant::now() + Duration::from_millis(took), database.written);
+        let (at, written) = (Instant::now() + Duration::from_millis(latency_ms), database.written);
         database.flushes.push_back((at, written));
         Ok(())
     }
 
-    fn flush_ended(&self) -> Result<bool, BaseError> {
+    fn is_flush_complete(&self) -> Result<bool, BaseError> {
         self.check()?;
         let mut database = self.database.lock();
         database.end_flushes(Instant::now());
@@ -397,14 +399,14 @@ impl StateEngine for MemState {
         self.flush()?;
         fs::create_dir(to)
             .and_then(|()| write_table(&to.join(TABLE), &self.database.lock().durable))
-            .map_err(failed)
+            .map_err(storage_error)
     }
 
-    fn let_go(&self) {
-        self.dir.let_go();
+    fn mark_obsolete(&self) {
+        self.dir.delete_on_drop();
     }
 
-    fn as_base(self: Arc<Self>) -> Arc<dyn Base> {
+    fn as_base(self: Arc<Self>) -> Arc<dyn BaseStore> {
         self
     }
 }
@@ -417,27 +419,27 @@ impl fmt::Debug for MemState {
 
 /// A read-only checkpoint.
 #[derive(Debug)]
-struct Table(Rows);
+struct Checkpoint(Rows);
 
-impl Base for Table {
+impl BaseStore for Checkpoint {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         Ok(self.0.get(key).map(|row| row.to_vec()))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
-        Ok(raw(&self.0, from, to, limit))
+        Ok(scan_rows(&self.0, from, to, limit))
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
-        Ok(raw_back(&self.0, from, to, limit))
+        Ok(scan_rows_back(&self.0, from, to, limit))
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         Arc::new(self)
     }
 }
 
-fn within<'a>(
+fn rows_in_range<'a>(
     rows: &'a Rows,
     from: &'a [u8],
     to: &'a [u8],
@@ -450,18 +452,18 @@ fn within<'a>(
     rows.range::<[u8], _>(bounds).filter(move |_| from < to)
 }
 
-fn raw(rows: &Rows, from: &[u8], to: &[u8], limit: usize) -> Vec<RawRow> {
+fn scan_rows(rows: &Rows, from: &[u8], to: &[u8], limit: usize) -> Vec<RawRow> {
     if from >= to {
         return Vec::new();
     }
-    within(rows, from, to).take(limit).map(|(key, row)| (key.clone(), row.to_vec())).collect()
+    rows_in_range(rows, from, to).take(limit).map(|(key, row)| (key.clone(), row.to_vec())).collect()
 }
 
-fn raw_back(rows: &Rows, from: &[u8], to: &[u8], limit: usize) -> Vec<RawRow> {
+fn scan_rows_back(rows: &Rows, from: &[u8], to: &[u8], limit: usize) -> Vec<RawRow> {
     if from >= to {
         return Vec::new();
     }
-    within(rows, from, to).rev().take(limit).map(|(key, row)| (key.clone(), row.to_vec())).collect()
+    rows_in_range(rows, from, to).rev().take(limit).map(|(key, row)| (key.clone(), row.to_vec())).collect()
 }
 
 fn write_table(path: &Path, rows: &Rows) -> io::Result<()> {
@@ -498,6 +500,6 @@ fn read_table(path: &Path) -> io::Result<Rows> {
     Ok(rows)
 }
 
-fn failed(error: io::Error) -> BaseError {
+fn storage_error(error: io::Error) -> BaseError {
     BaseError::Storage(error.to_string())
 }

@@ -40,9 +40,9 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use engine::{Engines, LogEngine, Waiting};
+use engine::{Engines, IoMode, LogEngine};
 
-pub use blocking::{blocking, blocking_in_place, giving_way, thread_giving_way};
+pub use blocking::{blocking, blocking_in_place, run_low_priority, spawn_low_priority};
 pub use data_dir::{DataDir, DataDirError, DiskSpace, OnLevel, Repair};
 pub use engine::DiskUsage;
 pub use fatal::OnFatal;
@@ -52,8 +52,8 @@ pub use mem::MemBase;
 pub use rocks::{RocksBase, RocksEngines};
 pub use snapshot::{SnapshotChunk, SnapshotData, SnapshotReader, SnapshotReceiver, TransferError};
 pub use state::{
-    AppliedEntry, AppliedOutcome, DurableIndex, FlushPolicy, OnApplied, Pace, State, StateCopy, StateError,
-    StateMachine, StateOptions,
+    AppliedEntry, AppliedOutcome, ApplyTimings, DurableIndex, FlushPolicy, OnApplied, StateCheckpoint,
+    StateError, StateMachineAdapter, StateOptions, StateStore,
 };
 pub use types::{
     Applied, Entry, LogId, Membership, Node, NodeId, Payload, Proposal, SnapshotMeta, StoredMembership,
@@ -66,7 +66,7 @@ pub use types::{
 #[derive(Debug)]
 pub struct Store {
     pub log: LogStore,
-    pub state: State,
+    pub state: StateStore,
     /// Dropped last, because it holds the directory lock.
     pub data_dir: DataDir,
 }
@@ -92,7 +92,7 @@ pub enum StoreError {
     #[error("the log's database is missing")]
     LogMissing,
     #[error("damage was detected while the node was running: {0}")]
-    Marked(String),
+    DamageMarker(String),
     #[error("the node is waiting for a leader to repair it: {0}")]
     UnderRepair(String),
 }
@@ -128,7 +128,7 @@ impl Store {
         let data_dir = DataDir::open(dir)?;
         let (log, state) = open_intact(&data_dir, engines, options, open)?;
         if has_files(&**engines) {
-            log.keep_sync_record(&data_dir.sync_record())?;
+            log.maintain_sync_record(&data_dir.sync_record_path())?;
         }
         Ok(Store { log, state, data_dir })
     }
@@ -140,7 +140,7 @@ fn open_intact(
     engines: &Arc<dyn Engines>,
     options: StateOptions,
     open: impl FnOnce(Arc<dyn LogEngine>, Arc<DurableIndex>, OnFatal) -> Result<LogStore, LogError>,
-) -> Result<(LogStore, State), StoreError> {
+) -> Result<(LogStore, StateStore), StoreError> {
     if let Some(repair) = data_dir.repair() {
         return Err(StoreError::UnderRepair(repair.reason));
     }
@@ -160,7 +160,7 @@ fn open_log(
     if has_files(engines) {
         damage::check_log(data_dir, engines)?;
     }
-    let on_fatal = damage::marking(&data_dir.log_dir(), &options.on_fatal);
+    let on_fatal = damage::with_damage_marker(&data_dir.log_dir(), &options.on_fatal);
     Ok(open(engines.open_log(&data_dir.log_dir())?, Arc::clone(durable), on_fatal)?)
 }
 
@@ -170,14 +170,14 @@ fn open_state(
     log: &LogStore,
     durable: &Arc<DurableIndex>,
     options: StateOptions,
-) -> Result<State, StoreError> {
+) -> Result<StateStore, StoreError> {
     let (dir, flushed) = (data_dir.state_dir(), Arc::clone(log.flushed_index()));
     if !dir.exists() && data_dir.cluster_id().is_some() && data_dir.repair().is_none() {
-        data_dir.note_damage("the state's directory is missing".into());
+        data_dir.record_damage("the state's directory is missing".into());
     }
-    let on_fatal = damage::marking(&dir, &options.on_fatal);
+    let on_fatal = damage::with_damage_marker(&dir, &options.on_fatal);
     let options = StateOptions { on_level: data_dir.on_level(), on_fatal, ..options };
-    let state = State::open(&dir, Arc::clone(engines), flushed, Arc::clone(durable), options)?;
+    let state = StateStore::open(&dir, Arc::clone(engines), flushed, Arc::clone(durable), options)?;
     if has_files(&**engines) {
         damage::check_state(data_dir, &state, log)?;
     }
@@ -196,7 +196,7 @@ fn open_state(
 /// Returns whether the engines use real files. The simulation's databases are in memory and cannot be
 /// damaged.
 fn has_files(engines: &dyn Engines) -> bool {
-    engines.waiting() == Waiting::Threads
+    engines.io_mode() == IoMode::Threads
 }
 
 impl StateOptions {
@@ -207,7 +207,7 @@ impl StateOptions {
             flush: FlushPolicy::default(),
             on_applied: Arc::new(|_| ()),
             on_level: Arc::new(|_| Ok(())),
-            on_fatal: fatal::end_process(),
+            on_fatal: fatal::abort_process(),
         }
     }
 }

@@ -85,7 +85,7 @@ impl NodeFile {
             }
         };
         if format > NEWEST {
-            return Err(DataDirError::Newer { is: format });
+            return Err(DataDirError::NewerFormat { actual: format });
         }
         if !is_intact {
             return Err(DataDirError::Unreadable("checksum mismatch".into()));

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use super::data_dir::{DataDir, Repair};
 use super::engine::Engines;
-use super::log::{LogStore, Synced};
-use super::state::{self, DurableIndex, State, StateOptions};
+use super::log::{LogStore, SyncedPosition};
+use super::state::{self, DurableIndex, StateOptions, StateStore};
 use super::{RocksEngines, Store, StoreError};
 
 impl Store {
@@ -26,7 +26,9 @@ impl Store {
             data_dir.remove_damaged_files()?;
             match open_or_rebuild(&data_dir, &engines, &options) {
                 Ok((log, state)) => return Ok(Store { log, state, data_dir }),
-                Err(error) if error.is_damage() => data_dir.begin_repair(needed(&data_dir, &error))?,
+                Err(error) if error.is_damage() => {
+                    data_dir.begin_repair(required_repair(&data_dir, &error))?
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -35,7 +37,7 @@ impl Store {
         drop(engines.open_log(&data_dir.log_dir())?);
         let (log, state) = open_or_rebuild(&data_dir, &engines, &options)?;
         match (data_dir.repair(), data_dir.cluster_id()) {
-            (Some(repair), Some(_)) => data_dir.note_damage(repair.reason),
+            (Some(repair), Some(_)) => data_dir.record_damage(repair.reason),
             // A node that never joined a cluster has acknowledged nothing.
             (Some(_), None) => data_dir.finish_repair()?,
             (None, _) => {}
@@ -45,8 +47,8 @@ impl Store {
 }
 
 /// Returns the repair that `error` requires.
-pub(super) fn needed(data_dir: &DataDir, error: &StoreError) -> Repair {
-    let synced = Synced::read(&data_dir.sync_record()).ok().flatten();
+pub(super) fn required_repair(data_dir: &DataDir, error: &StoreError) -> Repair {
+    let synced = SyncedPosition::read(&data_dir.sync_record_path()).ok().flatten();
     Repair { reason: error.to_string(), term: synced.map(|synced| synced.term) }
 }
 
@@ -54,7 +56,7 @@ fn open_or_rebuild(
     data_dir: &DataDir,
     engines: &Arc<dyn Engines>,
     options: &StateOptions,
-) -> Result<(LogStore, State), StoreError> {
+) -> Result<(LogStore, StateStore), StoreError> {
     let durable = Arc::new(DurableIndex::default());
     let log = super::open_log(data_dir, &**engines, &durable, options, LogStore::open_on)?;
     let open_state = || super::open_state(data_dir, engines, &log, &durable, options.clone());
@@ -63,12 +65,13 @@ fn open_or_rebuild(
             if !state::discard_tables(&data_dir.state_dir(), log.purged_log_id())? {
                 return Err(error);
             }
-            data_dir.note_damage(format!("rebuilding the state from this node's snapshot and log: {error}"));
+            data_dir
+                .record_damage(format!("rebuilding the state from this node's snapshot and log: {error}"));
             durable.reset();
             open_state()?
         }
         opened => opened?,
     };
-    log.keep_sync_record(&data_dir.sync_record())?;
+    log.maintain_sync_record(&data_dir.sync_record_path())?;
     Ok((log, state))
 }

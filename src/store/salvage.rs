@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use openraft::storage::RaftLogStorage;
 
-use super::anew::AnewError;
+use super::anew::BootstrapError;
 use super::damage::MARKER;
 use super::data_dir::{DataDir, Repair};
 use super::engine::{Engines, LogEngine};
 use super::files::{self, OwnedDir};
 use super::log::{self, FlushedIndex, LogStore};
-use super::state::{self, DurableIndex, State, StateOptions};
+use super::state::{self, DurableIndex, StateOptions, StateStore};
 use super::types::Vote;
 use super::{RocksEngines, StoreError, rocks};
 
@@ -33,7 +33,7 @@ impl Salvage {
         data_dir: &DataDir,
         repair: Repair,
         options: StateOptions,
-    ) -> Result<(State, LogStore, Salvage), AnewError> {
+    ) -> Result<(StateStore, LogStore, Salvage), BootstrapError> {
         let dir = OwnedDir::temporary(data_dir.path().join("salvage"));
         files::remove_dir(dir.path());
         let (damaged_log, damaged_state) = data_dir.damaged_files();
@@ -59,7 +59,7 @@ impl Salvage {
     }
 
     /// Marks the directory as under repair, so that an interrupted recovery starts again from the damaged files.
-    pub(super) fn begin(&self, data_dir: &DataDir) -> Result<(), AnewError> {
+    pub(super) fn begin(&self, data_dir: &DataDir) -> Result<(), BootstrapError> {
         if data_dir.repair().is_none() {
             data_dir.remove_damaged_files()?;
             data_dir.begin_repair(self.repair.clone())?;
@@ -68,7 +68,7 @@ impl Salvage {
     }
 
     /// Moves the salvaged log and state into place in the data directory. Both must be closed.
-    pub(super) fn finish(self, data_dir: &DataDir) -> Result<(), AnewError> {
+    pub(super) fn finish(self, data_dir: &DataDir) -> Result<(), BootstrapError> {
         fs::rename(self.dir.path().join("log"), data_dir.log_dir())?;
         fs::rename(self.dir.path().join("state"), data_dir.state_dir())?;
         files::sync_dir(data_dir.path())?;
@@ -80,11 +80,12 @@ fn intact_state(
     dir: &Path,
     durable: &Arc<DurableIndex>,
     options: &StateOptions,
-) -> Result<State, StoreError> {
-    let open = || -> Result<State, StoreError> {
+) -> Result<StateStore, StoreError> {
+    let open = || -> Result<StateStore, StoreError> {
         let flushed = Arc::new(FlushedIndex::everything());
         durable.reset();
-        let state = State::open(dir, Arc::new(RocksEngines), flushed, Arc::clone(durable), options.clone())?;
+        let state =
+            StateStore::open(dir, Arc::new(RocksEngines), flushed, Arc::clone(durable), options.clone())?;
         state.verify()?;
         Ok(state)
     };

@@ -43,28 +43,28 @@ impl fmt::Display for StopCause {
 
 /// The stop signal of one execution. The session sets it and user code observes it.
 #[derive(Debug, Default)]
-pub(super) struct StopOrder {
+pub(super) struct StopSignal {
     cause: OnceLock<StopCause>,
-    given: Notify,
-    heard: AtomicBool,
+    requested: Notify,
+    observed: AtomicBool,
     killed: Notify,
     /// Cleanup tasks that must finish before the execution counts as ended.
-    rest: Mutex<Vec<JoinHandle<()>>>,
+    cleanup_tasks: Mutex<Vec<JoinHandle<()>>>,
 }
 
-impl StopOrder {
+impl StopSignal {
     /// Asks the execution to stop. Only the first cause is recorded.
-    pub(super) fn give(&self, cause: StopCause) {
+    pub(super) fn request_stop(&self, cause: StopCause) {
         let _ = self.cause.set(cause);
-        self.given.notify_waiters();
+        self.requested.notify_waiters();
     }
 
-    async fn given(&self) {
-        let mut given = pin!(self.given.notified());
+    async fn requested(&self) {
+        let mut notified = pin!(self.requested.notified());
         // Register before checking the cause, so that a concurrent notification is not missed.
-        given.as_mut().enable();
+        notified.as_mut().enable();
         if self.cause.get().is_none() {
-            given.await;
+            notified.await;
         }
     }
 
@@ -80,21 +80,21 @@ impl StopOrder {
 
     /// Returns whether user code has observed the signal. If it has not, an error from it is a failure of the
     /// job and not an interruption.
-    pub(super) fn is_heard(&self) -> bool {
-        self.heard.load(Ordering::Relaxed)
+    pub(super) fn is_observed(&self) -> bool {
+        self.observed.load(Ordering::Relaxed)
     }
 
     /// Waits for the tasks registered with [`JobContext::add_cleanup_task`].
-    pub(super) async fn rest_is_over(&self) {
+    pub(super) async fn wait_for_cleanup(&self) {
         loop {
-            let Some(rest) = self.rest.lock().pop() else { return };
+            let Some(task) = self.cleanup_tasks.lock().pop() else { return };
             // A task that panicked also counts as finished.
-            let _ = rest.await;
+            let _ = task.await;
         }
     }
 
-    fn hear(&self) {
-        self.heard.store(true, Ordering::Relaxed);
+    fn mark_observed(&self) {
+        self.observed.store(true, Ordering::Relaxed);
     }
 }
 
@@ -102,7 +102,7 @@ impl StopOrder {
 #[derive(Clone)]
 pub struct JobContext {
     push: Arc<pb::JobPush>,
-    stop: Arc<StopOrder>,
+    stop: Arc<StopSignal>,
     journal: Arc<Journal>,
     deadline: Option<Instant>,
     tasktracker: Arc<str>,
@@ -117,7 +117,7 @@ impl fmt::Debug for JobContext {
 impl JobContext {
     pub(super) fn new(
         push: Arc<pb::JobPush>,
-        stop: Arc<StopOrder>,
+        stop: Arc<StopSignal>,
         journal: Arc<Journal>,
         deadline: Option<Instant>,
         tasktracker: Arc<str>,
@@ -214,8 +214,8 @@ impl JobContext {
     /// Waits until the execution is asked to stop. If the runner does not return within a grace period, its
     /// future is dropped.
     pub async fn cancelled(&self) {
-        self.stop.given().await;
-        self.stop.hear();
+        self.stop.requested().await;
+        self.stop.mark_observed();
     }
 
     /// Returns whether the execution has been asked to stop.
@@ -225,13 +225,13 @@ impl JobContext {
 
     /// Returns why the execution was asked to stop, or `None` if it was not.
     pub fn stop_cause(&self) -> Option<&StopCause> {
-        self.stop.cause.get().inspect(|_| self.stop.hear())
+        self.stop.cause.get().inspect(|_| self.stop.mark_observed())
     }
 
     /// Delays the end of the execution until `task` finishes, even if the runner's future was dropped.
     #[cfg(feature = "cli")]
-    pub(super) fn ends_after(&self, rest: JoinHandle<()>) {
-        self.stop.rest.lock().push(rest);
+    pub(super) fn add_cleanup_task(&self, task: JoinHandle<()>) {
+        self.stop.cleanup_tasks.lock().push(task);
     }
 
     /// Reports progress. A `total` of 0 means unknown. If several updates are pending, only the latest is

@@ -32,11 +32,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::handle::{TaskTrackerHandle, TaskTrackerState};
 use crate::domain::FieldError;
-use crate::front::{self, Hosts, Rights};
+use crate::front::{self, AllowedHosts, OriginAccess};
 use crate::link::Token;
 use crate::process::{self, Probe, ProcessInfo};
 use crate::tls::{Incoming, Port};
-use crate::wire::{ANY_IDENTITY, LtsAnswer, Reason, lts_parameters};
+use crate::wire::{ANY_IDENTITY, LtsResponse, Reason, lts_parameters};
 
 /// The maximum size of a request body, which holds only the parameters of one command.
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -46,7 +46,7 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 const TERMINATE: &str = "job_terminate_cmd";
 
 /// Parses `PORT` or `ADDRESS:PORT`. A bare port binds to loopback.
-pub(super) fn address(text: &str) -> Result<SocketAddr, FieldError> {
+pub(super) fn parse_address(text: &str) -> Result<SocketAddr, FieldError> {
     let port = text.parse().map(|port: u16| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port));
     port.or_else(|_| text.parse()).map_err(|_| {
         FieldError::new("http", format!("{text:?} is neither a port nor an address such as 127.0.0.1:8719"))
@@ -61,11 +61,11 @@ struct Endpoint {
     token: Token,
 }
 
-const WHAT_THERE_IS: &str = "unknown path; use GET for /healthz, /status, /info, /jobs and /metrics, POST for \
+const NOT_FOUND_MESSAGE: &str = "unknown path; use GET for /healthz, /status, /info, /jobs and /metrics, POST for \
  /jobs/ID/terminate, or /-/COMMAND for LTS's commands\n";
 
 /// The names and the token by which the endpoint validates requests.
-pub(super) struct Called {
+pub(super) struct EndpointIdentity {
     pub(super) identity: String,
     /// Host names that browsers may use, in addition to the identity and the host's own name.
     pub(super) hosts: Vec<String>,
@@ -74,12 +74,12 @@ pub(super) struct Called {
 }
 
 /// The endpoint's TCP listener and its TLS settings.
-pub(super) struct Listening {
+pub(super) struct EndpointListener {
     pub(super) listener: TcpListener,
     pub(super) port: Port,
 }
 
-impl Listener for Listening {
+impl Listener for EndpointListener {
     type Io = Incoming;
     type Addr = SocketAddr;
 
@@ -95,26 +95,26 @@ impl Listener for Listening {
 
 /// The remote address of a request.
 #[derive(Clone, Copy)]
-struct Remote(SocketAddr);
+struct RemoteAddress(SocketAddr);
 
-impl Connected<IncomingStream<'_, Listening>> for Remote {
-    fn connect_info(stream: IncomingStream<'_, Listening>) -> Remote {
-        Remote(*stream.remote_addr())
+impl Connected<IncomingStream<'_, EndpointListener>> for RemoteAddress {
+    fn connect_info(stream: IncomingStream<'_, EndpointListener>) -> RemoteAddress {
+        RemoteAddress(*stream.remote_addr())
     }
 }
 
 /// Serves requests until `shutdown` is cancelled.
 pub(super) async fn serve(
-    listening: Listening,
+    listening: EndpointListener,
     handle: TaskTrackerHandle,
     probe: Arc<Probe>,
-    called: Called,
-    over: CancellationToken,
+    names: EndpointIdentity,
+    shutdown: CancellationToken,
 ) {
-    let machine = process::host();
-    let told = called.hosts.iter().map(String::as_str);
-    let hosts = Hosts::new([called.identity.as_str(), &machine], told, "--http-host");
-    let endpoint = Endpoint { handle, probe, identity: called.identity.into(), token: called.token };
+    let host_name = process::host();
+    let extra = names.hosts.iter().map(String::as_str);
+    let hosts = AllowedHosts::new([names.identity.as_str(), &host_name], extra, "--http-host");
+    let endpoint = Endpoint { handle, probe, identity: names.identity.into(), token: names.token };
     let router = Router::new()
         .route("/healthz", get(healthz))
         .route("/status", get(status))
@@ -123,12 +123,14 @@ pub(super) async fn serve(
         .route("/jobs/{execution}/terminate", post(terminate))
         .route("/metrics", get(metrics))
         .route("/{identity}/{command}", get(command).post(command))
-        .fallback(async || nothing())
+        .fallback(async || not_found())
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(from_fn(with_body_timeout))
         .with_state(endpoint);
-    let router = front::guarded(router, hosts).into_make_service_with_connect_info::<Remote>();
-    if let Err(error) = axum::serve(listening, router).with_graceful_shutdown(over.cancelled_owned()).await {
+    let router = front::guarded(router, hosts).into_make_service_with_connect_info::<RemoteAddress>();
+    if let Err(error) =
+        axum::serve(listening, router).with_graceful_shutdown(shutdown.cancelled_owned()).await
+    {
         tracing::error!(%error, "the http endpoint failed");
     }
 }
@@ -138,17 +140,17 @@ async fn with_body_timeout(request: Request, next: Next) -> Response {
     response.unwrap_or_else(|timeout| (StatusCode::REQUEST_TIMEOUT, format!("{timeout}\n")).into_response())
 }
 
-fn answer(status: StatusCode, body: &serde_json::Value) -> Response {
+fn json_response(status: StatusCode, body: &serde_json::Value) -> Response {
     (status, [(header::CONTENT_TYPE, "application/json")], format!("{body}\n")).into_response()
 }
 
-fn nothing() -> Response {
-    (StatusCode::NOT_FOUND, WHAT_THERE_IS).into_response()
+fn not_found() -> Response {
+    (StatusCode::NOT_FOUND, NOT_FOUND_MESSAGE).into_response()
 }
 
-fn gone() -> Response {
+fn stopped_response() -> Response {
     let problem = "the tasktracker has stopped";
-    answer(
+    json_response(
         StatusCode::SERVICE_UNAVAILABLE,
         &json!({ "reason": Reason::ShuttingDown.as_str(), "message": problem }),
     )
@@ -156,14 +158,14 @@ fn gone() -> Response {
 
 impl Endpoint {
     async fn state(&self) -> Result<TaskTrackerState, Response> {
-        self.handle.state().await.map_err(|_| gone())
+        self.handle.state().await.map_err(|_| stopped_response())
     }
 }
 
 async fn healthz(State(endpoint): State<Endpoint>) -> Response {
     match endpoint.state().await {
         Ok(_) => "ok\n".into_response(),
-        Err(gone) => gone,
+        Err(stopped) => stopped,
     }
 }
 
@@ -172,40 +174,44 @@ async fn status(State(endpoint): State<Endpoint>) -> Result<Response, Response> 
     let running = state.running.len();
     let mut body = serde_json::to_value(&state).expect("the state serializes to JSON");
     body["running"] = running.into();
-    Ok(answer(StatusCode::OK, &body))
+    Ok(json_response(StatusCode::OK, &body))
 }
 
 async fn info(State(endpoint): State<Endpoint>) -> Response {
-    answer(StatusCode::OK, &endpoint.probe.look().to_json())
+    json_response(StatusCode::OK, &endpoint.probe.sample().to_json())
 }
 
 async fn jobs(State(endpoint): State<Endpoint>) -> Result<Response, Response> {
     let state = endpoint.state().await?;
-    Ok(answer(StatusCode::OK, &json!({ "jobs": state.running })))
+    Ok(json_response(StatusCode::OK, &json!({ "jobs": state.running })))
 }
 
 /// An extractor that accepts only callers who may terminate jobs on this TaskTracker.
 struct Trusted;
 
-const NOT_TRUSTED: &str = "requests from another host must send the tasktracker's own token as `authorization: Bearer TOKEN`";
+const NOT_TRUSTED: &str =
+    "requests from another host must send the tasktracker's own token as `authorization: Bearer TOKEN`";
 
 impl FromRequestParts<Endpoint> for Trusted {
     type Rejection = Response;
 
     async fn from_request_parts(request: &mut Parts, endpoint: &Endpoint) -> Result<Trusted, Response> {
-        let from = request.extensions.get::<ConnectInfo<Remote>>().map(|ConnectInfo(Remote(from))| from.ip());
+        let from = request
+            .extensions
+            .get::<ConnectInfo<RemoteAddress>>()
+            .map(|ConnectInfo(RemoteAddress(from))| from.ip());
         let from = from.filter(|_| !front::is_forwarded(&request.headers));
-        let shown = request.headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
-        if is_trusted(from, shown, &endpoint.token) {
+        let presented = request.headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
+        if is_trusted(from, presented, &endpoint.token) {
             return Ok(Trusted);
         }
         let body = json!({ "reason": Reason::Unauthenticated.as_str(), "message": NOT_TRUSTED });
-        Err(answer(StatusCode::UNAUTHORIZED, &body))
+        Err(json_response(StatusCode::UNAUTHORIZED, &body))
     }
 }
 
-fn is_trusted(from: Option<IpAddr>, shown: Option<&[u8]>, token: &Token) -> bool {
-    from.is_some_and(|from| from.to_canonical().is_loopback()) || token.is_shown_by(shown)
+fn is_trusted(from: Option<IpAddr>, presented: Option<&[u8]>, token: &Token) -> bool {
+    from.is_some_and(|from| from.to_canonical().is_loopback()) || token.matches_header(presented)
 }
 
 async fn terminate(
@@ -217,20 +223,20 @@ async fn terminate(
 ) -> Response {
     let reason = lts_parameters(query.as_deref(), &body).remove("reason").unwrap_or_default();
     match endpoint.handle.terminate(&execution, reason).await {
-        Err(_) => gone(),
+        Err(_) => stopped_response(),
         Ok(0) => {
             let message = format!("{execution} is not running on this tasktracker");
             let body = json!({ "reason": Reason::RunNotFound.as_str(), "message": message });
-            answer(StatusCode::NOT_FOUND, &body)
+            json_response(StatusCode::NOT_FOUND, &body)
         }
-        Ok(stopped) => answer(StatusCode::ACCEPTED, &json!({ "told_to_stop": stopped })),
+        Ok(stopped) => json_response(StatusCode::ACCEPTED, &json!({ "told_to_stop": stopped })),
     }
 }
 
 /// Handles LTS's commands at `/{nodeIdentity}/{command}`, with parameters in the query or in a form body.
 async fn command(
     State(endpoint): State<Endpoint>,
-    Extension(may): Extension<Rights>,
+    Extension(rights): Extension<OriginAccess>,
     trusted: Result<Trusted, Response>,
     Path((identity, command)): Path<(String, String)>,
     RawQuery(query): RawQuery,
@@ -238,31 +244,31 @@ async fn command(
 ) -> Response {
     // The names of all LTS commands have this suffix.
     if !command.ends_with("_cmd") {
-        return nothing();
+        return not_found();
     }
     if command == TERMINATE
-        && let Err(refused) = may.to_change()
+        && let Err(rejection) = rights.require_write()
     {
-        return refused.into_response();
+        return rejection.into_response();
     }
     if command == TERMINATE && trusted.is_err() {
-        let said = LtsAnswer::refused(Reason::Unauthenticated.as_str(), NOT_TRUSTED);
-        return answer(
+        let response = LtsResponse::rejected(Reason::Unauthenticated.as_str(), NOT_TRUSTED);
+        return json_response(
             StatusCode::UNAUTHORIZED,
-            &serde_json::to_value(said).expect("the response serializes to JSON"),
+            &serde_json::to_value(response).expect("the response serializes to JSON"),
         );
     }
     let body = match Bytes::from_request(request, &()).await {
         Ok(body) => body,
         Err(rejection) => return rejection.into_response(),
     };
-    let (status, said) = if [&*endpoint.identity, ANY_IDENTITY].contains(&identity.as_str()) {
+    let (status, response) = if [&*endpoint.identity, ANY_IDENTITY].contains(&identity.as_str()) {
         endpoint.command(&command, lts_parameters(query.as_deref(), &body)).await
     } else {
         let problem = format!("this tasktracker is {:?}, not {identity:?}", endpoint.identity);
-        (StatusCode::BAD_REQUEST, LtsAnswer::refused(Reason::InvalidArgument.as_str(), problem))
+        (StatusCode::BAD_REQUEST, LtsResponse::rejected(Reason::InvalidArgument.as_str(), problem))
     };
-    answer(status, &serde_json::to_value(said).expect("the response serializes to JSON"))
+    json_response(status, &serde_json::to_value(response).expect("the response serializes to JSON"))
 }
 
 impl Endpoint {
@@ -270,37 +276,37 @@ impl Endpoint {
         &self,
         command: &str,
         mut parameters: BTreeMap<String, String>,
-    ) -> (StatusCode, LtsAnswer) {
-        let wrong = |problem: String| {
-            (StatusCode::BAD_REQUEST, LtsAnswer::refused(Reason::InvalidArgument.as_str(), problem))
+    ) -> (StatusCode, LtsResponse) {
+        let invalid = |problem: String| {
+            (StatusCode::BAD_REQUEST, LtsResponse::rejected(Reason::InvalidArgument.as_str(), problem))
         };
         match command {
-            "status_check_cmd" => (StatusCode::OK, LtsAnswer::success("ok")),
+            "status_check_cmd" => (StatusCode::OK, LtsResponse::success("ok")),
             "jvm_info_get_cmd" => {
-                (StatusCode::OK, LtsAnswer::success("ok").with(self.probe.look().to_json()))
+                (StatusCode::OK, LtsResponse::success("ok").with(self.probe.sample().to_json()))
             }
             TERMINATE => {
-                let Some(job) = parameters.remove("jobId") else { return wrong("jobId is missing".into()) };
+                let Some(job) = parameters.remove("jobId") else { return invalid("jobId is missing".into()) };
                 match self.handle.terminate(&job, TERMINATE).await {
                     Ok(0) => {
                         let problem = format!("job {job} is not running on this tasktracker");
-                        (StatusCode::OK, LtsAnswer::refused(Reason::RunNotFound.as_str(), problem))
+                        (StatusCode::OK, LtsResponse::rejected(Reason::RunNotFound.as_str(), problem))
                     }
-                    Ok(_) => (StatusCode::OK, LtsAnswer::success("stop requested")),
-                    Err(gone) => {
+                    Ok(_) => (StatusCode::OK, LtsResponse::success("stop requested")),
+                    Err(stopped) => {
                         let code = Reason::ShuttingDown.as_str();
-                        (StatusCode::SERVICE_UNAVAILABLE, LtsAnswer::refused(code, gone.to_string()))
+                        (StatusCode::SERVICE_UNAVAILABLE, LtsResponse::rejected(code, stopped.to_string()))
                     }
                 }
             }
-            other => wrong(format!("unknown tasktracker command {other:?}")),
+            other => invalid(format!("unknown tasktracker command {other:?}")),
         }
     }
 }
 
 async fn metrics(State(endpoint): State<Endpoint>) -> Result<Response, Response> {
     let state = endpoint.state().await?;
-    let text = exposition(&state, &endpoint.probe.look());
+    let text = exposition(&state, &endpoint.probe.sample());
     Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], text).into_response())
 }
 
@@ -312,13 +318,19 @@ pub(crate) const GAUGES: [(&str, &str); 8] = [
     ("raftsman_tasktracker_results_owed", "Results that no leader has acknowledged"),
     ("raftsman_tasktracker_attached", "1 while the TaskTracker has a session with a leader"),
     ("raftsman_tasktracker_paused", "1 while the host is too busy to accept new executions"),
-    ("raftsman_tasktracker_draining", "1 while the TaskTracker finishes its executions and accepts no new ones"),
-    ("raftsman_tasktracker_cut_off", "1 while the TaskTracker has stopped work because it lost contact with the cluster"),
+    (
+        "raftsman_tasktracker_draining",
+        "1 while the TaskTracker finishes its executions and accepts no new ones",
+    ),
+    (
+        "raftsman_tasktracker_cut_off",
+        "1 while the TaskTracker has stopped work because it lost contact with the cluster",
+    ),
 ];
 
 /// Renders the metrics in the Prometheus text format. A test pins their names.
 fn exposition(state: &TaskTrackerState, info: &ProcessInfo) -> String {
-    let flag = |is: bool| f64::from(u8::from(is));
+    let flag = |value: bool| f64::from(u8::from(value));
     // In the order of `GAUGES`.
     let values = [
         f64::from(state.slots),
@@ -353,31 +365,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_alone_is_on_loopback() {
-        assert_eq!(address("8719").map(|address| address.to_string()), Ok("127.0.0.1:8719".into()));
-        assert_eq!(address("0.0.0.0:1").map(|address| address.to_string()), Ok("0.0.0.0:1".into()));
-        assert_eq!(address("[::1]:1").map(|address| address.to_string()), Ok("[::1]:1".into()));
-        assert!(address("localhost").unwrap_err().to_string().starts_with("http: \"localhost\" is neither"));
-        assert!(address("70000").is_err());
+    fn bare_port_binds_to_loopback() {
+        assert_eq!(parse_address("8719").map(|address| address.to_string()), Ok("127.0.0.1:8719".into()));
+        assert_eq!(parse_address("0.0.0.0:1").map(|address| address.to_string()), Ok("0.0.0.0:1".into()));
+        assert_eq!(parse_address("[::1]:1").map(|address| address.to_string()), Ok("[::1]:1".into()));
+        assert!(
+            parse_address("localhost").unwrap_err().to_string().starts_with("http: \"localhost\" is neither")
+        );
+        assert!(parse_address("70000").is_err());
     }
 
     #[test]
-    fn from_another_machine_jobs_are_stopped_by_who_shows_the_same_token() {
-        let [here, mapped, elsewhere] =
-            ["127.0.0.1", "::ffff:127.0.0.1", "10.0.0.7"].map(|ip| Some(ip.parse().expect("the address is valid")));
-        let token = Token::Is("rft_a_b".into());
-        let shown = |text: &'static str| Some(text.as_bytes());
-        for (from, shown, token, is_trusted_now) in [
+    fn remote_callers_need_the_tasktrackers_token() {
+        let [here, mapped, elsewhere] = ["127.0.0.1", "::ffff:127.0.0.1", "10.0.0.7"]
+            .map(|ip| Some(ip.parse().expect("the address is valid")));
+        let token = Token::Value("rft_a_b".into());
+        let presented = |text: &'static str| Some(text.as_bytes());
+        for (from, presented, token, is_trusted_now) in [
             (here, None, &token, true),
             (mapped, None, &token, true),
             (elsewhere, None, &token, false),
-            (elsewhere, shown("Bearer rft_a_c"), &token, false),
-            (elsewhere, shown("rft_a_b"), &token, false),
-            (elsewhere, shown("bearer rft_a_b"), &token, true),
+            (elsewhere, presented("Bearer rft_a_c"), &token, false),
+            (elsewhere, presented("rft_a_b"), &token, false),
+            (elsewhere, presented("bearer rft_a_b"), &token, true),
             (elsewhere, None, &Token::None, true),
-            (elsewhere, None, &Token::In("/no/such/file".into()), false),
+            (elsewhere, None, &Token::File("/no/such/file".into()), false),
         ] {
-            assert_eq!(is_trusted(from, shown, token), is_trusted_now, "{from:?} {shown:?} {token:?}");
+            assert_eq!(
+                is_trusted(from, presented, token),
+                is_trusted_now,
+                "{from:?} {presented:?} {token:?}"
+            );
         }
     }
 

@@ -8,7 +8,7 @@
 use std::fmt::Write as _;
 
 use super::JobContext;
-use super::facts::{FACTS, params};
+use super::facts::{METADATA_FIELDS, params_json};
 
 const PREFIX: &str = "RAFTSMAN_PARAM_";
 /// Linux limits a variable to 128 KiB. If the params' JSON exceeds this size, only the individual variables
@@ -18,14 +18,15 @@ const VARIABLE_BYTES_MAX: usize = 120_000;
 /// Returns the variables as name-value pairs. If a name occurs twice, the last value wins.
 pub(super) fn environment(context: &JobContext) -> Vec<(String, String)> {
     let mut variables = Vec::new();
-    let json = params(context);
+    let json = params_json(context);
     if json.len() <= VARIABLE_BYTES_MAX {
         variables.push(("RAFTSMAN_PARAMS".to_owned(), json));
     }
     let params = context.params();
-    variables.extend(params.iter().map(|(name, value)| (exact(name), value.clone())));
-    variables.extend(params.iter().map(|(name, value)| (plain(name), value.clone())));
-    let facts = FACTS.iter().filter_map(|fact| Some((fact.variable.to_owned(), fact.of(context)?)));
+    variables.extend(params.iter().map(|(name, value)| (escaped_name(name), value.clone())));
+    variables.extend(params.iter().map(|(name, value)| (simple_name(name), value.clone())));
+    let facts =
+        METADATA_FIELDS.iter().filter_map(|fact| Some((fact.variable.to_owned(), fact.value_for(context)?)));
     variables.extend(facts);
     // An environment cannot hold a NUL.
     variables.iter_mut().filter(|(_, value)| value.contains('\0')).for_each(|(_, value)| {
@@ -35,14 +36,14 @@ pub(super) fn environment(context: &JobContext) -> Vec<(String, String)> {
 }
 
 /// Returns the simple variable name: `order-id` becomes `RAFTSMAN_PARAM_ORDER_ID`.
-fn plain(name: &str) -> String {
+fn simple_name(name: &str) -> String {
     let letters = name.chars().map(|c| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' });
     PREFIX.chars().chain(letters).collect()
 }
 
 /// Returns the hex-escaped variable name: `order-id` becomes `RAFTSMAN_PARAM_ORDER_2D_ID`. Escaping never
 /// adds `__`, which marks JobTracker settings.
-fn exact(name: &str) -> String {
+fn escaped_name(name: &str) -> String {
     let mut variable = PREFIX.to_owned();
     let mut after_hex = false;
     for c in name.chars() {
@@ -66,49 +67,55 @@ mod tests {
     use super::super::tests::context_with;
     use super::*;
 
-    fn of(params: &[(&str, &str)]) -> BTreeMap<String, String> {
+    fn environment_for(params: &[(&str, &str)]) -> BTreeMap<String, String> {
         environment(&context_with(params).0).into_iter().collect()
     }
 
     #[test]
-    fn params_whose_names_meet_are_told_apart() {
-        let given = of(&[("order-id", "1"), ("order.id", "2"), ("订单", "3"), ("数量", "4"), ("plain", "5")]);
-        let told: Vec<&str> = [
+    fn colliding_param_names_get_distinct_variables() {
+        let variables = environment_for(&[
+            ("order-id", "1"),
+            ("order.id", "2"),
+            ("订单", "3"),
+            ("数量", "4"),
+            ("plain", "5"),
+        ]);
+        let values: Vec<&str> = [
             "RAFTSMAN_PARAM_ORDER_2D_ID",
             "RAFTSMAN_PARAM_ORDER_2E_ID",
             "RAFTSMAN_PARAM_8BA2_5355",
             "RAFTSMAN_PARAM_6570_91CF",
             "RAFTSMAN_PARAM_PLAIN",
         ]
-        .map(|name| given[name].as_str())
+        .map(|name| variables[name].as_str())
         .into();
-        assert_eq!(told, ["1", "2", "3", "4", "5"]);
+        assert_eq!(values, ["1", "2", "3", "4", "5"]);
         // The simple names are released and must not change.
         assert_eq!(
-            (given["RAFTSMAN_PARAM_ORDER_ID"].as_str(), given["RAFTSMAN_PARAM___"].as_str()),
+            (variables["RAFTSMAN_PARAM_ORDER_ID"].as_str(), variables["RAFTSMAN_PARAM___"].as_str()),
             ("2", "3")
         );
         assert_eq!(
-            given["RAFTSMAN_PARAMS"],
+            variables["RAFTSMAN_PARAMS"],
             r#"{"order-id":"1","order.id":"2","plain":"5","数量":"4","订单":"3"}"#
         );
     }
 
     #[test]
-    fn a_plain_name_is_never_taken_by_an_exact_one() {
-        let given = of(&[("a-b", "1"), ("a_2d_b", "2")]);
-        assert_eq!(given["RAFTSMAN_PARAM_A_2D_B"], "2");
-        assert_eq!(exact("-a_b-"), "RAFTSMAN_PARAM_2D_A_B_2D");
+    fn simple_name_takes_precedence_over_escaped_name() {
+        let variables = environment_for(&[("a-b", "1"), ("a_2d_b", "2")]);
+        assert_eq!(variables["RAFTSMAN_PARAM_A_2D_B"], "2");
+        assert_eq!(escaped_name("-a_b-"), "RAFTSMAN_PARAM_2D_A_B_2D");
     }
 
     #[test]
-    fn what_an_environment_cannot_hold_does_not_keep_a_job_from_running() {
+    fn oversized_params_and_nul_bytes_do_not_prevent_a_run() {
         let quotes = "\"".repeat(64 << 10);
-        let given = of(&[("quotes", &quotes), ("nul", "a\0b")]);
+        let variables = environment_for(&[("quotes", &quotes), ("nul", "a\0b")]);
         assert_eq!(
-            (given["RAFTSMAN_PARAM_QUOTES"].len(), given["RAFTSMAN_PARAM_NUL"].as_str()),
+            (variables["RAFTSMAN_PARAM_QUOTES"].len(), variables["RAFTSMAN_PARAM_NUL"].as_str()),
             (64 << 10, "ab")
         );
-        assert!(!given.contains_key("RAFTSMAN_PARAMS"));
+        assert!(!variables.contains_key("RAFTSMAN_PARAMS"));
     }
 }

@@ -6,7 +6,7 @@
 //! results of typed JobRunners are rejected instead, because truncated JSON is invalid.
 
 /// The length of the marker with the largest possible count.
-const MARK_BYTES_MAX: usize = "[... 18446744073709551615 bytes cut ...]".len();
+const MARKER_BYTES_MAX: usize = "[... 18446744073709551615 bytes cut ...]".len();
 
 /// Accepts any amount of input and uses memory proportional to `bytes_max`.
 #[derive(Debug)]
@@ -15,12 +15,12 @@ pub(super) struct Excerpt {
     beginning: Vec<u8>,
     /// The most recent input. Old bytes are dropped from the front in large chunks.
     end: Vec<u8>,
-    gone: usize,
+    dropped: usize,
 }
 
 impl Excerpt {
-    pub(super) fn of_at_most(bytes_max: usize) -> Excerpt {
-        Excerpt { bytes_max, beginning: Vec::new(), end: Vec::new(), gone: 0 }
+    pub(super) fn with_limit(bytes_max: usize) -> Excerpt {
+        Excerpt { bytes_max, beginning: Vec::new(), end: Vec::new(), dropped: 0 }
     }
 
     pub(super) fn add(&mut self, bytes: &[u8]) {
@@ -29,26 +29,26 @@ impl Excerpt {
         self.beginning.extend_from_slice(first);
         self.end.extend_from_slice(later);
         if self.end.len() > 2 * self.bytes_max {
-            let gone = self.end.len() - self.bytes_max;
-            self.end.drain(..gone);
-            self.gone += gone;
+            let dropped = self.end.len() - self.bytes_max;
+            self.end.drain(..dropped);
+            self.dropped += dropped;
         }
     }
 
     /// Returns the whole input if it fits, and otherwise both ends with `[... 1234 bytes cut ...]` between
     /// them.
     pub(super) fn into_bytes(self) -> Vec<u8> {
-        let Excerpt { bytes_max, beginning: mut text, end, gone } = self;
-        let length = text.len() + gone + end.len();
+        let Excerpt { bytes_max, beginning: mut text, end, dropped } = self;
+        let length = text.len() + dropped + end.len();
         if length <= bytes_max {
             text.extend(end);
             return text;
         }
-        let room = bytes_max.saturating_sub(MARK_BYTES_MAX);
+        let room = bytes_max.saturating_sub(MARKER_BYTES_MAX);
         text.truncate(room / 2);
-        text.truncate(whole(&text));
+        text.truncate(complete_utf8_len(&text));
         let end = &end[end.len().saturating_sub(room - room / 2)..];
-        let end = &end[broken(end)..];
+        let end = &end[leading_continuation_len(end)..];
         text.extend(format!("[... {} bytes cut ...]", length - text.len() - end.len()).into_bytes());
         text.extend(end);
         text
@@ -60,33 +60,33 @@ pub(super) fn excerpt(text: String, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text;
     }
-    let mut excerpt = Excerpt::of_at_most(bytes_max);
+    let mut excerpt = Excerpt::with_limit(bytes_max);
     excerpt.add(text.as_bytes());
     String::from_utf8(excerpt.into_bytes()).expect("the text is cut only at character boundaries")
 }
 
 /// Returns the length of `bytes` without a trailing incomplete UTF-8 character. Invalid bytes count as
 /// complete.
-pub(super) fn whole(bytes: &[u8]) -> usize {
+pub(super) fn complete_utf8_len(bytes: &[u8]) -> usize {
     let last_four = bytes.len().saturating_sub(4);
-    let Some(begins) = (last_four..bytes.len()).rev().find(|at| !continues(bytes[*at])) else {
+    let Some(begins) = (last_four..bytes.len()).rev().find(|at| !is_continuation_byte(bytes[*at])) else {
         return bytes.len();
     };
-    let wants = match bytes[begins] {
+    let char_len = match bytes[begins] {
         0xc0..=0xdf => 2,
         0xe0..=0xef => 3,
         0xf0..=0xf7 => 4,
         _ => 1,
     };
-    if begins + wants > bytes.len() { begins } else { bytes.len() }
+    if begins + char_len > bytes.len() { begins } else { bytes.len() }
 }
 
 /// Returns the number of UTF-8 continuation bytes at the start of `bytes`.
-fn broken(bytes: &[u8]) -> usize {
-    bytes.iter().take(3).take_while(|byte| continues(**byte)).count()
+fn leading_continuation_len(bytes: &[u8]) -> usize {
+    bytes.iter().take(3).take_while(|byte| is_continuation_byte(**byte)).count()
 }
 
-fn continues(byte: u8) -> bool {
+fn is_continuation_byte(byte: u8) -> bool {
     byte & 0xc0 == 0x80
 }
 
@@ -95,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_fits_is_untouched_however_it_came() {
+    fn input_within_the_limit_is_unchanged() {
         for pieces in [1, 3, 100] {
-            let mut excerpt = Excerpt::of_at_most(100);
+            let mut excerpt = Excerpt::with_limit(100);
             let all: Vec<u8> = (0..100).collect();
             all.chunks(pieces).for_each(|piece| excerpt.add(piece));
             assert_eq!(excerpt.into_bytes(), all);
@@ -105,29 +105,37 @@ mod tests {
     }
 
     #[test]
-    fn of_what_is_longer_both_ends_are_kept_and_the_rest_is_counted() {
-        let mut long = Excerpt::of_at_most(60);
+    fn long_input_keeps_both_ends_and_counts_the_rest() {
+        let mut long = Excerpt::with_limit(60);
         (0..1000).for_each(|number| long.add(format!("{number:04}\n").as_bytes()));
-        let kept = String::from_utf8(long.into_bytes()).unwrap();
-        assert_eq!(kept, "0000\n0001\n[... 4980 bytes cut ...]0998\n0999\n");
+        let truncated = String::from_utf8(long.into_bytes()).unwrap();
+        assert_eq!(truncated, "0000\n0001\n[... 4980 bytes cut ...]0998\n0999\n");
     }
 
     #[test]
     fn no_character_is_cut_wherever_the_limit_falls() {
         for text in ["订单同步完成".repeat(40), "aé".repeat(90), "x🦀".repeat(50)] {
             for bytes_max in 41..text.len() {
-                let kept = excerpt(text.clone(), bytes_max);
-                assert!(kept.len() <= bytes_max);
-                let (beginning, rest) = kept.split_once("[... ").expect("there is a mark");
+                let truncated = excerpt(text.clone(), bytes_max);
+                assert!(truncated.len() <= bytes_max);
+                let (beginning, rest) = truncated.split_once("[... ").expect("there is a mark");
                 let (count, end) = rest.split_once(" bytes cut ...]").expect("the mark has an end");
-                assert!(text.starts_with(beginning) && text.ends_with(end), "{kept}");
+                assert!(text.starts_with(beginning) && text.ends_with(end), "{truncated}");
                 assert_eq!(beginning.len() + count.parse::<usize>().unwrap() + end.len(), text.len());
             }
         }
     }
 
     #[test]
-    fn bytes_that_are_no_text_are_kept_as_they_are() {
-        assert_eq!([whole(&[0x80; 9]), whole(b"ab\xff"), whole(b""), whole(b"a\xe8\xae")], [9, 3, 0, 1]);
+    fn invalid_utf8_counts_as_complete() {
+        assert_eq!(
+            [
+                complete_utf8_len(&[0x80; 9]),
+                complete_utf8_len(b"ab\xff"),
+                complete_utf8_len(b""),
+                complete_utf8_len(b"a\xe8\xae")
+            ],
+            [9, 3, 0, 1]
+        );
     }
 }

@@ -14,7 +14,7 @@ use crate::process::MachineInfo;
 /// The interval between samples of the host.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
 /// The number of consecutive samples above a threshold that pauses the TaskTracker.
-const LOOKS_ABOVE: u32 = 2;
+const SAMPLES_TO_PAUSE: u32 = 2;
 /// The fraction of its threshold that every value must fall to before the TaskTracker resumes.
 const REOPEN_AT: f64 = 0.9;
 
@@ -32,7 +32,7 @@ pub struct Thresholds {
 }
 
 impl Thresholds {
-    pub(super) fn are_none(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         *self == Thresholds::default()
     }
 
@@ -54,7 +54,7 @@ impl Thresholds {
     }
 
     /// Returns each configured threshold with the host's current value in the same unit.
-    fn measures(&self, machine: &MachineInfo) -> impl Iterator<Item = Measure> {
+    fn measures(&self, machine: &MachineInfo) -> impl Iterator<Item = Measurement> {
         let processors = f64::from(machine.processors.max(1));
         [
             ("CPU", "%", machine.cpu_busy * 100.0, self.cpu_percent),
@@ -62,65 +62,65 @@ impl Thresholds {
             ("load per CPU", "", machine.load[0] / processors, self.load_per_cpu),
         ]
         .into_iter()
-        .filter_map(|(name, unit, is, max)| Some(Measure { name, unit, is, max: max? }))
+        .filter_map(|(name, unit, value, max)| Some(Measurement { name, unit, value, max: max? }))
     }
 }
 
-struct Measure {
+struct Measurement {
     name: &'static str,
     unit: &'static str,
-    is: f64,
+    value: f64,
     max: f64,
 }
 
-impl fmt::Display for Measure {
+impl fmt::Display for Measurement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Measure { name, unit, is, max } = self;
-        write!(f, "{name} is {is:.1}{unit}, over {max}{unit}")
+        let Measurement { name, unit, value, max } = self;
+        write!(f, "{name} is {value:.1}{unit}, over {max}{unit}")
     }
 }
 
 /// Tracks whether the TaskTracker is paused and how many consecutive samples exceeded a threshold.
 #[derive(Debug)]
-pub(super) struct Gate {
+pub(super) struct ResourceGate {
     thresholds: Thresholds,
-    above: u32,
+    samples_above: u32,
     closed: bool,
 }
 
 /// The state change that a sample caused.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Change {
+pub(super) enum GateChange {
     /// Stop accepting new jobs, for this reason.
     Close(String),
     Open,
 }
 
-impl Gate {
-    pub(super) fn new(thresholds: Thresholds) -> Gate {
-        Gate { thresholds, above: 0, closed: false }
+impl ResourceGate {
+    pub(super) fn new(thresholds: Thresholds) -> ResourceGate {
+        ResourceGate { thresholds, samples_above: 0, closed: false }
     }
 
-    pub(super) fn look(&mut self, machine: &MachineInfo) -> Option<Change> {
-        let over = self.thresholds.measures(machine).find(|measure| measure.is > measure.max);
+    pub(super) fn observe(&mut self, machine: &MachineInfo) -> Option<GateChange> {
+        let exceeded = self.thresholds.measures(machine).find(|measure| measure.value > measure.max);
         if self.closed {
-            let is_low = |measure: Measure| measure.is <= measure.max * REOPEN_AT;
+            let is_low = |measure: Measurement| measure.value <= measure.max * REOPEN_AT;
             if !self.thresholds.measures(machine).all(is_low) {
                 return None;
             }
-            (self.closed, self.above) = (false, 0);
-            return Some(Change::Open);
+            (self.closed, self.samples_above) = (false, 0);
+            return Some(GateChange::Open);
         }
-        let Some(over) = over else {
-            self.above = 0;
+        let Some(exceeded) = exceeded else {
+            self.samples_above = 0;
             return None;
         };
-        self.above += 1;
-        if self.above < LOOKS_ABOVE {
+        self.samples_above += 1;
+        if self.samples_above < SAMPLES_TO_PAUSE {
             return None;
         }
         self.closed = true;
-        Some(Change::Close(over.to_string()))
+        Some(GateChange::Close(exceeded.to_string()))
     }
 }
 
@@ -140,23 +140,23 @@ mod tests {
         }
     }
 
-    fn changes(thresholds: Thresholds, looks: &[MachineInfo]) -> Vec<Option<Change>> {
-        let mut gate = Gate::new(thresholds);
-        looks.iter().map(|machine| gate.look(machine)).collect()
+    fn changes(thresholds: Thresholds, samples: &[MachineInfo]) -> Vec<Option<GateChange>> {
+        let mut gate = ResourceGate::new(thresholds);
+        samples.iter().map(|machine| gate.observe(machine)).collect()
     }
 
-    fn close(why: &str) -> Option<Change> {
-        Some(Change::Close(why.into()))
+    fn close(why: &str) -> Option<GateChange> {
+        Some(GateChange::Close(why.into()))
     }
 
     #[test]
-    fn a_peak_is_let_pass_and_work_comes_back_a_tenth_below_the_threshold() {
+    fn spike_is_ignored_and_work_resumes_ten_percent_below_the_threshold() {
         let thresholds = Thresholds { cpu_percent: Some(90.0), ..Thresholds::default() };
         let busy = [0.95, 0.5, 0.95, 0.96, 0.88, 0.82, 0.81, 0.95].map(|cpu| machine(cpu, GIB, 0.0));
-        let told = changes(thresholds, &busy);
+        let observed = changes(thresholds, &busy);
         let expected =
-            [None, None, None, close("CPU is 96.0%, over 90%"), None, None, Some(Change::Open), None];
-        assert_eq!(told, expected);
+            [None, None, None, close("CPU is 96.0%, over 90%"), None, None, Some(GateChange::Open), None];
+        assert_eq!(observed, expected);
     }
 
     /// LTS compared a fraction of 0 to 1 with 90 and never paused.
@@ -170,24 +170,25 @@ mod tests {
     }
 
     #[test]
-    fn load_is_for_each_processor_and_everything_must_be_low_again() {
+    fn load_is_per_cpu_and_all_values_must_drop_to_resume() {
         let thresholds =
             Thresholds { cpu_percent: Some(90.0), memory_percent: None, load_per_cpu: Some(2.0) };
         let loaded = machine(0.1, GIB, 9.0);
         let busy = machine(0.89, GIB, 1.0);
         let calm = machine(0.5, GIB, 1.0);
-        let told = changes(thresholds, &[loaded, loaded, busy, calm]);
-        assert_eq!(told[1], close("load per CPU is 2.2, over 2"));
-        assert_eq!(told[2..], [None, Some(Change::Open)]);
+        let observed = changes(thresholds, &[loaded, loaded, busy, calm]);
+        assert_eq!(observed[1], close("load per CPU is 2.2, over 2"));
+        assert_eq!(observed[2..], [None, Some(GateChange::Open)]);
     }
 
     #[test]
-    fn a_threshold_that_cannot_be_right_is_named() {
-        let wrong = |thresholds: Thresholds| thresholds.check().expect_err("the threshold is invalid").to_string();
+    fn invalid_threshold_is_reported() {
+        let invalid =
+            |thresholds: Thresholds| thresholds.check().expect_err("the threshold is invalid").to_string();
         let fraction = Thresholds { memory_percent: Some(0.9), ..Thresholds::default() };
-        assert_eq!(wrong(fraction), "memory_percent: is 0.9; must be between 1 and 100");
+        assert_eq!(invalid(fraction), "memory_percent: is 0.9; must be between 1 and 100");
         let nan = Thresholds { load_per_cpu: Some(f64::NAN), ..Thresholds::default() };
-        assert_eq!(wrong(nan), "load_per_cpu: is NaN; must be between 0.01 and 1000");
-        assert!(Thresholds::default().check().is_ok() && Thresholds::default().are_none());
+        assert_eq!(invalid(nan), "load_per_cpu: is NaN; must be between 0.01 and 1000");
+        assert!(Thresholds::default().check().is_ok() && Thresholds::default().is_empty());
     }
 }

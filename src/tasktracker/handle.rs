@@ -8,20 +8,20 @@ use super::CONCURRENCY_MAX;
 use crate::domain::FieldError;
 
 /// The capacity of the main loop's request queue. Senders wait when it is full.
-pub(super) const ORDERS_MAX: usize = 64;
+pub(super) const CONTROL_REQUESTS_MAX: usize = 64;
 
 /// A request from a handle to the main loop.
 #[derive(Debug)]
-pub(super) enum Order {
-    Slots(u32),
-    Terminate { which: String, reason: String, answer: oneshot::Sender<usize> },
-    Look(oneshot::Sender<TaskTrackerState>),
+pub(super) enum ControlRequest {
+    SetConcurrency(u32),
+    Terminate { id: String, reason: String, reply: oneshot::Sender<usize> },
+    GetState(oneshot::Sender<TaskTrackerState>),
 }
 
 /// Controls a running TaskTracker. Create one with
 /// [`TaskTrackerBuilder::handle`](super::TaskTrackerBuilder::handle). Cloning is cheap.
 #[derive(Clone, Debug)]
-pub struct TaskTrackerHandle(pub(super) mpsc::Sender<Order>);
+pub struct TaskTrackerHandle(pub(super) mpsc::Sender<ControlRequest>);
 
 /// The reason why a call on a [`TaskTrackerHandle`] failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,11 +78,15 @@ impl TaskTrackerHandle {
     ///
     /// # Errors
     /// Fails if the value is out of range or the TaskTracker has stopped.
-    pub async fn set_slots(&self, slots: u32) -> Result<(), HandleError> {
+    pub async fn set_concurrency(&self, slots: u32) -> Result<(), HandleError> {
         if !(1..=CONCURRENCY_MAX).contains(&slots) {
-            return Err(FieldError::new("slots", format!("is {slots}; must be between 1 and {CONCURRENCY_MAX}")).into());
+            return Err(FieldError::new(
+                "slots",
+                format!("is {slots}; must be between 1 and {CONCURRENCY_MAX}"),
+            )
+            .into());
         }
-        self.0.send(Order::Slots(slots)).await.map_err(|_| HandleError::Gone)
+        self.0.send(ControlRequest::SetConcurrency(slots)).await.map_err(|_| HandleError::Gone)
     }
 
     /// Asks the executions that match an execution id, run id or job id to stop, and returns how many
@@ -92,13 +96,13 @@ impl TaskTrackerHandle {
     /// Fails if the TaskTracker has stopped.
     pub async fn terminate(
         &self,
-        which: impl Into<String>,
+        id: impl Into<String>,
         reason: impl Into<String>,
     ) -> Result<usize, HandleError> {
-        let (answer, told) = oneshot::channel();
-        let order = Order::Terminate { which: which.into(), reason: reason.into(), answer };
-        self.0.send(order).await.map_err(|_| HandleError::Gone)?;
-        told.await.map_err(|_| HandleError::Gone)
+        let (reply, response) = oneshot::channel();
+        let request = ControlRequest::Terminate { id: id.into(), reason: reason.into(), reply };
+        self.0.send(request).await.map_err(|_| HandleError::Gone)?;
+        response.await.map_err(|_| HandleError::Gone)
     }
 
     /// Returns the TaskTracker's current state.
@@ -106,8 +110,8 @@ impl TaskTrackerHandle {
     /// # Errors
     /// Fails if the TaskTracker has stopped.
     pub async fn state(&self) -> Result<TaskTrackerState, HandleError> {
-        let (answer, told) = oneshot::channel();
-        self.0.send(Order::Look(answer)).await.map_err(|_| HandleError::Gone)?;
-        told.await.map_err(|_| HandleError::Gone)
+        let (reply, response) = oneshot::channel();
+        self.0.send(ControlRequest::GetState(reply)).await.map_err(|_| HandleError::Gone)?;
+        response.await.map_err(|_| HandleError::Gone)
     }
 }

@@ -21,7 +21,7 @@ pub(super) const LINES_BYTES_DEFAULT: u64 = 64 << 10;
 /// The maximum length of a line. Longer lines are truncated.
 const LINE_BYTES_MAX: usize = 8 << 10;
 /// One quarter of the limit is reserved for the most recent lines.
-const LAST_PART: u64 = 4;
+const TAIL_DIVISOR: u64 = 4;
 /// The bytes that each line counts towards the limit in addition to its text.
 const LINE_OVERHEAD: u64 = 16;
 
@@ -68,33 +68,33 @@ pub(super) struct Journal {
     /// Lines below this level are discarded.
     level: BizLogLevel,
     bytes_max: AtomicU64,
-    pages: Mutex<Pages>,
+    logs: Mutex<ExecutionLogs>,
     written: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Pages {
-    of: BTreeMap<ExecutionId, Page>,
+struct ExecutionLogs {
+    by_execution: BTreeMap<ExecutionId, ExecutionLog>,
     /// The executions with pending updates, so that a fetch need not scan all of them.
     written: BTreeSet<ExecutionId>,
 }
 
 #[derive(Debug, Default)]
-struct Page {
+struct ExecutionLog {
     lines: Vec<pb::BizLogLine>,
     progress: Option<(u64, u64)>,
     /// The number of the last line.
     number: u64,
     bytes: u64,
     /// The most recent lines beyond the limit, which are not numbered yet. Newer lines evict older ones.
-    last: VecDeque<pb::BizLogLine>,
-    last_bytes: u64,
+    tail: VecDeque<pb::BizLogLine>,
+    tail_bytes: u64,
     dropped: u64,
 }
 
 /// The log lines and progress reported since the last fetch.
 #[derive(Debug, Default)]
-pub(super) struct Said {
+pub(super) struct JournalUpdates {
     pub(super) lines: Vec<(ExecutionId, Vec<pb::BizLogLine>)>,
     pub(super) progress: Vec<pb::ExecutionProgress>,
 }
@@ -103,7 +103,7 @@ impl Journal {
     /// Keeps lines of `level` and above.
     pub(super) fn new(clock: Arc<dyn Clock>, level: BizLogLevel) -> Journal {
         let bytes_max = AtomicU64::new(LINES_BYTES_DEFAULT);
-        Journal { clock, level, bytes_max, pages: Mutex::default(), written: Notify::new() }
+        Journal { clock, level, bytes_max, logs: Mutex::default(), written: Notify::new() }
     }
 
     pub(super) fn set_bytes_max(&self, bytes: u64) {
@@ -112,23 +112,23 @@ impl Journal {
 
     /// Creates the buffer of an execution. Lines of an execution without a buffer are discarded.
     pub(super) fn open(&self, execution: ExecutionId) {
-        self.pages.lock().of.insert(execution, Page::default());
+        self.logs.lock().by_execution.insert(execution, ExecutionLog::default());
     }
 
     /// Removes the buffer and returns its remaining lines, with an extra line that counts the dropped bytes
     /// if there are any.
     pub(super) fn close(&self, execution: ExecutionId) -> Vec<pb::BizLogLine> {
-        let Some(mut page) = self.pages.lock().of.remove(&execution) else { return Vec::new() };
-        if page.dropped > 0 {
-            page.number += 1;
-            let text = format!("{} bytes dropped", page.dropped);
-            page.lines.push(self.stamp(page.number, BizLogLevel::Warn, text));
+        let Some(mut log) = self.logs.lock().by_execution.remove(&execution) else { return Vec::new() };
+        if log.dropped > 0 {
+            log.number += 1;
+            let text = format!("{} bytes dropped", log.dropped);
+            log.lines.push(self.stamp(log.number, BizLogLevel::Warn, text));
         }
-        for line in page.last {
-            page.number += 1;
-            page.lines.push(pb::BizLogLine { number: page.number, ..line });
+        for line in log.tail {
+            log.number += 1;
+            log.lines.push(pb::BizLogLine { number: log.number, ..line });
         }
-        page.lines
+        log.lines
     }
 
     /// Waits until an execution logs a line or reports progress.
@@ -136,52 +136,52 @@ impl Journal {
         self.written.notified().await;
     }
 
-    pub(super) fn fetch(&self) -> Said {
-        let mut said = Said::default();
-        let mut pages = self.pages.lock();
-        for execution in std::mem::take(&mut pages.written) {
-            let Some(page) = pages.of.get_mut(&execution) else { continue };
-            if !page.lines.is_empty() {
-                said.lines.push((execution, std::mem::take(&mut page.lines)));
+    pub(super) fn fetch(&self) -> JournalUpdates {
+        let mut updates = JournalUpdates::default();
+        let mut logs = self.logs.lock();
+        for execution in std::mem::take(&mut logs.written) {
+            let Some(log) = logs.by_execution.get_mut(&execution) else { continue };
+            if !log.lines.is_empty() {
+                updates.lines.push((execution, std::mem::take(&mut log.lines)));
             }
-            if let Some((done, total)) = page.progress.take() {
-                said.progress.push(pb::ExecutionProgress { execution: execution.as_u64(), done, total });
+            if let Some((done, total)) = log.progress.take() {
+                updates.progress.push(pb::ExecutionProgress { execution: execution.as_u64(), done, total });
             }
         }
-        said
+        updates
     }
 
     pub(super) fn progress(&self, execution: ExecutionId, done: u64, total: u64) {
-        let mut pages = self.pages.lock();
-        if let Some(page) = pages.of.get_mut(&execution) {
-            page.progress = Some((done, total));
-            pages.written.insert(execution);
+        let mut logs = self.logs.lock();
+        if let Some(log) = logs.by_execution.get_mut(&execution) {
+            log.progress = Some((done, total));
+            logs.written.insert(execution);
             self.written.notify_one();
         }
     }
 
     fn line(&self, execution: ExecutionId, level: BizLogLevel, text: String) {
         let text = excerpt(text, LINE_BYTES_MAX);
-        let mut pages = self.pages.lock();
-        let Some(page) = pages.of.get_mut(&execution) else { return };
+        let mut logs = self.logs.lock();
+        let Some(log) = logs.by_execution.get_mut(&execution) else { return };
         let (bytes, bytes_max) = (cost(&text), self.bytes_max.load(Ordering::Relaxed));
-        let for_last = bytes_max / LAST_PART;
-        let is_full = !page.last.is_empty() || page.dropped > 0;
-        if is_full || page.bytes + bytes > bytes_max - for_last {
-            page.last_bytes += bytes;
-            page.last.push_back(self.stamp(0, level, text));
-            while page.last_bytes > for_last {
-                let Some(line) = page.last.pop_front() else { break };
-                page.last_bytes -= cost(&line.text);
-                page.dropped += line.text.len() as u64;
+        let tail_bytes_max = bytes_max / TAIL_DIVISOR;
+        let is_full = !log.tail.is_empty() || log.dropped > 0;
+        if is_full || log.bytes + bytes > bytes_max - tail_bytes_max {
+            log.tail_bytes += bytes;
+            log.tail.push_back(self.stamp(0, level, text));
+            while log.tail_bytes > tail_bytes_max {
+                let Some(line) = log.tail.pop_front() else { break };
+                log.tail_bytes -= cost(&line.text);
+                log.dropped += line.text.len() as u64;
             }
             return;
         }
-        page.bytes += bytes;
-        page.number += 1;
-        page.lines.push(self.stamp(page.number, level, text));
-        pages.written.insert(execution);
-        drop(pages);
+        log.bytes += bytes;
+        log.number += 1;
+        log.lines.push(self.stamp(log.number, level, text));
+        logs.written.insert(execution);
+        drop(logs);
         self.written.notify_one();
     }
 
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn of_too_many_lines_the_first_and_the_last_are_kept_and_the_rest_is_counted() {
+    fn overflow_keeps_first_and_last_lines_and_counts_the_rest() {
         let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
         // This leaves 75 bytes for the first lines and 25 for the last.
         journal.set_bytes_max(100);
@@ -218,14 +218,14 @@ mod tests {
         logger.info("four");
         assert!(journal.fetch().lines.is_empty(), "lines beyond the limit are held until the end");
         logger.info("five");
-        let told = journal.close(execution);
-        assert_eq!(texts(&told), [(3, "29 bytes dropped"), (4, "five")]);
+        let lines = journal.close(execution);
+        assert_eq!(texts(&lines), [(3, "29 bytes dropped"), (4, "five")]);
         logger.info("after the end");
         assert!(journal.fetch().lines.is_empty());
     }
 
     #[test]
-    fn what_just_does_not_fit_is_told_at_the_end() {
+    fn lines_just_beyond_the_limit_are_sent_at_the_end() {
         let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
         journal.set_bytes_max(80);
         let execution = ExecutionId::from_u64(7);
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn e4_lines_belong_to_the_execution_whose_logger_wrote_them() {
+    fn lines_belong_to_the_execution_whose_logger_wrote_them() {
         let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
         let [five, six] = [5, 6].map(ExecutionId::from_u64);
         journal.open(five);

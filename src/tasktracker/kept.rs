@@ -11,28 +11,28 @@ use crate::link::FailStore;
 use crate::wire::pb;
 
 /// The flag in the key of a log lines record. Execution ids are log positions and never reach this bit.
-const LINES: u64 = 1 << 63;
+const LINES_FLAG: u64 = 1 << 63;
 
 /// The unacknowledged results and log lines that an earlier process left in the FailStore.
 #[derive(Debug, Default)]
-pub(super) struct Left {
-    pub(super) owed: Vec<pb::ExecutionResult>,
+pub(super) struct Recovered {
+    pub(super) results: Vec<pb::ExecutionResult>,
     pub(super) lines: Vec<pb::ExecutionLines>,
 }
 
-impl Left {
-    pub(super) fn behind(store: &FailStore) -> Left {
-        let owed: Vec<pb::ExecutionResult> = store
+impl Recovered {
+    pub(super) fn from_store(store: &FailStore) -> Recovered {
+        let results: Vec<pb::ExecutionResult> = store
             .live()
-            .take_while(|(number, _)| *number < LINES)
+            .take_while(|(number, _)| *number < LINES_FLAG)
             .filter_map(|(_, record)| pb::ExecutionResult::decode(record.clone()).ok())
             .collect();
-        let of_one = |result: &pb::ExecutionResult| {
-            let record = store.get(LINES | result.execution)?;
+        let lines_of = |result: &pb::ExecutionResult| {
+            let record = store.get(LINES_FLAG | result.execution)?;
             pb::ExecutionLines::decode(record.clone()).ok()
         };
-        let lines = owed.iter().filter_map(of_one).collect();
-        Left { owed, lines }
+        let lines = results.iter().filter_map(lines_of).collect();
+        Recovered { results, lines }
     }
 }
 
@@ -41,12 +41,12 @@ pub(super) fn result(result: &pb::ExecutionResult) -> (u64, Bytes) {
 }
 
 pub(super) fn lines(lines: &pb::ExecutionLines) -> (u64, Bytes) {
-    (LINES | lines.execution, lines.encode_to_vec().into())
+    (LINES_FLAG | lines.execution, lines.encode_to_vec().into())
 }
 
 /// Returns the keys of all records of an execution.
-pub(super) fn numbers(execution: u64) -> [u64; 2] {
-    [execution, LINES | execution]
+pub(super) fn record_keys(execution: u64) -> [u64; 2] {
+    [execution, LINES_FLAG | execution]
 }
 
 #[cfg(test)]
@@ -54,19 +54,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_found_with_the_result_of_their_execution_and_forgotten_with_it() {
+    fn lines_are_recovered_and_deleted_with_their_result() {
         let mut store = FailStore::in_memory(1 << 20);
         let of = |execution| pb::ExecutionResult { execution, action: 1, ..Default::default() };
-        let said = |execution, text: &str| {
+        let lines_of = |execution, text: &str| {
             let line = pb::BizLogLine { number: 3, text: text.into(), ..Default::default() };
             pb::ExecutionLines { execution, lines: vec![line] }
         };
-        store.put(vec![result(&of(5)), result(&of(7)), lines(&said(7, "seven"))]).unwrap();
+        store.put(vec![result(&of(5)), result(&of(7)), lines(&lines_of(7, "seven"))]).unwrap();
         // Execution 6 has lines but no result, as if the process died between the two deletions.
-        store.put(vec![lines(&said(6, "six"))]).unwrap();
-        let left = Left::behind(&store);
-        assert_eq!((left.owed, left.lines), (vec![of(5), of(7)], vec![said(7, "seven")]));
-        store.forget([5, 6, 7].into_iter().flat_map(numbers)).unwrap();
+        store.put(vec![lines(&lines_of(6, "six"))]).unwrap();
+        let recovered = Recovered::from_store(&store);
+        assert_eq!((recovered.results, recovered.lines), (vec![of(5), of(7)], vec![lines_of(7, "seven")]));
+        store.remove([5, 6, 7].into_iter().flat_map(record_keys)).unwrap();
         assert!(store.is_empty());
     }
 }

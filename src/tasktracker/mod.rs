@@ -65,21 +65,21 @@ pub use http::HttpRunner;
 pub use journal::BizLogger;
 pub use runner::{JobError, JobResult, JobRunner, RawRun, RawRunner};
 #[cfg(all(feature = "cli", target_os = "linux"))]
-pub(crate) use shell::keep_if_told;
+pub(crate) use shell::run_supervisor_if_requested;
 #[cfg(feature = "cli")]
 pub use shell::{Background, ExitCodes, ShellRunner};
 
 use crate::domain::limits::CAPACITY_MAX;
 use crate::domain::{BizLogLevel, Clock, FieldError, Identity, Kind, NodeGroup, SystemClock};
-use crate::link::{self, Access, FailStore, FailStoreError, Leader, Link, identity};
+use crate::link::{self, Access, ClusterConnection, FailStore, FailStoreError, Leader, load_identity};
 use crate::process::Probe;
 use crate::tls::{Files, Mode, Port};
 use crate::wire::{Payload, Reason};
-use gate::Gate;
+use gate::ResourceGate;
 use journal::Journal;
 use pool::{RunnerPool, Runners};
-use runner::Typed;
-use session::Me;
+use runner::TypedRunner;
+use session::TaskTrackerInfo;
 
 /// The default drain timeout, just under Kubernetes' default grace period of 30 seconds.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(25);
@@ -113,7 +113,7 @@ pub struct TaskTracker;
 impl TaskTracker {
     /// Returns a builder for a TaskTracker that runs the jobs of `node_group`.
     pub fn builder(node_group: impl Into<String>) -> TaskTrackerBuilder {
-        let (orders_sender, orders) = mpsc::channel(handle::ORDERS_MAX);
+        let (control_sender, control_requests) = mpsc::channel(handle::CONTROL_REQUESTS_MAX);
         TaskTrackerBuilder {
             node_group: node_group.into(),
             addresses: None,
@@ -126,12 +126,12 @@ impl TaskTracker {
             hooks: Hooks::default(),
             thresholds: Thresholds::default(),
             biz_log_level: BizLogLevel::Info,
-            machine: None,
+            host_sampler: None,
             http: None,
             http_tls: None,
             http_hosts: Vec::new(),
-            handle: TaskTrackerHandle(orders_sender),
-            orders,
+            handle: TaskTrackerHandle(control_sender),
+            control_requests,
         }
     }
 }
@@ -183,12 +183,12 @@ pub struct TaskTrackerBuilder {
     thresholds: Thresholds,
     biz_log_level: BizLogLevel,
     /// Replaces the source of host samples in tests.
-    machine: Option<run::MachineLook>,
+    host_sampler: Option<run::HostSampler>,
     http: Option<String>,
     http_tls: Option<(Mode, Files)>,
     http_hosts: Vec<String>,
     handle: TaskTrackerHandle,
-    orders: mpsc::Receiver<handle::Order>,
+    control_requests: mpsc::Receiver<handle::ControlRequest>,
 }
 
 impl fmt::Debug for TaskTrackerBuilder {
@@ -241,7 +241,7 @@ impl TaskTrackerBuilder {
     /// # Panics
     /// Panics if the kind of `P` is already registered or is not 1 to 64 printable characters.
     pub fn register<P: Payload, R: JobRunner<P>>(self, runner: R) -> TaskTrackerBuilder {
-        self.register_raw(P::KIND, Typed::<P, R>::new(runner))
+        self.register_raw(P::KIND, TypedRunner::<P, R>::new(runner))
     }
 
     /// Registers a runner that receives the payloads of one kind as bytes.
@@ -250,8 +250,8 @@ impl TaskTrackerBuilder {
     /// Panics if the kind is already registered or is not 1 to 64 printable characters.
     pub fn register_raw(mut self, kind: impl Into<String>, runner: impl RawRunner) -> TaskTrackerBuilder {
         let kind = kind.into();
-        if let Err(wrong) = Kind::new(&kind) {
-            panic!("cannot register {kind:?}: {wrong}");
+        if let Err(invalid) = Kind::new(&kind) {
+            panic!("cannot register {kind:?}: {invalid}");
         }
         let before = self.runners.by_kind.insert(kind.clone(), Arc::new(runner));
         assert!(before.is_none(), "two runners are registered for kind {kind:?}");
@@ -342,44 +342,44 @@ impl TaskTrackerBuilder {
     /// TaskTracker permanently. An unreachable cluster is not an error: the TaskTracker keeps trying to
     /// connect.
     pub async fn run_until(mut self, shutdown: impl Future<Output = ()>) -> Result<(), TaskTrackerError> {
-        let http = self.http.take().map(|address| endpoint::address(&address)).transpose()?;
+        let http = self.http.take().map(|address| endpoint::parse_address(&address)).transpose()?;
         let port = self.http_tls.take().map(|(mode, files)| Port::of_http_1(mode, &files, Arc::default()));
-        let port = port.transpose().map_err(|wrong| FieldError::new("http_tls", wrong.to_string()))?;
+        let port = port.transpose().map_err(|invalid| FieldError::new("http_tls", invalid.to_string()))?;
         let (handle, hosts) = (self.handle.clone(), std::mem::take(&mut self.http_hosts));
         let parts = self.build()?;
         #[cfg(all(feature = "cli", target_os = "linux"))]
-        shell::stop_leftovers(&parts.me.identity).await;
-        let over = CancellationToken::new();
-        let _ends_with_this = over.clone().drop_guard();
+        shell::stop_leftovers(&parts.info.identity).await;
+        let endpoint_stop = CancellationToken::new();
+        let _shutdown_on_drop = endpoint_stop.clone().drop_guard();
         if let Some(address) = http {
-            let taken = |error| TaskTrackerError::Http { address, error };
-            let listener = tokio::net::TcpListener::bind(address).await.map_err(taken)?;
-            tracing::info!(address = %listener.local_addr().map_err(taken)?, "http endpoint");
+            let http_error = |error| TaskTrackerError::Http { address, error };
+            let listener = tokio::net::TcpListener::bind(address).await.map_err(http_error)?;
+            tracing::info!(address = %listener.local_addr().map_err(http_error)?, "http endpoint");
             let probe = Arc::new(Probe::new(Arc::new(SystemClock)));
-            let called = endpoint::Called {
-                identity: parts.me.identity.clone(),
+            let names = endpoint::EndpointIdentity {
+                identity: parts.info.identity.clone(),
                 hosts,
                 token: parts.link.token().clone(),
             };
-            let listening = endpoint::Listening { listener, port: port.unwrap_or_else(Port::plain) };
-            tokio::spawn(endpoint::serve(listening, handle, probe, called, over));
+            let listening = endpoint::EndpointListener { listener, port: port.unwrap_or_else(Port::plain) };
+            tokio::spawn(endpoint::serve(listening, handle, probe, names, endpoint_stop));
         }
-        let told = CancellationToken::new();
+        let drain = CancellationToken::new();
         // Spawn the loop, because the caller may be on a thread (such as that of `block_on`) that would have
         // to be woken for each message.
-        let running = tokio::spawn(run::run(parts, told.clone().cancelled_owned()));
+        let running = tokio::spawn(run::run(parts, drain.clone().cancelled_owned()));
         let mut running = AbortOnDropHandle::new(running);
         let ended = tokio::select! {
             ended = &mut running => ended,
             () = shutdown => {
-                told.cancel();
+                drain.cancel();
                 running.await
             }
         };
         ended.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
     }
 
-    fn build(self) -> Result<run::Parts, TaskTrackerError> {
+    fn build(self) -> Result<run::LoopParts, TaskTrackerError> {
         let node_group = NodeGroup::new(&self.node_group)?;
         if !(1..=CONCURRENCY_MAX).contains(&self.concurrency) {
             let problem = format!("is {}; must be between 1 and {CONCURRENCY_MAX}", self.concurrency);
@@ -389,9 +389,9 @@ impl TaskTrackerBuilder {
             return Err(FieldError::new("runners", "are missing; register at least one").into());
         }
         self.thresholds.check()?;
-        let way = link::way(self.addresses.as_deref(), self.access)?;
+        let settings = link::connect_config(self.addresses.as_deref(), self.access)?;
         let host = crate::process::host();
-        let identity = chosen_identity(self.identity, self.data_dir.as_ref(), &host)?;
+        let identity = resolve_identity(self.identity, self.data_dir.as_ref(), &host)?;
         let store = match &self.data_dir {
             Some(directory) => FailStore::open(directory, FAILSTORE_BYTES_MAX)?,
             None => FailStore::in_memory(FAILSTORE_BYTES_MAX),
@@ -401,7 +401,7 @@ impl TaskTrackerBuilder {
         let journal = Arc::new(Journal::new(Arc::clone(&clock), self.biz_log_level));
         let slots = usize::try_from(self.concurrency).expect("at most 4,096");
         let (ends_sender, ends) = mpsc::channel(slots);
-        let me = Me {
+        let info = TaskTrackerInfo {
             node_group: node_group.as_str().into(),
             identity: identity.as_str().into(),
             start_number: fastrand::u64(1..),
@@ -417,11 +417,12 @@ impl TaskTrackerBuilder {
             identity.as_str(),
             ends_sender,
         );
-        let link = Link::open(way, seed);
+        let link = ClusterConnection::open(settings, seed);
         let (hooks, drain_timeout) = (self.hooks, self.drain_timeout);
-        let (orders, gate) = (self.orders, gate_of(self.thresholds, self.machine));
-        Ok(run::Parts {
-            me,
+        let (control_requests, gate) =
+            (self.control_requests, resource_gate(self.thresholds, self.host_sampler));
+        Ok(run::LoopParts {
+            info,
             link,
             store,
             journal,
@@ -430,25 +431,28 @@ impl TaskTrackerBuilder {
             hooks,
             drain_timeout,
             seed,
-            orders,
+            orders: control_requests,
             gate,
             clock,
         })
     }
 }
 
-fn gate_of(thresholds: Thresholds, machine: Option<run::MachineLook>) -> Option<(Gate, run::MachineLook)> {
-    if thresholds.are_none() {
+fn resource_gate(
+    thresholds: Thresholds,
+    machine: Option<run::HostSampler>,
+) -> Option<(ResourceGate, run::HostSampler)> {
+    if thresholds.is_empty() {
         return None;
     }
-    let look = machine.unwrap_or_else(|| {
+    let sampler = machine.unwrap_or_else(|| {
         let probe = Probe::new(Arc::new(SystemClock));
-        Box::new(move || probe.look().machine)
+        Box::new(move || probe.sample().machine)
     });
-    Some((Gate::new(thresholds), look))
+    Some((ResourceGate::new(thresholds), sampler))
 }
 
-fn chosen_identity(
+fn resolve_identity(
     given: Option<String>,
     data_dir: Option<&PathBuf>,
     host: &str,
@@ -461,7 +465,7 @@ fn chosen_identity(
         Identity::new(format!("{host}-{:08x}", fastrand::u32(..))).expect("at most 49 printable characters")
     };
     match data_dir {
-        Some(directory) => Ok(identity(directory, fresh)?),
+        Some(directory) => Ok(load_identity(directory, fresh)?),
         None => Ok(fresh()),
     }
 }

@@ -17,15 +17,15 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use tracing::Instrument;
 
-use super::context::StopOrder;
-use super::runner::{ended, outcome};
+use super::context::StopSignal;
+use super::runner::{error_outcome, outcome};
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
 use crate::domain::{Action, Clock, ExecutionId, Outcome, Timestamp};
 use crate::wire::{pb, read_duration, read_timestamp};
 
 /// How an execution ended.
 #[derive(Clone, Debug)]
-pub(super) struct Ended {
+pub(super) struct EndedExecution {
     pub(super) execution: ExecutionId,
     pub(super) outcome: Outcome,
     /// Whether the execution was killed or observed its stop signal. If so, its error does not indicate a
@@ -54,7 +54,7 @@ impl Runners {
         if self.any.is_some() { Vec::new() } else { self.by_kind.keys().cloned().collect() }
     }
 
-    fn of(&self, kind: &str) -> Option<Arc<dyn RawRunner>> {
+    fn for_kind(&self, kind: &str) -> Option<Arc<dyn RawRunner>> {
         self.by_kind.get(kind).or(self.any.as_ref()).cloned()
     }
 }
@@ -66,15 +66,15 @@ pub(super) struct RunnerPool {
     clock: Arc<dyn Clock>,
     /// The TaskTracker's identity.
     tasktracker: Arc<str>,
-    live: BTreeMap<ExecutionId, Live>,
+    active: BTreeMap<ExecutionId, ActiveExecution>,
     /// Receives the ended executions. The channel is sized for the initial concurrency, so that a send does
     /// not normally wait.
-    ends: mpsc::Sender<Ended>,
+    ends: mpsc::Sender<EndedExecution>,
 }
 
 #[derive(Debug)]
-struct Live {
-    stop: Arc<StopOrder>,
+struct ActiveExecution {
+    stop: Arc<StopSignal>,
     task: AbortHandle,
 }
 
@@ -84,41 +84,41 @@ impl RunnerPool {
         journal: Arc<Journal>,
         clock: Arc<dyn Clock>,
         tasktracker: &str,
-        ends: mpsc::Sender<Ended>,
+        ends: mpsc::Sender<EndedExecution>,
     ) -> RunnerPool {
-        RunnerPool { runners, journal, clock, tasktracker: tasktracker.into(), live: BTreeMap::new(), ends }
+        RunnerPool { runners, journal, clock, tasktracker: tasktracker.into(), active: BTreeMap::new(), ends }
     }
 
     /// Starts an execution. Its end is reported exactly once, whether it returns, panics or is killed.
-    pub(super) fn begin(&mut self, push: Arc<pb::JobPush>, payload: Bytes) {
+    pub(super) fn start(&mut self, push: Arc<pb::JobPush>, payload: Bytes) {
         let execution = ExecutionId::from_u64(push.execution);
-        let stop = Arc::new(StopOrder::default());
+        let stop = Arc::new(StopSignal::default());
         self.journal.open(execution);
         let started_at = self.clock.wall();
         // Box the future first, so that passing it on moves only a pointer.
-        let running = Box::pin(guarded(self.run(push, payload, Arc::clone(&stop), started_at)));
+        let running = Box::pin(catch_panic(self.run(push, payload, Arc::clone(&stop), started_at)));
         let order = Arc::clone(&stop);
         let (ends, clock) = (self.ends.clone(), Arc::clone(&self.clock));
         let task = tokio::spawn(async move {
             let (outcome, killed) = until_killed(running, &order).await;
-            let interrupted = killed || order.is_heard();
-            order.rest_is_over().await;
+            let interrupted = killed || order.is_observed();
+            order.wait_for_cleanup().await;
             // The send fails only if the TaskTracker has stopped.
             let _ = ends
-                .send(Ended { execution, outcome, interrupted, started_at, ended_at: clock.wall() })
+                .send(EndedExecution { execution, outcome, interrupted, started_at, ended_at: clock.wall() })
                 .await;
         });
-        self.live.insert(execution, Live { stop, task: task.abort_handle() });
+        self.active.insert(execution, ActiveExecution { stop, task: task.abort_handle() });
     }
 
     fn run(
         &self,
         push: Arc<pb::JobPush>,
         payload: Bytes,
-        stop: Arc<StopOrder>,
+        stop: Arc<StopSignal>,
         now: Timestamp,
     ) -> impl Future<Output = JobResult<Bytes>> + Send + 'static + use<> {
-        let runner = self.runners.of(&push.kind);
+        let runner = self.runners.for_kind(&push.kind);
         let span =
             tracing::info_span!("job", job = push.job_id, run = push.run_id, execution = push.execution_id);
         let timeout = push.run_timeout.and_then(|span| read_duration(span).ok());
@@ -143,33 +143,33 @@ impl RunnerPool {
 
     /// Asks an execution to stop.
     pub(super) fn stop(&self, execution: ExecutionId, cause: StopCause) {
-        if let Some(live) = self.live.get(&execution) {
-            live.stop.give(cause);
+        if let Some(active) = self.active.get(&execution) {
+            active.stop.request_stop(cause);
         }
     }
 
     /// Drops the future of an execution at its next await.
     pub(super) fn kill(&self, execution: ExecutionId) {
-        if let Some(live) = self.live.get(&execution) {
-            live.stop.kill();
+        if let Some(active) = self.active.get(&execution) {
+            active.stop.kill();
         }
     }
 
     /// Removes an ended execution and returns its remaining log lines.
-    pub(super) fn forget(&mut self, execution: ExecutionId) -> Vec<pb::BizLogLine> {
-        self.live.remove(&execution);
+    pub(super) fn remove(&mut self, execution: ExecutionId) -> Vec<pb::BizLogLine> {
+        self.active.remove(&execution);
         self.journal.close(execution)
     }
 }
 
 impl Drop for RunnerPool {
     fn drop(&mut self) {
-        self.live.values().for_each(|live| live.task.abort());
+        self.active.values().for_each(|active| active.task.abort());
     }
 }
 
 /// Catches panics in user code.
-fn guarded(
+fn catch_panic(
     running: impl Future<Output = JobResult<Bytes>> + Send,
 ) -> impl Future<Output = std::thread::Result<Outcome>> + Send {
     AssertUnwindSafe(async { outcome(running.await) }).catch_unwind()
@@ -178,32 +178,32 @@ fn guarded(
 /// Runs user code until it returns, panics or is killed. Also returns whether it was killed.
 async fn until_killed(
     mut running: Pin<Box<impl Future<Output = std::thread::Result<Outcome>> + Send>>,
-    order: &StopOrder,
+    order: &StopSignal,
 ) -> (Outcome, bool) {
-    let told = tokio::select! {
+    let result = tokio::select! {
         biased;
-        told = &mut running => (told.unwrap_or_else(|panic| panicked(panic.as_ref())), false),
+        result = &mut running => (result.unwrap_or_else(|panic| panicked(panic.as_ref())), false),
         () = order.killed() => {
-            (ended(Action::ExecuteException, "killed: the execution did not stop within its grace period".into()), true)
+            (error_outcome(Action::ExecuteException, "killed: the execution did not stop within its grace period".into()), true)
         }
     };
     // Destructors in user code can panic too.
     if std::panic::catch_unwind(AssertUnwindSafe(move || drop(running))).is_err() {
         tracing::error!("an execution panicked while it was dropped");
     }
-    told
+    result
 }
 
 fn panicked(panic: &(dyn Any + Send)) -> Outcome {
     let text = panic.downcast_ref::<&str>().copied().map(str::to_owned);
     let text =
         text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".into());
-    ended(Action::ExecuteException, format!("panicked: {text}"))
+    error_outcome(Action::ExecuteException, format!("panicked: {text}"))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{JobRunner, runner::Typed};
+    use super::super::{JobRunner, runner::TypedRunner};
     use super::*;
     use crate::domain::{BizLogLevel, Millis, SystemClock};
     use crate::wire::{Payload, timestamp};
@@ -240,9 +240,9 @@ mod tests {
         }
     }
 
-    fn pool() -> (RunnerPool, mpsc::Receiver<Ended>) {
+    fn pool() -> (RunnerPool, mpsc::Receiver<EndedExecution>) {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let runner: Arc<dyn RawRunner> = Arc::new(Typed::<Order, _>::new(handle));
+        let runner: Arc<dyn RawRunner> = Arc::new(TypedRunner::<Order, _>::new(handle));
         let runners = Runners { by_kind: [("order".to_owned(), runner)].into(), any: None };
         let (ends, ended) = mpsc::channel(8);
         (
@@ -259,56 +259,56 @@ mod tests {
 
     fn begin(pool: &mut RunnerPool, kind: &str, payload: &str, start_at: Option<prost_types::Timestamp>) {
         let push = pb::JobPush { execution: 7, kind: kind.into(), start_at, ..Default::default() };
-        pool.begin(Arc::new(push), Bytes::copy_from_slice(payload.as_bytes()));
+        pool.start(Arc::new(push), Bytes::copy_from_slice(payload.as_bytes()));
     }
 
-    async fn end_of(kind: &str, payload: &str, act: impl FnOnce(&mut RunnerPool)) -> (Action, String) {
+    async fn run_to_end(kind: &str, payload: &str, action: impl FnOnce(&mut RunnerPool)) -> (Action, String) {
         let (mut pool, mut ends) = pool();
         begin(&mut pool, kind, payload, None);
-        act(&mut pool);
+        action(&mut pool);
         let ended = ends.recv().await.expect("every execution ends").outcome;
-        let said = if ended.error.is_empty() {
+        let text = if ended.error.is_empty() {
             String::from_utf8(ended.result.to_vec()).unwrap()
         } else {
             ended.error
         };
-        (ended.action, said)
+        (ended.action, text)
     }
 
     #[tokio::test]
-    async fn what_a_runner_returns_becomes_one_of_four_outcomes() {
+    async fn runner_results_map_to_outcomes() {
         let order = |what: &str| format!(r#"{{"what":"{what}"}}"#);
         let just_run = |_: &mut RunnerPool| {};
         assert_eq!(
-            end_of("order", &order("ship"), just_run).await,
+            run_to_end("order", &order("ship"), just_run).await,
             (Action::ExecuteSuccess, "\"ship 7\"".into())
         );
         assert_eq!(
-            end_of("order", &order("fail"), just_run).await,
+            run_to_end("order", &order("fail"), just_run).await,
             (Action::ExecuteFailed, "no carrier".into())
         );
-        let panicked = end_of("order", &order("panic"), just_run).await;
+        let panicked = run_to_end("order", &order("panic"), just_run).await;
         assert_eq!(panicked, (Action::ExecuteException, "panicked: at the disco".into()));
-        let (action, error) = end_of("order", "not json", just_run).await;
+        let (action, error) = run_to_end("order", "not json", just_run).await;
         assert!(
             action == Action::ExecuteFailed && error.starts_with("the payload is not a order"),
             "{error}"
         );
-        assert_eq!(end_of("other", "", just_run).await.0, Action::ExecuteFailed);
+        assert_eq!(run_to_end("other", "", just_run).await.0, Action::ExecuteFailed);
     }
 
     #[tokio::test]
     async fn an_execution_stops_when_it_is_asked_and_is_killed_when_it_does_not() {
-        let asked = end_of("order", r#"{"what":"wait"}"#, |pool| {
+        let stopped = run_to_end("order", r#"{"what":"wait"}"#, |pool| {
             pool.stop(ExecutionId::from_u64(7), StopCause::TimedOut);
         });
-        assert_eq!(asked.await, (Action::ExecuteException, "cancelled".into()));
-        let killed = end_of("order", r#"{"what":"hang"}"#, |pool| pool.kill(ExecutionId::from_u64(7)));
+        assert_eq!(stopped.await, (Action::ExecuteException, "cancelled".into()));
+        let killed = run_to_end("order", r#"{"what":"hang"}"#, |pool| pool.kill(ExecutionId::from_u64(7)));
         assert!(killed.await.1.starts_with("killed"));
     }
 
     #[tokio::test]
-    async fn only_what_noticed_its_order_was_interrupted() {
+    async fn only_executions_that_observed_the_stop_are_interrupted() {
         for (what, interrupted) in [("panic", false), ("wait", true)] {
             let (mut pool, mut ends) = pool();
             begin(&mut pool, "order", &format!(r#"{{"what":"{what}"}}"#), None);
@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_begins_later_can_be_stopped_before_it_begins() {
+    async fn delayed_execution_can_be_stopped_before_it_starts() {
         let (mut pool, mut ends) = pool();
         let start_at = Some(timestamp(SystemClock.wall() + Millis::from_secs(3600)));
         begin(&mut pool, "order", r#"{"what":"panic"}"#, start_at);

@@ -93,18 +93,18 @@ pub trait RawRunner: Send + Sync + 'static {
 }
 
 /// Adapts a typed runner to [`RawRunner`] by decoding the payload and encoding the result as JSON.
-pub(super) struct Typed<P, R> {
+pub(super) struct TypedRunner<P, R> {
     runner: R,
     payload: PhantomData<fn(P)>,
 }
 
-impl<P: Payload, R: JobRunner<P>> Typed<P, R> {
-    pub(super) fn new(runner: R) -> Typed<P, R> {
-        Typed { runner, payload: PhantomData }
+impl<P: Payload, R: JobRunner<P>> TypedRunner<P, R> {
+    pub(super) fn new(runner: R) -> TypedRunner<P, R> {
+        TypedRunner { runner, payload: PhantomData }
     }
 }
 
-impl<P: Payload, R: JobRunner<P>> RawRunner for Typed<P, R> {
+impl<P: Payload, R: JobRunner<P>> RawRunner for TypedRunner<P, R> {
     fn run_raw(&self, context: JobContext, payload: Bytes) -> RawRun<'_> {
         Box::pin(async move {
             // A retry cannot fix a payload that fails to decode, so the run fails permanently.
@@ -122,9 +122,12 @@ impl<P: Payload, R: JobRunner<P>> RawRunner for Typed<P, R> {
 pub(super) fn outcome(returned: JobResult<Bytes>) -> Outcome {
     match returned {
         Ok(result) if result.len() > limits::RESULT_BYTES_MAX => {
-            let problem =
-                format!("the result has {} bytes; at most {} are allowed", result.len(), limits::RESULT_BYTES_MAX);
-            ended(Action::ExecuteFailed, problem)
+            let problem = format!(
+                "the result has {} bytes; at most {} are allowed",
+                result.len(),
+                limits::RESULT_BYTES_MAX
+            );
+            error_outcome(Action::ExecuteFailed, problem)
         }
         Ok(result) => {
             Outcome { action: Action::ExecuteSuccess, result, error: String::new(), retry_after: None }
@@ -138,16 +141,16 @@ fn failed(error: &anyhow::Error) -> Outcome {
     let marker =
         error.downcast_ref::<JobError>().or_else(|| error.chain().find_map(|cause| cause.downcast_ref()));
     match marker {
-        Some(JobError::Fail(_)) => ended(Action::ExecuteFailed, text),
+        Some(JobError::Fail(_)) => error_outcome(Action::ExecuteFailed, text),
         Some(JobError::Later { after, .. }) => {
-            Outcome { retry_after: after.map(Millis::from), ..ended(Action::ExecuteLater, text) }
+            Outcome { retry_after: after.map(Millis::from), ..error_outcome(Action::ExecuteLater, text) }
         }
-        Some(JobError::Cancelled) | None => ended(Action::ExecuteException, text),
+        Some(JobError::Cancelled) | None => error_outcome(Action::ExecuteException, text),
     }
 }
 
 /// Returns an outcome with an error message and no result.
-pub(super) fn ended(action: Action, error: String) -> Outcome {
+pub(super) fn error_outcome(action: Action, error: String) -> Outcome {
     let error = excerpt(error, limits::ERROR_BYTES_MAX);
     Outcome { action, result: Bytes::new(), error, retry_after: None }
 }
@@ -158,31 +161,31 @@ mod tests {
 
     use super::*;
 
-    fn of(error: anyhow::Error) -> (Action, String, Option<Millis>) {
+    fn outcome_of(error: anyhow::Error) -> (Action, String, Option<Millis>) {
         let outcome = outcome(Err(error));
         (outcome.action, outcome.error, outcome.retry_after)
     }
 
     #[test]
-    fn any_error_is_an_exception_and_a_marker_says_more_even_under_context() {
+    fn errors_are_exceptions_unless_the_chain_contains_a_job_error() {
         let io = std::io::Error::other("disk on fire");
-        assert_eq!(of(io.into()), (Action::ExecuteException, "disk on fire".into(), None));
+        assert_eq!(outcome_of(io.into()), (Action::ExecuteException, "disk on fire".into(), None));
         let fail =
             Err::<(), _>(JobError::fail("no carrier")).context("shipping").context("order 7").unwrap_err();
-        assert_eq!(of(fail), (Action::ExecuteFailed, "order 7: shipping: no carrier".into(), None));
+        assert_eq!(outcome_of(fail), (Action::ExecuteFailed, "order 7: shipping: no carrier".into(), None));
         let later = JobError::retry_in(Duration::from_secs(5), "busy");
-        assert_eq!(of(later), (Action::ExecuteLater, "busy".into(), Some(Millis::from_secs(5))));
-        assert_eq!(of(JobError::Cancelled.into()).0, Action::ExecuteException);
+        assert_eq!(outcome_of(later), (Action::ExecuteLater, "busy".into(), Some(Millis::from_secs(5))));
+        assert_eq!(outcome_of(JobError::Cancelled.into()).0, Action::ExecuteException);
     }
 
     #[test]
-    fn a_result_that_is_too_large_fails_the_run_and_an_error_is_cut() {
+    fn oversized_result_fails_the_run_and_long_error_is_truncated() {
         let large = outcome(Ok(vec![0; limits::RESULT_BYTES_MAX + 1].into()));
         assert_eq!(large.action, Action::ExecuteFailed);
         let long =
             anyhow::anyhow!("shipping: {} disk quota exceeded", "订单 ".repeat(limits::ERROR_BYTES_MAX));
-        let told = outcome(Err(long)).error;
-        assert!(told.starts_with("shipping: 订单 ") && told.ends_with(" disk quota exceeded"), "{told}");
-        assert!(told.len() <= limits::ERROR_BYTES_MAX && told.contains(" bytes cut ...]"), "{told}");
+        let error = outcome(Err(long)).error;
+        assert!(error.starts_with("shipping: 订单 ") && error.ends_with(" disk quota exceeded"), "{error}");
+        assert!(error.len() <= limits::ERROR_BYTES_MAX && error.contains(" bytes cut ...]"), "{error}");
     }
 }

@@ -7,7 +7,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use crate::link::{MESSAGE_BYTES_MAX, Target};
-use crate::wire::{Fault, Reason, is_connection_lost, pb};
+use crate::wire::{Reason, RpcError, is_connection_lost, pb};
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 use pb::task_tracker_service_client::TaskTrackerServiceClient;
@@ -19,30 +19,30 @@ const QUEUE_MAX: usize = 1024;
 /// An event for the main loop. The number identifies the stream.
 #[derive(Debug)]
 pub(super) enum StreamEvent {
-    Heard(u64, FromCluster),
+    Received(u64, FromCluster),
     Lost(u64, Lost),
 }
 
 /// The reason why a stream ended.
 #[derive(Debug)]
 pub(super) struct Lost {
-    pub(super) why: String,
+    pub(super) message: String,
     /// Whether the underlying connection is unusable too.
     pub(super) connection_lost: bool,
     /// Set if the JobTracker rejected the stream permanently, because the hello is invalid or the versions
     /// are incompatible.
-    pub(super) refused: Option<Reason>,
+    pub(super) rejected: Option<Reason>,
 }
 
 impl Lost {
-    fn by(status: Status) -> Lost {
+    fn from_status(status: Status) -> Lost {
         let connection_lost = is_connection_lost(&status);
-        let fault = Fault::from(status);
-        let refused = match fault.reason {
+        let error = RpcError::from(status);
+        let rejected = match error.reason {
             reason @ (Reason::InvalidArgument | Reason::Unsupported) => Some(reason),
             _ => None,
         };
-        Lost { why: fault.to_string(), connection_lost, refused }
+        Lost { message: error.to_string(), connection_lost, rejected }
     }
 }
 
@@ -89,18 +89,20 @@ async fn read(
     requests: mpsc::Receiver<pb::SessionRequest>,
     events: mpsc::Sender<StreamEvent>,
 ) {
-    let ended = converse(number, target, requests, &events).await;
+    let ended = forward_responses(number, target, requests, &events).await;
     let lost = match ended {
-        Ok(()) => {
-            Lost { why: "the jobtracker ended the session".into(), connection_lost: false, refused: None }
-        }
-        Err(status) => Lost::by(status),
+        Ok(()) => Lost {
+            message: "the jobtracker ended the session".into(),
+            connection_lost: false,
+            rejected: None,
+        },
+        Err(status) => Lost::from_status(status),
     };
     // The send fails only if the TaskTracker has stopped.
     let _ = events.send(StreamEvent::Lost(number, lost)).await;
 }
 
-async fn converse(
+async fn forward_responses(
     number: u64,
     target: Target,
     requests: mpsc::Receiver<pb::SessionRequest>,
@@ -108,10 +110,10 @@ async fn converse(
 ) -> Result<(), Status> {
     let mut client =
         TaskTrackerServiceClient::new(target.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut responses = target.hear(client.session(ReceiverStream::new(requests))).await??.into_inner();
-    while let Some(response) = target.hear(responses.message()).await?? {
+    let mut responses = target.monitor(client.session(ReceiverStream::new(requests))).await??.into_inner();
+    while let Some(response) = target.monitor(responses.message()).await?? {
         let Some(message) = response.message else { continue };
-        if events.send(StreamEvent::Heard(number, message)).await.is_err() {
+        if events.send(StreamEvent::Received(number, message)).await.is_err() {
             break;
         }
     }

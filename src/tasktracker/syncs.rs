@@ -6,41 +6,41 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The interval between checks. After two intervals, a result is either acknowledged or synced.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Tracks the records that are written but may not be on disk.
 #[derive(Debug, Default)]
-pub(super) struct Syncs {
+pub(super) struct SyncTimer {
     /// The time of the next check, or `None` if no record is pending.
-    look_at: Option<Instant>,
+    next_check: Option<Instant>,
     /// The records written since the last check.
     young: Vec<u64>,
     /// The records written before the last check.
     old: Vec<u64>,
 }
 
-impl Syncs {
-    pub(super) fn look_at(&self) -> Option<Instant> {
-        self.look_at
+impl SyncTimer {
+    pub(super) fn next_check(&self) -> Option<Instant> {
+        self.next_check
     }
 
-    pub(super) fn kept(&mut self, numbers: impl IntoIterator<Item = u64>, now: Instant) {
+    pub(super) fn record_written(&mut self, numbers: impl IntoIterator<Item = u64>, now: Instant) {
         self.young.extend(numbers);
-        self.look_at.get_or_insert(now + LOOK_EVERY);
+        self.next_check.get_or_insert(now + CHECK_INTERVAL);
     }
 
     /// Returns whether the store must be synced now. `is_pending` returns whether a record is still
     /// unacknowledged.
-    pub(super) fn is_due(&mut self, now: Instant, waits: impl Fn(u64) -> bool) -> bool {
-        if self.look_at.is_none_or(|at| now < at) {
+    pub(super) fn is_due(&mut self, now: Instant, is_pending: impl Fn(u64) -> bool) -> bool {
+        if self.next_check.is_none_or(|at| now < at) {
             return false;
         }
-        let is_due = self.old.drain(..).any(waits);
+        let is_due = self.old.drain(..).any(is_pending);
         if is_due {
             self.young.clear();
         }
         std::mem::swap(&mut self.young, &mut self.old);
-        self.look_at = (!self.old.is_empty()).then(|| now + LOOK_EVERY);
+        self.next_check = (!self.old.is_empty()).then(|| now + CHECK_INTERVAL);
         is_due
     }
 }
@@ -50,19 +50,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_not_acknowledged_soon_is_synced_and_then_with_all_that_was_kept_by_then() {
+    fn sync_happens_only_for_late_acknowledgements_and_covers_all_records() {
         let began = Instant::now();
-        let at = |looks: u32| began + LOOK_EVERY * looks;
-        let mut syncs = Syncs::default();
-        assert_eq!(syncs.look_at(), None);
-        syncs.kept([1, 2], began);
-        assert_eq!(syncs.look_at(), Some(at(1)));
-        assert!(!syncs.is_due(began, |_| true), "too soon");
-        assert!(!syncs.is_due(at(1), |_| true), "the records may still be acknowledged");
-        syncs.kept([3], at(1));
-        assert!(!syncs.is_due(at(2), |number| number == 3), "the first two were acknowledged");
-        syncs.kept([4], at(2));
-        assert!(syncs.is_due(at(3), |number| number >= 3));
-        assert_eq!(syncs.look_at(), None, "the fourth is synced with the third");
+        let at = |checks: u32| began + CHECK_INTERVAL * checks;
+        let mut timer = SyncTimer::default();
+        assert_eq!(timer.next_check(), None);
+        timer.record_written([1, 2], began);
+        assert_eq!(timer.next_check(), Some(at(1)));
+        assert!(!timer.is_due(began, |_| true), "too soon");
+        assert!(!timer.is_due(at(1), |_| true), "the records may still be acknowledged");
+        timer.record_written([3], at(1));
+        assert!(!timer.is_due(at(2), |number| number == 3), "the first two were acknowledged");
+        timer.record_written([4], at(2));
+        assert!(timer.is_due(at(3), |number| number >= 3));
+        assert_eq!(timer.next_check(), None, "the fourth is synced with the third");
     }
 }

@@ -27,8 +27,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-use super::pool::{Ended, RunnerPool, Runners};
-use super::runner::Typed;
+use super::pool::{EndedExecution, RunnerPool, Runners};
+use super::runner::TypedRunner;
 use super::{JobRunner, Journal, RawRunner, StopCause, TaskTrackerBuilder};
 use crate::domain::{Action, BizLogLevel, Clock, ExecutionId, Millis, Outcome, SystemClock};
 use crate::wire::{JSON, Payload, duration, pb};
@@ -70,7 +70,7 @@ pub struct TestOutcome {
 impl Tester {
     /// Creates a tester for a typed runner or an async function that takes a context and a payload.
     pub fn of<P: Payload, R: JobRunner<P>>(runner: R) -> Tester {
-        Tester::raw(Typed::<P, R>::new(runner))
+        Tester::raw(TypedRunner::<P, R>::new(runner))
     }
 
     /// Creates a tester for a runner of raw bytes.
@@ -97,29 +97,29 @@ impl Tester {
         let timeout = job.push.run_timeout.and_then(|span| crate::wire::read_duration(span).ok());
         let mut push = job.push;
         let payload = std::mem::take(&mut push.payload);
-        pool.begin(Arc::new(push), payload);
+        pool.start(Arc::new(push), payload);
         let end = match (job.stop_after, timeout) {
             (Some(after), _) => {
-                stopped(&pool, &mut ended, after, StopCause::Terminated("by the test".into())).await
+                wait_or_stop(&pool, &mut ended, after, StopCause::Terminated("by the test".into())).await
             }
-            (None, Some(after)) => stopped(&pool, &mut ended, after.into(), StopCause::TimedOut).await,
+            (None, Some(after)) => wait_or_stop(&pool, &mut ended, after.into(), StopCause::TimedOut).await,
             (None, None) => ended.recv().await,
         };
         let outcome = end.expect("every execution ends").outcome;
-        let said = journal.fetch().lines.into_iter().flat_map(|(_, lines)| lines);
-        let lines = said.chain(pool.forget(execution)).map(|line| text(&line)).collect();
+        let logged = journal.fetch().lines.into_iter().flat_map(|(_, lines)| lines);
+        let lines = logged.chain(pool.remove(execution)).map(|line| text(&line)).collect();
         let Outcome { action, result, error, retry_after } = outcome;
         TestOutcome { action, result, error, retry_after: retry_after.map(Duration::from), lines }
     }
 }
 
 /// Waits for the execution to end. Asks it to stop after `after`, and kills it if it does not stop in time.
-async fn stopped(
+async fn wait_or_stop(
     pool: &RunnerPool,
-    ended: &mut mpsc::Receiver<Ended>,
+    ended: &mut mpsc::Receiver<EndedExecution>,
     after: Duration,
     cause: StopCause,
-) -> Option<Ended> {
+) -> Option<EndedExecution> {
     let execution = ExecutionId::from_u64(EXECUTION);
     if let Ok(end) = tokio::time::timeout(after, ended.recv()).await {
         return end;
@@ -244,12 +244,12 @@ mod tests {
         }
     }
 
-    async fn ended(what: &str, with: impl FnOnce(TestJob) -> TestJob) -> TestOutcome {
-        Tester::of(ship).run(with(TestJob::of(&Order { what: what.into() }))).await
+    async fn ended(behaviour: &str, with: impl FnOnce(TestJob) -> TestJob) -> TestOutcome {
+        Tester::of(ship).run(with(TestJob::of(&Order { what: behaviour.into() }))).await
     }
 
     #[tokio::test]
-    async fn a_runner_is_run_without_a_cluster_and_tells_what_a_tasktracker_would_report() {
+    async fn tester_returns_the_outcome_that_a_tasktracker_would_report() {
         let success = ended("ship", |job| job.task_id("t1").attempt(3)).await;
         assert_eq!((success.is_success(), success.result::<u32>().ok()), (true, Some(3)));
         assert_eq!(success.lines, ["INFO t1 ship"]);
@@ -260,14 +260,14 @@ mod tests {
         assert_eq!(failed.lines, ["INFO test fail"], "lines logged before the failure are kept");
         let panicked = ended("panic", |job| job).await;
         assert_eq!(panicked.error, "panicked: at the disco");
-        let wrong = Tester::of(ship).run(TestJob::raw("order", "not json")).await;
-        assert_eq!(wrong.action, Action::ExecuteFailed);
+        let invalid = Tester::of(ship).run(TestJob::raw("order", "not json")).await;
+        assert_eq!(invalid.action, Action::ExecuteFailed);
     }
 
     #[tokio::test]
-    async fn a_runner_is_told_to_stop_and_killed_if_it_does_not() {
-        let told = ended("wait", |job| job.stop_after(Duration::from_millis(20))).await;
-        assert_eq!(told.error, "stopped: terminated: by the test");
+    async fn runner_is_asked_to_stop_and_killed_if_it_does_not() {
+        let outcome = ended("wait", |job| job.stop_after(Duration::from_millis(20))).await;
+        assert_eq!(outcome.error, "stopped: terminated: by the test");
         let late = ended("wait", |job| job.run_timeout(Duration::from_millis(20))).await;
         assert_eq!(late.error, "stopped: ran longer than its run timeout");
         let killed = ended("hang", |job| job.run_timeout(Duration::from_millis(20))).await;
@@ -275,8 +275,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_context_tells_the_job_its_fence_its_attempt_and_its_deadline() {
-        async fn tell(context: JobContext, _: Order) -> JobResult<Vec<String>> {
+    async fn context_provides_ids_fencing_token_attempt_and_deadline() {
+        async fn describe(context: JobContext, _: Order) -> JobResult<Vec<String>> {
             let deadline = context.deadline().is_some();
             let ids = format!("{} {} {}", context.job_id(), context.run_id(), context.execution_id());
             let names = format!("{} {} {}", context.task_id(), context.node_group(), context.kind());
@@ -287,10 +287,10 @@ mod tests {
             Ok(vec![ids, names, fence.to_string(), param, retry, still])
         }
         let job = TestJob::of(&Order { what: String::new() }).param("a", "b").attempt(2);
-        let told = Tester::of(tell).run(job.run_timeout(Duration::from_secs(60))).await;
+        let outcome = Tester::of(describe).run(job.run_timeout(Duration::from_secs(60))).await;
         let fence = EXECUTION.to_string();
         let expected = ["7.0 7.0/1 42.0", "test test order", &fence, "b", "2 true", "true false None"];
-        assert_eq!(told.result::<Vec<String>>().ok(), Some(expected.map(str::to_owned).into()));
+        assert_eq!(outcome.result::<Vec<String>>().ok(), Some(expected.map(str::to_owned).into()));
     }
 
     /// LTS created a new runner for each job unless a Spring bean was shared.

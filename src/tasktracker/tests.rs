@@ -8,10 +8,10 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status, Streaming};
 
 #[cfg(feature = "cli")]
-use super::context::StopOrder;
+use super::context::StopSignal;
 use super::*;
 use crate::link::tests::{FakeLeadership, FakeServer};
-use crate::wire::{Fault, pb};
+use crate::wire::{RpcError, pb};
 use pb::leadership_service_server::LeadershipServiceServer;
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
@@ -21,12 +21,12 @@ mod steering;
 
 /// Returns a job context with its journal and its stop signal.
 #[cfg(feature = "cli")]
-pub(super) fn context() -> (JobContext, Arc<Journal>, Arc<StopOrder>) {
+pub(super) fn context() -> (JobContext, Arc<Journal>, Arc<StopSignal>) {
     context_with(&[("order-id", "77")])
 }
 
 #[cfg(feature = "cli")]
-pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>, Arc<StopOrder>) {
+pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>, Arc<StopSignal>) {
     let push = pb::JobPush {
         execution: 7 << 20,
         job_id: "5.0".into(),
@@ -36,11 +36,13 @@ pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>
         content_type: "text/plain".into(),
         params: params.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
         attempt: 1,
-        planned_time: Some(crate::wire::timestamp("2031-04-05T06:07:08.009Z".parse().expect("the timestamp is valid"))),
+        planned_time: Some(crate::wire::timestamp(
+            "2031-04-05T06:07:08.009Z".parse().expect("the timestamp is valid"),
+        )),
         ..Default::default()
     };
     let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
-    let stop = Arc::new(StopOrder::default());
+    let stop = Arc::new(StopSignal::default());
     journal.open(crate::domain::ExecutionId::from_u64(push.execution));
     let context = JobContext::new(Arc::new(push), Arc::clone(&stop), Arc::clone(&journal), None, "w1".into());
     (context, journal, stop)
@@ -53,7 +55,7 @@ struct FakeSession {
 }
 
 impl FakeSession {
-    async fn say(&self, message: FromCluster) {
+    async fn send(&self, message: FromCluster) {
         self.responses
             .send(Ok(pb::SessionResponse { message: Some(message) }))
             .await
@@ -67,7 +69,7 @@ impl FakeSession {
             let next = tokio::time::timeout(Duration::from_secs(20), self.requests.message()).await;
             match next.expect("a message arrives within 20 s").ok()??.message? {
                 ToCluster::Heartbeat(beat) => {
-                    self.say(FromCluster::HeartbeatAck(pb::HeartbeatAck { sequence: beat.sequence })).await;
+                    self.send(FromCluster::HeartbeatAck(pb::HeartbeatAck { sequence: beat.sequence })).await;
                 }
                 ToCluster::Samples(_) => {}
                 message => return Some(message),
@@ -101,27 +103,27 @@ impl FakeSession {
             stop_working_after,
             ..Default::default()
         };
-        self.say(FromCluster::Welcome(welcome)).await;
+        self.send(FromCluster::Welcome(welcome)).await;
     }
 
-    async fn push(&self, n: u64, term: u64, what: &str) {
-        let payload = bytes::Bytes::from(format!("{what:?}"));
+    async fn push(&self, n: u64, term: u64, text: &str) {
+        let payload = bytes::Bytes::from(format!("{text:?}"));
         let job =
             pb::JobPush { execution: n << 20, term, kind: "note".into(), payload, ..Default::default() };
-        self.say(FromCluster::Push(pb::Push { jobs: vec![job] })).await;
+        self.send(FromCluster::Push(pb::Push { jobs: vec![job] })).await;
     }
 
     async fn ack(&self, n: u64) {
-        let answer =
+        let result =
             pb::CompletedAnswer { execution: n << 20, outcome: pb::CompletedOutcome::Accepted.into() };
-        self.say(FromCluster::CompletedAck(pb::CompletedAck { answers: vec![answer] })).await;
+        self.send(FromCluster::CompletedAck(pb::CompletedAck { answers: vec![result] })).await;
     }
 }
 
 struct FakeTrackerService {
     sessions: mpsc::Sender<FakeSession>,
     /// If set, every session is rejected with this reason.
-    refuses: Option<Reason>,
+    rejection: Option<Reason>,
 }
 
 #[tonic::async_trait]
@@ -131,8 +133,8 @@ impl TaskTrackerService for FakeTrackerService {
         &self,
         request: Request<Streaming<pb::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        if let Some(reason) = self.refuses {
-            return Err(Fault::not_applied(reason, "not like this").into());
+        if let Some(reason) = self.rejection {
+            return Err(RpcError::not_applied(reason, "not like this").into());
         }
         let (responses, stream) = mpsc::channel(64);
         let session = FakeSession { requests: request.into_inner(), responses };
@@ -172,11 +174,11 @@ impl FakeNode {
         FakeNode::with(None).await
     }
 
-    async fn with(refuses: Option<Reason>) -> FakeNode {
+    async fn with(rejection: Option<Reason>) -> FakeNode {
         let (sender, sessions) = mpsc::channel(8);
         let leadership = FakeLeadership::new();
         let leads = LeadershipServiceServer::new(leadership.clone());
-        let tracks = TaskTrackerServiceServer::new(FakeTrackerService { sessions: sender, refuses });
+        let tracks = TaskTrackerServiceServer::new(FakeTrackerService { sessions: sender, rejection });
         let server =
             FakeServer::start(move |_| Server::builder().add_service(leads).add_service(tracks)).await;
         FakeNode { server, leadership, sessions }
@@ -203,7 +205,10 @@ struct Tracker {
 }
 
 impl Tracker {
-    fn start(nodes: &[&FakeNode], tune: impl FnOnce(TaskTrackerBuilder) -> TaskTrackerBuilder) -> Tracker {
+    fn start(
+        nodes: &[&FakeNode],
+        configure: impl FnOnce(TaskTrackerBuilder) -> TaskTrackerBuilder,
+    ) -> Tracker {
         let release = Arc::new(tokio::sync::Semaphore::new(0));
         let began = Arc::new(StdMutex::new(Vec::new()));
         let (permits, names) = (Arc::clone(&release), Arc::clone(&began));
@@ -222,7 +227,7 @@ impl Tracker {
         let addresses: Vec<String> = nodes.iter().map(|node| node.server.address.to_string()).collect();
         let builder =
             TaskTracker::builder("trade").addresses(addresses.join(",")).identity("w1").concurrency(2);
-        let builder = tune(builder.register::<Note, _>(runner));
+        let builder = configure(builder.register::<Note, _>(runner));
         let (shutdown, stopped) = oneshot::channel::<()>();
         let running = tokio::spawn(async move { builder.run_until(async { drop(stopped.await) }).await });
         Tracker { running, shutdown: Some(shutdown), release, began }
@@ -239,9 +244,9 @@ impl Tracker {
 }
 
 #[tokio::test]
-async fn a_job_is_pushed_run_reported_and_acknowledged_and_a_drain_leaves() {
+async fn job_is_pushed_run_and_acknowledged_before_a_drain() {
     let mut node = FakeNode::start().await;
-    node.leadership.says(node.server.address, 1);
+    node.leadership.announce(node.server.address, 1);
     let mut tracker = Tracker::start(&[&node], |builder| builder);
     let mut session = node.session().await;
     let hello = session.hello().await;
@@ -266,10 +271,10 @@ async fn a_job_is_pushed_run_reported_and_acknowledged_and_a_drain_leaves() {
 }
 
 #[tokio::test]
-async fn when_the_leader_dies_executions_keep_running_and_the_next_leader_hears_of_them() {
+async fn executions_survive_failover_and_are_reported_to_the_new_leader() {
     let (mut n1, mut n2) = (FakeNode::start().await, FakeNode::start().await);
-    n1.leadership.says(n1.server.address, 1);
-    n2.leadership.says(n1.server.address, 1);
+    n1.leadership.announce(n1.server.address, 1);
+    n2.leadership.announce(n1.server.address, 1);
     let tracker = Tracker::start(&[&n1, &n2], |builder| builder);
     let mut session = n1.session().await;
     let first = session.hello().await;
@@ -280,7 +285,7 @@ async fn when_the_leader_dies_executions_keep_running_and_the_next_leader_hears_
     let done = session.result().await.execution;
     let runs = if done == 5 << 20 { 6 << 20 } else { 5 << 20 };
     drop(n1);
-    n2.leadership.says(n2.server.address, 2);
+    n2.leadership.announce(n2.server.address, 2);
     // After a slow start, the TaskTracker may have asked n2 to relay before it connected to n1. Skip those
     // ended sessions.
     let (mut session, hello) = loop {
@@ -308,7 +313,7 @@ async fn when_the_leader_dies_executions_keep_running_and_the_next_leader_hears_
 async fn results_survive_the_process_in_the_failstore() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = FakeNode::start().await;
-    node.leadership.says(node.server.address, 1);
+    node.leadership.announce(node.server.address, 1);
     let tracker = Tracker::start(&[&node], |builder| builder.data_dir(directory.path()));
     let mut session = node.session().await;
     let first = session.hello().await;
@@ -329,10 +334,10 @@ async fn results_survive_the_process_in_the_failstore() {
 }
 
 #[tokio::test]
-async fn lines_that_nobody_acknowledged_survive_the_process_beside_their_result() {
+async fn unacknowledged_log_lines_survive_a_restart_with_their_result() {
     let directory = tempfile::tempdir().unwrap();
     let mut node = FakeNode::start().await;
-    node.leadership.says(node.server.address, 1);
+    node.leadership.announce(node.server.address, 1);
     let tracker = Tracker::start(&[&node], |builder| builder.data_dir(directory.path()));
     let mut session = node.session().await;
     session.hello().await;
@@ -355,9 +360,9 @@ async fn lines_that_nobody_acknowledged_survive_the_process_beside_their_result(
 }
 
 #[tokio::test]
-async fn cut_off_it_stops_its_executions_and_gives_them_back() {
+async fn cut_off_tasktracker_stops_and_returns_its_executions() {
     let mut node = FakeNode::start().await;
-    node.leadership.says(node.server.address, 1);
+    node.leadership.announce(node.server.address, 1);
     let tracker = Tracker::start(&[&node], |builder| builder);
     let mut session = node.session().await;
     session.hello().await;
@@ -365,8 +370,13 @@ async fn cut_off_it_stops_its_executions_and_gives_them_back() {
     session.push(5, 1, "five").await;
     // From here on, heartbeats are not acknowledged although the stream stays open.
     loop {
-        let message =
-            session.requests.message().await.expect("the stream is open").expect("the stream has not ended").message;
+        let message = session
+            .requests
+            .message()
+            .await
+            .expect("the stream is open")
+            .expect("the stream has not ended")
+            .message;
         if let Some(ToCluster::Returned(returned)) = message {
             assert_eq!(
                 (returned.executions.as_slice(), returned.reason()),
@@ -379,25 +389,26 @@ async fn cut_off_it_stops_its_executions_and_gives_them_back() {
 }
 
 #[tokio::test]
-async fn a_refusal_for_good_ends_it_with_the_reason() {
+async fn permanent_rejection_stops_the_tasktracker() {
     let mut node = FakeNode::start().await;
-    node.leadership.says(node.server.address, 1);
+    node.leadership.announce(node.server.address, 1);
     let tracker = Tracker::start(&[&node], |builder| builder);
     let mut session = node.session().await;
     session.hello().await;
     let reason = Reason::IdentityInUse.as_str().to_owned();
     session
-        .say(FromCluster::Refused(pb::Refused { reason, message: "w1 lives".into(), ..Default::default() }))
+        .send(FromCluster::Refused(pb::Refused { reason, message: "w1 lives".into(), ..Default::default() }))
         .await;
     let error = tracker.ended().await.expect_err("the tasktracker is rejected");
     assert_eq!(error.to_string(), "rejected by the cluster: w1 lives");
 }
 
 #[tokio::test]
-async fn a_hello_that_is_wrong_ends_it_instead_of_being_repeated() {
+async fn invalid_hello_is_not_retried() {
     let node = FakeNode::with(Some(Reason::InvalidArgument)).await;
-    node.leadership.says(node.server.address, 1);
-    let error = Tracker::start(&[&node], |builder| builder).ended().await.expect_err("the tasktracker is rejected");
+    node.leadership.announce(node.server.address, 1);
+    let error =
+        Tracker::start(&[&node], |builder| builder).ended().await.expect_err("the tasktracker is rejected");
     assert!(
         matches!(error, TaskTrackerError::Refused { reason: Some(Reason::InvalidArgument), .. }),
         "{error:?}"
@@ -405,16 +416,16 @@ async fn a_hello_that_is_wrong_ends_it_instead_of_being_repeated() {
 }
 
 #[tokio::test]
-async fn the_hooks_hear_of_leaders() {
+async fn hooks_are_called_on_leader_changes() {
     let node = FakeNode::start().await;
-    let (heard, mut leaders) = mpsc::channel(8);
-    let gone = heard.clone();
+    let (on_available, mut leaders) = mpsc::channel(8);
+    let on_unavailable = on_available.clone();
     let _tracker = Tracker::start(&[&node], |builder| {
-        let builder =
-            builder.on_available(move |leader| drop(heard.try_send(format!("leader of {}", leader.term))));
-        builder.on_unavailable(move || drop(gone.try_send("nobody".into())))
+        let builder = builder
+            .on_available(move |leader| drop(on_available.try_send(format!("leader of {}", leader.term))));
+        builder.on_unavailable(move || drop(on_unavailable.try_send("nobody".into())))
     });
-    node.leadership.says(node.server.address, 4);
+    node.leadership.announce(node.server.address, 4);
     assert_eq!(leaders.recv().await.as_deref(), Some("leader of 4"));
     let unavailable = pb::subscribe_response::Leadership::Unavailable(pb::Unavailable { term: 5 });
     node.leadership
@@ -424,18 +435,18 @@ async fn the_hooks_hear_of_leaders() {
 }
 
 #[tokio::test]
-async fn a_wrong_configuration_is_named_before_anything_runs() {
-    let wrong = async |builder: TaskTrackerBuilder| {
+async fn invalid_configuration_is_reported_at_start() {
+    let invalid = async |builder: TaskTrackerBuilder| {
         builder.run_until(std::future::pending()).await.expect_err("the configuration is invalid").to_string()
     };
-    let right = || TaskTracker::builder("trade").register::<Note, _>(async |_: JobContext, _: Note| Ok(()));
-    assert_eq!(wrong(right().concurrency(0)).await, "concurrency: is 0; must be between 1 and 4096");
+    let valid = || TaskTracker::builder("trade").register::<Note, _>(async |_: JobContext, _: Note| Ok(()));
+    assert_eq!(invalid(valid().concurrency(0)).await, "concurrency: is 0; must be between 1 and 4096");
     assert!(
-        wrong(right().addresses("nowhere")).await.starts_with("addresses: \"nowhere\" is not an address")
+        invalid(valid().addresses("nowhere")).await.starts_with("addresses: \"nowhere\" is not an address")
     );
-    assert!(wrong(right().identity("a\nb")).await.starts_with("identity: contains"));
-    assert!(wrong(TaskTracker::builder("")).await.starts_with("node_group: is empty"));
-    assert!(wrong(TaskTracker::builder("trade")).await.starts_with("runners: are missing"));
+    assert!(invalid(valid().identity("a\nb")).await.starts_with("identity: contains"));
+    assert!(invalid(TaskTracker::builder("")).await.starts_with("node_group: is empty"));
+    assert!(invalid(TaskTracker::builder("trade")).await.starts_with("runners: are missing"));
 }
 
 #[test]

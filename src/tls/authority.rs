@@ -24,15 +24,18 @@ const NAME: &str = "Raftsman authority";
 
 /// The paths of a certificate and its private key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pair {
+pub(crate) struct CertificatePaths {
     pub(crate) cert: PathBuf,
     pub(crate) key: PathBuf,
 }
 
-impl Pair {
+impl CertificatePaths {
     /// Returns the paths `NAME.pem` and `NAME-key.pem` in `directory`.
-    pub(crate) fn named(directory: &Path, name: &str) -> Pair {
-        Pair { cert: directory.join(format!("{name}.pem")), key: directory.join(format!("{name}-key.pem")) }
+    pub(crate) fn named(directory: &Path, name: &str) -> CertificatePaths {
+        CertificatePaths {
+            cert: directory.join(format!("{name}.pem")),
+            key: directory.join(format!("{name}-key.pem")),
+        }
     }
 
     /// Writes both files. Existing files are never overwritten, because a lost key cannot be recovered.
@@ -55,10 +58,11 @@ impl Pair {
 }
 
 /// Makes the certificate valid from yesterday, to allow for clock skew, until `days` days from today.
-fn last(params: &mut CertificateParams, days: u32) -> anyhow::Result<()> {
+fn set_validity(params: &mut CertificateParams, days: u32) -> anyhow::Result<()> {
     let today = Timestamp::now().to_zoned(TimeZone::UTC).date();
     let midnight = |date: Date| {
-        let [month, day] = [date.month(), date.day()].map(|part| u8::try_from(part).expect("months and days fit in a u8"));
+        let [month, day] =
+            [date.month(), date.day()].map(|part| u8::try_from(part).expect("months and days fit in a u8"));
         rcgen::date_time_ymd(date.year().into(), month, day)
     };
     params.not_before = midnight(today.yesterday()?);
@@ -66,27 +70,27 @@ fn last(params: &mut CertificateParams, days: u32) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn authority() -> CertificateParams {
+fn ca_params() -> CertificateParams {
     let mut params = CertificateParams::default();
-    params.distinguished_name = called(NAME);
+    params.distinguished_name = common_name(NAME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
 }
 
-fn called(name: &str) -> DistinguishedName {
-    let mut called = DistinguishedName::new();
-    called.push(DnType::CommonName, name);
-    called
+fn common_name(name: &str) -> DistinguishedName {
+    let mut distinguished = DistinguishedName::new();
+    distinguished.push(DnType::CommonName, name);
+    distinguished
 }
 
 /// Creates a self-signed CA.
 ///
 /// # Errors
 /// Fails if one of the files already exists or cannot be written.
-pub(crate) fn create(to: &Pair, days: u32) -> anyhow::Result<()> {
-    let mut params = authority();
-    last(&mut params, days)?;
+pub(crate) fn create(to: &CertificatePaths, days: u32) -> anyhow::Result<()> {
+    let mut params = ca_params();
+    set_validity(&mut params, days)?;
     let key = KeyPair::generate()?;
     to.write(&params.self_signed(&key)?.pem(), &key.serialize_pem())
 }
@@ -95,27 +99,32 @@ pub(crate) fn create(to: &Pair, days: u32) -> anyhow::Result<()> {
 ///
 /// # Errors
 /// Fails if the CA cannot be read, a name is invalid, or one of the files already exists.
-pub(crate) fn sign(signer: &Pair, to: &Pair, names: &[String], days: u32) -> anyhow::Result<()> {
+pub(crate) fn sign(
+    signer: &CertificatePaths,
+    to: &CertificatePaths,
+    names: &[String],
+    days: u32,
+) -> anyhow::Result<()> {
     ensure!(!names.is_empty(), "a certificate needs at least one host name or IP address");
     for name in names {
         // Clients can only verify a host name or an IP address.
-        let asked = name.strip_prefix("*.").unwrap_or(name);
-        ensure!(ServerName::try_from(asked).is_ok(), "{name:?} is not a valid host name or IP address");
+        let host = name.strip_prefix("*.").unwrap_or(name);
+        ensure!(ServerName::try_from(host).is_ok(), "{name:?} is not a valid host name or IP address");
     }
     let key = fs::read_to_string(&signer.key).with_context(|| {
         format!("cannot read {}; create a CA with `raftsman tls ca create`", signer.key.display())
     })?;
-    let issuer = Issuer::new(authority(), KeyPair::from_pem(&key)?);
+    let issuer = Issuer::new(ca_params(), KeyPair::from_pem(&key)?);
     let mut params = CertificateParams::new(names)?;
-    last(&mut params, days)?;
-    params.distinguished_name = called(&names[0]);
+    set_validity(&mut params, days)?;
+    params.distinguished_name = common_name(&names[0]);
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     let own = KeyPair::generate()?;
     let cert = params.signed_by(&own, &issuer)?;
-    let trusted = super::lasts_for(cert.der(), &[], &Trust::File(signer.cert.clone()))?;
+    let trusted = super::days_valid(cert.der(), &[], &Trust::File(signer.cert.clone()))?;
     ensure!(trusted.is_some(), "the CA certificate {} does not match the CA key", signer.cert.display());
     to.write(&cert.pem(), &own.serialize_pem())
 }

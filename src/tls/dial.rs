@@ -16,9 +16,9 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 use tonic::codegen::{Service, http::Uri};
 
-use super::files::Made;
+use super::files::Reloadable;
 use super::resolver::Resolver;
-use super::why::{is_no_tls, why};
+use super::why::{describe, is_not_tls};
 use super::{Files, Mode, TlsError, provider, roots};
 
 /// An outgoing connection, in plain text or TLS.
@@ -28,16 +28,16 @@ pub(crate) type Outgoing = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 /// help.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct NotAsItMustBe(String);
+pub(crate) struct ConnectionSecurityError(String);
 
 /// Opens outgoing connections. Clones share their state.
 #[derive(Clone, Debug)]
-pub(crate) struct Dialer(Arc<How>);
+pub(crate) struct Dialer(Arc<DialerConfig>);
 
 #[derive(Debug)]
-struct How {
+struct DialerConfig {
     /// `None` connects in plain text.
-    tls: Option<Made<ClientConfig>>,
+    tls: Option<Reloadable<ClientConfig>>,
     /// Whether to fall back to plain text if the server does not support TLS.
     falls_back: bool,
     /// Whether the connection carries a token, which must not be exposed on the network.
@@ -48,7 +48,12 @@ struct How {
 impl Dialer {
     #[cfg(any(test, feature = "node"))]
     pub(crate) fn plain() -> Dialer {
-        Dialer(Arc::new(How { tls: None, falls_back: true, secret: false, resolver: Resolver::system() }))
+        Dialer(Arc::new(DialerConfig {
+            tls: None,
+            falls_back: true,
+            secret: false,
+            resolver: Resolver::system(),
+        }))
     }
 
     /// Creates a dialer. With `secret`, it allows plain text only to loopback addresses.
@@ -56,7 +61,7 @@ impl Dialer {
     /// # Errors
     /// Fails if the files cannot be loaded.
     pub(crate) fn of(mode: Mode, files: &Files, secret: bool) -> Result<Dialer, TlsError> {
-        Dialer::with(mode, secret, || Made::of(files.clone(), config))
+        Dialer::with(mode, secret, || Reloadable::new(files.clone(), config))
     }
 
     /// Creates a dialer for peer ports. On reload, a certificate that peers would reject does not replace one
@@ -66,25 +71,25 @@ impl Dialer {
     /// Fails if the files cannot be loaded.
     #[cfg(feature = "server")]
     pub(crate) fn for_peers(mode: Mode, files: &Files) -> Result<Dialer, TlsError> {
-        Dialer::with(mode, false, || Made::verified(files.clone(), config, super::verify::as_client))
+        Dialer::with(mode, false, || Reloadable::verified(files.clone(), config, super::verify::as_client))
     }
 
     /// Returns the certificate in use, or `None` if the dialer connects in plain text.
     #[cfg(feature = "server")]
-    pub(crate) fn certificate(&self) -> Option<super::InUse> {
-        self.0.tls.as_ref().map(Made::in_use)
+    pub(crate) fn certificate(&self) -> Option<super::ActiveCertificate> {
+        self.0.tls.as_ref().map(Reloadable::in_use)
     }
 
     fn with(
         mode: Mode,
         secret: bool,
-        load: impl FnOnce() -> Result<Made<ClientConfig>, TlsError>,
+        load: impl FnOnce() -> Result<Reloadable<ClientConfig>, TlsError>,
     ) -> Result<Dialer, TlsError> {
         let tls = match mode {
             Mode::Off | Mode::Allow => None,
             Mode::Prefer | Mode::Require => Some(load()?),
         };
-        Ok(Dialer(Arc::new(How {
+        Ok(Dialer(Arc::new(DialerConfig {
             tls,
             falls_back: mode != Mode::Require,
             secret,
@@ -119,32 +124,35 @@ impl Dialer {
         let name = ServerName::try_from(host(address).to_owned()).map_err(|_| {
             io::Error::other(format!("{address:?} does not contain a valid host name or IP address for TLS"))
         })?;
-        match TlsConnector::from(tls.now()).connect(name, tcp).await {
+        match TlsConnector::from(tls.current()).connect(name, tcp).await {
             Ok(secure) => Ok(Either::Right(Box::new(secure))),
             // Fall back only after a non-TLS response. A closed connection may just be a JobTracker that is
             // stopping.
-            Err(error) if self.0.falls_back && is_no_tls(&error) => {
+            Err(error) if self.0.falls_back && is_not_tls(&error) => {
                 self.plain_text(address, open(resolved).await?)
             }
             Err(error) => {
-                let why = why(&error);
-                Err(io::Error::new(error.kind(), NotAsItMustBe(format!("TLS handshake with {address} failed: {why}"))))
+                let reason = describe(&error);
+                Err(io::Error::new(
+                    error.kind(),
+                    ConnectionSecurityError(format!("TLS handshake with {address} failed: {reason}")),
+                ))
             }
         }
     }
 
     fn plain_text(&self, address: &str, tcp: TcpStream) -> io::Result<Outgoing> {
-        self.check_unheard(address, tcp.peer_addr()?.ip())?;
+        self.check_plain_text_allowed(address, tcp.peer_addr()?.ip())?;
         Ok(Either::Left(tcp))
     }
 
     /// Rejects a plain-text connection that would carry a token to a non-loopback address.
-    fn check_unheard(&self, address: &str, to: IpAddr) -> io::Result<()> {
+    fn check_plain_text_allowed(&self, address: &str, to: IpAddr) -> io::Result<()> {
         if !self.0.secret || to.to_canonical().is_loopback() {
             return Ok(());
         }
-        let why = format!("a token is not sent to {address} in plain text; use TLS");
-        Err(io::Error::new(io::ErrorKind::PermissionDenied, NotAsItMustBe(why)))
+        let reason = format!("a token is not sent to {address} in plain text; use TLS");
+        Err(io::Error::new(io::ErrorKind::PermissionDenied, ConnectionSecurityError(reason)))
     }
 }
 
@@ -165,14 +173,14 @@ async fn open(resolved: &[SocketAddr]) -> io::Result<TcpStream> {
 }
 
 fn config(files: &Files) -> Result<ClientConfig, TlsError> {
-    let unfit = |error: rustls::Error| TlsError::Unfit(error.to_string());
+    let invalid = |error: rustls::Error| TlsError::Unfit(error.to_string());
     let config = ClientConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .map_err(unfit)?
+        .map_err(invalid)?
         .with_root_certificates(roots(&files.trust())?);
-    let mut config = match files.own()? {
+    let mut config = match files.chain_and_key()? {
         None => config.with_no_client_auth(),
-        Some((chain, key)) => config.with_client_auth_cert(chain, key).map_err(unfit)?,
+        Some((chain, key)) => config.with_client_auth_cert(chain, key).map_err(invalid)?,
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
@@ -215,22 +223,25 @@ mod tests {
             let found = address.replace("slow.test", "127.0.0.1").parse().unwrap();
             tokio::time::sleep(WITHIN + WITHIN / 5).map(move |()| Ok(vec![found])).boxed()
         });
-        let dialer = Dialer(Arc::new(How { tls: None, falls_back: true, secret: false, resolver }));
+        let dialer = Dialer(Arc::new(DialerConfig { tls: None, falls_back: true, secret: false, resolver }));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("slow.test:{}", listener.local_addr().unwrap().port());
         dialer.connect(&address, WITHIN).await.expect("the connection succeeds after the lookup");
     }
 
     #[test]
-    fn a_token_goes_beyond_this_machine_in_tls_alone() {
-        let dialer = |secret| Dialer::of(Mode::Off, &Files::default(), secret).expect("plain text needs no files");
-        let to = |secret, ip: &str| dialer(secret).check_unheard("n1:5870", ip.parse().expect("the address is valid"));
+    fn token_requires_tls_except_on_loopback() {
+        let dialer =
+            |secret| Dialer::of(Mode::Off, &Files::default(), secret).expect("plain text needs no files");
+        let to = |secret, ip: &str| {
+            dialer(secret).check_plain_text_allowed("n1:5870", ip.parse().expect("the address is valid"))
+        };
         for near in ["127.0.0.1", "127.9.9.9", "::1", "::ffff:127.0.0.1"] {
             assert!(to(true, near).is_ok(), "{near}");
         }
         for far in ["10.0.0.1", "0.0.0.0", "fe80::1", "::ffff:10.0.0.1"] {
-            let refused = to(true, far).expect_err(far).to_string();
-            assert_eq!(refused, "a token is not sent to n1:5870 in plain text; use TLS");
+            let error = to(true, far).expect_err(far).to_string();
+            assert_eq!(error, "a token is not sent to n1:5870 in plain text; use TLS");
             assert!(to(false, far).is_ok(), "plain text is allowed without a token");
         }
     }

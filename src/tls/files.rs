@@ -15,9 +15,9 @@ use super::Trust;
 
 /// The minimum interval between checks for changed files. A check happens only when the configuration is
 /// used.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The permission bit that makes a file world-readable.
-const ALL_READ: u32 = 0o004;
+const WORLD_READABLE: u32 = 0o004;
 
 /// The paths of the PEM files for one side of a TLS connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,14 +51,14 @@ impl TlsError {
 }
 
 /// A certificate chain and its private key.
-pub(super) type Own = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
+pub(super) type ChainAndKey = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 impl Files {
     /// Loads this side's certificate chain and key, if they are configured.
     ///
     /// # Errors
     /// Fails if only one of the two files is specified, a file cannot be read, or the key is world-readable.
-    pub(super) fn own(&self) -> Result<Option<Own>, TlsError> {
+    pub(super) fn chain_and_key(&self) -> Result<Option<ChainAndKey>, TlsError> {
         let (cert, key) = match (&self.cert, &self.key) {
             (Some(cert), Some(key)) => (cert, key),
             (None, None) => return Ok(None),
@@ -70,7 +70,7 @@ impl Files {
             return Err(TlsError::file(cert, "the file contains no PEM certificate"));
         }
         let mode = std::fs::metadata(key).map_err(|error| TlsError::file(key, error))?.mode();
-        if mode & ALL_READ != 0 {
+        if mode & WORLD_READABLE != 0 {
             return Err(TlsError::file(key, "the key file is world-readable; run chmod 600 or 640 on it"));
         }
         let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| TlsError::file(key, error))?;
@@ -84,8 +84,8 @@ impl Files {
 
     fn stamps(&self) -> Stamps {
         [&self.ca, &self.cert, &self.key].map(|path| {
-            let told = std::fs::metadata(path.as_ref()?).ok()?;
-            Some((told.modified().ok()?, told.ino(), told.len()))
+            let metadata = std::fs::metadata(path.as_ref()?).ok()?;
+            Some((metadata.modified().ok()?, metadata.ino(), metadata.len()))
         })
     }
 }
@@ -98,7 +98,7 @@ type Make<T> = Box<dyn Fn(&Files) -> Result<T, TlsError> + Send + Sync>;
 /// The certificate that a port or a dialer uses now, which may be older than the files.
 #[derive(Clone, Debug)]
 #[cfg(feature = "server")]
-pub(crate) struct InUse {
+pub(crate) struct ActiveCertificate {
     pub(super) chain: Vec<CertificateDer<'static>>,
     pub(super) trust: Trust,
     /// Why the current files cannot be used, or why peers would reject them.
@@ -107,15 +107,15 @@ pub(crate) struct InUse {
 
 /// A value that is built from TLS files and rebuilt when they change. While the files are inconsistent, as
 /// when only one has been replaced so far, the last good value stays in use and loading is retried.
-pub(super) struct Made<T> {
+pub(super) struct Reloadable<T> {
     files: Files,
     make: Make<T>,
     verify: Make<()>,
-    now: Mutex<Now<T>>,
+    current: Mutex<LoadedFiles<T>>,
 }
 
-struct Now<T> {
-    made: Arc<T>,
+struct LoadedFiles<T> {
+    value: Arc<T>,
     #[cfg_attr(
         not(feature = "server"),
         expect(dead_code, reason = "only a JobTracker reports its certificates")
@@ -125,25 +125,25 @@ struct Now<T> {
     is_verified: bool,
     problem: Option<String>,
     stamps: Stamps,
-    looked: Instant,
+    checked: Instant,
 }
 
-impl<T> fmt::Debug for Made<T> {
+impl<T> fmt::Debug for Reloadable<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Made").field("Reloadable", &self.files).finish_non_exhaustive()
     }
 }
 
-impl<T> Made<T> {
+impl<T> Reloadable<T> {
     /// Builds the initial value from the files.
     ///
     /// # Errors
     /// Fails if `make` fails.
-    pub(super) fn of(
+    pub(super) fn new(
         files: Files,
         make: impl Fn(&Files) -> Result<T, TlsError> + Send + Sync + 'static,
-    ) -> Result<Made<T>, TlsError> {
-        Made::verified(files, make, |_| Ok(()))
+    ) -> Result<Reloadable<T>, TlsError> {
+        Reloadable::verified(files, make, |_| Ok(()))
     }
 
     /// Like `new`, with an additional check. Files that fail `verify` are reported, and never replace files
@@ -155,66 +155,77 @@ impl<T> Made<T> {
         files: Files,
         make: impl Fn(&Files) -> Result<T, TlsError> + Send + Sync + 'static,
         verify: impl Fn(&Files) -> Result<(), TlsError> + Send + Sync + 'static,
-    ) -> Result<Made<T>, TlsError> {
+    ) -> Result<Reloadable<T>, TlsError> {
         let (make, verify): (Make<T>, Make<()>) = (Box::new(make), Box::new(verify));
-        let now = Mutex::new(Now::load(&files, &make, &verify)?);
-        Ok(Made { files, make, verify, now })
+        let current = Mutex::new(LoadedFiles::load(&files, &make, &verify)?);
+        Ok(Reloadable { files, make, verify, current })
     }
 
-    pub(super) fn now(&self) -> Arc<T> {
-        self.look(LOOK_EVERY)
+    pub(super) fn current(&self) -> Arc<T> {
+        self.refresh(CHECK_INTERVAL)
     }
 
     /// Returns the certificate in use. Changed files are reloaded first, as for a new connection.
     #[cfg(feature = "server")]
-    pub(super) fn in_use(&self) -> InUse {
-        self.look(LOOK_EVERY);
-        let now = self.now.lock();
-        InUse { chain: now.chain.clone(), trust: self.files.trust(), problem: now.problem.clone() }
+    pub(super) fn in_use(&self) -> ActiveCertificate {
+        self.refresh(CHECK_INTERVAL);
+        let current = self.current.lock();
+        ActiveCertificate {
+            chain: current.chain.clone(),
+            trust: self.files.trust(),
+            problem: current.problem.clone(),
+        }
     }
 
-    fn look(&self, every: Duration) -> Arc<T> {
-        let mut now = self.now.lock();
-        if now.looked.elapsed() >= every {
-            now.looked = Instant::now();
+    fn refresh(&self, every: Duration) -> Arc<T> {
+        let mut current = self.current.lock();
+        if current.checked.elapsed() >= every {
+            current.checked = Instant::now();
             // A problem can end without a change of content: after chmod or chown, or when a certificate becomes valid.
-            if now.problem.is_some() || self.files.stamps() != now.stamps {
-                self.reload(&mut now);
+            if current.problem.is_some() || self.files.stamps() != current.stamps {
+                self.reload(&mut current);
             }
         }
-        Arc::clone(&now.made)
+        Arc::clone(&current.value)
     }
 
-    fn reload(&self, now: &mut Now<T>) {
-        let problem = match Now::load(&self.files, &self.make, &self.verify) {
-            Ok(loaded) if loaded.is_verified || !now.is_verified => {
-                if loaded.stamps != now.stamps || loaded.is_verified {
+    fn reload(&self, current: &mut LoadedFiles<T>) {
+        let problem = match LoadedFiles::load(&self.files, &self.make, &self.verify) {
+            Ok(loaded) if loaded.is_verified || !current.is_verified => {
+                if loaded.stamps != current.stamps || loaded.is_verified {
                     tracing::info!(files = ?self.files, problem = loaded.problem, "reloaded the TLS files");
                 }
-                *now = loaded;
+                *current = loaded;
                 return;
             }
             Ok(unverified) => unverified.problem,
             Err(error) => Some(error.to_string()),
         };
-        if problem != now.problem {
+        if problem != current.problem {
             tracing::warn!(
                 error = problem,
                 "cannot load the new TLS files; the previous certificate stays in use"
             );
-            now.problem = problem;
+            current.problem = problem;
         }
     }
 }
 
-impl<T> Now<T> {
-    fn load(files: &Files, make: &Make<T>, verify: &Make<()>) -> Result<Now<T>, TlsError> {
+impl<T> LoadedFiles<T> {
+    fn load(files: &Files, make: &Make<T>, verify: &Make<()>) -> Result<LoadedFiles<T>, TlsError> {
         // Read the stamps first, so that files which change during the load are loaded again.
         let stamps = files.stamps();
-        let made = Arc::new(make(files)?);
-        let chain = files.own()?.map(|(chain, _)| chain).unwrap_or_default();
+        let value = Arc::new(make(files)?);
+        let chain = files.chain_and_key()?.map(|(chain, _)| chain).unwrap_or_default();
         let problem = verify(files).err().map(|error| error.to_string());
-        Ok(Now { made, chain, is_verified: problem.is_none(), problem, stamps, looked: Instant::now() })
+        Ok(LoadedFiles {
+            value,
+            chain,
+            is_verified: problem.is_none(),
+            problem,
+            stamps,
+            checked: Instant::now(),
+        })
     }
 }
 
@@ -223,26 +234,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_changes_is_made_anew_and_what_is_of_no_use_leaves_the_old() {
+    fn changed_files_are_reloaded_and_invalid_ones_keep_the_old_value() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("ca.pem");
         let write = |text: &str| std::fs::write(&path, text).unwrap();
         write("one");
         let files = Files { ca: Some(path.clone()), ..Files::default() };
-        let made = Made::of(files, |files| {
+        let value = Reloadable::new(files, |files| {
             let text = std::fs::read_to_string(files.ca.as_ref().unwrap()).unwrap();
             if text.is_empty() { Err(TlsError::Half) } else { Ok(text) }
         });
-        let made = made.unwrap();
-        let look = || made.look(Duration::ZERO).to_string();
-        assert_eq!(look(), "one");
+        let value = value.unwrap();
+        let current = || value.refresh(Duration::ZERO).to_string();
+        assert_eq!(current(), "one");
         write("three");
-        assert_eq!(look(), "three");
+        assert_eq!(current(), "three");
         write("");
-        assert_eq!(look(), "three");
+        assert_eq!(current(), "three");
         write("seven");
         assert_eq!(
-            (look(), made.look(Duration::from_secs(3600)).to_string()),
+            (current(), value.refresh(Duration::from_secs(3600)).to_string()),
             ("seven".into(), "seven".into())
         );
     }

@@ -21,11 +21,11 @@ mod trust;
 mod verify;
 mod why;
 
-pub(crate) use dial::{Connector, Dialer, NotAsItMustBe};
+pub(crate) use dial::{ConnectionSecurityError, Connector, Dialer};
 #[cfg(feature = "cli")]
-use expiry::lasts_for;
+use expiry::days_valid;
 #[cfg(feature = "server")]
-pub(crate) use files::InUse;
+pub(crate) use files::ActiveCertificate;
 pub use files::{Files, TlsError};
 pub use names::Names;
 pub use port::{Incoming, Port};
@@ -35,7 +35,7 @@ pub(crate) use trust::{Trust, provider, roots};
 #[cfg(feature = "server")]
 pub(crate) use verify::client_auth as verify_client_auth;
 #[cfg(feature = "node")]
-pub(crate) use why::is_refused;
+pub(crate) use why::is_certificate_rejected;
 
 /// Whether connections are encrypted. The intermediate modes allow TLS to be enabled with rolling restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -94,46 +94,48 @@ impl Names {
     fn allow(&self, certificate: &CertificateDer<'_>) -> bool {
         let Ok(certificate) = EndEntityCert::try_from(certificate) else { return false };
         self.current().iter().any(|name| match name.strip_prefix("*.") {
-            Some(above) => certificate.valid_dns_names().any(|shown| is_right_below(shown, above)),
+            Some(parent) => {
+                certificate.valid_dns_names().any(|presented| is_direct_subdomain(presented, parent))
+            }
             None => ServerName::try_from(name.as_str())
                 .is_ok_and(|name| certificate.verify_is_valid_for_subject_name(&name).is_ok()),
         })
     }
 }
 
-fn is_right_below(name: &str, above: &str) -> bool {
+fn is_direct_subdomain(name: &str, parent: &str) -> bool {
     let below = name.split_once('.').filter(|(first, _)| !first.is_empty());
-    below.is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(above)) && name.parse::<IpAddr>().is_err()
+    below.is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(parent)) && name.parse::<IpAddr>().is_err()
 }
 
 /// The certificate was issued by the trusted CA, but has none of the allowed names.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("its certificate has none of the allowed JobTracker names: {}", .0.join(", "))]
-struct Unknown(Vec<String>);
+struct UnknownPeerName(Vec<String>);
 
 /// Verifies a client certificate against the CA and then against the allowed names.
 #[derive(Debug)]
-pub(super) struct KnownPeers {
-    pub(super) issued: Arc<dyn ClientCertVerifier>,
+pub(super) struct PeerVerifier {
+    pub(super) ca_verifier: Arc<dyn ClientCertVerifier>,
     pub(super) names: Names,
 }
 
-impl ClientCertVerifier for KnownPeers {
+impl ClientCertVerifier for PeerVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.issued.root_hint_subjects()
+        self.ca_verifier.root_hint_subjects()
     }
 
     fn verify_client_cert(
         &self,
-        shown: &CertificateDer<'_>,
-        between: &[CertificateDer<'_>],
+        presented: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verified = self.issued.verify_client_cert(shown, between, now)?;
-        if self.names.allow(shown) {
+        let verified = self.ca_verifier.verify_client_cert(presented, intermediates, now)?;
+        if self.names.allow(presented) {
             return Ok(verified);
         }
-        let unknown = OtherError(Arc::new(Unknown(self.names.current())));
+        let unknown = OtherError(Arc::new(UnknownPeerName(self.names.current())));
         Err(Error::InvalidCertificate(CertificateError::Other(unknown)))
     }
 
@@ -143,7 +145,7 @@ impl ClientCertVerifier for KnownPeers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.issued.verify_tls12_signature(message, certificate, signed)
+        self.ca_verifier.verify_tls12_signature(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -152,11 +154,11 @@ impl ClientCertVerifier for KnownPeers {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.issued.verify_tls13_signature(message, certificate, signed)
+        self.ca_verifier.verify_tls13_signature(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.issued.supported_verify_schemes()
+        self.ca_verifier.supported_verify_schemes()
     }
 }
 
@@ -167,8 +169,9 @@ mod tests {
 
     #[test]
     fn a_certificate_is_known_by_any_of_its_names() {
-        let known =
-            |names: &[&str], shown: &[&str]| Names::of(names.iter().copied()).allow(&certificate(shown));
+        let known = |names: &[&str], presented: &[&str]| {
+            Names::of(names.iter().copied()).allow(&certificate(presented))
+        };
         assert!(known(&["n1.example:5871", "n2.example"], &["n2.example"]));
         assert!(known(&["10.0.0.7:5871"], &["n7", "10.0.0.7"]));
         assert!(known(&["[fd00::1]:5871"], &["fd00::1"]));

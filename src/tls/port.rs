@@ -18,11 +18,11 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
-use super::files::Made;
-use super::names::KnownPeers;
-use super::why::why;
+use super::files::Reloadable;
+use super::names::PeerVerifier;
+use super::why::describe;
 use super::{Files, Mode, Names, TlsError, Trust, provider, roots};
-use crate::refusals::{self, Refusals};
+use crate::refusals::{self, RejectionLog};
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
@@ -42,9 +42,9 @@ pub struct Port(Option<Arc<Tls>>);
 
 #[derive(Debug)]
 struct Tls {
-    requires: bool,
-    config: Made<ServerConfig>,
-    refusals: Arc<Refusals>,
+    is_required: bool,
+    config: Reloadable<ServerConfig>,
+    rejections: Arc<RejectionLog>,
 }
 
 impl Port {
@@ -57,21 +57,21 @@ impl Port {
     ///
     /// # Errors
     /// Fails if the files cannot be loaded.
-    pub fn of(mode: Mode, files: &Files, refusals: Arc<Refusals>) -> Result<Port, TlsError> {
-        Port::with(mode, refusals, || Made::of(files.clone(), |files| config(files, None)))
+    pub fn of(mode: Mode, files: &Files, rejections: Arc<RejectionLog>) -> Result<Port, TlsError> {
+        Port::with(mode, rejections, || Reloadable::new(files.clone(), |files| config(files, None)))
     }
 
     /// Like [`Port::of`], for a server that supports only HTTP/1.
     ///
     /// # Errors
     /// Fails if the files cannot be loaded.
-    pub fn of_http_1(mode: Mode, files: &Files, refusals: Arc<Refusals>) -> Result<Port, TlsError> {
+    pub fn of_http_1(mode: Mode, files: &Files, rejections: Arc<RejectionLog>) -> Result<Port, TlsError> {
         let make = |files: &Files| {
             let mut config = config(files, None)?;
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
             Ok(config)
         };
-        Port::with(mode, refusals, || Made::of(files.clone(), make))
+        Port::with(mode, rejections, || Reloadable::new(files.clone(), make))
     }
 
     /// Creates a port with mutual TLS. A client must present a certificate from the configured CA for one of
@@ -83,9 +83,11 @@ impl Port {
         mode: Mode,
         files: &Files,
         names: Names,
-        refusals: Arc<Refusals>,
+        rejections: Arc<RejectionLog>,
     ) -> Result<Port, TlsError> {
-        Port::with(mode, refusals, || Made::of(files.clone(), move |files| config(files, Some(&names))))
+        Port::with(mode, rejections, || {
+            Reloadable::new(files.clone(), move |files| config(files, Some(&names)))
+        })
     }
 
     /// Like [`Port::for_peers`], for a JobTracker that its peers reach at `address`. On reload, a certificate
@@ -99,29 +101,29 @@ impl Port {
         mode: Mode,
         files: &Files,
         names: Names,
-        refusals: Arc<Refusals>,
+        rejections: Arc<RejectionLog>,
     ) -> Result<Port, TlsError> {
         let make = move |files: &Files| config(files, Some(&names));
         let verify = move |files: &Files| super::verify::as_server(files, address.as_deref());
-        Port::with(mode, refusals, || Made::verified(files.clone(), make, verify))
+        Port::with(mode, rejections, || Reloadable::verified(files.clone(), make, verify))
     }
 
     /// Returns the certificate in use, or `None` if the port accepts only plain text.
     #[cfg(feature = "server")]
-    pub(crate) fn certificate(&self) -> Option<super::InUse> {
+    pub(crate) fn certificate(&self) -> Option<super::ActiveCertificate> {
         self.0.as_ref().map(|tls| tls.config.in_use())
     }
 
     fn with(
         mode: Mode,
-        refusals: Arc<Refusals>,
-        load: impl FnOnce() -> Result<Made<ServerConfig>, TlsError>,
+        rejections: Arc<RejectionLog>,
+        load: impl FnOnce() -> Result<Reloadable<ServerConfig>, TlsError>,
     ) -> Result<Port, TlsError> {
         if mode == Mode::Off {
             return Ok(Port::plain());
         }
         let config = load()?;
-        Ok(Port(Some(Arc::new(Tls { requires: mode == Mode::Require, config, refusals }))))
+        Ok(Port(Some(Arc::new(Tls { is_required: mode == Mode::Require, config, rejections }))))
     }
 
     /// Wraps an accepted TCP connection. Any TLS handshake runs on its first read or write.
@@ -134,31 +136,33 @@ impl Port {
 }
 
 fn config(files: &Files, peers: Option<&Names>) -> Result<ServerConfig, TlsError> {
-    let unfit = |error: &dyn std::fmt::Display| TlsError::Unfit(error.to_string());
+    let invalid = |error: &dyn std::fmt::Display| TlsError::Unfit(error.to_string());
     let (chain, key) = files
-        .own()?
+        .chain_and_key()?
         .ok_or_else(|| TlsError::Unfit("a TLS port needs a certificate and its key".into()))?;
     let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
-        .map_err(|error| unfit(&error))?;
+        .map_err(|error| invalid(&error))?;
     let config = match peers {
         None => config.with_no_client_auth(),
         Some(names) => {
             let ca = files.ca.clone().ok_or_else(|| {
-                TlsError::Unfit("the peer port needs a CA to verify other JobTrackers; set tls.ca_file".into())
+                TlsError::Unfit(
+                    "the peer port needs a CA to verify other JobTrackers; set tls.ca_file".into(),
+                )
             })?;
-            let issued =
+            let ca_verifier =
                 WebPkiClientVerifier::builder_with_provider(Arc::new(roots(&Trust::File(ca))?), provider())
                     .build()
-                    .map_err(|error| unfit(&error))?;
-            config.with_client_cert_verifier(Arc::new(KnownPeers { issued, names: names.clone() }))
+                    .map_err(|error| invalid(&error))?;
+            config.with_client_cert_verifier(Arc::new(PeerVerifier { ca_verifier, names: names.clone() }))
         }
     };
     let mut config = config.with_single_cert(chain, key).map_err(|error| match error {
         rustls::Error::InconsistentKeys(_) => {
             TlsError::Unfit("the key does not match the certificate".into())
         }
-        error => unfit(&error),
+        error => invalid(&error),
     })?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
@@ -175,13 +179,13 @@ pub struct Incoming(Stage);
 enum Stage {
     Open(Opened),
     New { tcp: TcpStream, from: SocketAddr, tls: Arc<Tls> },
-    Greeting { greeting: Greeting, from: SocketAddr, tls: Arc<Tls> },
-    Refused,
+    Handshake { handshake: Handshake, from: SocketAddr, tls: Arc<Tls> },
+    Rejected,
 }
 
-struct Greeting(Box<tokio_rustls::Accept<TcpStream>>);
+struct Handshake(Box<tokio_rustls::Accept<TcpStream>>);
 
-impl std::fmt::Debug for Greeting {
+impl std::fmt::Debug for Handshake {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Handshake")
     }
@@ -193,34 +197,34 @@ impl Incoming {
         loop {
             match &mut self.0 {
                 Stage::Open(_) => return Poll::Ready(Ok(())),
-                Stage::Refused => return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
+                Stage::Rejected => return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into())),
                 Stage::New { tcp, .. } => {
                     let mut first = [0; HTTP_2.len()];
                     let mut first = ReadBuf::new(&mut first);
                     ready!(tcp.poll_peek(context, &mut first))?;
-                    let Stage::New { tcp, from, tls } = mem::replace(&mut self.0, Stage::Refused) else {
+                    let Stage::New { tcp, from, tls } = mem::replace(&mut self.0, Stage::Rejected) else {
                         unreachable!("the stage was just matched as `New`")
                     };
                     self.0 = match first.filled() {
                         [HANDSHAKE, ..] => {
-                            let greeting = TlsAcceptor::from(tls.config.now()).accept(tcp);
-                            Stage::Greeting { greeting: Greeting(Box::new(greeting)), from, tls }
+                            let handshake = TlsAcceptor::from(tls.config.current()).accept(tcp);
+                            Stage::Handshake { handshake: Handshake(Box::new(handshake)), from, tls }
                         }
                         [] => Stage::Open(Either::Left(tcp)),
-                        _ if !tls.requires => Stage::Open(Either::Left(tcp)),
+                        _ if !tls.is_required => Stage::Open(Either::Left(tcp)),
                         first => {
-                            send_away(&tcp, if first == HTTP_2 { USE_TLS } else { USE_HTTPS });
-                            tls.refusals.note(Some(from.ip()), "plain_text", "this port speaks TLS only");
-                            Stage::Refused
+                            send_rejection(&tcp, if first == HTTP_2 { USE_TLS } else { USE_HTTPS });
+                            tls.rejections.note(Some(from.ip()), "plain_text", "this port speaks TLS only");
+                            Stage::Rejected
                         }
                     };
                 }
-                Stage::Greeting { greeting, from, tls } => {
-                    match ready!(Pin::new(&mut greeting.0).poll(context)) {
+                Stage::Handshake { handshake, from, tls } => {
+                    match ready!(Pin::new(&mut handshake.0).poll(context)) {
                         Ok(secure) => self.0 = Stage::Open(Either::Right(Box::new(secure))),
                         Err(error) => {
-                            tls.refusals.note(Some(from.ip()), refusals::HANDSHAKE, why(&error));
-                            self.0 = Stage::Refused;
+                            tls.rejections.note(Some(from.ip()), refusals::HANDSHAKE, describe(&error));
+                            self.0 = Stage::Rejected;
                             return Poll::Ready(Err(error));
                         }
                     }
@@ -240,10 +244,10 @@ impl Incoming {
 
 /// Sends a final response, which fits into the socket buffer. Pending input is read first, because closing
 /// with unread data would reset the connection and discard the response.
-fn send_away(tcp: &TcpStream, words: &[u8]) {
+fn send_rejection(tcp: &TcpStream, response: &[u8]) {
     let mut sent = [0; 4096];
     while tcp.try_read(&mut sent).is_ok_and(|read| read > 0) {}
-    if let Err(error) = tcp.try_write(words) {
+    if let Err(error) = tcp.try_write(response) {
         tracing::debug!(%error, "cannot send the rejection; the connection is already closed");
     }
 }
@@ -271,7 +275,7 @@ impl AsyncWrite for Incoming {
         match &mut self.get_mut().0 {
             Stage::Open(open) => Pin::new(open).poll_shutdown(context),
             Stage::New { tcp, .. } => Pin::new(tcp).poll_shutdown(context),
-            Stage::Greeting { .. } | Stage::Refused => Poll::Ready(Ok(())),
+            Stage::Handshake { .. } | Stage::Rejected => Poll::Ready(Ok(())),
         }
     }
 

@@ -21,19 +21,19 @@ const FRESH_RESULT_WAIT: Duration = Duration::from_millis(100);
 /// Older results are not used, because the address may have been reassigned.
 const RESULT_AGE_MAX: Duration = Duration::from_secs(30);
 
-type Found = Result<Vec<SocketAddr>, String>;
+type LookupResult = Result<Vec<SocketAddr>, String>;
 type Lookup = fn(String) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>>;
 
 /// A DNS resolver. Clones share their lookups and results.
 #[derive(Clone)]
 pub(super) struct Resolver {
     lookup: Lookup,
-    names: Arc<Mutex<Names>>,
+    names: Arc<Mutex<ResolverState>>,
 }
 
 #[derive(Default)]
-struct Names {
-    in_flight: BTreeMap<String, Shared<BoxFuture<'static, Found>>>,
+struct ResolverState {
+    in_flight: BTreeMap<String, Shared<BoxFuture<'static, LookupResult>>>,
     recent: BTreeMap<String, (Instant, Vec<SocketAddr>)>,
 }
 
@@ -75,7 +75,7 @@ impl Resolver {
         found.map_err(io::Error::other)
     }
 
-    fn start(&self, address: &str) -> Shared<BoxFuture<'static, Found>> {
+    fn start(&self, address: &str) -> Shared<BoxFuture<'static, LookupResult>> {
         let (resolver, address) = (self.clone(), address.to_owned());
         let task = tokio::spawn(async move {
             let found = match timeout(LOOKUP_TIMEOUT, (resolver.lookup)(address.clone())).await {

@@ -10,25 +10,27 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_util::either::Either;
 
-use super::authority::{self, Pair};
+use super::authority::{self, CertificatePaths};
 use super::*;
-use crate::refusals::Refusals;
+use crate::refusals::RejectionLog;
 
 /// A temporary CA and the certificates that it has issued.
-pub(crate) struct Authority(TempDir);
+pub(crate) struct TestCa(TempDir);
 
-impl Authority {
-    pub(crate) fn new() -> Authority {
+impl TestCa {
+    pub(crate) fn new() -> TestCa {
         let directory = tempfile::tempdir().expect("a directory");
-        authority::create(&Pair::named(directory.path(), "ca"), 30).expect("the CA can be created");
-        Authority(directory)
+        authority::create(&CertificatePaths::named(directory.path(), "ca"), 30)
+            .expect("the CA can be created");
+        TestCa(directory)
     }
 
     /// Issues a certificate for these names and returns its files.
     pub(crate) fn files(&self, names: &[&str]) -> Files {
-        let to = Pair::named(self.0.path(), &names[0].replace(':', "-"));
+        let to = CertificatePaths::named(self.0.path(), &names[0].replace(':', "-"));
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        authority::sign(&Pair::named(self.0.path(), "ca"), &to, &names, 10).expect("a certificate");
+        authority::sign(&CertificatePaths::named(self.0.path(), "ca"), &to, &names, 10)
+            .expect("a certificate");
         Files { ca: Some(self.0.path().join("ca.pem")), cert: Some(to.cert), key: Some(to.key) }
     }
 
@@ -39,14 +41,15 @@ impl Authority {
 }
 
 pub(super) fn certificate(names: &[&str]) -> CertificateDer<'static> {
-    let authority = Authority::new();
-    let files = authority.files(names);
-    CertificateDer::from_pem_file(files.cert.expect("a certificate was issued")).expect("the certificate is valid PEM")
+    let test_ca = TestCa::new();
+    let files = test_ca.files(names);
+    CertificateDer::from_pem_file(files.cert.expect("a certificate was issued"))
+        .expect("the certificate is valid PEM")
 }
 
 /// Sends `hello` through `dialer` to an echo server on `port`. Returns whether the connection used TLS, or
 /// the error.
-async fn greet(port: Port, dialer: Dialer) -> Result<bool, String> {
+async fn echo(port: Port, dialer: Dialer) -> Result<bool, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let served = tokio::spawn(async move {
@@ -55,18 +58,21 @@ async fn greet(port: Port, dialer: Dialer) -> Result<bool, String> {
             let (tcp, from) = listener.accept().await.unwrap();
             let mut incoming = port.incoming(tcp, from);
             tokio::spawn(async move {
-                let mut heard = [0; 5];
-                if incoming.read_exact(&mut heard).await.is_ok() {
+                let mut received = [0; 5];
+                if incoming.read_exact(&mut received).await.is_ok() {
                     // Respond to any other input as an HTTP server would.
-                    let answer =
-                        if &heard == b"hello" { &heard[..] } else { b"HTTP/1.1 400 Bad Request\r\n\r\n" };
-                    incoming.write_all(answer).await.unwrap();
+                    let response = if &received == b"hello" {
+                        &received[..]
+                    } else {
+                        b"HTTP/1.1 400 Bad Request\r\n\r\n"
+                    };
+                    incoming.write_all(response).await.unwrap();
                     incoming.flush().await.unwrap();
                 }
             });
         }
     });
-    let asked = async {
+    let exchange = async {
         let mut outgoing =
             dialer.connect(&address, Duration::from_secs(60)).await.map_err(|error| error.to_string())?;
         let problem = |error: std::io::Error| error.to_string();
@@ -78,24 +84,24 @@ async fn greet(port: Port, dialer: Dialer) -> Result<bool, String> {
         let is_secure = matches!(outgoing, Either::Right(_));
         if &back == b"hello" { Ok(is_secure) } else { Err(String::from_utf8_lossy(&back).into_owned()) }
     };
-    let said = asked.await;
+    let result = exchange.await;
     served.abort();
-    said
+    result
 }
 
 #[tokio::test]
-async fn each_step_of_a_rolling_restart_understands_the_one_before_and_the_one_after() {
-    let authority = Authority::new();
-    let files = authority.files(&["127.0.0.1"]);
+async fn adjacent_tls_modes_interoperate() {
+    let test_ca = TestCa::new();
+    let files = test_ca.files(&["127.0.0.1"]);
     let modes = [Mode::Off, Mode::Allow, Mode::Prefer, Mode::Require];
     let mut table = String::new();
     for here in modes {
         for there in modes {
             let names = Names::of(["127.0.0.1:5871"]);
             let port = Port::for_peers(there, &files, names, Arc::default()).unwrap();
-            let said = greet(port, Dialer::of(here, &files, false).unwrap()).await;
-            let said = said.map_or("-", |secure| if secure { "TLS" } else { "plain" });
-            table += &format!("{here:?} calls {there:?}: {said}\n");
+            let result = echo(port, Dialer::of(here, &files, false).unwrap()).await;
+            let result = result.map_or("-", |secure| if secure { "TLS" } else { "plain" });
+            table += &format!("{here:?} calls {there:?}: {result}\n");
         }
     }
     expect_test::expect![[r#"
@@ -120,71 +126,78 @@ async fn each_step_of_a_rolling_restart_understands_the_one_before_and_the_one_a
 }
 
 #[tokio::test]
-async fn who_is_not_trusted_is_told_why_and_never_called_in_plain_text() {
-    let (ours, theirs) = (Authority::new(), Authority::new());
+async fn untrusted_server_is_reported_without_plain_text_fallback() {
+    let (ours, theirs) = (TestCa::new(), TestCa::new());
     let here = ours.files(&["127.0.0.1"]);
-    let refusals = Arc::new(Refusals::default());
-    let port = |files: &Files| Port::of(Mode::Allow, files, Arc::clone(&refusals)).unwrap();
+    let rejections = Arc::new(RejectionLog::default());
+    let port = |files: &Files| Port::of(Mode::Allow, files, Arc::clone(&rejections)).unwrap();
     let call = |files: &Files| Dialer::of(Mode::Prefer, files, false).unwrap();
     let other_name = ours.files(&["n2.example"]);
     let wrong = [
-        greet(port(&here), call(&theirs.trusted())).await.unwrap_err(),
-        greet(port(&other_name), call(&ours.trusted())).await.unwrap_err(),
+        echo(port(&here), call(&theirs.trusted())).await.unwrap_err(),
+        echo(port(&other_name), call(&ours.trusted())).await.unwrap_err(),
     ];
-    let why = wrong.map(|text| text.split_once(": ").expect("the error has a reason").1.to_owned());
+    let reasons = wrong.map(|text| text.split_once(": ").expect("the error has a reason").1.to_owned());
     expect_test::expect![[r#"
         its certificate was issued by an untrusted CA; specify that CA's certificate file
         its certificate is for n2.example, not for 127.0.0.1"#]]
-    .assert_eq(&why.join("\n"));
-    assert_eq!(greet(port(&here), call(&ours.trusted())).await, Ok(true));
+    .assert_eq(&reasons.join("\n"));
+    assert_eq!(echo(port(&here), call(&ours.trusted())).await, Ok(true));
 }
 
 #[tokio::test]
 async fn only_certificates_with_a_jobtrackers_name_pass_the_peer_port() {
-    let (ours, theirs) = (Authority::new(), Authority::new());
+    let (ours, theirs) = (TestCa::new(), TestCa::new());
     let here = ours.files(&["127.0.0.1"]);
-    let refusals = Arc::new(Refusals::default());
+    let rejections = Arc::new(RejectionLog::default());
     let port = || {
         let names = Names::of(["n1.example", "127.0.0.1"]);
-        Port::for_peers(Mode::Require, &here, names, Arc::clone(&refusals)).unwrap()
+        Port::for_peers(Mode::Require, &here, names, Arc::clone(&rejections)).unwrap()
     };
     let call = |files: &Files| Dialer::of(Mode::Require, files, false).unwrap();
-    assert_eq!(greet(port(), call(&ours.files(&["n1.example"]))).await, Ok(true));
+    assert_eq!(echo(port(), call(&ours.files(&["n1.example"]))).await, Ok(true));
     let foreign = Files { ca: ours.trusted().ca, ..theirs.files(&["n1.example"]) };
-    for stranger in [ours.trusted(), ours.files(&["worker.example"]), foreign] {
-        greet(port(), call(&stranger)).await.expect_err("the client is not a JobTracker");
+    for client in [ours.trusted(), ours.files(&["worker.example"]), foreign] {
+        echo(port(), call(&client)).await.expect_err("the client is not a JobTracker");
     }
-    assert_eq!(refusals.counts(), [("handshake", 3)]);
+    assert_eq!(rejections.counts(), [("handshake", 3)]);
 }
 
 #[tokio::test]
-async fn a_secret_is_kept_from_plain_text_beyond_this_machine() {
+async fn token_may_be_sent_in_plain_text_on_loopback() {
     // Tests connect only to loopback, where plain text is allowed.
     let secret = Dialer::of(Mode::Off, &Files::default(), true).unwrap();
-    assert_eq!(greet(Port::plain(), secret).await, Ok(false));
+    assert_eq!(echo(Port::plain(), secret).await, Ok(false));
 }
 
 #[test]
-fn a_certificate_lasts_as_long_as_it_was_made_for() {
-    let authority = Authority::new();
-    let files = authority.files(&["n1"]);
-    let shown = CertificateDer::from_pem_file(files.cert.unwrap()).unwrap();
-    let trust = |authority: &Authority| Trust::File(authority.trusted().ca.unwrap());
-    let lasts = lasts_for(&shown, &[], &trust(&authority)).unwrap();
+fn certificate_is_valid_for_the_requested_days() {
+    let test_ca = TestCa::new();
+    let files = test_ca.files(&["n1"]);
+    let leaf = CertificateDer::from_pem_file(files.cert.unwrap()).unwrap();
+    let trust = |test_ca: &TestCa| Trust::File(test_ca.trusted().ca.unwrap());
+    let lasts = days_valid(&leaf, &[], &trust(&test_ca)).unwrap();
     assert!([Some(9), Some(10)].contains(&lasts), "{lasts:?}");
-    assert_eq!(lasts_for(&shown, &[], &trust(&Authority::new())).unwrap(), None, "a different CA must not validate it");
+    assert_eq!(
+        days_valid(&leaf, &[], &trust(&TestCa::new())).unwrap(),
+        None,
+        "a different CA must not validate it"
+    );
 }
 
 #[test]
-fn files_that_are_of_no_use_are_named() {
-    let authority = Authority::new();
-    let (one, two) = (authority.files(&["n1"]), authority.files(&["n2"]));
+fn unusable_files_are_named_in_the_error() {
+    let test_ca = TestCa::new();
+    let (one, two) = (test_ca.files(&["n1"]), test_ca.files(&["n2"]));
     let port =
         |files: &Files| Port::of(Mode::Allow, files, Arc::default()).map(drop).unwrap_err().to_string();
     let mixed = Files { key: two.key.clone(), ..one.clone() };
     assert_eq!(port(&mixed), "the key does not match the certificate");
     assert_eq!(port(&Files { key: None, ..one.clone() }), TlsError::Half.to_string());
-    assert!(port(&Files { cert: two.key, ..one.clone() }).contains("n2-key.pem: the file contains no PEM certificate"));
+    assert!(
+        port(&Files { cert: two.key, ..one.clone() })
+            .contains("n2-key.pem: the file contains no PEM certificate")
+    );
     let key = one.key.clone().unwrap();
     std::fs::set_permissions(&key, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
     assert!(
@@ -195,10 +208,13 @@ fn files_that_are_of_no_use_are_named() {
 }
 
 #[test]
-fn a_certificate_is_for_names_that_somebody_could_call() {
-    let authority = Authority::new();
+fn certificate_names_must_be_valid_hosts() {
+    let test_ca = TestCa::new();
     let sign = |name: &str| {
-        let (ca, to) = (Pair::named(authority.0.path(), "ca"), Pair::named(authority.0.path(), "new"));
+        let (ca, to) = (
+            CertificatePaths::named(test_ca.0.path(), "ca"),
+            CertificatePaths::named(test_ca.0.path(), "new"),
+        );
         authority::sign(&ca, &to, &[name.to_owned()], 1).map_err(|error| error.to_string())
     };
     for wrong in ["a b", "", "n1:5870", "https://n1"] {

@@ -64,5 +64,9 @@ fn read(path: &Path) -> Result<RootCertStore, TlsError> {
         let certificate = certificate.map_err(|error| TlsError::file(path, error))?;
         roots.add(certificate).map_err(|error| TlsError::file(path, error))?;
     }
-    if roots.is_empty() { Err(TlsError::file(path, "the file contains no PEM certificate")) } else { Ok(roots) }
+    if roots.is_empty() {
+        Err(TlsError::file(path, "the file contains no PEM certificate"))
+    } else {
+        Ok(roots)
+    }
 }

@@ -56,7 +56,7 @@ pub(crate) fn client_auth(files: &Files) -> Result<(), TlsError> {
 
 /// Loads the certificate chain, which is never empty.
 fn chain(files: &Files) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    files.own()?.map(|(chain, _)| chain).ok_or(TlsError::Half)
+    files.chain_and_key()?.map(|(chain, _)| chain).ok_or(TlsError::Half)
 }
 
 fn verify(files: &Files, chain: &[CertificateDer<'_>], usage: KeyUsage) -> Result<(), TlsError> {

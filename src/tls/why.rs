@@ -5,7 +5,7 @@ use std::io;
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 /// Returns whether the other side responded with something other than TLS.
-pub(super) fn is_no_tls(error: &io::Error) -> bool {
+pub(super) fn is_not_tls(error: &io::Error) -> bool {
     let tls = error.get_ref().and_then(|inner| inner.downcast_ref());
     matches!(tls, Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)))
 }
@@ -13,13 +13,13 @@ pub(super) fn is_no_tls(error: &io::Error) -> bool {
 /// Returns whether a connection ended because the other side rejected our certificate. In TLS 1.3, the alert
 /// arrives with the first response after the handshake, and the HTTP/2 layer preserves only its text.
 #[cfg(feature = "node")]
-pub(crate) fn is_refused(error: &(dyn std::error::Error + 'static)) -> bool {
+pub(crate) fn is_certificate_rejected(error: &(dyn std::error::Error + 'static)) -> bool {
     let mut chain = std::iter::successors(Some(error), |error| error.source());
     chain.any(|error| error.to_string().starts_with("received fatal alert: "))
 }
 
 /// Describes a handshake error. In the result, "it" refers to the other side of the connection.
-pub(super) fn why(error: &io::Error) -> String {
+pub(super) fn describe(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return match error.kind() {
             io::ErrorKind::UnexpectedEof => "it closed the connection during the handshake".into(),
@@ -27,15 +27,15 @@ pub(super) fn why(error: &io::Error) -> String {
         };
     };
     match tls {
-        Error::InvalidCertificate(problem) => certificate(problem),
-        Error::AlertReceived(alert) => refused(*alert),
+        Error::InvalidCertificate(problem) => describe_certificate_error(problem),
+        Error::AlertReceived(alert) => describe_alert(*alert),
         Error::InvalidMessage(_) => "it does not use TLS".into(),
         Error::NoCertificatesPresented => "it presented no certificate".into(),
         other => other.to_string(),
     }
 }
 
-fn certificate(problem: &CertificateError) -> String {
+fn describe_certificate_error(problem: &CertificateError) -> String {
     match problem {
         // All CAs that `raftsman tls` creates have the same name, so the wrong one causes a bad signature
         // instead of an unknown issuer.
@@ -57,12 +57,12 @@ fn certificate(problem: &CertificateError) -> String {
             let names: Vec<String> = presented.iter().map(bare).collect();
             format!("its certificate is for {}, not for {}", names.join(", "), expected.to_str())
         }
-        CertificateError::Other(told) => told.0.to_string(),
+        CertificateError::Other(inner) => inner.0.to_string(),
         other => format!("its certificate was rejected: {other}"),
     }
 }
 
-fn refused(alert: AlertDescription) -> String {
+fn describe_alert(alert: AlertDescription) -> String {
     match alert {
         AlertDescription::CertificateRequired | AlertDescription::NoCertificate => {
             "it requires a client certificate, but none was presented".into()

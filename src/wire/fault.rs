@@ -13,7 +13,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-use super::{Reason, cut, pb};
+use super::{Reason, pb, truncate_utf8};
 use crate::domain::{FieldError, redact_tokens};
 
 /// The `domain` of every `google.rpc.ErrorInfo` that Raftsman returns.
@@ -44,7 +44,7 @@ pub enum Certainty {
 
 /// The error of a failed RPC.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct RpcError {
     pub reason: Reason,
     /// A human-readable description that starts in lower case.
     pub message: String,
@@ -55,39 +55,42 @@ pub struct Fault {
     pub certainty: Certainty,
 }
 
-impl Fault {
+impl RpcError {
     /// Creates the error of a call that was definitely never proposed.
-    pub fn not_applied(reason: Reason, message: impl Into<String>) -> Fault {
+    pub fn not_applied(reason: Reason, message: impl Into<String>) -> RpcError {
         let certainty = Certainty::NotApplied;
         let message = redact_tokens(&message.into()).into_owned();
-        Fault { reason, message, violations: Vec::new(), retry_after: None, certainty }
+        RpcError { reason, message, violations: Vec::new(), retry_after: None, certainty }
     }
 
     /// Creates the error of a call that may have been applied.
-    pub fn unknown(reason: Reason, message: impl Into<String>) -> Fault {
-        Fault { certainty: Certainty::Unknown, ..Fault::not_applied(reason, message) }
+    pub fn unknown(reason: Reason, message: impl Into<String>) -> RpcError {
+        RpcError { certainty: Certainty::Unknown, ..RpcError::not_applied(reason, message) }
     }
 
     /// Creates the error of a request that was rejected for its invalid fields before anything was applied.
-    pub fn wrong_fields(mut violations: Vec<FieldError>) -> Fault {
+    pub fn invalid_fields(mut violations: Vec<FieldError>) -> RpcError {
         violations.truncate(VIOLATIONS_MAX);
         for violation in &mut violations {
-            violation.problem = cut(redact_tokens(&violation.problem).into_owned(), PROBLEM_BYTES_MAX);
+            violation.problem =
+                truncate_utf8(redact_tokens(&violation.problem).into_owned(), PROBLEM_BYTES_MAX);
         }
-        let named: Vec<String> = violations.iter().map(ToString::to_string).collect();
-        Fault { violations, ..Fault::not_applied(Reason::InvalidArgument, named.join("; ")) }
+        let messages: Vec<String> = violations.iter().map(ToString::to_string).collect();
+        RpcError { violations, ..RpcError::not_applied(Reason::InvalidArgument, messages.join("; ")) }
     }
 
     #[must_use]
-    pub fn retry_after(mut self, delay: Duration) -> Fault {
+    pub fn retry_after(mut self, delay: Duration) -> RpcError {
         self.retry_after = Some(delay);
         self
     }
 
     /// Converts the error into the form that reports the rejection of one element of a batch.
     pub fn into_refusal(self) -> pb::Refusal {
-        let violation =
-            |wrong: FieldError| pb::FieldViolation { field: wrong.field.into(), problem: wrong.problem };
+        let violation = |invalid: FieldError| pb::FieldViolation {
+            field: invalid.field.into(),
+            problem: invalid.problem,
+        };
         pb::Refusal {
             reason: self.reason.as_str().into(),
             message: self.message,
@@ -96,50 +99,52 @@ impl Fault {
     }
 }
 
-impl From<pb::Refusal> for Fault {
-    fn from(refusal: pb::Refusal) -> Fault {
-        let violations = refusal.violations.into_iter();
-        let violations = violations.map(|wrong| FieldError::new(wrong.field, wrong.problem)).collect();
-        let reason = Reason::from_wire(&refusal.reason).unwrap_or(Reason::Internal);
-        Fault { violations, ..Fault::not_applied(reason, refusal.message) }
+impl From<pb::Refusal> for RpcError {
+    fn from(rejection: pb::Refusal) -> RpcError {
+        let violations = rejection.violations.into_iter();
+        let violations = violations.map(|invalid| FieldError::new(invalid.field, invalid.problem)).collect();
+        let reason = Reason::from_wire(&rejection.reason).unwrap_or(Reason::Internal);
+        RpcError { violations, ..RpcError::not_applied(reason, rejection.message) }
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for RpcError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({})", self.message, self.reason)
     }
 }
 
-impl std::error::Error for Fault {}
+impl std::error::Error for RpcError {}
 
-impl From<Fault> for Status {
-    fn from(fault: Fault) -> Status {
-        let retryable = fault.reason.is_retryable().to_string();
+impl From<RpcError> for Status {
+    fn from(rpc_error: RpcError) -> Status {
+        let retryable = rpc_error.reason.is_retryable().to_string();
         let metadata = [(RETRYABLE.to_owned(), retryable)];
-        let mut details = ErrorDetails::with_error_info(fault.reason.as_str(), ERROR_DOMAIN, metadata);
-        for wrong in &fault.violations {
-            details.add_bad_request_violation(wrong.field.clone(), wrong.problem.clone());
+        let mut details = ErrorDetails::with_error_info(rpc_error.reason.as_str(), ERROR_DOMAIN, metadata);
+        for invalid in &rpc_error.violations {
+            details.add_bad_request_violation(invalid.field.clone(), invalid.problem.clone());
         }
-        if let Some(delay) = fault.retry_after {
+        if let Some(delay) = rpc_error.retry_after {
             details.set_retry_info(Some(delay));
         }
         let mut trailers = MetadataMap::new();
-        if fault.certainty == Certainty::NotApplied {
+        if rpc_error.certainty == Certainty::NotApplied {
             trailers.insert(OUTCOME_TRAILER, MetadataValue::from_static(NOT_APPLIED));
         }
-        Status::with_error_details_and_metadata(fault.reason.code(), fault.message, details, trailers)
+        Status::with_error_details_and_metadata(rpc_error.reason.code(), rpc_error.message, details, trailers)
     }
 }
 
-impl From<Status> for Fault {
-    fn from(status: Status) -> Fault {
+impl From<Status> for RpcError {
+    fn from(status: Status) -> RpcError {
         let details = status.get_error_details();
-        let told = details.error_info().filter(|info| info.domain == ERROR_DOMAIN);
+        let error_info = details.error_info().filter(|info| info.domain == ERROR_DOMAIN);
         let definite = status.metadata().get(OUTCOME_TRAILER).is_some_and(|value| value == NOT_APPLIED);
         let violations = details.bad_request().into_iter().flat_map(|bad| &bad.field_violations);
-        Fault {
-            reason: told.and_then(|info| Reason::from_wire(&info.reason)).unwrap_or_else(|| nearest(&status)),
+        RpcError {
+            reason: error_info
+                .and_then(|info| Reason::from_wire(&info.reason))
+                .unwrap_or_else(|| closest_reason(&status)),
             message: status.message().to_owned(),
             violations: violations.map(|v| FieldError::new(v.field.clone(), v.description.clone())).collect(),
             retry_after: details.retry_info().and_then(|info| info.retry_delay),
@@ -154,7 +159,7 @@ pub fn is_connection_lost(status: &Status) -> bool {
 }
 
 /// Chooses a reason for a status that does not carry one that this version knows.
-fn nearest(status: &Status) -> Reason {
+fn closest_reason(status: &Status) -> Reason {
     if is_connection_lost(status) {
         return Reason::NoJobTracker;
     }
@@ -182,43 +187,43 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_survives_the_way_through_a_status() {
-        let wrong = vec![
+    fn error_round_trips_through_status() {
+        let invalid = vec![
             FieldError::new("retry.retries_max", "is -1; 0 to 10000"),
             FieldError::new("task_id", "is empty; give 1 to 64 printable characters"),
         ];
-        for fault in [
-            Fault::wrong_fields(wrong),
-            Fault::not_applied(Reason::Busy, "too much is queued").retry_after(Duration::from_millis(250)),
-            Fault::unknown(Reason::OutcomeUnknown, "the leader changed"),
+        for rpc_error in [
+            RpcError::invalid_fields(invalid),
+            RpcError::not_applied(Reason::Busy, "too much is queued").retry_after(Duration::from_millis(250)),
+            RpcError::unknown(Reason::OutcomeUnknown, "the leader changed"),
         ] {
-            assert_eq!(Fault::from(Status::from(fault.clone())), fault);
+            assert_eq!(RpcError::from(Status::from(rpc_error.clone())), rpc_error);
         }
     }
 
     #[test]
-    fn a_client_without_our_table_is_told_whether_it_may_call_again() {
+    fn error_info_reports_whether_call_is_retryable() {
         for reason in Reason::ALL {
-            let details = Status::from(Fault::unknown(*reason, "x")).get_error_details();
+            let details = Status::from(RpcError::unknown(*reason, "x")).get_error_details();
             let info = details.error_info().expect("the status has an ErrorInfo").clone();
             assert_eq!(info.metadata[RETRYABLE], reason.is_retryable().to_string(), "{reason}");
         }
     }
 
     #[test]
-    fn only_what_was_surely_never_proposed_carries_the_trailer() {
-        let definite = Status::from(Fault::not_applied(Reason::NoLeader, "no leader"));
+    fn only_definite_failures_carry_the_outcome_trailer() {
+        let definite = Status::from(RpcError::not_applied(Reason::NoLeader, "no leader"));
         assert_eq!(definite.metadata().get(OUTCOME_TRAILER).unwrap(), NOT_APPLIED);
-        let unknown = Status::from(Fault::unknown(Reason::OutcomeUnknown, "the leader changed"));
+        let unknown = Status::from(RpcError::unknown(Reason::OutcomeUnknown, "the leader changed"));
         assert!(unknown.metadata().get(OUTCOME_TRAILER).is_none());
     }
 
     #[test]
-    fn a_status_of_a_stranger_has_an_unknown_outcome() {
-        let fault = Fault::from(Status::unavailable("upstream connect error"));
-        assert_eq!((fault.reason, fault.certainty), (Reason::NoJobTracker, Certainty::Unknown));
+    fn foreign_status_has_unknown_outcome() {
+        let rpc_error = RpcError::from(Status::unavailable("upstream connect error"));
+        assert_eq!((rpc_error.reason, rpc_error.certainty), (Reason::NoJobTracker, Certainty::Unknown));
         let other_domain = ErrorDetails::with_error_info("BUSY", "example.com", []);
-        let fault = Fault::from(Status::with_error_details(Code::NotFound, "not ours", other_domain));
-        assert_eq!(fault.reason, Reason::Internal);
+        let rpc_error = RpcError::from(Status::with_error_details(Code::NotFound, "not ours", other_domain));
+        assert_eq!(rpc_error.reason, Reason::Internal);
     }
 }

@@ -14,7 +14,11 @@ pub(crate) fn job(data: &[u8]) {
         Ok(spec) => {
             assert_eq!(spec.check(), Ok(()), "an accepted job must be valid");
             let spec = JobSpec { secret_params: SecretParams::default(), ..spec };
-            assert_eq!(parse_job(pb::Job::from(spec.clone()), now), Ok(spec), "the job must survive a round trip");
+            assert_eq!(
+                parse_job(pb::Job::from(spec.clone()), now),
+                Ok(spec),
+                "the job must survive a round trip"
+            );
         }
     }
 }
@@ -25,26 +29,28 @@ pub(crate) fn result(data: &[u8]) {
     match parse_result(result) {
         Err(violations) => assert!(!violations.is_empty(), "the result was rejected without a violation"),
         Ok((execution, outcome)) => {
-            let again = parse_result(result_to_wire(execution, outcome.clone()));
-            assert_eq!(again, Ok((execution, outcome)), "the result must survive a round trip");
+            let reparsed = parse_result(result_to_wire(execution, outcome.clone()));
+            assert_eq!(reparsed, Ok((execution, outcome)), "the result must survive a round trip");
         }
     }
 }
 
 /// Parses the input as each kind of id, as a timestamp and as a duration.
-pub(crate) fn words(data: &[u8]) {
+pub(crate) fn ids_and_times(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
-    again::<JobId>(text);
-    again::<RunId>(text);
-    again::<ExecutionId>(text);
-    again::<SessionId>(text);
-    again::<Timestamp>(text);
-    again::<Millis>(text);
+    assert_round_trip::<JobId>(text);
+    assert_round_trip::<RunId>(text);
+    assert_round_trip::<ExecutionId>(text);
+    assert_round_trip::<SessionId>(text);
+    assert_round_trip::<Timestamp>(text);
+    assert_round_trip::<Millis>(text);
     let _ = parse_id::<JobId>("job_id", text);
 }
 
 /// Checks that a parsed value prints as a text that parses to the same value.
-fn again<T: std::str::FromStr<Err: std::fmt::Debug> + ToString + PartialEq + std::fmt::Debug>(text: &str) {
+fn assert_round_trip<T: std::str::FromStr<Err: std::fmt::Debug> + ToString + PartialEq + std::fmt::Debug>(
+    text: &str,
+) {
     let Ok(value) = text.parse::<T>() else { return };
     let printed = value.to_string();
     assert_eq!(

@@ -22,42 +22,51 @@ const BACKOFF_CAP_DEFAULT: Millis = Millis::from_secs(3600);
 /// # Errors
 /// One violation for each invalid field, named by its path in the protocol.
 pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<FieldError>> {
-    let mut wrong = Violations(Vec::new());
+    let mut violations = Violations(Vec::new());
     let content_type =
         if job.content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(job.content_type) };
-    let stand_in = "placeholder for an invalid name";
+    let placeholder = "placeholder for an invalid name";
     let submit_node_group = Some(job.submit_node_group).filter(|group| !group.is_empty());
     let submit_node_group = submit_node_group.map(|group| {
-        let read =
-            NodeGroup::new(group).map_err(|wrong| FieldError { field: "submit_node_group".into(), ..wrong });
-        wrong.or(read, || NodeGroup::new(stand_in).expect("the placeholder is a valid name"))
+        let parsed = NodeGroup::new(group)
+            .map_err(|violations| FieldError { field: "submit_node_group".into(), ..violations });
+        violations.unwrap_or_record(parsed, || {
+            NodeGroup::new(placeholder).expect("the placeholder is a valid name")
+        })
     });
     let spec = JobSpec {
-        task_id: wrong.or(TaskId::new(job.task_id), || TaskId::new(stand_in).expect("the placeholder is a valid name")),
-        node_group: wrong
-            .or(NodeGroup::new(job.node_group), || NodeGroup::new(stand_in).expect("the placeholder is a valid name")),
-        kind: wrong.or(Kind::new(job.kind), || Kind::new(stand_in).expect("the placeholder is a valid name")),
-        content_type: wrong.or(content_type, octet_stream),
+        task_id: violations.unwrap_or_record(TaskId::new(job.task_id), || {
+            TaskId::new(placeholder).expect("the placeholder is a valid name")
+        }),
+        node_group: violations.unwrap_or_record(NodeGroup::new(job.node_group), || {
+            NodeGroup::new(placeholder).expect("the placeholder is a valid name")
+        }),
+        kind: violations.unwrap_or_record(Kind::new(job.kind), || {
+            Kind::new(placeholder).expect("the placeholder is a valid name")
+        }),
+        content_type: violations.unwrap_or_record(content_type, octet_stream),
         payload: job.payload,
         params: job.params,
         secret_params: SecretParams::new(job.secret_params),
         submitted_by: String::new(),
         extension: JobExtension::default(),
         priority: job.priority.unwrap_or(PRIORITY_DEFAULT),
-        schedule: schedule(job.schedule, received_at, &mut wrong),
-        retry: job.retry.map(|retry| retry_policy(retry, &mut wrong)).unwrap_or_default(),
-        run_timeout: wrong.span("run_timeout", job.run_timeout),
-        start_deadline: wrong.span("start_deadline", job.start_deadline),
+        schedule: schedule(job.schedule, received_at, &mut violations),
+        retry: job.retry.map(|retry| retry_policy(retry, &mut violations)).unwrap_or_default(),
+        run_timeout: violations.parse_duration("run_timeout", job.run_timeout),
+        start_deadline: violations.parse_duration("start_deadline", job.start_deadline),
         rely_on_previous_cycle: job.rely_on_previous_cycle.unwrap_or(true),
-        misfire: misfire(job.misfire, &mut wrong),
-        misfire_after: wrong.span("misfire_after", job.misfire_after).unwrap_or(Millis::from_secs(60)),
-        on_conflict: on_conflict(job.on_conflict, &mut wrong),
+        misfire: misfire(job.misfire, &mut violations),
+        misfire_after: violations
+            .parse_duration("misfire_after", job.misfire_after)
+            .unwrap_or(Millis::from_secs(60)),
+        on_conflict: on_conflict(job.on_conflict, &mut violations),
         submit_node_group,
         need_feedback: job.need_feedback,
         trace: job.trace.map(|t| TraceContext { traceparent: t.traceparent, tracestate: t.tracestate }),
     };
-    wrong.0.extend(spec.check().err().unwrap_or_default().into_iter().map(as_the_wire_names_it));
-    if wrong.0.is_empty() { Ok(spec) } else { Err(wrong.0) }
+    violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
+    if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
 }
 
 /// The violations found so far. An invalid field is replaced by a valid placeholder, so that validation can
@@ -69,26 +78,30 @@ impl Violations {
         self.0.push(FieldError::new(field, problem));
     }
 
-    fn or<T>(&mut self, read: Result<T, FieldError>, stand_in: impl FnOnce() -> T) -> T {
-        read.unwrap_or_else(|violation| {
+    fn unwrap_or_record<T>(&mut self, parsed: Result<T, FieldError>, placeholder: impl FnOnce() -> T) -> T {
+        parsed.unwrap_or_else(|violation| {
             self.0.push(violation);
-            stand_in()
+            placeholder()
         })
     }
 
-    fn span(&mut self, field: &'static str, span: Option<prost_types::Duration>) -> Option<Millis> {
-        let read = read_duration(span?).map_err(|problem| FieldError::new(field, problem));
-        Some(self.or(read, || Millis::new(1)))
+    fn parse_duration(
+        &mut self,
+        field: &'static str,
+        value: Option<prost_types::Duration>,
+    ) -> Option<Millis> {
+        let parsed = read_duration(value?).map_err(|problem| FieldError::new(field, problem));
+        Some(self.unwrap_or_record(parsed, || Millis::new(1)))
     }
 
-    fn instant(&mut self, field: &'static str, at: prost_types::Timestamp) -> Timestamp {
-        let read = read_timestamp(at).map_err(|problem| FieldError::new(field, problem));
-        self.or(read, || Timestamp::ZERO)
+    fn parse_timestamp(&mut self, field: &'static str, at: prost_types::Timestamp) -> Timestamp {
+        let parsed = read_timestamp(at).map_err(|problem| FieldError::new(field, problem));
+        self.unwrap_or_record(parsed, || Timestamp::ZERO)
     }
 }
 
 /// Translates the domain's names for backoff fields into protocol paths, which include the kind of backoff.
-fn as_the_wire_names_it(violation: FieldError) -> FieldError {
+fn with_protocol_path(violation: FieldError) -> FieldError {
     let field = match violation.field.as_ref() {
         "retry.delay" => "retry.fixed",
         "retry.initial" => "retry.exponential.initial",
@@ -99,76 +112,91 @@ fn as_the_wire_names_it(violation: FieldError) -> FieldError {
     FieldError::new(field, violation.problem)
 }
 
-fn schedule(schedule: Option<pb::job::Schedule>, received_at: Timestamp, wrong: &mut Violations) -> Schedule {
+fn schedule(
+    schedule: Option<pb::job::Schedule>,
+    received_at: Timestamp,
+    violations: &mut Violations,
+) -> Schedule {
     match schedule {
         None | Some(pb::job::Schedule::RealTime(pb::RealTime {})) => Schedule::RealTime,
-        Some(pb::job::Schedule::TriggerTime(at)) => Schedule::TriggerTime(wrong.instant("trigger_time", at)),
+        Some(pb::job::Schedule::TriggerTime(at)) => {
+            Schedule::TriggerTime(violations.parse_timestamp("trigger_time", at))
+        }
         Some(pb::job::Schedule::TriggerDelay(delay)) => {
-            let delay = wrong.span("trigger_delay", Some(delay)).unwrap_or_default();
+            let delay = violations.parse_duration("trigger_delay", Some(delay)).unwrap_or_default();
             Schedule::TriggerTime(received_at + delay)
         }
-        Some(pb::job::Schedule::Cron(cron)) => Schedule::Cron(cron_schedule(cron, wrong)),
-        Some(pb::job::Schedule::Repeat(repeat)) => Schedule::Repeat(repeat_schedule(repeat, wrong)),
+        Some(pb::job::Schedule::Cron(cron)) => Schedule::Cron(cron_schedule(cron, violations)),
+        Some(pb::job::Schedule::Repeat(repeat)) => Schedule::Repeat(repeat_schedule(repeat, violations)),
     }
 }
 
-fn cron_schedule(cron: pb::CronSchedule, wrong: &mut Violations) -> CronSchedule {
+fn cron_schedule(cron: pb::CronSchedule, violations: &mut Violations) -> CronSchedule {
     if cron.expression.trim().is_empty() {
-        wrong.add("cron.expression", "is empty; give an expression such as `0 0 2 * * ?` or `@every 90s`");
+        violations
+            .add("cron.expression", "is empty; give an expression such as `0 0 2 * * ?` or `@every 90s`");
     }
     let time_zone = if cron.time_zone.is_empty() { "UTC".into() } else { cron.time_zone };
-    let dst = wrong.or(read_enum::<pb::DstRule>("cron.dst", cron.dst), || pb::DstRule::Auto);
+    let dst =
+        violations.unwrap_or_record(read_enum::<pb::DstRule>("cron.dst", cron.dst), || pb::DstRule::Auto);
     CronSchedule { expression: cron.expression, time_zone, dst: dst.to_domain().unwrap_or(DstRule::Auto) }
 }
 
-fn repeat_schedule(repeat: pb::RepeatSchedule, wrong: &mut Violations) -> RepeatSchedule {
+fn repeat_schedule(repeat: pb::RepeatSchedule, violations: &mut Violations) -> RepeatSchedule {
     if repeat.interval.is_none() {
-        wrong.add("repeat.interval", "is missing; give at least 1ms");
+        violations.add("repeat.interval", "is missing; give at least 1ms");
     }
     let count = match repeat.count {
         None | Some(-1) => None,
         Some(count) => u64::try_from(count).ok().or_else(|| {
-            wrong.add("repeat.count", format!("is {count}; must be at least 1, or -1 for unlimited"));
+            violations.add("repeat.count", format!("is {count}; must be at least 1, or -1 for unlimited"));
             None
         }),
     };
     RepeatSchedule {
-        interval: wrong.span("repeat.interval", repeat.interval).unwrap_or(Millis::new(1)),
+        interval: violations.parse_duration("repeat.interval", repeat.interval).unwrap_or(Millis::new(1)),
         count,
-        first: repeat.first_time.map(|at| wrong.instant("repeat.first_time", at)),
+        first: repeat.first_time.map(|at| violations.parse_timestamp("repeat.first_time", at)),
     }
 }
 
-fn retry_policy(retry: pb::RetryPolicy, wrong: &mut Violations) -> RetryPolicy {
+fn retry_policy(retry: pb::RetryPolicy, violations: &mut Violations) -> RetryPolicy {
     let retries_max = u32::try_from(retry.retries_max).unwrap_or_else(|_| {
-        wrong.add("retry.retries_max", format!("is {}; must be between 0 and 10000", retry.retries_max));
+        violations.add("retry.retries_max", format!("is {}; must be between 0 and 10000", retry.retries_max));
         0
     });
     let backoff = match retry.backoff {
         None => RetryPolicy::default().backoff,
         Some(pb::retry_policy::Backoff::Fixed(delay)) => {
-            Backoff::Fixed(wrong.span("retry.fixed", Some(delay)).unwrap_or_default())
+            Backoff::Fixed(violations.parse_duration("retry.fixed", Some(delay)).unwrap_or_default())
         }
-        Some(pb::retry_policy::Backoff::Exponential(exponential)) => exponential_backoff(exponential, wrong),
+        Some(pb::retry_policy::Backoff::Exponential(exponential)) => {
+            exponential_backoff(exponential, violations)
+        }
     };
     RetryPolicy { retries_max, backoff }
 }
 
-fn exponential_backoff(exponential: pb::ExponentialBackoff, wrong: &mut Violations) -> Backoff {
+fn exponential_backoff(exponential: pb::ExponentialBackoff, violations: &mut Violations) -> Backoff {
     if exponential.initial.is_none() {
-        wrong.add("retry.exponential.initial", "is missing; give at least 1ms");
+        violations.add("retry.exponential.initial", "is missing; give at least 1ms");
     }
     let jitter_percent = u8::try_from(exponential.jitter_percent).unwrap_or_else(|_| {
-        wrong.add("retry.exponential.jitter_percent", format!("is {}; must be between 0 and 100", exponential.jitter_percent));
+        violations.add(
+            "retry.exponential.jitter_percent",
+            format!("is {}; must be between 0 and 100", exponential.jitter_percent),
+        );
         0
     });
-    let initial = wrong.span("retry.exponential.initial", exponential.initial).unwrap_or(Millis::new(1));
-    let max =
-        wrong.span("retry.exponential.max", exponential.max).unwrap_or(BACKOFF_CAP_DEFAULT.max(initial));
+    let initial =
+        violations.parse_duration("retry.exponential.initial", exponential.initial).unwrap_or(Millis::new(1));
+    let max = violations
+        .parse_duration("retry.exponential.max", exponential.max)
+        .unwrap_or(BACKOFF_CAP_DEFAULT.max(initial));
     Backoff::Exponential { initial, max, jitter_percent }
 }
 
-fn misfire(misfire: Option<pb::MisfirePolicy>, wrong: &mut Violations) -> MisfirePolicy {
+fn misfire(misfire: Option<pb::MisfirePolicy>, violations: &mut Violations) -> MisfirePolicy {
     match misfire.and_then(|misfire| misfire.policy) {
         None | Some(pb::misfire_policy::Policy::RunOnceLate(pb::RunOnceLate {})) => {
             MisfirePolicy::RunOnceLate
@@ -177,16 +205,17 @@ fn misfire(misfire: Option<pb::MisfirePolicy>, wrong: &mut Violations) -> Misfir
         Some(pb::misfire_policy::Policy::CatchUp(n)) => match u32::try_from(n) {
             Ok(n) => MisfirePolicy::CatchUp(n),
             Err(_) => {
-                wrong.add("misfire.catch_up", format!("is {n}; must be between 1 and 1000"));
+                violations.add("misfire.catch_up", format!("is {n}; must be between 1 and 1000"));
                 MisfirePolicy::Skip
             }
         },
     }
 }
 
-fn on_conflict(number: i32, wrong: &mut Violations) -> OnConflict {
-    let word = wrong.or(read_enum::<pb::OnConflict>("on_conflict", number), || pb::OnConflict::Ignore);
-    word.to_domain().unwrap_or(OnConflict::Ignore)
+fn on_conflict(number: i32, violations: &mut Violations) -> OnConflict {
+    let policy = violations
+        .unwrap_or_record(read_enum::<pb::OnConflict>("on_conflict", number), || pb::OnConflict::Ignore);
+    policy.to_domain().unwrap_or(OnConflict::Ignore)
 }
 
 /// Converts a job for display, so its secret params are omitted.
@@ -283,22 +312,22 @@ mod tests {
 
     const NOW: Timestamp = Timestamp::from_millis(1_000_000);
 
-    fn least() -> pb::Job {
+    fn minimal_job() -> pb::Job {
         pb::Job { task_id: "t1".into(), node_group: "trade".into(), kind: "k".into(), ..Default::default() }
     }
 
-    fn span(seconds: i64) -> Option<prost_types::Duration> {
+    fn seconds_duration(seconds: i64) -> Option<prost_types::Duration> {
         Some(prost_types::Duration { seconds, nanos: 0 })
     }
 
     #[test]
     fn a_job_with_only_its_names_gets_the_defaults() {
         let names = (NodeGroup::new("trade").unwrap(), TaskId::new("t1").unwrap(), Kind::new("k").unwrap());
-        assert_eq!(parse_job(least(), NOW), Ok(JobSpec::new(names.0, names.1, names.2)));
+        assert_eq!(parse_job(minimal_job(), NOW), Ok(JobSpec::new(names.0, names.1, names.2)));
     }
 
     #[test]
-    fn every_shape_of_a_job_reads_back() {
+    fn every_job_shape_round_trips() {
         let names = (NodeGroup::new("trade").unwrap(), TaskId::new("t1").unwrap(), Kind::new("k").unwrap());
         let base = JobSpec {
             payload: Bytes::from_static(b"{}"),
@@ -334,16 +363,19 @@ mod tests {
     #[test]
     fn a_relative_trigger_counts_from_the_receivers_clock() {
         let delay = prost_types::Duration { seconds: 5, nanos: 1_999_999 };
-        let job = pb::Job { schedule: Some(pb::job::Schedule::TriggerDelay(delay)), ..least() };
+        let job = pb::Job { schedule: Some(pb::job::Schedule::TriggerDelay(delay)), ..minimal_job() };
         let spec = parse_job(job, NOW).expect("the job is valid");
         assert_eq!(spec.schedule, Schedule::TriggerTime(NOW + Millis::new(5001)));
     }
 
     #[test]
-    fn everything_that_is_wrong_is_named_at_once() {
-        let exponential =
-            pb::ExponentialBackoff { initial: span(-1), max: span(100_000_000), jitter_percent: -3 };
-        let repeat = pb::RepeatSchedule { interval: span(0), count: Some(-7), first_time: None };
+    fn all_violations_are_reported_together() {
+        let exponential = pb::ExponentialBackoff {
+            initial: seconds_duration(-1),
+            max: seconds_duration(100_000_000),
+            jitter_percent: -3,
+        };
+        let repeat = pb::RepeatSchedule { interval: seconds_duration(0), count: Some(-7), first_time: None };
         let job = pb::Job {
             task_id: "a\nb".into(),
             node_group: String::new(),
@@ -354,13 +386,13 @@ mod tests {
                 retries_max: -1,
                 backoff: Some(pb::retry_policy::Backoff::Exponential(exponential)),
             }),
-            run_timeout: span(-1),
+            run_timeout: seconds_duration(-1),
             misfire: Some(pb::MisfirePolicy { policy: Some(pb::misfire_policy::Policy::CatchUp(-1)) }),
             on_conflict: 17,
             need_feedback: true,
             ..Default::default()
         };
-        let wrong: Vec<String> =
+        let violations: Vec<String> =
             parse_job(job, NOW).expect_err("the job is invalid").iter().map(ToString::to_string).collect();
         expect_test::expect![[r#"
             task_id: contains '\n'; only printable characters are allowed
@@ -377,15 +409,15 @@ mod tests {
             repeat.interval: is 0ms; between 1ms and ten years
             submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear
             retry.exponential.max: is 100000000s; between initial (1ms) and 2592000s"#]]
-        .assert_eq(&wrong.join("\n"));
+        .assert_eq(&violations.join("\n"));
     }
 
     #[test]
-    fn a_cron_without_an_expression_is_refused() {
+    fn cron_without_expression_is_rejected() {
         let cron = pb::CronSchedule { expression: " ".into(), dst: 99, ..Default::default() };
-        let job = pb::Job { schedule: Some(pb::job::Schedule::Cron(cron)), ..least() };
-        let wrong = parse_job(job, NOW).expect_err("the job is invalid");
-        let fields: Vec<&str> = wrong.iter().map(|violation| violation.field.as_ref()).collect();
+        let job = pb::Job { schedule: Some(pb::job::Schedule::Cron(cron)), ..minimal_job() };
+        let violations = parse_job(job, NOW).expect_err("the job is invalid");
+        let fields: Vec<&str> = violations.iter().map(|violation| violation.field.as_ref()).collect();
         assert_eq!(fields, ["cron.expression", "cron.dst"]);
     }
 }

@@ -13,7 +13,7 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
 use super::json::PROTOCOL;
-use super::{Fault, Reason};
+use super::{Reason, RpcError};
 
 /// The largest request message.
 pub(crate) const REQUEST_BYTES_MAX: usize = 4 << 20;
@@ -92,7 +92,7 @@ impl CallLimits {
     ///
     /// # Errors
     /// If a list or map is too long, or the bytes are not protobuf.
-    pub(crate) fn check(&self, message: &[u8]) -> Result<(), Fault> {
+    pub(crate) fn check(&self, message: &[u8]) -> Result<(), RpcError> {
         scan(&self.fields, message, &mut vec![0; self.counters])
     }
 }
@@ -111,14 +111,14 @@ pub(super) fn items_max(field: &FieldDescriptor) -> usize {
     }
 }
 
-pub(crate) fn too_many_bytes(max: usize) -> Fault {
+pub(crate) fn too_many_bytes(max: usize) -> RpcError {
     let text = format!("the request is larger than {max} bytes; send several smaller requests");
-    Fault::not_applied(Reason::RequestTooLarge, text)
+    RpcError::not_applied(Reason::RequestTooLarge, text)
 }
 
-pub(super) fn too_many_items(field: &str, max: usize) -> Fault {
+pub(super) fn too_many_items(field: &str, max: usize) -> RpcError {
     let text = format!("{field} has more than {max} items; send fewer in one request");
-    Fault::not_applied(Reason::RequestTooLarge, text)
+    RpcError::not_applied(Reason::RequestTooLarge, text)
 }
 
 fn counted_fields(message: &MessageDescriptor, counters: &mut usize, depth: usize) -> Vec<Field> {
@@ -138,10 +138,13 @@ fn counted_fields(message: &MessageDescriptor, counters: &mut usize, depth: usiz
     message.fields().filter_map(counted).collect()
 }
 
-fn scan(fields: &[Field], mut bytes: &[u8], counters: &mut [usize]) -> Result<(), Fault> {
+fn scan(fields: &[Field], mut bytes: &[u8], counters: &mut [usize]) -> Result<(), RpcError> {
     while !fields.is_empty() && !bytes.is_empty() {
         let (number, content) = next_field(&mut bytes).map_err(|error| {
-            Fault::not_applied(Reason::InvalidArgument, format!("the request is not valid protobuf: {error}"))
+            RpcError::not_applied(
+                Reason::InvalidArgument,
+                format!("the request is not valid protobuf: {error}"),
+            )
         })?;
         let Some(field) = fields.iter().find(|field| field.number == number) else { continue };
         if let Some(count) = &field.count {

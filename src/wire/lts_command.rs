@@ -11,7 +11,7 @@ pub const ANY_IDENTITY: &str = "-";
 
 /// The response to a command: `{success, msg, code, obj}`. Fields that LTS leaves null are null here too.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-pub struct LtsAnswer {
+pub struct LtsResponse {
     pub success: bool,
     pub msg: Option<String>,
     /// The error reason from docs/reference/errors.md, if one applies.
@@ -19,17 +19,17 @@ pub struct LtsAnswer {
     pub obj: Option<Value>,
 }
 
-impl LtsAnswer {
-    pub fn success(msg: impl Into<String>) -> LtsAnswer {
-        LtsAnswer { success: true, msg: Some(msg.into()), ..LtsAnswer::default() }
+impl LtsResponse {
+    pub fn success(msg: impl Into<String>) -> LtsResponse {
+        LtsResponse { success: true, msg: Some(msg.into()), ..LtsResponse::default() }
     }
 
-    pub fn refused(code: impl Into<String>, msg: impl Into<String>) -> LtsAnswer {
-        LtsAnswer { success: false, msg: Some(msg.into()), code: Some(code.into()), obj: None }
+    pub fn rejected(code: impl Into<String>, msg: impl Into<String>) -> LtsResponse {
+        LtsResponse { success: false, msg: Some(msg.into()), code: Some(code.into()), obj: None }
     }
 
     #[must_use]
-    pub fn with(mut self, obj: Value) -> LtsAnswer {
+    pub fn with(mut self, obj: Value) -> LtsResponse {
         self.obj = Some(obj);
         self
     }
@@ -51,21 +51,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parameters_come_from_both_and_an_empty_one_is_missing() {
+    fn query_and_form_are_merged_and_empty_values_dropped() {
         let parameters = lts_parameters(Some("jobId=1%2E0&a=&b=x+y"), b"b=form&job=%7B%7D");
-        let told: Vec<String> = parameters.iter().map(|(name, value)| format!("{name}={value}")).collect();
-        assert_eq!(told, ["b=form", "job={}", "jobId=1.0"]);
+        let pairs: Vec<String> = parameters.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(pairs, ["b=form", "job={}", "jobId=1.0"]);
         assert!(lts_parameters(None, b"").is_empty());
     }
 
     #[test]
-    fn an_answer_has_ltss_four_fields() {
-        let text = |answer: &LtsAnswer| serde_json::to_string(answer).expect("the response serializes");
-        let ok = LtsAnswer::success("ok").with(serde_json::json!({"x": 1}));
+    fn response_has_the_four_lts_fields() {
+        let text = |response: &LtsResponse| serde_json::to_string(response).expect("the response serializes");
+        let ok = LtsResponse::success("ok").with(serde_json::json!({"x": 1}));
         assert_eq!(text(&ok), r#"{"success":true,"msg":"ok","code":null,"obj":{"x":1}}"#);
-        let refused = LtsAnswer::refused("INVALID_ARGUMENT", "jobId is missing");
+        let rejected = LtsResponse::rejected("INVALID_ARGUMENT", "jobId is missing");
         assert_eq!(
-            text(&refused),
+            text(&rejected),
             r#"{"success":false,"msg":"jobId is missing","code":"INVALID_ARGUMENT","obj":null}"#
         );
     }

@@ -21,15 +21,15 @@ pub(crate) mod unary;
 mod words;
 
 pub use fault::{
-    Certainty, ERROR_DOMAIN, Fault, LOG_INDEX_TRAILER, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE,
+    Certainty, ERROR_DOMAIN, LOG_INDEX_TRAILER, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE, RpcError,
     is_connection_lost,
 };
 pub use job::parse_job;
-pub use lts_command::{ANY_IDENTITY, LtsAnswer, lts_parameters};
+pub use lts_command::{ANY_IDENTITY, LtsResponse, lts_parameters};
 pub use payload::{JSON, Payload};
 pub use reason::Reason;
 pub use time::{duration, read_duration, read_timestamp, timestamp};
-pub use words::{cut, line_to_wire, parse_id, parse_result, result_to_wire};
+pub use words::{line_to_wire, parse_id, parse_result, result_to_wire, truncate_utf8};
 
 /// The maximum size of a received HTTP/2 frame. Each frame costs a write and a read, and with the default of
 /// 16 KiB a batch of jobs would need several frames.

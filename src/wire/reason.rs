@@ -241,10 +241,10 @@ mod tests {
              <!-- generated from src/wire/reason.rs: UPDATE_EXPECT=1 cargo test --lib wire::reason -->\n",
         );
         for reason in Reason::ALL {
-            let again = if reason.is_retryable() { "retryable" } else { "not retryable" };
+            let retry_advice = if reason.is_retryable() { "retryable" } else { "not retryable" };
             page += &format!(
                 "\n## {reason}\n\n{}\n\n**Fix:** {}\n\ngRPC `{:?}`, HTTP {}, exit code {}; \
-                 {again}.\n",
+                 {retry_advice}.\n",
                 reason.meaning(),
                 reason.fix(),
                 reason.code(),
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reason_reads_back_from_the_wire_and_fits_error_info() {
+    fn reason_names_round_trip_and_fit_error_info() {
         for reason in Reason::ALL {
             assert_eq!(Reason::from_wire(reason.as_str()), Some(*reason));
             let legal = |c: char| c.is_ascii_uppercase() || c == '_';

@@ -12,13 +12,13 @@ use tonic::codegen::{Body as HttpBody, StdError};
 use tonic::{Request, Response, Status};
 
 /// A type-erased message that can only be encoded.
-pub(crate) type Written = Box<dyn Write + Send + Sync>;
+pub(crate) type ErasedMessage = Box<dyn EncodeMessage + Send + Sync>;
 
-pub(crate) trait Write {
+pub(crate) trait EncodeMessage {
     fn write(&self, to: &mut EncodeBuf<'_>);
 }
 
-impl<M: Message> Write for M {
+impl<M: Message> EncodeMessage for M {
     fn write(&self, to: &mut EncodeBuf<'_>) {
         to.reserve(self.encoded_len());
         self.encode_raw(to);
@@ -30,7 +30,7 @@ impl<M: Message> Write for M {
 pub(crate) struct Untyped;
 
 impl Codec for Untyped {
-    type Encode = Written;
+    type Encode = ErasedMessage;
     type Decode = Bytes;
     type Encoder = Untyped;
     type Decoder = Untyped;
@@ -45,10 +45,10 @@ impl Codec for Untyped {
 }
 
 impl Encoder for Untyped {
-    type Item = Written;
+    type Item = ErasedMessage;
     type Error = Status;
 
-    fn encode(&mut self, message: Written, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    fn encode(&mut self, message: ErasedMessage, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         message.write(to);
         Ok(())
     }
@@ -63,26 +63,26 @@ impl Decoder for Untyped {
     }
 }
 
-fn read<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
+fn decode_message<M: Message + Default>(bytes: Bytes) -> Result<M, Status> {
     M::decode(bytes).map_err(|error| Status::internal(error.to_string()))
 }
 
 /// Makes a unary call. The service must be ready.
-pub(crate) async fn ask<T, Asked, Answered>(
+pub(crate) async fn ask<T, Req, Resp>(
     grpc: &mut Grpc<T>,
-    request: Request<Asked>,
+    request: Request<Req>,
     path: PathAndQuery,
-) -> Result<Response<Answered>, Status>
+) -> Result<Response<Resp>, Status>
 where
     T: GrpcService<Body>,
     T::ResponseBody: HttpBody + Send + 'static,
     <T::ResponseBody as HttpBody>::Error: Into<StdError>,
-    Asked: Message + 'static,
-    Answered: Message + Default,
+    Req: Message + 'static,
+    Resp: Message + Default,
 {
-    let request = request.map(|message| Box::new(message) as Written);
-    let (metadata, answer, extensions) = grpc.unary(request, path, Untyped).await?.into_parts();
-    Ok(Response::from_parts(metadata, read(answer)?, extensions))
+    let request = request.map(|message| Box::new(message) as ErasedMessage);
+    let (metadata, response, extensions) = grpc.unary(request, path, Untyped).await?.into_parts();
+    Ok(Response::from_parts(metadata, decode_message(response)?, extensions))
 }
 
 #[cfg(any(test, feature = "node"))]
@@ -94,37 +94,39 @@ mod server {
 
     use tonic::server::UnaryService;
 
-    use super::{Bytes, Message, Request, Response, Status, Written, read};
+    use super::{Bytes, ErasedMessage, Message, Request, Response, Status, decode_message};
 
-    type Answering<A> = Pin<Box<dyn Future<Output = Result<Response<A>, Status>> + Send>>;
+    type ResponseFuture<A> = Pin<Box<dyn Future<Output = Result<Response<A>, Status>> + Send>>;
 
     /// A service method with its request and response types erased.
-    pub(crate) struct Method(Box<dyn FnMut(Request<Bytes>) -> Answering<Written> + Send>);
+    pub(crate) struct Method(Box<dyn FnMut(Request<Bytes>) -> ResponseFuture<ErasedMessage> + Send>);
 
     impl Method {
-        pub(crate) fn new<S, Asked>(mut service: S) -> Method
+        pub(crate) fn new<S, Req>(mut service: S) -> Method
         where
-            S: UnaryService<Asked, Future = Answering<<S as UnaryService<Asked>>::Response>> + Send + 'static,
+            S: UnaryService<Req, Future = ResponseFuture<<S as UnaryService<Req>>::Response>>
+                + Send
+                + 'static,
             S::Response: Message + 'static,
-            Asked: Message + Default,
+            Req: Message + Default,
         {
             Method(Box::new(move |request| {
                 let (metadata, extensions, message) = request.into_parts();
-                let message = match read(message) {
+                let message = match decode_message(message) {
                     Ok(message) => message,
                     Err(status) => return Box::pin(std::future::ready(Err(status))),
                 };
-                let answering = service.call(Request::from_parts(metadata, extensions, message));
-                Box::pin(async { Ok(answering.await?.map(|message| Box::new(message) as Written)) })
+                let response = service.call(Request::from_parts(metadata, extensions, message));
+                Box::pin(async { Ok(response.await?.map(|message| Box::new(message) as ErasedMessage)) })
             }))
         }
     }
 
     impl UnaryService<Bytes> for Method {
-        type Response = Written;
-        type Future = Answering<Written>;
+        type Response = ErasedMessage;
+        type Future = ResponseFuture<ErasedMessage>;
 
-        fn call(&mut self, request: Request<Bytes>) -> Answering<Written> {
+        fn call(&mut self, request: Request<Bytes>) -> ResponseFuture<ErasedMessage> {
             (self.0)(request)
         }
     }

@@ -14,10 +14,10 @@ use crate::domain::{
 /// # Errors
 /// A violation of `field` if the text is not a valid id.
 pub fn parse_id<Id: FromStr<Err: Display>>(field: &'static str, text: &str) -> Result<Id, FieldError> {
-    text.parse().map_err(|wrong: Id::Err| FieldError::new(field, wrong.to_string()))
+    text.parse().map_err(|invalid: Id::Err| FieldError::new(field, invalid.to_string()))
 }
 
-macro_rules! same_words {
+macro_rules! enum_conversions {
     ($domain:ty, $wire:ident { $($theirs:ident <=> $ours:path),* $(,)? }) => {
         impl From<$domain> for pb::$wire {
             fn from(word: $domain) -> pb::$wire {
@@ -33,44 +33,44 @@ macro_rules! same_words {
     };
 }
 
-same_words!(Right, Right {
+enum_conversions!(Right, Right {
     See <=> Right::See,
     Submit <=> Right::Submit,
     Work <=> Right::Work,
     Operate <=> Right::Operate,
     Administer <=> Right::Administer,
 });
-same_words!(Role, Role {
+enum_conversions!(Role, Role {
     Admin <=> Role::Admin,
     Operator <=> Role::Operator,
     Submitter <=> Role::Submitter,
     Tasktracker <=> Role::TaskTracker,
     Viewer <=> Role::Viewer,
 });
-same_words!(Action, Action {
+enum_conversions!(Action, Action {
     ExecuteSuccess <=> Action::ExecuteSuccess,
     ExecuteFailed <=> Action::ExecuteFailed,
     ExecuteLater <=> Action::ExecuteLater,
     ExecuteException <=> Action::ExecuteException,
 });
-same_words!(BizLogLevel, LogLevel {
+enum_conversions!(BizLogLevel, LogLevel {
     Debug <=> BizLogLevel::Debug,
     Info <=> BizLogLevel::Info,
     Warn <=> BizLogLevel::Warn,
     Error <=> BizLogLevel::Error,
 });
-same_words!(JobType, JobType {
+enum_conversions!(JobType, JobType {
     RealTime <=> JobType::RealTime,
     TriggerTime <=> JobType::TriggerTime,
     Cron <=> JobType::Cron,
     Repeat <=> JobType::Repeat,
 });
-same_words!(OnConflict, OnConflict {
+enum_conversions!(OnConflict, OnConflict {
     Ignore <=> OnConflict::Ignore,
     Replace <=> OnConflict::Replace,
     Reject <=> OnConflict::Reject,
 });
-same_words!(DstRule, DstRule {
+enum_conversions!(DstRule, DstRule {
     Auto <=> DstRule::Auto,
     SkipSecond <=> DstRule::SkipSecond,
     SkipFirst <=> DstRule::SkipFirst,
@@ -83,9 +83,15 @@ same_words!(DstRule, DstRule {
 /// # Errors
 /// A violation of `field` if this version does not know the number.
 pub(super) fn read_enum<E: TryFrom<i32>>(field: &'static str, number: i32) -> Result<E, FieldError> {
-    E::try_from(number)
-        .map_err(|_| FieldError::new(field, format!("is {number}, which this version does not support; use a known value or upgrade the \
-         JobTrackers")))
+    E::try_from(number).map_err(|_| {
+        FieldError::new(
+            field,
+            format!(
+                "is {number}, which this version does not support; use a known value or upgrade the \
+         JobTrackers"
+            ),
+        )
+    })
 }
 
 /// The default media type of a payload.
@@ -99,12 +105,15 @@ pub(super) fn octet_stream() -> ContentType {
 /// # Errors
 /// One violation for each invalid field.
 pub fn parse_result(result: pb::ExecutionResult) -> Result<(ExecutionId, Outcome), Vec<FieldError>> {
-    let mut wrong = Vec::new();
+    let mut invalid = Vec::new();
     let action = read_enum::<pb::Action>("action", result.action);
     let action = action.and_then(|action| {
-        action
-            .to_domain()
-            .ok_or_else(|| FieldError::new("action", "is missing; give EXECUTE_SUCCESS, EXECUTE_FAILED, EXECUTE_LATER or EXECUTE_EXCEPTION"))
+        action.to_domain().ok_or_else(|| {
+            FieldError::new(
+                "action",
+                "is missing; give EXECUTE_SUCCESS, EXECUTE_FAILED, EXECUTE_LATER or EXECUTE_EXCEPTION",
+            )
+        })
     });
     let retry_after = result.retry_after.map(read_duration).transpose();
     let retry_after = retry_after.map_err(|problem| FieldError::new("retry_after", problem));
@@ -112,15 +121,15 @@ pub fn parse_result(result: pb::ExecutionResult) -> Result<(ExecutionId, Outcome
         (Ok(action), Ok(retry_after)) => {
             let mut bytes = result.result;
             bytes.truncate(limits::RESULT_BYTES_MAX);
-            let error = cut(result.error, limits::ERROR_BYTES_MAX);
+            let error = truncate_utf8(result.error, limits::ERROR_BYTES_MAX);
             return Ok((
                 ExecutionId::from_u64(result.execution),
                 Outcome { action, result: bytes, error, retry_after },
             ));
         }
-        (action, retry_after) => wrong.extend(action.err().into_iter().chain(retry_after.err())),
+        (action, retry_after) => invalid.extend(action.err().into_iter().chain(retry_after.err())),
     }
-    Err(wrong)
+    Err(invalid)
 }
 
 /// Converts an execution's outcome to its wire form. The times and the run id are left empty.
@@ -145,7 +154,7 @@ pub fn line_to_wire(number: u64, line: BizLogLine) -> pb::BizLogLine {
 }
 
 /// Truncates `text` to at most `bytes_max` bytes, at a character boundary.
-pub fn cut(mut text: String, bytes_max: usize) -> String {
+pub fn truncate_utf8(mut text: String, bytes_max: usize) -> String {
     if text.len() > bytes_max {
         let end = (0..=bytes_max).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
         text.truncate(end);
@@ -158,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_result_reads_back_and_is_cut_rather_than_refused() {
+    fn oversized_result_is_truncated_not_rejected() {
         let outcome = Outcome {
             action: Action::ExecuteLater,
             result: vec![7; limits::RESULT_BYTES_MAX + 1].into(),
@@ -166,7 +175,8 @@ mod tests {
             retry_after: Some(crate::domain::Millis::new(1500)),
         };
         let execution = ExecutionId::from_u64(42 << 20);
-        let (read, result) = parse_result(result_to_wire(execution, outcome.clone())).expect("the result is valid");
+        let (read, result) =
+            parse_result(result_to_wire(execution, outcome.clone())).expect("the result is valid");
         assert_eq!(
             (read, result.action, result.retry_after),
             (execution, outcome.action, outcome.retry_after)
@@ -178,24 +188,24 @@ mod tests {
     }
 
     #[test]
-    fn a_result_without_an_action_is_refused_by_name() {
+    fn result_without_action_is_rejected() {
         let retry_after = Some(prost_types::Duration { seconds: -1, nanos: 0 });
-        let wrong =
-            parse_result(pb::ExecutionResult { retry_after, ..Default::default() }).expect_err("the result is invalid");
-        let fields: Vec<&str> = wrong.iter().map(|violation| violation.field.as_ref()).collect();
+        let invalid = parse_result(pb::ExecutionResult { retry_after, ..Default::default() })
+            .expect_err("the result is invalid");
+        let fields: Vec<&str> = invalid.iter().map(|violation| violation.field.as_ref()).collect();
         assert_eq!(fields, ["action", "retry_after"]);
     }
 
     #[test]
-    fn an_id_that_is_none_is_named() {
-        let wrong =
+    fn invalid_id_error_names_the_field() {
+        let invalid =
             parse_id::<crate::domain::RunId>("run_id", "42.0").expect_err("a job id is not a run id");
-        assert_eq!(wrong.to_string(), "run_id: \"42.0\" is not an id such as 42.0/3");
+        assert_eq!(invalid.to_string(), "run_id: \"42.0\" is not an id such as 42.0/3");
     }
 
     #[test]
-    fn a_text_is_cut_between_characters() {
-        assert_eq!(cut("aé".into(), 2), "a");
-        assert_eq!(cut("aé".into(), 3), "aé");
+    fn text_is_truncated_at_a_character_boundary() {
+        assert_eq!(truncate_utf8("aé".into(), 2), "a");
+        assert_eq!(truncate_utf8("aé".into(), 3), "aé");
     }
 }

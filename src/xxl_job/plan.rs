@@ -6,13 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::row::{Row, When, plain_id};
+use super::row::{Row, XxlSchedule, plain_id};
 use super::script::script;
 use super::table::Table;
 use crate::domain::{
     Backoff, DstRule, Millis, MisfirePolicy, RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
-use crate::import::{Carried, Entry, Fate, Grid, Note, Plan, Reason, Record, Zone, quartz};
+use crate::import::{
+    CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, Record, RepeatGrid, quartz,
+};
 use crate::wire::{duration, pb};
 
 /// The import settings that XXL-JOB rows do not contain.
@@ -27,7 +29,7 @@ pub struct Options {
     /// Whether to import jobs that ran on all executors at once. Each run then uses one TaskTracker.
     pub one_node: bool,
     /// The time zone of the old scheduler's JVM, and its DST rule.
-    pub zone: Zone,
+    pub zone: CronZone,
     pub retry_delay: Millis,
 }
 
@@ -38,14 +40,14 @@ impl Default for Options {
             node_group: None,
             kind: "sh".into(),
             one_node: false,
-            zone: Zone { name: None, dst: DstRule::SkipSecond },
+            zone: CronZone { name: None, dst: DstRule::SkipSecond },
             retry_delay: Millis::from_secs(10),
         }
     }
 }
 
 /// The context for converting rows.
-struct Desk<'a> {
+struct Planner<'a> {
     options: &'a Options,
     now: Timestamp,
     /// Node group names by executor id.
@@ -56,37 +58,37 @@ struct Desk<'a> {
 
 /// Plans the import of all rows of all files as of `now`.
 pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Timestamp) -> Plan {
-    let of_table = |wanted: Table| {
-        let those = files.iter().filter(move |(_, table, _)| *table == wanted);
-        those.flat_map(|(file, _, records)| records.iter().map(move |record| (file, record)))
+    let records_of = |wanted: Table| {
+        let matching = files.iter().filter(move |(_, table, _)| *table == wanted);
+        matching.flat_map(|(file, _, records)| records.iter().map(move |record| (file, record)))
     };
-    let mut desk = Desk { options, now, groups: options.node_groups.clone(), parents: BTreeMap::new() };
-    for (_, group) in of_table(Table::Group) {
+    let mut planner = Planner { options, now, groups: options.node_groups.clone(), parents: BTreeMap::new() };
+    for (_, group) in records_of(Table::Group) {
         let name = group.get("app_name").or_else(|| group.get("appname"));
         if let (Some(id), Some(name)) = (group.get("id").map(plain_id), name) {
-            desk.groups.entry(id.to_owned()).or_insert_with(|| name.to_owned());
+            planner.groups.entry(id.to_owned()).or_insert_with(|| name.to_owned());
         }
     }
     let jobs: Vec<_> =
-        of_table(Table::Info).map(|(file, record)| (file, record, Row::read(record))).collect();
+        records_of(Table::Info).map(|(file, record)| (file, record, Row::read(record))).collect();
     for row in jobs.iter().filter_map(|(_, _, row)| row.as_ref().ok()) {
         for child in &row.children {
-            desk.parents.entry(child.clone()).or_default().push(row.id.clone());
+            planner.parents.entry(child.clone()).or_default().push(row.id.clone());
         }
     }
-    Plan::without_doubles(jobs.into_iter().map(|(file, record, row)| desk.entry(file, record, row)).collect())
+    Plan::deduplicated(jobs.into_iter().map(|(file, record, row)| planner.entry(file, record, row)).collect())
 }
 
-impl Desk<'_> {
+impl Planner<'_> {
     fn entry(&self, file: &Arc<str>, record: &Record, row: Result<Row, Note>) -> Entry {
         let id = record.get("id").map(plain_id).unwrap_or_default();
         let group = record.get("job_group").and_then(|group| self.group(plain_id(group))).unwrap_or_default();
         let mut notes = Vec::new();
-        let fate = match row.and_then(|row| self.job(&row, &group, &mut notes)) {
-            Ok(carried) => Fate::Carry(Box::new(carried)),
+        let disposition = match row.and_then(|row| self.job(&row, &group, &mut notes)) {
+            Ok(imported) => Disposition::Import(Box::new(imported)),
             Err(note) => {
                 notes.clear();
-                Fate::Left(note)
+                Disposition::Skipped(note)
             }
         };
         Entry {
@@ -96,7 +98,7 @@ impl Desk<'_> {
             task_id: task_id(id),
             node_group: group,
             job_id: id.to_owned(),
-            fate,
+            disposition,
             notes,
         }
     }
@@ -105,13 +107,16 @@ impl Desk<'_> {
         self.groups.get(number).or(self.options.node_group.as_ref()).cloned()
     }
 
-    fn job(&self, row: &Row, group: &str, notes: &mut Vec<Note>) -> Result<Carried, Note> {
+    fn job(&self, row: &Row, group: &str, notes: &mut Vec<Note>) -> Result<ImportedJob, Note> {
         if group.is_empty() {
-            let problem = format!("job_group is {}, but no file has that executor's name; specify it with --node-group", row.group);
+            let problem = format!(
+                "job_group is {}, but no file has that executor's name; specify it with --node-group",
+                row.group
+            );
             return Err(Note::new(Reason::RowUnreadable, problem));
         }
         let (schedule, grid) = self.schedule(row, notes)?;
-        let (kind, payload) = self.work(row)?;
+        let (kind, payload) = self.kind_and_payload(row)?;
         self.note_differences(row, notes)?;
         let params = [("job_desc", &row.title), ("author", &row.author)];
         let params = params.into_iter().filter(|(_, text)| !text.is_empty());
@@ -131,39 +136,39 @@ impl Desk<'_> {
             misfire: Some(misfire.into()),
             ..pb::Job::default()
         };
-        let carried = Carried::checked(job, "xxl", &row.content(), self.now)?;
-        Ok(Carried { suspended: row.is_started != Some(true), grid, ..carried })
+        let imported = ImportedJob::validated(job, "xxl", &row.fingerprint(), self.now)?;
+        Ok(ImportedJob { suspended: row.is_started != Some(true), grid, ..imported })
     }
 
-    fn schedule(&self, row: &Row, notes: &mut Vec<Note>) -> Result<(Schedule, Option<Grid>), Note> {
-        match &row.when {
-            When::Cron(expression) => {
+    fn schedule(&self, row: &Row, notes: &mut Vec<Note>) -> Result<(Schedule, Option<RepeatGrid>), Note> {
+        match &row.schedule {
+            XxlSchedule::Cron(expression) => {
                 let zone = &self.options.zone;
                 let cron = quartz(expression, zone, self.now, Reason::CronAsItRan, notes)?;
                 Ok((Schedule::Cron(cron), None))
             }
-            When::Every(seconds) => {
+            XxlSchedule::Every(seconds) => {
                 let interval = Millis::from_secs(*seconds);
                 let origin = row.next_time.map_or(self.now, Timestamp::from_millis);
-                let grid = Grid { origin, interval };
+                let grid = RepeatGrid { origin, interval };
                 let first = Some(grid.next_after(self.now));
                 Ok((Schedule::Repeat(RepeatSchedule { interval, count: None, first }), Some(grid)))
             }
-            When::Never => {
+            XxlSchedule::Never => {
                 let after =
                     self.parents.get(&row.id).map(|parents| format!("after job {}", parents.join(", ")));
                 let when = after.unwrap_or_else(|| "manually or through the API".into());
-                let told = format!("schedule_type NONE: the job ran {when}; submit it when it should run");
-                Err(Note::new(Reason::NoCounterpart, told))
+                let message = format!("schedule_type NONE: the job ran {when}; submit it when it should run");
+                Err(Note::new(Reason::NoCounterpart, message))
             }
-            When::Unknown(other) => {
+            XxlSchedule::Unknown(other) => {
                 Err(Note::new(Reason::NoCounterpart, format!("unknown schedule_type {other}")))
             }
         }
     }
 
     /// Returns the job's kind and payload.
-    fn work(&self, row: &Row) -> Result<(String, String), Note> {
+    fn kind_and_payload(&self, row: &Row) -> Result<(String, String), Note> {
         if row.glue_type == "BEAN" {
             return Ok((row.handler.clone(), row.param.clone()));
         }
@@ -171,20 +176,20 @@ impl Desk<'_> {
             return Err(Note::new(Reason::RowUnreadable, "glue_source is missing; include it in the export"));
         }
         let script = script(&row.glue_type, &row.source, &row.param).ok_or_else(|| {
-            let told = format!("glue_type {}: port its source code to a runner", row.glue_type);
-            Note::new(Reason::NoCounterpart, told)
+            let message = format!("glue_type {}: port its source code to a runner", row.glue_type);
+            Note::new(Reason::NoCounterpart, message)
         })?;
         Ok((self.options.kind.clone(), script))
     }
 
     /// Adds a note for each setting that is not imported, with the behavior that replaces it.
     fn note_differences(&self, row: &Row, notes: &mut Vec<Note>) -> Result<(), Note> {
-        let mut note = |told: String| notes.push(Note::new(Reason::NotCarried, told));
+        let mut note = |message: String| notes.push(Note::new(Reason::NotCarried, message));
         match row.route.as_str() {
             "SHARDING_BROADCAST" if !self.options.one_node => {
-                let told = "executor_route_strategy SHARDING_BROADCAST: the job ran on all executors at \
+                let message = "executor_route_strategy SHARDING_BROADCAST: the job ran on all executors at \
                  once; pass --one-node to run it on one TaskTracker";
-                return Err(Note::new(Reason::NoCounterpart, told));
+                return Err(Note::new(Reason::NoCounterpart, message));
             }
             "SHARDING_BROADCAST" | "FIRST" | "LAST" | "CONSISTENT_HASH" => {
                 note(format!(
@@ -203,18 +208,28 @@ impl Desk<'_> {
             ),
             "SERIAL_EXECUTION" => note(
                 "executor_block_strategy SERIAL_EXECUTION: while a run is executing, the next \
-                 one is skipped instead of queued".into(),
+                 one is skipped instead of queued"
+                    .into(),
             ),
             _ => {}
         }
         if !row.mail.is_empty() {
-            note(format!("alarm_email {}: alarms are configured for the whole cluster, not per job", row.mail));
+            note(format!(
+                "alarm_email {}: alarms are configured for the whole cluster, not per job",
+                row.mail
+            ));
         }
         if !row.children.is_empty() {
-            note(format!("child_jobid {}: these jobs no longer start when this job succeeds", row.children.join(", ")));
+            note(format!(
+                "child_jobid {}: these jobs no longer start when this job succeeds",
+                row.children.join(", ")
+            ));
         }
         if row.is_started.is_none() {
-            note("trigger_status is missing from the export, so the job is suspended until you resume it".into());
+            note(
+                "trigger_status is missing from the export, so the job is suspended until you resume it"
+                    .into(),
+            );
         }
         Ok(())
     }

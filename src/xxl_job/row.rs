@@ -1,11 +1,11 @@
 //! Parses a row of XXL-JOB's `xxl_job_info` table.
 
-use crate::import::{Cells, Note, Reason, Record};
+use crate::import::{CellReader, Note, Reason, Record};
 
 /// The schedule of an XXL-JOB job. Its `Debug` output is hashed into the request id, so the variants must
 /// keep their names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum When {
+pub(super) enum XxlSchedule {
     Cron(String),
     /// A fixed rate, in seconds.
     Every(u64),
@@ -24,7 +24,7 @@ pub(super) struct Row {
     pub(super) title: String,
     pub(super) author: String,
     pub(super) mail: String,
-    pub(super) when: When,
+    pub(super) schedule: XxlSchedule,
     pub(super) misfire: String,
     pub(super) route: String,
     pub(super) block: String,
@@ -47,10 +47,10 @@ impl Row {
     /// # Errors
     /// Returns a note for the report that names every invalid column.
     pub(super) fn read(record: &Record) -> Result<Row, Note> {
-        if let Some(damage) = record.damage() {
+        if let Some(damage) = record.corruption() {
             return Err(Note::new(Reason::RowUnreadable, damage));
         }
-        let mut cells = Cells::of(record);
+        let mut cells = CellReader::new(record);
         let text = |column| record.get(column).unwrap_or_default().to_owned();
         let keyword = |column| text(column).to_ascii_uppercase();
         let children = record.get("child_jobid").or_else(|| record.get("child_job_id")).unwrap_or_default();
@@ -61,7 +61,7 @@ impl Row {
             title: record.get("job_desc").or_else(|| record.get("name")).unwrap_or_default().to_owned(),
             author: text("author"),
             mail: text("alarm_email"),
-            when: when(&mut cells),
+            schedule: parse_schedule(&mut cells),
             misfire: keyword("misfire_strategy"),
             route: keyword("executor_route_strategy"),
             block: keyword("executor_block_strategy"),
@@ -79,23 +79,23 @@ impl Row {
             source: text("glue_source"),
             children: children.map(str::to_owned).collect(),
             is_started: cells.flag("trigger_status"),
-            next_time: cells.instant("trigger_next_time"),
+            next_time: cells.timestamp_ms("trigger_next_time"),
         };
-        match cells.wrong.is_empty() {
+        match cells.errors.is_empty() {
             true => Ok(row),
-            false => Err(Note::new(Reason::RowUnreadable, cells.wrong.join("; "))),
+            false => Err(Note::new(Reason::RowUnreadable, cells.errors.join("; "))),
         }
     }
 
     /// Returns the text from which the request id is hashed, so that a repeated import recognizes the row. It
     /// covers the user's settings and excludes state that changes as the job runs.
-    pub(super) fn content(&self) -> String {
-        let when = format!("{:?}", self.when);
+    pub(super) fn fingerprint(&self) -> String {
+        let parse_schedule = format!("{:?}", self.schedule);
         let numbers = format!("{} {}", self.timeout_s, self.retries);
         let texts = [
             &self.id,
             &self.group,
-            &when,
+            &parse_schedule,
             &self.misfire,
             &self.route,
             &self.block,
@@ -115,25 +115,27 @@ pub(super) fn plain_id(id: &str) -> &str {
 }
 
 /// Parses the schedule. Before version 2.3, every job has a cron expression in `job_cron`.
-fn when(cells: &mut Cells<'_>) -> When {
+fn parse_schedule(cells: &mut CellReader<'_>) -> XxlSchedule {
     if let Some(expression) = cells.record.get("job_cron") {
-        return When::Cron(expression.to_owned());
+        return XxlSchedule::Cron(expression.to_owned());
     }
     let written = cells.record.get("schedule_conf").unwrap_or_default().to_owned();
     match cells.record.get("schedule_type").map(str::to_ascii_uppercase).as_deref() {
-        Some("CRON") => When::Cron(written),
+        Some("CRON") => XxlSchedule::Cron(written),
         Some("FIX_RATE") => {
             let seconds = cells.number("schedule_conf").filter(|seconds| *seconds > 0);
             if seconds.is_none() {
-                cells.wrong.push(format!("schedule_conf is {written:?}; FIX_RATE requires a number of seconds"));
+                cells
+                    .errors
+                    .push(format!("schedule_conf is {written:?}; FIX_RATE requires a number of seconds"));
             }
-            When::Every(seconds.unwrap_or(1))
+            XxlSchedule::Every(seconds.unwrap_or(1))
         }
-        Some("NONE") => When::Never,
-        Some(other) => When::Unknown(other.to_owned()),
+        Some("NONE") => XxlSchedule::Never,
+        Some(other) => XxlSchedule::Unknown(other.to_owned()),
         None => {
-            cells.wrong.push("both schedule_type and job_cron are missing".into());
-            When::Never
+            cells.errors.push("both schedule_type and job_cron are missing".into());
+            XxlSchedule::Never
         }
     }
 }

@@ -4,15 +4,15 @@
 //! An XXL-JOB executor writes the source to a file and runs it with three arguments: the job's parameter, the
 //! shard index and the shard count.
 
-use crate::import::{by_stdin, quoted};
+use crate::import::{heredoc_script, quoted};
 
 /// The shard index and shard count of a job that is not broadcast.
-const ALONE: &str = "0 1";
+const SINGLE_SHARD: &str = "0 1";
 
 /// Builds the script for a GLUE job. Returns `None` if the GLUE type is unsupported.
 pub(super) fn script(glue_type: &str, source: &str, param: &str) -> Option<String> {
     let source = source.replace('\r', "");
-    let arguments = format!("{} {ALONE}", quoted(param));
+    let arguments = format!("{} {SINGLE_SHARD}", quoted(param));
     let interpreter = match glue_type {
         // Inline shell source instead of passing it on stdin, so that a script that reads stdin does not
         // consume itself.
@@ -22,5 +22,5 @@ pub(super) fn script(glue_type: &str, source: &str, param: &str) -> Option<Strin
         "GLUE_NODEJS" => "node",
         _ => return None,
     };
-    Some(by_stdin(interpreter, &arguments, &source))
+    Some(heredoc_script(interpreter, &arguments, &source))
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::import::{Shape, Tables};
+use crate::import::{SourceTable, TableSchema};
 
 /// The tables of XXL-JOB that an import reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ const NAMES: [(&str, Table); 4] = [
     ("xxl_job_group", Table::Group),
     ("qrtz_trigger_group", Table::Group),
 ];
-const OTHERS: [&str; 7] = [
+const NON_JOB_TABLES: [&str; 7] = [
     "xxl_job_log",
     "xxl_job_registry",
     "xxl_job_lock",
@@ -31,9 +31,9 @@ const OTHERS: [&str; 7] = [
 ];
 
 /// The columns of both tables in versions 2 and 3, including the alternative names in the console's JSON.
-static SHAPE: Shape = Shape {
-    of: "XXL-JOB",
-    known: &[
+static SHAPE: TableSchema = TableSchema {
+    scheduler: "XXL-JOB",
+    known_columns: &[
         "id",
         "job_group",
         "job_cron",
@@ -70,22 +70,22 @@ static SHAPE: Shape = Shape {
         "registry_list",
         "access_token",
     ],
-    naming: &[&["job_group", "glue_type", "id"], &["app_name", "id"], &["appname", "id"]],
-    names: &["executor_handler", "app_name", "appname"],
-    telling: &["executor_param", "schedule_conf", "job_cron", "executor_handler"],
-    of_a_row: &["glue_type", "app_name", "appname"],
+    header_columns: &[&["job_group", "glue_type", "id"], &["app_name", "id"], &["appname", "id"]],
+    identifier_columns: &["executor_handler", "app_name", "appname"],
+    essential_columns: &["executor_param", "schedule_conf", "job_cron", "executor_handler"],
+    row_keys: &["glue_type", "app_name", "appname"],
 };
 
-impl Tables for Table {
-    const SHAPE: &'static Shape = &SHAPE;
+impl SourceTable for Table {
+    const SCHEMA: &'static TableSchema = &SHAPE;
     const EXAMPLE: &'static str = "xxl_job_info";
 
-    fn of_file(name: &str) -> Option<Table> {
+    fn from_file_name(name: &str) -> Option<Table> {
         let name = name.to_ascii_lowercase();
         NAMES.into_iter().find(|(table, _)| name.contains(table)).map(|(_, table)| table)
     }
 
-    fn of_columns(has: impl Fn(&str) -> bool) -> Option<Table> {
+    fn from_columns(has: impl Fn(&str) -> bool) -> Option<Table> {
         match () {
             () if has("glue_type") => Some(Table::Info),
             () if has("app_name") || has("appname") => Some(Table::Group),
@@ -95,10 +95,10 @@ impl Tables for Table {
 
     fn is_without_jobs(name: &str) -> bool {
         let name = name.to_ascii_lowercase();
-        Table::of_file(&name).is_none() && OTHERS.iter().any(|other| name.contains(other))
+        Table::from_file_name(&name).is_none() && NON_JOB_TABLES.iter().any(|other| name.contains(other))
     }
 
-    fn needs(&self) -> &'static [&'static str] {
+    fn required_columns(&self) -> &'static [&'static str] {
         match self {
             Table::Info => &["executor_handler", "executor_param"],
             Table::Group => &[],

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::{Options, Table, plan};
 use crate::domain::Timestamp;
-use crate::import::{Fate, How, Plan, Record, read};
+use crate::import::{Disposition, Plan, ReadOptions, Record, read};
 use crate::wire::pb;
 
 /// 2026-11-20T07:01:00Z, a minute after the sample was exported.
@@ -20,8 +20,11 @@ fn options() -> Options {
 }
 
 fn tables(bytes: &[u8]) -> Vec<(Arc<str>, Table, Vec<Record>)> {
-    let parts = read::<Table>(bytes, How::default()).unwrap_or_else(|error| panic!("{error}"));
-    parts.into_iter().map(|part| ("f".into(), part.table().expect("the table is recognized"), part.rows)).collect()
+    let parts = read::<Table>(bytes, ReadOptions::default()).unwrap_or_else(|error| panic!("{error}"));
+    parts
+        .into_iter()
+        .map(|part| ("f".into(), part.table().expect("the table is recognized"), part.rows))
+        .collect()
 }
 
 fn sample() -> Vec<(Arc<str>, Table, Vec<Record>)> {
@@ -30,26 +33,26 @@ fn sample() -> Vec<(Arc<str>, Table, Vec<Record>)> {
     ["xxl_job.sql", "old_xxl_job_info.tsv"].into_iter().flat_map(file).collect()
 }
 
-fn carried(plan: &Plan, task: &str) -> pb::Job {
+fn imported_job(plan: &Plan, task: &str) -> pb::Job {
     let entry = plan.entries.iter().find(|entry| entry.task_id == task).expect("the task is in the plan");
-    match &entry.fate {
-        Fate::Carry(carried) => carried.job.clone(),
+    match &entry.disposition {
+        Disposition::Import(imported) => imported.job.clone(),
         other => panic!("{other:?}"),
     }
 }
 
 #[test]
-fn every_job_of_the_sample_has_the_fate_that_it_always_had() {
+fn sample_plan_matches_the_golden_file() {
     let plan = plan(&sample(), &options(), NOW);
-    expect_test::expect_file!["testdata/sample.txt"].assert_eq(&crate::import::told(&plan));
+    expect_test::expect_file!["testdata/sample.txt"].assert_eq(&crate::import::format_plan(&plan));
 }
 
 #[test]
-fn a_broadcast_and_an_unknown_executor_come_when_they_are_told_where_to() {
-    let told = Options { one_node: true, node_group: Some("others".into()), ..options() };
-    let plan = plan(&sample(), &told, NOW);
-    assert_eq!(carried(&plan, "xxl-7").node_group, "order-executor");
-    assert_eq!(carried(&plan, "xxl-13").node_group, "others");
+fn options_allow_a_broadcast_and_an_unknown_executor() {
+    let overrides = Options { one_node: true, node_group: Some("others".into()), ..options() };
+    let plan = plan(&sample(), &overrides, NOW);
+    assert_eq!(imported_job(&plan, "xxl-7").node_group, "order-executor");
+    assert_eq!(imported_job(&plan, "xxl-13").node_group, "others");
 }
 
 #[test]
@@ -63,7 +66,7 @@ fn a_script_gets_its_parameter_and_one_shard() {
         if Command::new(interpreter).arg("--version").output().is_err() {
             continue;
         }
-        let script = carried(&plan, task).payload;
+        let script = imported_job(&plan, task).payload;
         let ran =
             Command::new("bash").arg("-c").arg(std::str::from_utf8(&script).expect("it is text")).output();
         let ran = ran.expect("bash starts");
@@ -72,7 +75,7 @@ fn a_script_gets_its_parameter_and_one_shard() {
 }
 
 #[test]
-fn what_the_console_shows_as_json_is_the_same_job() {
+fn console_json_yields_the_same_job_as_the_sql_dump() {
     let json = r#"{"recordsTotal":1,"data":[{"id":6,"jobGroup":2,"jobDesc":"heartbeat of the shops","author":"wang",
         "alarmEmail":"","scheduleType":"FIX_RATE","scheduleConf":"30","misfireStrategy":"DO_NOTHING",
         "executorRouteStrategy":"CONSISTENT_HASH","executorHandler":"pingShops","executorParam":"",
@@ -80,6 +83,10 @@ fn what_the_console_shows_as_json_is_the_same_job() {
         "childJobId":"","triggerStatus":1,"triggerLastTime":1795158045000,"triggerNextTime":1795158075000}]}"#;
     let groups = r#"[{"id":2,"appname":"order-executor","title":"x"}]"#;
     let files: Vec<_> = [json, groups].into_iter().flat_map(|text| tables(text.as_bytes())).collect();
-    let of = |files| plan(files, &options(), NOW).entries.into_iter().find(|entry| entry.task_id == "xxl-6");
-    assert_eq!(of(&files).map(|entry| entry.fate), of(&sample()).map(|entry| entry.fate));
+    let heartbeat =
+        |files| plan(files, &options(), NOW).entries.into_iter().find(|entry| entry.task_id == "xxl-6");
+    assert_eq!(
+        heartbeat(&files).map(|entry| entry.disposition),
+        heartbeat(&sample()).map(|entry| entry.disposition)
+    );
 }

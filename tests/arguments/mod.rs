@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Dev, nobody, raftsman, told};
+use super::{DevCluster, nobody, raftsman, told};
 
 /// Runs a command against an address where no cluster listens.
 fn offline(arguments: &[&str]) -> (i32, String, String) {
@@ -13,7 +13,7 @@ fn words(line: &str) -> Vec<&str> {
     line.split(' ').map(|word| if word == "''" { "" } else { word }).collect()
 }
 
-fn job(dev: &Dev, task_id: &str) -> Value {
+fn job(dev: &DevCluster, task_id: &str) -> Value {
     let (_, stdout, stderr) = dev.told(&["job", "get", "--task-id", task_id, "-o", "json"]);
     serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stderr}"))
 }
@@ -77,7 +77,7 @@ fn an_empty_name_does_not_mean_all() {
 
 #[test]
 fn a_value_may_start_with_a_dash_but_a_flag_is_never_swallowed() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     for payload in ["- first", "-la", "--- a\n+++ b", "--verbose", "--wait for it", "-", ""] {
         let (code, stdout, stderr) =
             dev.told(&["job", "sub", "echo", "--payload", payload, "--wait", "--raw"]);
@@ -93,7 +93,7 @@ fn a_value_may_start_with_a_dash_but_a_flag_is_never_swallowed() {
 
 #[test]
 fn a_time_without_an_offset_is_read_in_the_zone_of_tz() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     for (line, task_id, due) in [
         ("submit echo --at 2040-01-02T09:00 --tz Asia/Shanghai", "once", "2040-01-02T01:00"),
         ("update --at 2040-07-02T09:00 --tz America/New_York", "once", "2040-07-02T13:00"),
@@ -114,7 +114,7 @@ fn a_time_without_an_offset_is_read_in_the_zone_of_tz() {
 
 #[test]
 fn a_flag_without_effect_causes_a_warning_and_the_command_succeeds() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     for (line, flag) in [
         ("job submit echo --at 2040-01-02T09:00Z --tz Asia/Tokyo", "--tz"),
         ("job submit echo --in 1d --tz Mars", "--tz"),
@@ -143,7 +143,7 @@ fn a_flag_without_effect_causes_a_warning_and_the_command_succeeds() {
 
 #[test]
 fn a_misspelled_group_or_verb_causes_a_warning_with_the_nearest_name() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let (_, id, _) = dev.told(&words("job submit echo --in 1d -o id"));
     for line in ["group pause defualt", "group pause defualt", "group resume Default", "job list -g defalt"] {
         let (code, stdout, stderr) = dev.told(&words(line));
@@ -159,7 +159,7 @@ fn a_misspelled_group_or_verb_causes_a_warning_with_the_nearest_name() {
 
 #[test]
 fn submit_and_update_print_the_schedule_in_words() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let submit = ["job", "submit", "report", "--task-id", "r", "--cron", "0 0 0 ? * 2", "--tz", "Asia/Tokyo"];
     let (_, stdout, stderr) = dev.told(&submit);
     assert_eq!(stdout.lines().count(), 2, "{stdout}");
@@ -174,7 +174,7 @@ fn submit_and_update_print_the_schedule_in_words() {
 
 #[test]
 fn other_cron_dialects_are_named_and_translated() {
-    let refusal = |text: &str| raftsman::calendar::typed_expression(text).expect_err(text).problem;
+    let refusal = |text: &str| raftsman::calendar::normalize_expression(text).expect_err(text).problem;
     for (text, dialect, advice) in [
         ("Mon..Fri 05:00:00", "systemd", "write \"0 5 * * MON-FRI\""),
         ("*-*-* 6,18:00", "systemd", "write \"0 6,18 * * *\""),

@@ -7,11 +7,11 @@ use std::process::Stdio;
 use flate2::read::GzDecoder;
 use serde_json::Value;
 
-use crate::{Dev, raftsman, told};
+use crate::{DevCluster, raftsman, told};
 
 #[test]
 fn a_snapshot_is_saved_checked_and_restored_and_what_is_none_is_refused() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let home = tempfile::tempdir().expect("a temporary directory");
     let at = |name: &str| home.path().join(name).display().to_string();
     let (code, id, _) = dev.told(&["job", "submit", "echo", "-g", "later", "-o", "id"]);
@@ -70,7 +70,7 @@ fn a_snapshot_is_saved_checked_and_restored_and_what_is_none_is_refused() {
 
 #[test]
 fn a_debug_bundle_has_what_helps_and_no_secret() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let home = tempfile::tempdir().expect("a temporary directory");
     let at = |name: &str| home.path().join(name).display().to_string();
     let (code, ..) = dev.told(&["job", "submit", "echo", "--payload", "PLANTED", "--wait"]);

@@ -1,13 +1,13 @@
 //! Tests that `raftsman job bulk` changes only the selected runs.
 
-use super::Dev;
+use super::DevCluster;
 
 /// Runs a command whose arguments have no spaces, and returns its exit code, stdout and stderr.
-fn run(dev: &Dev, line: &str) -> (i32, String, String) {
+fn run(dev: &DevCluster, line: &str) -> (i32, String, String) {
     dev.told(&line.split(' ').collect::<Vec<_>>())
 }
 
-fn ok(dev: &Dev, line: &str) -> String {
+fn ok(dev: &DevCluster, line: &str) -> String {
     let (code, stdout, stderr) = run(dev, line);
     assert_eq!(code, 0, "{line}: {stdout}{stderr}");
     stdout.trim().to_owned()
@@ -15,7 +15,7 @@ fn ok(dev: &Dev, line: &str) -> String {
 
 #[test]
 fn a_selection_of_runs_never_removes_a_live_schedule() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let cron = ok(&dev, "job submit sh --task-id nightly --payload false --cron @yearly -o id");
     let dead = ok(&dev, &format!("job trigger {cron} -o json"));
     assert!(dead.contains(&format!("{cron}/0")), "{dead}");
@@ -42,7 +42,7 @@ fn a_selection_of_runs_never_removes_a_live_schedule() {
 
 #[test]
 fn failed_jobs_are_retried_by_their_state() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let (_, job, _) = dev.told(&["job", "submit", "sh", "--payload", "sleep 600", "-o", "id"]);
     let job = job.trim();
     // Exit code 6 means that it does not execute yet.
@@ -57,7 +57,7 @@ fn failed_jobs_are_retried_by_their_state() {
 
 #[test]
 fn a_dry_run_lists_the_feedback_that_would_be_dropped() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     assert_eq!(
         dev.told(&["job", "submit", "echo", "--task-id", "paid", "--feedback", "shop", "--wait"]).0,
         0

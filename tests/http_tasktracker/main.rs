@@ -5,7 +5,7 @@ mod world;
 
 use serde_json::Value;
 
-use world::{World, Written};
+use world::{Language, TestCluster};
 
 fn has_ended(run: &Value) -> bool {
     run["end_time"].is_string()
@@ -15,8 +15,8 @@ fn attempts(run: &Value) -> usize {
     run["attempts"].as_array().map_or(0, Vec::len)
 }
 
-fn keeps_the_promises(written: Written) {
-    let mut world = World::start();
+fn keeps_the_promises(written: Language) {
+    let mut world = TestCluster::start();
     let mut first = world.tasktracker(written, "w1");
 
     // The leader is killed under executions, which go on, and are done once.
@@ -72,10 +72,10 @@ fn keeps_the_promises(written: Written) {
 
 #[test]
 fn a_tasktracker_in_a_page_of_python_keeps_the_promises() {
-    keeps_the_promises(Written::Python);
+    keeps_the_promises(Language::Python);
 }
 
 #[test]
 fn a_tasktracker_in_a_shell_script_keeps_the_promises() {
-    keeps_the_promises(Written::Shell);
+    keeps_the_promises(Language::Shell);
 }

@@ -22,7 +22,7 @@ const ASK_EVERY: Duration = Duration::from_millis(50);
 /// The language of an example TaskTracker. Its jobs create a file when they start, run for the number of
 /// seconds in their payload, and finish with "done".
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Written {
+pub(crate) enum Language {
     Python,
     Shell,
 }
@@ -92,14 +92,14 @@ fn kill(signal: &str, whom: &str) -> bool {
 }
 
 /// The JobTracker processes and the directory of one test.
-pub(crate) struct World {
+pub(crate) struct TestCluster {
     jobtrackers: Vec<Process>,
     addresses: String,
     directory: tempfile::TempDir,
 }
 
-impl World {
-    pub(crate) fn start() -> World {
+impl TestCluster {
+    pub(crate) fn start() -> TestCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let ports = free_ports(2 * JOBTRACKERS);
         let (clients, peers) = ports.split_at(JOBTRACKERS);
@@ -127,19 +127,19 @@ impl World {
             Process::start(command)
         });
         let jobtrackers = jobtrackers.collect();
-        let world = World { jobtrackers, addresses, directory };
+        let world = TestCluster { jobtrackers, addresses, directory };
         until("there is a cluster", || world.told(&["cluster", "init"]).is_some());
         world
     }
 
-    pub(crate) fn tasktracker(&self, written: Written, name: &str) -> Process {
+    pub(crate) fn tasktracker(&self, written: Language, name: &str) -> Process {
         let command = match written {
-            Written::Python => {
+            Language::Python => {
                 let mut command = Command::new("python3");
                 command.arg("-B").arg(WORK).env("PYTHONPATH", EXAMPLES);
                 command
             }
-            Written::Shell => {
+            Language::Shell => {
                 let mut command = Command::new(PathBuf::from(EXAMPLES).join("tasktracker.sh"));
                 let work = "echo begun >&2; touch \"$TMPDIR/begun-$(echo \"$RAFTSMAN_RUN_ID\" | tr / -)\"; \
                             sleep \"$(cat)\"; printf done";

@@ -1,6 +1,6 @@
 //! Tests importing the same two rows from the file formats of different database tools.
 
-use raftsman::import::{Dialect, How, Record, read};
+use raftsman::import::{QuoteStyle, ReadOptions, Record, read};
 use raftsman::xxl_job::Table;
 
 const COLUMNS: &str = "(id, job_group, glue_type, executor_param)";
@@ -9,8 +9,8 @@ const SCRIPT: &str = "d=`date`; find . -exec echo 'é' {} \\;\nexit";
 const IN_MYSQL: &str = r"'d=`date`; find . -exec echo \'é\' {} \\;\nexit'";
 const IN_STANDARD_SQL: &str = "'d=`date`; find . -exec echo ''é'' {} \\;\nexit'";
 
-fn records(text: &str, dialect: Dialect) -> Result<Vec<Record>, String> {
-    let parts = read::<Table>(text.as_bytes(), How { dialect, encoding: None });
+fn records(text: &str, dialect: QuoteStyle) -> Result<Vec<Record>, String> {
+    let parts = read::<Table>(text.as_bytes(), ReadOptions { dialect, encoding: None });
     Ok(parts.map_err(|error| error.to_string())?.into_iter().flat_map(|part| part.rows).collect())
 }
 
@@ -18,9 +18,11 @@ fn records(text: &str, dialect: Dialect) -> Result<Vec<Record>, String> {
 fn rows(text: &str) -> Vec<String> {
     let row = |record: &Record| {
         let cell = |column| record.get(column).unwrap_or("NULL");
-        record.damage().map_or_else(|| format!("{} {}", cell("id"), cell("executor_param")), str::to_owned)
+        record
+            .corruption()
+            .map_or_else(|| format!("{} {}", cell("id"), cell("executor_param")), str::to_owned)
     };
-    records(text, Dialect::Doubled)
+    records(text, QuoteStyle::Doubled)
         .unwrap_or_else(|error| panic!("{error}:\n{text}"))
         .iter()
         .map(row)
@@ -91,9 +93,11 @@ fn backslashes_follow_the_database_and_not_the_content() {
         assert_eq!(rows(&text), [format!("1 {SCRIPT}")], "{text}");
     }
     let ambiguous = insert("xxl_job_info", 1, r"'a\nb'");
-    assert!(records(&ambiguous, Dialect::Doubled).is_err_and(|error| error.contains("--backslash-escapes")));
+    assert!(
+        records(&ambiguous, QuoteStyle::Doubled).is_err_and(|error| error.contains("--backslash-escapes"))
+    );
     assert_eq!(
-        records(&ambiguous, Dialect::Backslash).expect("it is read")[0].get("executor_param"),
+        records(&ambiguous, QuoteStyle::Backslash).expect("it is read")[0].get("executor_param"),
         Some("a\nb")
     );
 }
@@ -122,7 +126,7 @@ fn what_cannot_be_read_completely_is_rejected_with_its_line() {
         (",\n", "cut off"),
         ("\nmysqldump: Error 2013: Lost connection", "mysqldump: Error 2013"),
     ] {
-        let error = records(&format!("{first}{rest}"), Dialect::Doubled).expect_err(rest);
+        let error = records(&format!("{first}{rest}"), QuoteStyle::Doubled).expect_err(rest);
         assert!(error.contains("line 2") && error.contains(cause), "{rest}: {error}");
     }
     for expression in ["CONCAT('a', 'b')", "'a' || chr(10) || 'b'", "@param"] {
@@ -150,7 +154,7 @@ fn separated_text_keeps_line_breaks_quotes_and_backslashes_in_a_cell() {
     let header = "id,job_group,glue_type,executor_param";
     assert_eq!(rows(&format!("# Jobs\n{header}\n1,1,BEAN,\"x\nINSERT INTO y\"\n")), ["1 x\nINSERT INTO y"]);
     assert_eq!(rows(&format!("{header}\r1,1,BEAN,\"a\nb\"\r2,1,BEAN,c\r")), ["1 a\nb", "2 c"]);
-    let unclosed = records(&format!("{header}\n1,1,BEAN,\"a\n2,1,BEAN,b\n"), Dialect::Doubled);
+    let unclosed = records(&format!("{header}\n1,1,BEAN,\"a\n2,1,BEAN,b\n"), QuoteStyle::Doubled);
     assert!(unclosed.is_err_and(|error| error.contains("line 2 has a quote that is never closed")));
 }
 

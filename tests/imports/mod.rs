@@ -5,17 +5,17 @@ mod files;
 
 use serde_json::{Value, json};
 
-use super::{Dev, nobody, raftsman, told};
+use super::{DevCluster, nobody, raftsman, told};
 
 /// The exit code, error output and JSON report of an import command.
-struct Import {
+struct ImportOutput {
     code: i32,
     stderr: String,
     report: Value,
 }
 
 /// Imports files, given by name and content. Without a cluster it is a dry run.
-fn import(dev: Option<&Dev>, line: &str, files: &[(&str, &str)]) -> Import {
+fn import(dev: Option<&DevCluster>, line: &str, files: &[(&str, &str)]) -> ImportOutput {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let mut command = raftsman(&["import"]);
     command.current_dir(folder.path()).args(line.split(' ')).args(["--report", "report.json"]);
@@ -27,14 +27,14 @@ fn import(dev: Option<&Dev>, line: &str, files: &[(&str, &str)]) -> Import {
     command.args(dev.is_none().then_some("--dry-run"));
     let (code, _, stderr) = told(command.output().expect("the binary is built"));
     let report = std::fs::read(folder.path().join("report.json")).unwrap_or_default();
-    Import { code, stderr, report: serde_json::from_slice(&report).unwrap_or_default() }
+    ImportOutput { code, stderr, report: serde_json::from_slice(&report).unwrap_or_default() }
 }
 
 fn dkron_job(name: &str, schedule: &str) -> Value {
     json!({ "name": name, "schedule": schedule, "executor": "shell", "executor_config": { "command": "date" } })
 }
 
-fn spec(dev: &Dev, task_id: &str) -> String {
+fn spec(dev: &DevCluster, task_id: &str) -> String {
     let (code, stdout, stderr) = dev.told(&["job", "get", "--task-id", task_id, "-o", "jsonl"]);
     assert_eq!(code, 0, "{stderr}");
     stdout
@@ -42,7 +42,7 @@ fn spec(dev: &Dev, task_id: &str) -> String {
 
 #[test]
 fn a_deleted_job_is_imported_again_each_time_and_only_once() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let mut paused = dkron_job("paused", "@daily");
     paused["disabled"] = true.into();
     let jobs =
@@ -61,7 +61,7 @@ fn a_deleted_job_is_imported_again_each_time_and_only_once() {
 
 #[test]
 fn a_job_that_was_moved_to_another_group_is_not_imported_again() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let jobs = json!([dkron_job("moved", "@every 900h")]).to_string();
     let run = || import(Some(&dev), "dkron --one-node --time-zone UTC", &[("jobs.json", &jobs)]);
     assert_eq!(run().report["totals"], json!({ "IMPORTED": 1 }));
@@ -72,7 +72,7 @@ fn a_job_that_was_moved_to_another_group_is_not_imported_again() {
 
 #[test]
 fn an_overdue_job_is_imported_again_after_a_deletion_but_not_after_retention() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let run = |task_id: &str, group: &str| {
         let rows = format!("task_id,task_tracker_node_group,trigger_time\n{task_id},{group},1700000000000\n");
         import(Some(&dev), "lts --kind echo", &[("lts_wjq_x.csv", &rows)]).report["totals"].clone()
@@ -95,7 +95,7 @@ fn an_overdue_job_is_imported_again_after_a_deletion_but_not_after_retention() {
 
 #[test]
 fn every_valid_dkron_schedule_is_imported() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let mut local = dkron_job("local", "0 0 2 1 1 *");
     local["timezone"] = "Local".into();
     let jobs = json!([
@@ -148,7 +148,7 @@ fn missing_pages_of_a_list_are_reported() {
     let second = json!({ "recordsTotal": 3, "recordsFiltered": 3, "data": [row(3)] }).to_string();
     let nested = json!({ "code": 200, "data": { "total": 3, "data": [row(1), row(2)] } }).to_string();
     for page in [&first, &nested] {
-        let Import { code, stderr, report } = import(None, "xxl-job -g shop", &[("page.json", page)]);
+        let ImportOutput { code, stderr, report } = import(None, "xxl-job -g shop", &[("page.json", page)]);
         assert!(code == 0 && stderr.contains("2 of 3 rows"), "{stderr}");
         assert!(report["warnings"][0].to_string().contains("incomplete"), "{report}");
     }
@@ -188,7 +188,7 @@ fn finding_no_job_is_an_error() {
             ("dump.sql", "CREATE TABLE xxl_job_info (id int, job_group int, glue_type text);"),
         ),
     ] {
-        let Import { code, stderr, .. } = import(None, line, &[file]);
+        let ImportOutput { code, stderr, .. } = import(None, line, &[file]);
         assert!(code == 1 && stderr.contains("no job of"), "{line}: {stderr}");
     }
 }

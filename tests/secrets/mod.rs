@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use super::{Dev, RAFTSMAN, nobody, raftsman, told};
+use super::{DevCluster, RAFTSMAN, nobody, raftsman, told};
 
 const SECRET: &str = "5ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2";
 
@@ -19,7 +19,7 @@ fn with_open_umask(arguments: &[&str]) -> Command {
     command
 }
 
-fn dev_in(directory: &Path) -> Dev {
+fn dev_in(directory: &Path) -> DevCluster {
     let arguments = ["dev", "--port", "0", "--data-dir", text(directory)];
     let mut process =
         with_open_umask(&arguments).stdout(Stdio::piped()).spawn().expect("the binary is built");
@@ -29,7 +29,7 @@ fn dev_in(directory: &Path) -> Dev {
     let address = banner.iter().find_map(|line| line.trim().strip_prefix("JobTrackers  n1 "));
     let address = address.unwrap_or_else(|| panic!("no address in {banner:?}")).to_owned();
     let _temporary = tempfile::tempdir().expect("a temporary directory");
-    Dev { process, stdout, addresses: vec![address.clone()], address, _temporary }
+    DevCluster { process, stdout, addresses: vec![address.clone()], address, _temporary }
 }
 
 fn text(path: &Path) -> &str {
@@ -103,7 +103,7 @@ fn a_fail_store_is_private_whether_it_is_new_or_old() {
 
 #[test]
 fn no_message_repeats_a_token() {
-    let dev = Dev::start();
+    let dev = DevCluster::start();
     let token = format!("rft_k3x9q2ab_{SECRET}");
     let setting = format!("tls.ca_file={token}");
     let lines: [&[&str]; 8] = [

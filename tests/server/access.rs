@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::jobs::{hello, message};
-use crate::sdk::{Agent, Double};
+use crate::sdk::{Double, SdkTracker};
 
 /// Speaks to the ports as any program would.
 pub(crate) fn http() -> Client {
@@ -249,7 +249,7 @@ async fn strangers_see_that_a_node_lives_and_nothing_else() {
     let own = std::fs::read_to_string(cluster.nodes[0].options().data_dir.join("admin-token"))
         .expect("it can be done");
     assert_eq!(get("/v1/access/tokens", Some(own.trim())).await, 200, "the owner of the disk");
-    let counts = cluster.nodes[0].refusals().counts();
+    let counts = cluster.nodes[0].rejections().counts();
     assert!(counts.iter().any(|(reason, count)| *reason == "unauthenticated" && *count > 5), "{counts:?}");
     cluster.stop().await;
 }
@@ -293,7 +293,7 @@ async fn a_token_for_a_node_group_reaches_that_one_alone() {
     let submitter = token(&cluster, &admin, group("SUBMITTER")).await;
     let worker = json!({ "name": "w1", "role": "TASKTRACKER", "node_groups": ["trade"] });
     let worker = token(&cluster, &admin, worker).await;
-    let agent = Agent::with(&cluster, Access::new().token(worker.clone()));
+    let agent = SdkTracker::with(&cluster, Access::new().token(worker.clone()));
     let addresses = crate::sdk::addresses(&cluster);
     let client = JobClient::builder().addresses(&addresses).node_group("trade");
     let client =
@@ -354,7 +354,7 @@ async fn a_token_for_a_node_group_reaches_that_one_alone() {
     let poll = json!({ "node_group": "stock", "identity": "w2", "start_number": "7", "capacity": 1 });
     assert_eq!(ask(&cluster, Method::POST, "/v1/poll", Some(&worker), poll).await.status(), 403);
     let turned_away = || -> u64 {
-        let counts = cluster.nodes.iter().flat_map(|node| node.refusals().counts());
+        let counts = cluster.nodes.iter().flat_map(|node| node.rejections().counts());
         counts.filter(|(reason, _)| *reason == "permission").map(|(_, count)| count).sum()
     };
     let before = turned_away();

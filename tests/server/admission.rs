@@ -6,21 +6,21 @@ use std::time::Duration;
 use raftsman::machine::Command;
 use raftsman::machine::command::SetLimits;
 use raftsman::machine::limits::Limits;
-use raftsman::wire::{Fault, Reason, pb};
+use raftsman::wire::{Reason, RpcError, pb};
 
 use crate::cluster::Cluster;
 use crate::jobs::job;
 
 const POLL: Duration = Duration::from_millis(50);
 
-async fn submit(cluster: &Cluster, node: usize, request_id: &str) -> Result<pb::SubmitResponse, Fault> {
+async fn submit(cluster: &Cluster, node: usize, request_id: &str) -> Result<pb::SubmitResponse, RpcError> {
     let idempotency = Some(pb::Idempotency { request_id: request_id.into(), ..Default::default() });
     let request = pb::SubmitRequest { jobs: vec![job(request_id)], idempotency };
     Ok(cluster.jobs(node).await.submit(request).await?.into_inner())
 }
 
 /// Submits new jobs until one is rejected for this reason.
-async fn first_rejection(cluster: &Cluster, node: usize, reason: Reason) -> Fault {
+async fn first_rejection(cluster: &Cluster, node: usize, reason: Reason) -> RpcError {
     for attempt in 0..1200 {
         match submit(cluster, node, &format!("probe{attempt}")).await {
             Err(fault) if fault.reason == reason => return fault,
@@ -36,9 +36,9 @@ async fn a_full_group_names_its_limit_and_still_recognises_a_retry() {
     let follower = (cluster.leader().await + 1) % 3;
     let first = submit(&cluster, follower, "accepted").await.expect("the group is empty");
     let limits = Limits { group_waiting_max: 1, ..Limits::default() };
-    let command = Command::SetLimits(SetLimits { limits, instead_of: None });
+    let command = Command::SetLimits(SetLimits { limits, expected: None });
     cluster.nodes[follower]
-        .command(command.lane(), command, Duration::from_secs(30))
+        .command(command.admission_queue(), command, Duration::from_secs(30))
         .await
         .expect("it is set");
 

@@ -12,7 +12,7 @@ use raftsman::domain::{AlarmTarget, Clock as _, Millis, SystemClock};
 use raftsman::jobtracker::NodeOptions;
 use raftsman::jobtracker::alarm::{AlarmOptions, MailOptions, MailSecurity, WebhookOptions};
 use raftsman::wire::pb::alarm_service_client::AlarmServiceClient;
-use raftsman::wire::{Fault, pb};
+use raftsman::wire::{RpcError, pb};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -29,11 +29,11 @@ const SECRET: &[u8] = b"s3cret";
 
 /// The notifications that a receiver got, in order. A test can wait for new ones.
 #[derive(Clone)]
-struct Received<T>(watch::Sender<Vec<T>>);
+struct Inbox<T>(watch::Sender<Vec<T>>);
 
-impl<T: Clone + Send + Sync + 'static> Received<T> {
-    fn new() -> Received<T> {
-        Received(watch::Sender::new(Vec::new()))
+impl<T: Clone + Send + Sync + 'static> Inbox<T> {
+    fn new() -> Inbox<T> {
+        Inbox(watch::Sender::new(Vec::new()))
     }
 
     fn add(&self, one: T) {
@@ -55,8 +55,8 @@ impl<T: Clone + Send + Sync + 'static> Received<T> {
 }
 
 /// A webhook that refuses the first `failures` calls.
-async fn webhook(failures: usize) -> (String, Received<Value>) {
-    let received = Received::new();
+async fn webhook(failures: usize) -> (String, Inbox<Value>) {
+    let received = Inbox::new();
     let (all, left) = (received.clone(), Arc::new(AtomicUsize::new(failures)));
     let take = move |headers: HeaderMap, body: Bytes| {
         if left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |left| left.checked_sub(1)).is_ok() {
@@ -79,8 +79,8 @@ async fn webhook(failures: usize) -> (String, Received<Value>) {
 }
 
 /// A mail server that takes everything.
-async fn mail_server() -> (u16, Received<String>) {
-    let received = Received::new();
+async fn mail_server() -> (u16, Inbox<String>) {
+    let received = Inbox::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let port = listener.local_addr().expect("it is bound").port();
     let all = received.clone();
@@ -92,7 +92,7 @@ async fn mail_server() -> (u16, Received<String>) {
     (port, received)
 }
 
-async fn mail_session(socket: TcpStream, received: Received<String>) {
+async fn mail_session(socket: TcpStream, received: Inbox<String>) {
     let mut socket = BufReader::new(socket);
     socket.write_all(b"220 mail.example ready\r\n").await.expect("the client reads");
     let (mut line, mut mail) = (String::new(), None::<String>);
@@ -307,12 +307,12 @@ async fn what_is_wrong_with_a_call_about_alarms_is_named() {
         by: String::new(),
         ..Default::default()
     };
-    let fault = Fault::from(client.silence_alarm(wrong).await.expect_err("it is refused"));
+    let fault = RpcError::from(client.silence_alarm(wrong).await.expect_err("it is refused"));
     let fields: Vec<&str> = fault.violations.iter().map(|wrong| wrong.field.as_ref()).collect();
     assert_eq!(fields, ["rule", "subject", "by", "span"]);
     let unknown =
         client.test_target(pb::TestTargetRequest { target: "ops".into(), ..Default::default() }).await;
-    let fault = Fault::from(unknown.expect_err("it is refused"));
+    let fault = RpcError::from(unknown.expect_err("it is refused"));
     assert_eq!(fault.violations[0].field, "target");
     cluster.stop().await;
 }

@@ -8,7 +8,7 @@ use prost::Message as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use raftsman::jobtracker::NodeOptions;
 use raftsman::wire::json::{self, PROTOCOL};
-use raftsman::wire::{Fault, Reason};
+use raftsman::wire::{Reason, RpcError};
 use serde_json::{Value, json};
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
@@ -47,18 +47,18 @@ pub(crate) async fn eventually<T>(what: &str, probe: impl AsyncFn() -> Option<T>
 
 /// A connection to one node, with a token.
 #[derive(Clone)]
-pub(crate) struct Api {
+pub(crate) struct DynamicClient {
     channel: Channel,
     pub(crate) address: String,
     pub(crate) token: String,
 }
 
-impl Api {
+impl DynamicClient {
     /// Its receive window is small, so that a stream that is not read stalls early.
-    pub(crate) fn new(cluster: &Cluster, node: usize, token: &str) -> Api {
+    pub(crate) fn new(cluster: &Cluster, node: usize, token: &str) -> DynamicClient {
         let address = format!("http://{}", cluster.nodes[node].client_addr());
         let endpoint = Channel::from_shared(address.clone()).expect("it is an address");
-        Api {
+        DynamicClient {
             channel: endpoint.initial_stream_window_size(65_535).connect_lazy(),
             address,
             token: token.into(),
@@ -66,10 +66,10 @@ impl Api {
     }
 
     /// Creates a token and waits until this node knows it.
-    pub(crate) async fn with_new_token(&self, request: Value) -> Api {
+    pub(crate) async fn with_new_token(&self, request: Value) -> DynamicClient {
         let created = self.ok("CreateToken", request).await;
         self.ok("ListTokens", json!({})).await;
-        Api { token: text(&created["secret"]), ..self.clone() }
+        DynamicClient { token: text(&created["secret"]), ..self.clone() }
     }
 
     pub(crate) fn token_id(&self) -> &str {
@@ -81,7 +81,7 @@ impl Api {
     }
 
     /// Sends one message. The request side of a bidirectional call stays open.
-    pub(crate) async fn open(&self, name: &str, request: Value) -> Result<Responses, Fault> {
+    pub(crate) async fn open(&self, name: &str, request: Value) -> Result<Responses, RpcError> {
         let call = all_calls().into_iter().find(|call| call.name() == name).expect("the call exists");
         let mut message = DynamicMessage::new(call.input());
         let raw = serde_json::value::to_raw_value(&request).expect("it is JSON");
@@ -93,11 +93,11 @@ impl Api {
         let path = format!("/{}/{name}", call.parent_service().full_name()).parse().expect("it is a path");
         let mut grpc = tonic::client::Grpc::new(self.channel.clone());
         grpc.ready().await.expect("the node listens");
-        Ok(Responses(grpc.streaming(request, path, Dynamic(call.output())).await?.into_inner()))
+        Ok(Responses(grpc.streaming(request, path, DynamicCodec(call.output())).await?.into_inner()))
     }
 
     /// The first response.
-    pub(crate) async fn call(&self, name: &str, request: Value) -> Result<Value, Fault> {
+    pub(crate) async fn call(&self, name: &str, request: Value) -> Result<Value, RpcError> {
         let first = async { self.open(name, request).await?.next().await };
         let first = tokio::time::timeout(TIMEOUT, first).await.unwrap_or_else(|_| panic!("{name} hangs"));
         Ok(first?.expect("a call has a response"))
@@ -120,7 +120,7 @@ pub(crate) fn text(value: &Value) -> String {
 pub(crate) struct Responses(Streaming<DynamicMessage>);
 
 impl Responses {
-    pub(crate) async fn next(&mut self) -> Result<Option<Value>, Fault> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Value>, RpcError> {
         let message = self.0.message().await?;
         Ok(message.map(|message| serde_json::to_value(json::write(&message)).expect("it is JSON")))
     }
@@ -128,24 +128,24 @@ impl Responses {
 
 /// The codec for an RPC whose responses have this descriptor.
 #[derive(Clone)]
-struct Dynamic(MessageDescriptor);
+struct DynamicCodec(MessageDescriptor);
 
-impl Codec for Dynamic {
+impl Codec for DynamicCodec {
     type Encode = DynamicMessage;
     type Decode = DynamicMessage;
-    type Encoder = Dynamic;
-    type Decoder = Dynamic;
+    type Encoder = DynamicCodec;
+    type Decoder = DynamicCodec;
 
-    fn encoder(&mut self) -> Dynamic {
+    fn encoder(&mut self) -> DynamicCodec {
         self.clone()
     }
 
-    fn decoder(&mut self) -> Dynamic {
+    fn decoder(&mut self) -> DynamicCodec {
         self.clone()
     }
 }
 
-impl Encoder for Dynamic {
+impl Encoder for DynamicCodec {
     type Item = DynamicMessage;
     type Error = Status;
 
@@ -154,7 +154,7 @@ impl Encoder for Dynamic {
     }
 }
 
-impl Decoder for Dynamic {
+impl Decoder for DynamicCodec {
     type Item = DynamicMessage;
     type Error = Status;
 

@@ -142,10 +142,10 @@ async fn pages_go_through_all_of_it_and_a_limit_bounds_it() {
     let all: Vec<u64> = (0..13).rev().collect();
     assert_eq!(seen, all, "the upgrade, and each act after it");
     client.set_limits(limits("audit_max", 5)).await.expect("all know it");
-    let count = || cluster.nodes[0].look(|machine| machine.tables().meta().audit.count());
+    let count = || cluster.nodes[0].with_state(|machine| machine.tables().meta().audit.count());
     while count() > 5 {
         let expire = raftsman::machine::Command::Expire;
-        let lane = raftsman::jobtracker::lane_of(&expire);
+        let lane = raftsman::jobtracker::queue_of(&expire);
         cluster.nodes[0].command(lane, expire, std::time::Duration::from_secs(10)).await.expect("it leads");
     }
     assert!(listed(&cluster, 0, "", "").await[0].contains("audit_max from 1000000 to 5"));

@@ -16,7 +16,7 @@ const WAITING_MAX: usize = 300;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 async fn connect(server: &Server, timeout: Duration) -> JobClient {
-    let builder = JobClient::builder().addresses(server.address.to_string()).patience(timeout);
+    let builder = JobClient::builder().addresses(server.address.to_string()).request_timeout(timeout);
     builder.connect().await.expect("it listens")
 }
 

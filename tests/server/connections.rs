@@ -13,7 +13,7 @@ use crate::probes::get;
 async fn narrow(connections: usize, head: Duration) -> Cluster {
     let cluster = Cluster::with(1, |options| {
         options.connections.max = connections;
-        options.connections.head_within = head;
+        options.connections.head_timeout = head;
     });
     cluster.await
 }
@@ -57,7 +57,7 @@ async fn an_idle_connection_gives_its_place_to_who_comes_and_one_in_use_does_not
     let _how = ended.expect("the connection is closed");
     let still = tokio::time::timeout(Duration::from_secs(1), events.message()).await;
     assert!(still.is_err(), "nothing has happened on the one in use: {still:?}");
-    assert_eq!(cluster.nodes[0].client_connections().gave_way(), 1);
+    assert_eq!(cluster.nodes[0].client_connections().evictions(), 1);
     cluster.stop().await;
 }
 

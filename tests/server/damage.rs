@@ -7,13 +7,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use raftsman::domain::{Clock, Millis, SystemClock};
-use raftsman::jobtracker::backup::{self, LookError, Recovery};
+use raftsman::jobtracker::backup::{self, DataDirCheckError, Recovery};
 use raftsman::jobtracker::{JobTracker, NodeOptions};
 use raftsman::rpc;
 use raftsman::store::{DataDir, DataDirError};
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::wire::pb::job_service_client::JobServiceClient;
-use raftsman::wire::{Fault, Reason, pb};
+use raftsman::wire::{Reason, RpcError, pb};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
@@ -25,14 +25,14 @@ use crate::probes::get;
 const OBSERVED_FOR: Duration = Duration::from_secs(3);
 
 /// A cluster whose nodes keep their addresses when they restart.
-struct Nodes {
+struct RestartableCluster {
     options: Vec<NodeOptions>,
     running: Vec<Option<JobTracker>>,
     _dir: TempDir,
 }
 
-impl Nodes {
-    async fn cluster_of(count: usize) -> Nodes {
+impl RestartableCluster {
+    async fn cluster_of(count: usize) -> RestartableCluster {
         let dir = tempfile::tempdir().expect("a temporary directory");
         // Nothing else uses this address, so no port is taken while its node is down.
         let ip = Ipv4Addr::new(127, fastrand::u8(1..255), fastrand::u8(..), fastrand::u8(1..255));
@@ -46,7 +46,8 @@ impl Nodes {
             drain: Duration::from_millis(100),
             ..NodeOptions::on_loopback(format!("n{node}"), dir.path().join(node.to_string()))
         });
-        let mut nodes = Nodes { options: options.collect(), running: vec![None; count], _dir: dir };
+        let mut nodes =
+            RestartableCluster { options: options.collect(), running: vec![None; count], _dir: dir };
         drop(ports);
         for node in 0..count {
             nodes.start(node).await;
@@ -113,7 +114,7 @@ impl Nodes {
     }
 
     /// The task ids in a node's own tables, by a linearizable read.
-    async fn tasks(&self, node: usize) -> Result<Vec<String>, Fault> {
+    async fn tasks(&self, node: usize) -> Result<Vec<String>, RpcError> {
         let listed =
             JobServiceClient::new(self.channel(node)).list_jobs(pb::ListJobsRequest::default()).await?;
         Ok(listed.into_inner().jobs.into_iter().filter_map(|job| Some(job.spec?.task_id)).collect())
@@ -154,7 +155,7 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_node_elects_no_leader_that_lacks_acknowledged_jobs() {
-    let mut nodes = Nodes::cluster_of(3).await;
+    let mut nodes = RestartableCluster::cluster_of(3).await;
     let (intact, damaged, lagging) = (0, 1, 2);
     nodes.submit(lagging, "job-1").await;
     nodes.stop(lagging).await;
@@ -162,8 +163,11 @@ async fn a_damaged_node_elects_no_leader_that_lacks_acknowledged_jobs() {
     nodes.stop_all().await;
     nodes.damage_entry(damaged, "job-2");
     for _ in 0..2 {
-        let found = backup::look_at_stopped(nodes.dir(damaged)).await;
-        assert!(matches!(found, Err(LookError::Damaged(_))), "doctor reports it each time: {found:?}");
+        let found = backup::check_data_dir(nodes.dir(damaged)).await;
+        assert!(
+            matches!(found, Err(DataDirCheckError::Damaged(_))),
+            "doctor reports it each time: {found:?}"
+        );
     }
 
     nodes.start(damaged).await;
@@ -184,7 +188,7 @@ async fn a_damaged_node_elects_no_leader_that_lacks_acknowledged_jobs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_commits_and_reads_nothing_with_a_damaged_node_alone() {
-    let mut nodes = Nodes::cluster_of(3).await;
+    let mut nodes = RestartableCluster::cluster_of(3).await;
     nodes.submit(0, "job-1").await;
     nodes.has(1, &["job-1"]).await;
     let leader = nodes.elected().await;
@@ -220,7 +224,7 @@ async fn a_leader_commits_and_reads_nothing_with_a_damaged_node_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_lost_its_term_is_repaired_only_when_every_other_voter_responds() {
-    let mut nodes = Nodes::cluster_of(5).await;
+    let mut nodes = RestartableCluster::cluster_of(5).await;
     let (damaged, absent) = (3, 4);
     nodes.submit(damaged, "job-1").await;
     nodes.stop(absent).await;
@@ -241,7 +245,7 @@ async fn a_node_that_lost_its_term_is_repaired_only_when_every_other_voter_respo
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_majority_the_node_names_recover_which_keeps_what_is_readable() {
-    let mut nodes = Nodes::cluster_of(1).await;
+    let mut nodes = RestartableCluster::cluster_of(1).await;
     for task in ["job-1", "job-2", "job-3"] {
         nodes.submit(0, task).await;
     }
@@ -258,8 +262,8 @@ async fn without_a_majority_the_node_names_recover_which_keeps_what_is_readable(
     assert!(again.map_or(true, |made| made.get_ref().already), "an init must not create an empty cluster");
     nodes.stop(0).await;
 
-    drop(Recovery::of(nodes.dir(0)).await.expect("a dry run"));
-    let recovery = Recovery::of(nodes.dir(0)).await.expect("the dry run has changed nothing");
+    drop(Recovery::prepare(nodes.dir(0)).await.expect("a dry run"));
+    let recovery = Recovery::prepare(nodes.dir(0)).await.expect("the dry run has changed nothing");
     assert!(recovery.damage().is_some_and(|damage| damage.contains("lost synced entries")));
     recovery.begin(SystemClock.wall()).await.expect("it begins a new cluster");
     nodes.start(0).await;

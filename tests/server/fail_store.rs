@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
-use crate::gates::Gate;
+use crate::gates::TcpProxy;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Step(usize);
@@ -27,7 +27,7 @@ impl Payload for Step {
 /// Three JobTrackers that clients and TaskTrackers reach through gates only.
 async fn behind_gates() -> (Cluster, Arc<watch::Sender<bool>>, String) {
     let open = Arc::new(watch::Sender::new(false));
-    let gates = [Gate::new(&open).await, Gate::new(&open).await, Gate::new(&open).await];
+    let gates = [TcpProxy::new(&open).await, TcpProxy::new(&open).await, TcpProxy::new(&open).await];
     let cluster = Cluster::unmade_with(gates.len(), |n, mut options| {
         options.advertise_client = Some(gates[n].address.to_string());
         // The executions that are under way shall outlive the outage.

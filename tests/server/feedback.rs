@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raftsman::client::{Act, Feedback, JobClient, JobUpdate, UpdateAnswer};
+use raftsman::client::{Feedback, JobAction, JobClient, JobUpdate, UpdateResult};
 use raftsman::domain::Millis;
-use raftsman::jobtracker::lane_of;
+use raftsman::jobtracker::queue_of;
 use raftsman::machine::Command;
 use raftsman::machine::command::SetLimits;
 use raftsman::machine::limits::Limits;
@@ -56,18 +56,18 @@ fn tracker(cluster: &Cluster, stop: &CancellationToken) -> tokio::task::JoinHand
 
 /// A JobClient that listens for feedback until it is stopped and passes each item to the test. Its handler
 /// fails for the items that the `fails` predicate selects.
-struct Ear {
+struct FeedbackListener {
     heard: mpsc::UnboundedReceiver<Feedback>,
     stop: CancellationToken,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Ear {
+impl FeedbackListener {
     async fn of(
         cluster: &Cluster,
         group: &'static str,
         fails: impl Fn(&Feedback) -> bool + Send + Sync + 'static,
-    ) -> Ear {
+    ) -> FeedbackListener {
         let client = client(cluster, &format!("ear-of-{group}")).await;
         let (told, heard) = mpsc::unbounded_channel();
         let handler = move |feedback: Feedback| {
@@ -81,7 +81,7 @@ impl Ear {
             let listen = client.listen(group, handler);
             listen.run_until(until.cancelled_owned()).await.expect("until it is stopped");
         });
-        Ear { heard, stop, task }
+        FeedbackListener { heard, stop, task }
     }
 
     async fn next(&mut self) -> Feedback {
@@ -114,7 +114,7 @@ async fn feedback_waits_for_a_client_of_its_group_and_survives_the_leader() {
     let cluster = Cluster::of(3).await;
     let stop = CancellationToken::new();
     let (tracker, submitter) = (tracker(&cluster, &stop), client(&cluster, "submitter").await);
-    let other = Ear::of(&cluster, "mall", |_| false).await;
+    let other = FeedbackListener::of(&cluster, "mall", |_| false).await;
     let mut runs = BTreeMap::new();
     for number in [1, 2, 100] {
         let submit =
@@ -131,7 +131,7 @@ async fn feedback_waits_for_a_client_of_its_group_and_survives_the_leader() {
     assert_eq!(told.len(), 3, "nobody listens, so it waits: {told:?}");
     cluster.nodes[leader].shutdown().await;
 
-    let mut ear = Ear::of(&cluster, "shop", |_| false).await;
+    let mut ear = FeedbackListener::of(&cluster, "shop", |_| false).await;
     let mut heard = BTreeMap::new();
     for _ in 0..3 {
         let feedback = ear.next().await;
@@ -179,9 +179,9 @@ async fn a_handler_that_fails_is_told_again_and_then_a_dead_letter() {
     let (tracker, submitter) = (tracker(&cluster, &stop), client(&cluster, "submitter").await);
     let limits = Command::SetLimits(SetLimits {
         limits: Limits { feedback_tries_max: 2, ..Limits::default() },
-        instead_of: None,
+        expected: None,
     });
-    let lane = lane_of(&limits);
+    let lane = queue_of(&limits);
     cluster.nodes[0].command(lane, limits, Millis::from_secs(10).into()).await.expect("limits are set");
     // The handler of "bad" fails until it is repaired.
     let repaired = Arc::new(Mutex::new(false));
@@ -189,7 +189,7 @@ async fn a_handler_that_fails_is_told_again_and_then_a_dead_letter() {
     let fails = move |feedback: &Feedback| {
         feedback.task_id() == "bad" && !*is_repaired.lock().expect("nobody panics with it")
     };
-    let mut ear = Ear::of(&cluster, "shop", fails).await;
+    let mut ear = FeedbackListener::of(&cluster, "shop", fails).await;
     let bad = submitter.submit(Double { number: 1 }).task_id("bad").feedback_to("shop");
     let bad = bad.await.expect("it is accepted");
     let first = ear.next().await;
@@ -253,8 +253,8 @@ async fn whether_a_job_reports_back_can_be_changed_until_it_ends() {
         [(&quiet, JobUpdate::new().feedback_to("shop")), (&loud, JobUpdate::new().no_feedback())]
     {
         let answer = submitter.update(job.id(), update).await.expect("it is answered");
-        assert!(matches!(answer, UpdateAnswer::Updated { revision: 2, .. }), "{answer:?}");
-        submitter.trigger(Act::on(job.id())).await.expect("it starts now");
+        assert!(matches!(answer, UpdateResult::Updated { revision: 2, .. }), "{answer:?}");
+        submitter.trigger(JobAction::on(job.id())).await.expect("it starts now");
         job.wait(None).await.expect("it ends");
     }
     let told = waiting(&cluster, 0, "shop").await;

@@ -6,15 +6,15 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use raftsman::JobClient;
 use raftsman::domain::{JobId, NodeGroup, Position, TaskId};
-use raftsman::jobtracker::leader::Lane;
+use raftsman::jobtracker::leader::AdmissionQueue;
 use raftsman::jobtracker::{JobTracker, NodeOptions};
-use raftsman::machine::command::{Forget, FreeTasks, Stretch};
-use raftsman::machine::{Command, Machine};
+use raftsman::machine::command::{JobIdRange, Purge, PurgedTaskKeys};
+use raftsman::machine::{Command, StateMachine};
 use raftsman::wire::pb;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 
 use crate::cluster::Cluster;
-use crate::sdk::{Agent, Double, client};
+use crate::sdk::{Double, SdkTracker, client};
 
 const JOBS: u64 = 600;
 const KEPT: u64 = 100;
@@ -38,7 +38,7 @@ async fn keep(cluster: &Cluster, runs: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn runs_that_are_too_many_go_as_the_leader_found_them() {
     let cluster = Cluster::of(1).await;
-    let (agent, jobs) = (Agent::of(&cluster), client(&cluster).await);
+    let (agent, jobs) = (SdkTracker::of(&cluster), client(&cluster).await);
     run(&jobs, JOBS).await;
     agent.stop().await;
     drop(jobs);
@@ -51,7 +51,7 @@ async fn runs_that_are_too_many_go_as_the_leader_found_them() {
         loop {
             let applied = log.next().await.expect("it can be read").expect("it is followed");
             for command in applied.entry.iter().flat_map(|entry| &entry.commands) {
-                if let Command::Forget(found) = command {
+                if let Command::Purge(found) = command {
                     return found.clone();
                 }
             }
@@ -73,7 +73,7 @@ fn digests_after_forgetting(node: &JobTracker, entries: usize) -> impl Future<Ou
         while digests.len() < entries {
             let applied = log.next().await.expect("it can be read").expect("it is followed");
             let mut commands = applied.entry.iter().flat_map(|entry| &entry.commands);
-            if commands.any(|command| matches!(command, Command::Forget(_))) {
+            if commands.any(|command| matches!(command, Command::Purge(_))) {
                 digests.push((applied.log_id.index, applied.outcome.expect("it was heard").digest));
             }
         }
@@ -96,7 +96,7 @@ async fn replicas_with_other_layers() -> Cluster {
 fn assert_all_the_same(cluster: &Cluster, digests: &[Vec<(u64, u64)>]) {
     for (node, of_node) in cluster.nodes.iter().zip(digests) {
         assert_eq!(*of_node, digests[0]);
-        assert_eq!(node.read(Machine::check).expect("the disk works"), []);
+        assert_eq!(node.read(StateMachine::check).expect("the disk works"), []);
     }
 }
 
@@ -106,7 +106,7 @@ async fn replicas_forget_the_same_while_jobs_run() {
     keep(&cluster, KEPT).await;
     let digests = join_all(cluster.nodes.iter().map(|node| digests_after_forgetting(node, 3)));
 
-    let (agent, jobs) = (Agent::of(&cluster), client(&cluster).await);
+    let (agent, jobs) = (SdkTracker::of(&cluster), client(&cluster).await);
     let load = async {
         loop {
             run(&jobs, JOBS).await;
@@ -127,21 +127,29 @@ async fn what_was_found_some_entries_ago_ends_the_same_whether_it_is_believed_or
     const OLD: u32 = 600;
     const NEW: u64 = 8;
     let cluster = replicas_with_other_layers().await;
-    let (agent, jobs) = (Agent::of(&cluster), client(&cluster).await);
+    let (agent, jobs) = (SdkTracker::of(&cluster), client(&cluster).await);
     let old = async |number: u32| {
         let job = jobs.submit(Double { number: 1 }).task_id(format!("old-{number}")).await;
         job.expect("it is accepted").result::<u64>().await.expect("it succeeds")
     };
     join_all((0..OLD).map(old)).await;
-    let seen =
-        cluster.nodes.iter().map(|node| node.look(Machine::applied_index)).max().expect("there are three");
+    let as_of_index = cluster
+        .nodes
+        .iter()
+        .map(|node| node.with_state(StateMachine::applied_index))
+        .max()
+        .expect("there are three");
     let group = NodeGroup::new("trade").expect("a name");
     let [from, to] = ["old-", "old."].map(|task| TaskId::new(task).expect("a name"));
-    let found = Forget {
-        seen,
+    let found = Purge {
+        as_of_index,
         runs: vec![(group.clone(), OLD)],
-        jobs: vec![Stretch { from: JobId(Position::MIN), to: JobId(Position::new(seen + 1, 0)), jobs: OLD }],
-        tasks: vec![FreeTasks { node_group: group, ranges: vec![(from, to)], alone: Vec::new() }],
+        jobs: vec![JobIdRange {
+            from: JobId(Position::MIN),
+            to: JobId(Position::new(as_of_index + 1, 0)),
+            jobs: OLD,
+        }],
+        tasks: vec![PurgedTaskKeys { node_group: group, ranges: vec![(from, to)], single_keys: Vec::new() }],
     };
     for _ in 0..NEW {
         run(&jobs, 1).await;
@@ -150,7 +158,10 @@ async fn what_was_found_some_entries_ago_ends_the_same_whether_it_is_believed_or
 
     let digests = join_all(cluster.nodes.iter().map(|node| digests_after_forgetting(node, 1)));
     keep(&cluster, NEW).await;
-    cluster.nodes[0].command(Lane::Drain, Command::Forget(found), PATIENCE).await.expect("it is applied");
+    cluster.nodes[0]
+        .command(AdmissionQueue::Completion, Command::Purge(found), PATIENCE)
+        .await
+        .expect("it is applied");
     assert_all_the_same(&cluster, &tokio::time::timeout(PATIENCE, digests).await.expect("all apply it"));
     let counts = jobs.count_jobs("trade").await.expect("they are counted");
     assert_eq!(counts.total.expect("there is a total").finished, NEW);

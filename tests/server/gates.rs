@@ -8,19 +8,19 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 /// A TCP proxy that forwards connections to one JobTracker while it is open.
-pub(crate) struct Gate {
+pub(crate) struct TcpProxy {
     pub(crate) address: SocketAddr,
     leads_to: watch::Sender<Option<SocketAddr>>,
     open: Arc<watch::Sender<bool>>,
 }
 
-impl Gate {
-    pub(crate) async fn new(open: &Arc<watch::Sender<bool>>) -> Gate {
+impl TcpProxy {
+    pub(crate) async fn new(open: &Arc<watch::Sender<bool>>) -> TcpProxy {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
         let address = listener.local_addr().expect("it is bound");
         let leads_to = watch::Sender::new(None);
         tokio::spawn(stand(listener, leads_to.subscribe(), open.subscribe()));
-        Gate { address, leads_to, open: Arc::clone(open) }
+        TcpProxy { address, leads_to, open: Arc::clone(open) }
     }
 
     pub(crate) fn lead_to(&self, jobtracker: SocketAddr) {

@@ -6,30 +6,30 @@ use std::time::Duration;
 
 use raftsman::wire::pb;
 use raftsman::wire::pb::job_client_service_client::JobClientServiceClient;
-use raftsman::wire::{Fault, Reason};
+use raftsman::wire::{Reason, RpcError};
 use tonic::transport::Channel;
 
 use crate::cluster::Cluster;
 use crate::jobs::job;
-use crate::sdk::Agent;
+use crate::sdk::SdkTracker;
 
 type Client = JobClientServiceClient<Channel>;
 
 /// A JobClient that polls for feedback. It tries each JobTracker in turn until one responds.
-struct Asker {
+struct FeedbackPoller {
     clients: Vec<Client>,
     turn: usize,
     is: pb::HearRequest,
 }
 
-impl Asker {
-    async fn of(cluster: &Cluster, start_number: u64) -> Asker {
+impl FeedbackPoller {
+    async fn of(cluster: &Cluster, start_number: u64) -> FeedbackPoller {
         let mut clients = Vec::new();
         for node in 0..cluster.nodes.len() {
             clients.push(JobClientServiceClient::new(cluster.channel(node).await));
         }
         let (node_group, identity) = ("shop".into(), format!("c{start_number}"));
-        Asker {
+        FeedbackPoller {
             clients,
             turn: 0,
             is: pb::HearRequest { node_group, identity, start_number, ..Default::default() },
@@ -47,7 +47,7 @@ impl Asker {
                     return answer.into_inner().feedback;
                 }
                 Err(status) => {
-                    let fault = Fault::from(status);
+                    let fault = RpcError::from(status);
                     assert!(fault.reason.is_retryable(), "{fault}");
                 }
             }
@@ -96,8 +96,8 @@ async fn counts(client: &mut Client) -> (u64, u64, u64, u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn feedback_comes_wherever_it_is_asked_for_until_it_is_heard_and_survives_the_leader() {
     let cluster = Cluster::of(3).await;
-    let agent = Agent::of(&cluster);
-    let mut asker = Asker::of(&cluster, 7).await;
+    let agent = SdkTracker::of(&cluster);
+    let mut asker = FeedbackPoller::of(&cluster, 7).await;
     let all = ended(&cluster, 3).await;
     let lost = asker.next().await;
     assert_eq!(ids(&lost), all);
@@ -129,8 +129,9 @@ async fn feedback_comes_wherever_it_is_asked_for_until_it_is_heard_and_survives_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_is_told_to_one_and_what_a_silent_or_leaving_one_had_to_others() {
     let cluster = Cluster::with(1, |options| options.sessions.heartbeat = Duration::from_millis(200)).await;
-    let agent = Agent::of(&cluster);
-    let (mut silent, mut leaving) = (Asker::of(&cluster, 7).await, Asker::of(&cluster, 8).await);
+    let agent = SdkTracker::of(&cluster);
+    let (mut silent, mut leaving) =
+        (FeedbackPoller::of(&cluster, 7).await, FeedbackPoller::of(&cluster, 8).await);
     (silent.is.window, leaving.is.window) = (2, 1);
     let runs = ended(&cluster, 4).await;
     let (one, other) = tokio::join!(silent.next(), leaving.next());
@@ -138,7 +139,7 @@ async fn each_is_told_to_one_and_what_a_silent_or_leaving_one_had_to_others() {
     assert!(one.len() <= 2 && ids(&one).iter().all(|run| !ids(&other).contains(run)), "{one:?} {other:?}");
     leaving.is.leave = true;
     leaving.ask().await;
-    let mut left = Asker::of(&cluster, 9).await;
+    let mut left = FeedbackPoller::of(&cluster, 9).await;
     let mut heard = BTreeSet::new();
     while heard.len() < runs.len() {
         for told in left.next().await {
@@ -155,16 +156,16 @@ async fn each_is_told_to_one_and_what_a_silent_or_leaving_one_had_to_others() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_wrong_with_a_question_is_named() {
     let cluster = Cluster::of(1).await;
-    let mut asker = Asker::of(&cluster, 0).await;
+    let mut asker = FeedbackPoller::of(&cluster, 0).await;
     let failure = pb::FeedbackFailure { run_id: "42".into(), ..Default::default() };
     (asker.is.window, asker.is.failed) = (1_025, vec![failure]);
     (asker.is.handling, asker.is.heard) = (vec!["x".into()], vec!["42.0/0".into(); 1_025]);
     let refused = asker.clients[0].hear(asker.is.clone()).await.expect_err("it is refused");
-    let fault = Fault::from(refused);
+    let fault = RpcError::from(refused);
     let fields: Vec<&str> = fault.violations.iter().map(|wrong| wrong.field.as_ref()).collect();
     assert_eq!(fields, ["start_number", "window", "handling", "heard", "failed.run_id"]);
     let nameless = asker.clients[0].hear(pb::HearRequest { start_number: 7, ..Default::default() }).await;
-    let fault = Fault::from(nameless.expect_err("it is refused"));
+    let fault = RpcError::from(nameless.expect_err("it is refused"));
     assert_eq!(fault.reason, Reason::InvalidArgument);
     assert_eq!(fault.violations.len(), 2, "{fault}");
     cluster.stop().await;

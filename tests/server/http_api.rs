@@ -10,13 +10,13 @@ use crate::cluster::Cluster;
 use crate::jobs::RawTracker;
 
 /// The status code, headers and body of an HTTP response.
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) head: String,
     pub(crate) body: String,
 }
 
-impl Answer {
+impl HttpResponse {
     pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap_or_else(|wrong| panic!("{wrong}: {}", self.body))
     }
@@ -35,22 +35,22 @@ pub(crate) async fn open(address: SocketAddr, line: &str, headers: &str, body: &
     socket
 }
 
-pub(crate) async fn ask(address: SocketAddr, line: &str, headers: &str, body: &[u8]) -> Answer {
+pub(crate) async fn ask(address: SocketAddr, line: &str, headers: &str, body: &[u8]) -> HttpResponse {
     let mut socket = open(address, line, headers, body).await;
     let mut answer = String::new();
     socket.read_to_string(&mut answer).await.expect("it answers in UTF-8");
     let (head, body) = answer.split_once("\r\n\r\n").expect("a head and a body");
     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("a status");
-    Answer { status, head: head.to_lowercase(), body: body.to_owned() }
+    HttpResponse { status, head: head.to_lowercase(), body: body.to_owned() }
 }
 
 pub(crate) const JSON: &str = "content-type: application/json\r\n";
 
-pub(crate) async fn get(address: SocketAddr, path: &str) -> Answer {
+pub(crate) async fn get(address: SocketAddr, path: &str) -> HttpResponse {
     ask(address, &format!("GET {path}"), "", b"").await
 }
 
-pub(crate) async fn post(address: SocketAddr, path: &str, body: &Value) -> Answer {
+pub(crate) async fn post(address: SocketAddr, path: &str, body: &Value) -> HttpResponse {
     ask(address, &format!("POST {path}"), JSON, body.to_string().as_bytes()).await
 }
 
@@ -108,7 +108,7 @@ async fn a_job_goes_its_way_over_http_from_any_node() {
     cluster.stop().await;
 }
 
-async fn get_owned(address: SocketAddr, path: String) -> Answer {
+async fn get_owned(address: SocketAddr, path: String) -> HttpResponse {
     get(address, &path).await
 }
 

@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::http_api::{Answer, JSON, ask, get, job, post};
+use crate::http_api::{HttpResponse, JSON, ask, get, job, post};
 
 const STRICT: &str = "prefer: wait=5, handling=strict\r\n";
 const TASK: &str = "/v1/groups/trade/tasks/t1";
 
-async fn patch(address: SocketAddr, path: &str, headers: &str, body: &Value) -> Answer {
+async fn patch(address: SocketAddr, path: &str, headers: &str, body: &Value) -> HttpResponse {
     ask(address, &format!("PATCH {path}"), &format!("{JSON}{headers}"), body.to_string().as_bytes()).await
 }
 

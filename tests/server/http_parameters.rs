@@ -10,15 +10,15 @@ use crate::cluster::Cluster;
 use crate::http_api::{JSON, ask, get, open, post};
 
 /// The parsed OpenAPI document.
-struct Api(Value);
+struct OpenApiDocument(Value);
 
 /// An existing job and its submission time, for use as parameter values.
-struct Known {
+struct SampleJob {
     job: String,
     time: String,
 }
 
-impl Api {
+impl OpenApiDocument {
     fn schema<'a>(&'a self, schema: &'a Value) -> &'a Value {
         let Some(name) = schema["$ref"].as_str() else {
             return if schema["type"] == "array" { self.schema(&schema["items"]) } else { schema };
@@ -27,7 +27,7 @@ impl Api {
     }
 
     /// What a parameter may be: each of its words, else something that fits.
-    fn values(&self, parameter: &Value, known: &Known) -> Vec<String> {
+    fn values(&self, parameter: &Value, known: &SampleJob) -> Vec<String> {
         let (name, schema) =
             (parameter["name"].as_str().expect("it has a name"), self.schema(&parameter["schema"]));
         let all = |values: &Value| {
@@ -67,7 +67,8 @@ async fn status(address: SocketAddr, path: &str) -> (String, String) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_value_that_a_parameter_offers_is_taken() {
-    let api = Api(serde_json::from_str(include_str!("../../docs/openapi.json")).expect("it is JSON"));
+    let api =
+        OpenApiDocument(serde_json::from_str(include_str!("../../docs/openapi.json")).expect("it is JSON"));
     let cluster = Cluster::of(1).await;
     let address = cluster.nodes[0].client_addr();
     // It ends at once, so that nobody waits for it.
@@ -78,7 +79,7 @@ async fn each_value_that_a_parameter_offers_is_taken() {
     let job = submitted["job_id"].as_str().expect("an id").to_owned();
     ask(address, &format!("POST /v1/jobs/{job}/cancel"), JSON, b"{}").await;
     let stored = get(address, &format!("/v1/jobs/{job}")).await.json();
-    let known = Known { job, time: stored["job"]["create_time"].as_str().expect("a time").to_owned() };
+    let known = SampleJob { job, time: stored["job"]["create_time"].as_str().expect("a time").to_owned() };
     let (mut tried, mut refused) = (0, Vec::new());
     for (path, calls) in api.0["paths"].as_object().expect("there are paths") {
         let parameters = calls["get"]["parameters"].as_array().cloned().unwrap_or_default();

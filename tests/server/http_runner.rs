@@ -29,12 +29,12 @@ const LARGE_BYTES: usize = 10 << 20;
 const WAYS: [&str; 7] = ["plain", "moved", "broken", "wrong", "busy", "hangs", "large"];
 
 /// The number of requests that the service received for each job and attempt.
-type Calls = Arc<Mutex<BTreeMap<(String, String), u32>>>;
+type RequestCounts = Arc<Mutex<BTreeMap<(String, String), u32>>>;
 
-async fn service() -> (String, Calls) {
+async fn service() -> (String, RequestCounts) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/jobs", listener.local_addr().expect("it is bound"));
-    let calls = Calls::default();
+    let calls = RequestCounts::default();
     let all = calls.clone();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
@@ -45,7 +45,7 @@ async fn service() -> (String, Calls) {
 }
 
 /// Answers calls until nothing comes for a while.
-async fn serve(mut socket: BufReader<TcpStream>, calls: Calls) {
+async fn serve(mut socket: BufReader<TcpStream>, calls: RequestCounts) {
     while let Ok(Some(headers)) = tokio::time::timeout(IDLE, headers(&mut socket)).await {
         let mut body = vec![0; headers["content-length"].parse().expect("a number")];
         socket.read_exact(&mut body).await.expect("the body follows");

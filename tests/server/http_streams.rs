@@ -11,15 +11,18 @@ use crate::cluster::Cluster;
 use crate::http_api::{get, job, open, post};
 
 /// Reads the events of a stream as they arrive.
-struct Events {
+struct EventReader {
     socket: TcpStream,
     text: String,
 }
 
-impl Events {
-    async fn open(address: SocketAddr, path: &str, last: &str) -> Events {
+impl EventReader {
+    async fn open(address: SocketAddr, path: &str, last: &str) -> EventReader {
         let headers = if last.is_empty() { String::new() } else { format!("last-event-id: {last}\r\n") };
-        Events { socket: open(address, &format!("GET {path}"), &headers, b"").await, text: String::new() }
+        EventReader {
+            socket: open(address, &format!("GET {path}"), &headers, b"").await,
+            text: String::new(),
+        }
     }
 
     /// The id and the data of the next event that has any.
@@ -59,7 +62,7 @@ impl Events {
 async fn a_followed_log_goes_on_after_a_broken_connection() {
     let cluster = Cluster::of(3).await;
     let at = |node: usize| cluster.nodes[node].client_addr();
-    let mut events = Events::open(at(0), "/v1/logs/tail?filter.node_group=trade", "").await;
+    let mut events = EventReader::open(at(0), "/v1/logs/tail?filter.node_group=trade", "").await;
     let (first, _) = events.next().await;
     assert!(!first.is_empty());
     post(at(1), "/v1/jobs", &job("t1")).await;
@@ -67,7 +70,7 @@ async fn a_followed_log_goes_on_after_a_broken_connection() {
     assert_eq!(lines, [r#""t1""#]);
     drop(events);
     post(at(1), "/v1/jobs", &job("t2")).await;
-    let mut events = Events::open(at(2), "/v1/logs/tail?filter.node_group=trade", &last).await;
+    let mut events = EventReader::open(at(2), "/v1/logs/tail?filter.node_group=trade", &last).await;
     assert_eq!(events.lines().await.1, [r#""t2""#]);
     let refused = get(at(0), "/v1/logs/tail?token=x").await;
     assert_eq!(refused.reason(), (400, "PAGE_TOKEN_INVALID".into()));
@@ -80,10 +83,10 @@ async fn the_replicated_log_goes_on_after_the_last_entry_that_was_seen() {
     let address = cluster.nodes[0].client_addr();
     post(address, "/v1/jobs", &job("t1")).await;
     let path = "/v1/cluster/log?from_index=1&follow=true";
-    let mut events = Events::open(address, path, "").await;
+    let mut events = EventReader::open(address, path, "").await;
     let (first, entry) = events.next().await;
     drop(events);
-    let mut events = Events::open(address, path, &first).await;
+    let mut events = EventReader::open(address, path, &first).await;
     let index = |entry: &Value| entry["index"].as_u64().expect("an entry has its index");
     assert_eq!(index(&events.next().await.1), index(&entry) + 1);
     cluster.stop().await;
@@ -93,7 +96,7 @@ async fn the_replicated_log_goes_on_after_the_last_entry_that_was_seen() {
 async fn a_leader_that_lost_its_majority_says_that_none_is_known() {
     let cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
-    let mut events = Events::open(cluster.nodes[leader].client_addr(), "/v1/leadership", "").await;
+    let mut events = EventReader::open(cluster.nodes[leader].client_addr(), "/v1/leadership", "").await;
     while events.next().await.1["available"].is_null() {}
     for node in cluster.nodes.iter().enumerate().filter(|(number, _)| *number != leader) {
         node.1.shutdown().await;

@@ -7,7 +7,7 @@ use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 use raftsman::wire::json::PROTOCOL;
-use raftsman::wire::{Fault, pb};
+use raftsman::wire::{RpcError, pb};
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 
@@ -32,7 +32,7 @@ async fn send(server: &Server, token: &str, path: &str, body: Vec<u8>) -> String
     let request = http().post(format!("http://{}{path}", server.address)).header("content-type", media_type);
     let response = request.bearer_auth(token).body(body).send().await.expect("it responds");
     if let Some(status) = tonic::Status::from_header_map(response.headers()) {
-        return Fault::from(status).reason.to_string();
+        return RpcError::from(status).reason.to_string();
     }
     let status = response.status();
     // The response may be an endless stream.

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raftsman::wire::pb::node_service_client::NodeServiceClient;
-use raftsman::wire::{Fault, Reason, pb};
+use raftsman::wire::{Reason, RpcError, pb};
 
 use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, job};
-use crate::sdk::{Agent, Double, client};
+use crate::sdk::{Double, SdkTracker, client};
 
 fn in_an_hour(task: &str) -> pb::Job {
     let delay = prost_types::Duration { seconds: 3_600, nanos: 0 };
@@ -49,7 +49,7 @@ async fn queues_are_listed_page_by_page_counted_and_their_tokens_are_of_their_fi
 
     let other = pb::ListJobsRequest { page_token: tokens[0].clone(), ..list(pb::Queue::Ready) };
     let refused = jobs.list_jobs(other).await.expect_err("it is of another queue");
-    assert_eq!(Fault::from(refused).reason, Reason::PageTokenInvalid);
+    assert_eq!(RpcError::from(refused).reason, Reason::PageTokenInvalid);
     let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
     let wrong = pb::ListJobsRequest {
         job_ids: vec!["42".into()],
@@ -57,7 +57,7 @@ async fn queues_are_listed_page_by_page_counted_and_their_tokens_are_of_their_fi
         due_time: Some(pb::TimeSpan { from_time: at(9), to_time: at(9) }),
         ..Default::default()
     };
-    let told = Fault::from(jobs.list_jobs(wrong).await.expect_err("much is wrong"));
+    let told = RpcError::from(jobs.list_jobs(wrong).await.expect_err("much is wrong"));
     let fields: Vec<&str> = told.violations.iter().map(|wrong| wrong.field.as_ref()).collect();
     assert_eq!(fields, ["task_id", "job_ids", "due_time"]);
 
@@ -80,7 +80,7 @@ async fn queues_are_listed_page_by_page_counted_and_their_tokens_are_of_their_fi
 async fn the_history_of_nodes_shows_who_came_and_went_and_a_group_in_use_is_not_deleted() {
     let cluster = Cluster::of(1).await;
     let mut nodes = NodeServiceClient::new(cluster.channel(0).await);
-    let agent = Agent::of(&cluster);
+    let agent = SdkTracker::of(&cluster);
     let events =
         |online| pb::ListNodeEventsRequest { online, node_group: "trade".into(), ..Default::default() };
     while nodes.list_node_events(events(None)).await.expect("it lists").into_inner().events.is_empty() {
@@ -88,7 +88,7 @@ async fn the_history_of_nodes_shows_who_came_and_went_and_a_group_in_use_is_not_
     }
     let delete = || pb::DeleteNodeGroupRequest { name: "trade".into(), ..Default::default() };
     let refused = nodes.delete_node_group(delete()).await.expect_err("a TaskTracker is online");
-    assert_eq!(Fault::from(refused).reason, Reason::GroupInUse);
+    assert_eq!(RpcError::from(refused).reason, Reason::GroupInUse);
     let groups = nodes.list_node_groups(pb::ListNodeGroupsRequest::default()).await.expect("it lists");
     let group = groups.into_inner().node_groups.remove(0);
     assert_eq!((group.name.as_str(), group.tasktrackers_online, group.slots), ("trade", 1, 16));
@@ -104,14 +104,14 @@ async fn the_history_of_nodes_shows_who_came_and_went_and_a_group_in_use_is_not_
     assert!(all.iter().all(|event| event.identity == "w1" && event.id == all[0].id));
     nodes.delete_node_group(delete()).await.expect("nothing of it is left");
     let gone = nodes.delete_node_group(delete()).await.expect_err("it is gone");
-    assert_eq!(Fault::from(gone).reason, Reason::GroupNotFound);
+    assert_eq!(RpcError::from(gone).reason, Reason::GroupNotFound);
     cluster.stop().await;
 }
 
 /// The number of times that each job log entry was delivered, by task id, entry type and text.
-type Told = BTreeMap<(String, i32, String), u32>;
+type DeliveryCounts = BTreeMap<(String, i32, String), u32>;
 
-fn tell(told: &mut Told, entries: &[pb::JobLogEntry]) {
+fn tell(told: &mut DeliveryCounts, entries: &[pb::JobLogEntry]) {
     for entry in entries {
         *told.entry((entry.task_id.clone(), entry.r#type, entry.text.clone())).or_default() += 1;
     }
@@ -120,7 +120,7 @@ fn tell(told: &mut Told, entries: &[pb::JobLogEntry]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_job_log_is_followed_across_a_change_of_the_leader_and_searched() {
     let cluster = Cluster::of(3).await;
-    let (agent, client) = (Agent::of(&cluster), client(&cluster).await);
+    let (agent, client) = (SdkTracker::of(&cluster), client(&cluster).await);
     let before = client.submit(Double { number: 1 }).task_id("before").await.expect("it is accepted");
     before.result::<u64>().await.expect("it succeeds");
 
@@ -128,8 +128,10 @@ async fn the_job_log_is_followed_across_a_change_of_the_leader_and_searched() {
     let mut tail = client.tail_logs(filter.clone(), "");
     let begun = tail.next().await.expect("it says where it begins");
     assert!(begun.entries.is_empty() && !begun.token.is_empty() && !begun.gap);
-    let mut told = Told::new();
-    let ended = |told: &Told, task: &str| told.keys().any(|(of, _, text)| of == task && text == "succeeded");
+    let mut told = DeliveryCounts::new();
+    let ended = |told: &DeliveryCounts, task: &str| {
+        told.keys().any(|(of, _, text)| of == task && text == "succeeded")
+    };
     for n in 0..6 {
         if n == 3 {
             cluster.nodes[cluster.leader().await].shutdown().await;
@@ -154,7 +156,7 @@ async fn the_job_log_is_followed_across_a_change_of_the_leader_and_searched() {
     }
     // Another reader that goes on where the first one began gets the same, or is told that it does not.
     let mut again = client.tail_logs(filter.clone(), begun.token);
-    let (mut second, mut has_gap) = (Told::new(), false);
+    let (mut second, mut has_gap) = (DeliveryCounts::new(), false);
     while !has_gap && !ended(&second, "t5") {
         let message = again.next().await.expect("it goes on");
         has_gap |= message.gap;

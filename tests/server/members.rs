@@ -3,7 +3,7 @@
 
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::wire::pb::leadership_service_client::LeadershipServiceClient;
-use raftsman::wire::{Certainty, Fault, Reason, pb};
+use raftsman::wire::{Certainty, Reason, RpcError, pb};
 
 use crate::cluster::Cluster;
 use crate::probes::get;
@@ -39,7 +39,7 @@ async fn a_transfer_to_the_leader_itself_changes_nothing_and_one_to_a_dead_node_
     cluster.nodes[dead].shutdown().await;
     let silent = || {
         let raft = cluster.nodes[first].raft();
-        raft.metrics().silence.get(&cluster.nodes[dead].raft().id()).is_none_or(|s| s.as_secs() >= 2)
+        raft.metrics().time_since_ack.get(&cluster.nodes[dead].raft().id()).is_none_or(|s| s.as_secs() >= 2)
     };
     while !silent() {
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
@@ -76,7 +76,7 @@ async fn a_node_that_was_removed_and_still_runs_sends_its_callers_on_until_it_is
         while news.message().await.expect("the subscription ends").is_some() {}
         let subscribed = leadership.subscribe(pb::SubscribeRequest {}).await.map(drop);
         for answer in [written, read, stale, subscribed] {
-            let fault = Fault::from(answer.expect_err("it is no member"));
+            let fault = RpcError::from(answer.expect_err("it is no member"));
             assert_eq!(
                 (fault.reason, fault.certainty),
                 (Reason::NotLeader, Certainty::NotApplied),

@@ -34,7 +34,7 @@ async fn a_client_ignores_an_advertised_address_that_leads_to_another_cluster() 
     let taken = other.nodes[0].client_addr().to_string();
     let remote = Cluster::with(1, |options| options.advertise_client = Some(taken.clone())).await;
     let client = JobClient::builder().addresses(remote.nodes[0].client_addr().to_string());
-    let client = client.node_group("trade").patience(TIMEOUT).connect().await.expect("it connects");
+    let client = client.node_group("trade").request_timeout(TIMEOUT).connect().await.expect("it connects");
     for number in 0..JOBS as u64 {
         client.submit(Double { number }).await.expect("the job is accepted");
     }
@@ -96,7 +96,7 @@ async fn the_default_timers_work_between_distant_peers() {
     admin.init(pb::InitRequest { addresses, ..Default::default() }).await.expect("the cluster is made");
 
     let client = JobClient::builder().addresses(cluster.nodes[0].client_addr().to_string());
-    let client = client.node_group("trade").patience(TIMEOUT).connect().await.expect("it connects");
+    let client = client.node_group("trade").request_timeout(TIMEOUT).connect().await.expect("it connects");
     client.submit(Double { number: 1 }).await.expect("the job is committed");
     // A linearizable read succeeds only if a majority acknowledges a heartbeat in time.
     let read = async {
@@ -133,7 +133,7 @@ async fn leadership_is_not_transferred_to_a_follower_that_is_stopping() {
     let (stopping, live) = (followers[0], followers[1]);
     let preferred = async {
         while raft.best_successor() != Some(stopping.raft().id())
-            || !raft.metrics().silence.contains_key(&live.raft().id())
+            || !raft.metrics().time_since_ack.contains_key(&live.raft().id())
         {
             tokio::task::yield_now().await;
         }
@@ -141,14 +141,14 @@ async fn leadership_is_not_transferred_to_a_follower_that_is_stopping() {
     timeout(TIMEOUT, preferred).await.expect("among equal logs the lowest id is preferred");
 
     // The first step of a shutdown. The node keeps replicating while its calls drain.
-    stopping.raft().give_up_leadership().await;
+    stopping.raft().transfer_before_shutdown().await;
     assert_eq!(raft.live_successor().await, Some(live.raft().id()));
     stopping.shutdown().await;
     let mut admin = ClusterServiceClient::new(cluster.channel(leader).await);
     let named = pb::TransferLeaderRequest { node: stopping.name().into(), term: 0 };
     let rejected = admin.transfer_leader(named).await.expect_err("it has stopped");
     assert!(rejected.message().contains("cannot take over"), "{rejected}");
-    raft.give_up_leadership().await;
+    raft.transfer_before_shutdown().await;
     assert_eq!(raft.metrics().leader, Some(live.raft().id()));
     cluster.stop().await;
 }

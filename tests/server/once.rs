@@ -4,11 +4,11 @@
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::wire::pb::node_service_client::NodeServiceClient;
 use raftsman::wire::pb::{self, Idempotency};
-use raftsman::wire::{Fault, Reason};
+use raftsman::wire::{Reason, RpcError};
 use tonic::transport::Channel;
 
 use crate::cluster::Cluster;
-use crate::sdk::Agent;
+use crate::sdk::SdkTracker;
 
 async fn nodes(cluster: &Cluster, node: usize) -> NodeServiceClient<Channel> {
     NodeServiceClient::new(cluster.channel(node).await)
@@ -44,7 +44,7 @@ async fn a_call_on_a_group_that_comes_again_gets_its_first_answer_at_each_jobtra
     assert!(!again.expect("it is answered").into_inner().changed, "another request finds it paused");
     let other = nodes(&cluster, second).await.pause_group(pause("bob", "p1")).await;
     assert_eq!(
-        Fault::from(other.expect_err("it asks for something else")).reason,
+        RpcError::from(other.expect_err("it asks for something else")).reason,
         Reason::IdempotencyMismatch
     );
 
@@ -62,14 +62,14 @@ async fn a_group_that_is_deleted_is_not_unknown_to_who_asks_again() {
     let leader = cluster.leader().await;
     let (mut here, mut there) =
         (nodes(&cluster, (leader + 1) % 3).await, nodes(&cluster, (leader + 2) % 3).await);
-    let agent = Agent::of(&cluster);
+    let agent = SdkTracker::of(&cluster);
     let online = pb::ListNodeEventsRequest { node_group: "trade".into(), ..Default::default() };
     while here.list_node_events(online.clone()).await.expect("it lists").into_inner().events.is_empty() {
         tokio::task::yield_now().await;
     }
     agent.stop().await;
     let delete = |id: &str| pb::DeleteNodeGroupRequest { name: "trade".into(), idempotency: named(id) };
-    let reason = |status: tonic::Status| Fault::from(status).reason;
+    let reason = |status: tonic::Status| RpcError::from(status).reason;
     let mut tries = 0;
     // Its TaskTracker is offline a moment after it has ended.
     while let Err(refused) = here.delete_node_group(delete(&format!("d{tries}"))).await {
@@ -115,6 +115,6 @@ async fn a_member_that_is_removed_is_not_unknown_to_who_asks_again() {
     assert_eq!(voters[0].len(), 2);
     assert!(voters.iter().all(|again| *again == voters[0]), "{voters:?}");
     let anew = ClusterServiceClient::new(cluster.channel(leader).await).remove_node(remove("n")).await;
-    assert_eq!(Fault::from(anew.expect_err("it is gone")).reason, Reason::NodeNotFound);
+    assert_eq!(RpcError::from(anew.expect_err("it is gone")).reason, Reason::NodeNotFound);
     cluster.stop().await;
 }

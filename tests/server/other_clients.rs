@@ -7,7 +7,7 @@ use raftsman::wire::pb::listen_request::Message as Answered;
 use raftsman::wire::pb::session_request::Message as Said;
 use raftsman::wire::pb::session_response::Message as Heard;
 use raftsman::wire::pb::task_tracker_service_client::TaskTrackerServiceClient;
-use raftsman::wire::{Fault, Reason, pb};
+use raftsman::wire::{Reason, RpcError, pb};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
@@ -31,7 +31,7 @@ async fn field_at_the_end<T>(mut hear: Streaming<T>) -> String {
 }
 
 fn wrong_field(status: tonic::Status) -> String {
-    let fault = Fault::from(status);
+    let fault = RpcError::from(status);
     assert_eq!(fault.reason, Reason::InvalidArgument, "{fault}");
     fault.violations[0].field.to_string()
 }

@@ -7,7 +7,7 @@ use raftsman::jobtracker::SessionTimes;
 use raftsman::wire::pb;
 use raftsman::wire::pb::node_service_client::NodeServiceClient;
 use raftsman::wire::pb::task_tracker_service_client::TaskTrackerServiceClient;
-use raftsman::wire::{Fault, Reason};
+use raftsman::wire::{Reason, RpcError};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
@@ -50,7 +50,7 @@ impl Poller {
             match call(client, Request::new(request.clone())).await {
                 Ok(answer) => return answer.into_inner(),
                 Err(status) => {
-                    let fault = Fault::from(status);
+                    let fault = RpcError::from(status);
                     assert!(fault.reason.is_retryable(), "{fault}");
                 }
             }
@@ -236,12 +236,12 @@ async fn a_name_is_taken_while_its_holder_polls_and_free_when_it_has_hung_up() {
     let mut client = holder.clients[0].clone();
     let rival = pb::PollRequest { start_number: 8, ..holder.is.clone() };
     let refused = client.poll(rival.clone()).await.expect_err("two would have one name");
-    assert_eq!(Fault::from(refused).reason, Reason::IdentityInUse);
+    assert_eq!(RpcError::from(refused).reason, Reason::IdentityInUse);
     let held = tokio::time::timeout(Duration::from_millis(100), holder.poll()).await;
     assert!(held.is_err(), "there is no news to answer with");
     let mut tries = 0;
     while let Err(status) = client.poll(rival.clone()).await {
-        assert_eq!(Fault::from(status).reason, Reason::IdentityInUse);
+        assert_eq!(RpcError::from(status).reason, Reason::IdentityInUse);
         tries += 1;
         assert!(tries < 1000, "the JobTracker sees soon that nobody waits for the answer");
     }
@@ -254,7 +254,7 @@ async fn what_is_wrong_with_a_call_is_named_as_the_call_has_it() {
     let poller = Poller::of(&cluster, "w1", 7).await;
     let mut client = poller.clients[0].clone();
     let fields = |status: Status| {
-        let fault = Fault::from(status);
+        let fault = RpcError::from(status);
         assert_eq!(fault.reason, Reason::InvalidArgument, "{fault}");
         fault.violations.into_iter().map(|wrong| wrong.field.into_owned()).collect::<Vec<_>>()
     };

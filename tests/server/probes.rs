@@ -70,7 +70,7 @@ async fn the_names_of_the_metrics_are_pinned() {
     // What is told is in docs/reference/metrics.md, under the same type.
     for told in names {
         let known = raftsman::jobtracker::metrics::METRICS.iter();
-        let mut known = known.map(|metric| format!("{} {}", metric.name, metric.sort));
+        let mut known = known.map(|metric| format!("{} {}", metric.name, metric.kind));
         assert!(known.any(|known| known == told), "{told} is not in METRICS");
     }
     assert!(body.contains("raftsman_jobs_submitted_total{node_group=\"trade\"} 1"), "{body}");

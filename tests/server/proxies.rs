@@ -4,7 +4,7 @@
 use raftsman::jobtracker::NodeOptions;
 
 use crate::cluster::Cluster;
-use crate::http_api::{Answer, JSON, ask};
+use crate::http_api::{HttpResponse, JSON, ask};
 
 async fn uninitialised(change: impl Fn(NodeOptions) -> NodeOptions) -> Cluster {
     Cluster::unmade_with(1, |_, options| change(NodeOptions { tokens: true, ..options })).await
@@ -14,7 +14,7 @@ fn trusting(proxy: &str, options: NodeOptions) -> NodeOptions {
     NodeOptions { trusted_proxies: vec![proxy.parse().expect("it is a network")], ..options }
 }
 
-async fn init(cluster: &Cluster, header: &str) -> Answer {
+async fn init(cluster: &Cluster, header: &str) -> HttpResponse {
     ask(cluster.nodes[0].client_addr(), "POST /v1/cluster/init", &format!("{JSON}{header}"), b"{}").await
 }
 

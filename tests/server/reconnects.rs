@@ -25,10 +25,10 @@ impl Payload for Noop {
 }
 
 /// A mock service that announces the leader at this address.
-struct Leadership(String);
+struct MockLeadership(String);
 
 #[tonic::async_trait]
-impl LeadershipService for Leadership {
+impl LeadershipService for MockLeadership {
     type SubscribeStream = BoxStream<'static, Result<pb::SubscribeResponse, Status>>;
 
     async fn subscribe(&self, _: Request<pb::SubscribeRequest>) -> Reply<Self::SubscribeStream> {
@@ -41,13 +41,13 @@ impl LeadershipService for Leadership {
 
 /// A mock service that welcomes the first stream in term 5 and all later ones in term 1, like a cluster that
 /// was recreated.
-struct Recreated {
+struct RecreatedCluster {
     is_first: AtomicBool,
     opened: mpsc::UnboundedSender<Instant>,
 }
 
 #[tonic::async_trait]
-impl TaskTrackerService for Recreated {
+impl TaskTrackerService for RecreatedCluster {
     type SessionStream = BoxStream<'static, Result<pb::SessionResponse, Status>>;
 
     async fn session(&self, _: Request<Streaming<pb::SessionRequest>>) -> Reply<Self::SessionStream> {
@@ -81,8 +81,8 @@ async fn a_welcome_from_a_lower_term_does_not_reset_the_backoff() {
     let address = listener.local_addr().expect("it is bound").to_string();
     let (opened, mut streams) = mpsc::unbounded_channel();
     let server = Server::builder()
-        .add_service(LeadershipServiceServer::new(Leadership(address.clone())))
-        .add_service(TaskTrackerServiceServer::new(Recreated { is_first: true.into(), opened }));
+        .add_service(LeadershipServiceServer::new(MockLeadership(address.clone())))
+        .add_service(TaskTrackerServiceServer::new(RecreatedCluster { is_first: true.into(), opened }));
     tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener).with_nodelay(Some(true))));
     let data = tempfile::tempdir().expect("a temporary directory");
     let builder = TaskTracker::builder("trade").addresses(&address).data_dir(data.path());

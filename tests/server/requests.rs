@@ -1,7 +1,7 @@
 //! Tests that a retried submit returns the original result, and that a different request with the same
 //! request id is rejected.
 
-use raftsman::wire::{Fault, Reason, pb};
+use raftsman::wire::{Reason, RpcError, pb};
 
 use crate::cluster::Cluster;
 use crate::jobs::job;
@@ -31,6 +31,6 @@ async fn a_retry_gets_the_first_answer_and_says_so_and_another_request_is_refuse
     let ids = |results: &[pb::SubmitResult]| results.iter().map(|one| one.job_id.clone()).collect::<Vec<_>>();
     assert!(answers.iter().all(|again| ids(again) == ids(&answers[0])), "{answers:?}");
     let other = cluster.jobs(1).await.submit(batch("t2")).await.expect_err("it asks for something else");
-    assert_eq!(Fault::from(other).reason, Reason::IdempotencyMismatch);
+    assert_eq!(RpcError::from(other).reason, Reason::IdempotencyMismatch);
     cluster.stop().await;
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use raftsman::client::{CancelAnswer, JobClient};
+use raftsman::client::{CancelResult, JobClient};
 use raftsman::tasktracker::TaskTracker;
 use raftsman::wire::pb;
 use raftsman::{Access, JobContext, JobError, JobResult, Payload, Retry};
@@ -24,19 +24,19 @@ impl Payload for Double {
 
 /// A job that fails its first `failures` attempts and then succeeds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Stubborn {
+struct FlakyJob {
     failures: u32,
 }
 
-impl Payload for Stubborn {
+impl Payload for FlakyJob {
     const KIND: &'static str = "stubborn";
 }
 
 /// A job that runs until it is cancelled.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct Forever {}
+struct EndlessJob {}
 
-impl Payload for Forever {
+impl Payload for EndlessJob {
     const KIND: &'static str = "forever";
 }
 
@@ -44,28 +44,28 @@ async fn double(_ctx: JobContext, job: Double) -> JobResult<u64> {
     Ok(job.number * 2)
 }
 
-async fn stubborn(ctx: JobContext, job: Stubborn) -> JobResult<u32> {
+async fn stubborn(ctx: JobContext, job: FlakyJob) -> JobResult<u32> {
     ctx.biz_logger().info(format_args!("attempt {}", ctx.attempt()));
     if ctx.attempt() <= job.failures { Err(JobError::later("not yet")) } else { Ok(ctx.attempt()) }
 }
 
-async fn forever(ctx: JobContext, _job: Forever) -> JobResult<()> {
+async fn forever(ctx: JobContext, _job: EndlessJob) -> JobResult<()> {
     ctx.cancelled().await;
     Err(JobError::Cancelled.into())
 }
 
 /// A TaskTracker that is built with the SDK and runs in a background task.
-pub(crate) struct Agent {
+pub(crate) struct SdkTracker {
     stop: CancellationToken,
     task: tokio::task::JoinHandle<()>,
 }
 
-impl Agent {
-    pub(crate) fn of(cluster: &Cluster) -> Agent {
-        Agent::with(cluster, Access::new())
+impl SdkTracker {
+    pub(crate) fn of(cluster: &Cluster) -> SdkTracker {
+        SdkTracker::with(cluster, Access::new())
     }
 
-    pub(crate) fn with(cluster: &Cluster, access: Access) -> Agent {
+    pub(crate) fn with(cluster: &Cluster, access: Access) -> SdkTracker {
         let stop = CancellationToken::new();
         let tracker = TaskTracker::builder("trade")
             .addresses(addresses(cluster))
@@ -79,7 +79,7 @@ impl Agent {
         let task = tokio::spawn(async move {
             tracker.run_until(until.cancelled_owned()).await.expect("it runs until it is stopped");
         });
-        Agent { stop, task }
+        SdkTracker { stop, task }
     }
 
     pub(crate) async fn stop(self) {
@@ -105,17 +105,17 @@ pub(crate) async fn client(cluster: &Cluster) -> JobClient {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn typed_jobs_run_fail_twice_and_are_cancelled() {
     let cluster = Cluster::of(1).await;
-    let (agent, client) = (Agent::of(&cluster), client(&cluster).await);
+    let (agent, client) = (SdkTracker::of(&cluster), client(&cluster).await);
     let doubled = client.submit(Double { number: 21 }).await.expect("it is accepted");
     assert_eq!(doubled.result::<u64>().await.expect("it succeeds"), 42);
 
     let delay = Retry::fixed(5, Duration::from_millis(1));
-    let stubborn = client.submit(Stubborn { failures: 2 }).retry(delay).await.expect("it is accepted");
+    let stubborn = client.submit(FlakyJob { failures: 2 }).retry(delay).await.expect("it is accepted");
     assert_eq!(stubborn.result::<u32>().await.expect("the third attempt succeeds"), 3);
     let run = client.get(stubborn.id()).await.expect("it is kept").run.expect("it ran");
     assert_eq!((run.retries, run.reclaims, run.attempts.len()), (2, 0, 3));
 
-    let forever = client.submit(Forever {}).await.expect("it is accepted");
+    let forever = client.submit(EndlessJob {}).await.expect("it is accepted");
     loop {
         let state = client.get(forever.id()).await.expect("it is known").state();
         if state == pb::JobState::Executing {
@@ -123,14 +123,14 @@ async fn typed_jobs_run_fail_twice_and_are_cancelled() {
         }
         assert!(matches!(state, pb::JobState::Ready | pb::JobState::Waiting), "{state:?}");
     }
-    assert!(matches!(forever.cancel().await.expect("it is known"), CancelAnswer::CancelRequested { .. }));
+    assert!(matches!(forever.cancel().await.expect("it is known"), CancelResult::CancelRequested { .. }));
     let ended = forever.wait(Some(Duration::from_secs(20))).await.expect("it ends");
     assert_eq!((ended.done, ended.state()), (true, pb::JobState::Cancelled));
 
     let later =
         client.submit(Double { number: 1 }).run_in(Duration::from_secs(3600)).await.expect("it is accepted");
-    assert!(matches!(later.cancel().await.expect("it is known"), CancelAnswer::Cancelled { .. }));
-    assert!(matches!(later.cancel().await.expect("it is known"), CancelAnswer::AlreadyFinished { .. }));
+    assert!(matches!(later.cancel().await.expect("it is known"), CancelResult::Cancelled { .. }));
+    assert!(matches!(later.cancel().await.expect("it is known"), CancelResult::AlreadyFinished { .. }));
     agent.stop().await;
     cluster.stop().await;
 }
@@ -138,7 +138,7 @@ async fn typed_jobs_run_fail_twice_and_are_cancelled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_leaves_costs_no_job_and_doubles_none() {
     let cluster = Cluster::of(3).await;
-    let (agent, client) = (Agent::of(&cluster), client(&cluster).await);
+    let (agent, client) = (SdkTracker::of(&cluster), client(&cluster).await);
     let submitted = watch::Sender::new(0u32);
     let a_hundred = |submitted: &u32| *submitted >= 100;
     let jobs: Vec<_> = (0..300u64)

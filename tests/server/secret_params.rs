@@ -93,7 +93,7 @@ async fn only_whoever_runs_a_job_is_told_its_secrets() {
     while let Some(record) = log.message().await.expect("it ends well") {
         assert!(!format!("{record:?}").contains(SECRET), "{record:?}");
     }
-    let row = cluster.nodes[0].look(|machine| {
+    let row = cluster.nodes[0].with_state(|machine| {
         let id = id.parse().expect("it is one");
         format!("{:?}", machine.tables().job_row(id).expect("the disk works"))
     });

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use raftsman::wire::pb::selection_service_client::SelectionServiceClient;
 use raftsman::wire::pb::{self, Idempotency, JobAct};
-use raftsman::wire::{Fault, Reason};
+use raftsman::wire::{Reason, RpcError};
 use tonic::transport::Channel;
 
 use crate::cluster::Cluster;
@@ -95,7 +95,7 @@ async fn what_is_refused_is_named_and_holds_up_nothing() {
     assert_eq!(told, expected);
 
     let wrong = async |answer: Result<tonic::Response<pb::ActOnJobsResponse>, tonic::Status>| {
-        Fault::from(answer.expect_err("it is wrong"))
+        RpcError::from(answer.expect_err("it is wrong"))
     };
     let mismatch = wrong(act(JobAct::Resume, &ids, "second").await).await;
     assert_eq!(mismatch.reason, Reason::IdempotencyMismatch);

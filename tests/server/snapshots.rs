@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use raftsman::domain::{Clock, SystemClock};
 use raftsman::jobtracker::NodeOptions;
-use raftsman::jobtracker::backup::{self, Inventory, LookError, Missed, RecoverError, Recovery, Summary};
+use raftsman::jobtracker::backup::{
+    self, DataDirCheckError, Inventory, MissedPolicy, RecoverError, Recovery, SnapshotSummary,
+};
 use raftsman::wire::pb;
 use raftsman::wire::pb::access_service_client::AccessServiceClient;
 use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
@@ -40,7 +42,7 @@ async fn state(cluster: &Cluster, job_id: &str) -> pb::JobState {
 }
 
 /// A snapshot as any program gets it.
-async fn save(cluster: &Cluster, node: usize, stale: bool) -> (NamedTempFile, Summary) {
+async fn save(cluster: &Cluster, node: usize, stale: bool) -> (NamedTempFile, SnapshotSummary) {
     let mut client = ClusterServiceClient::new(cluster.channel(node).await);
     let parts = client.save_snapshot(pb::SaveSnapshotRequest { stale }).await;
     let mut parts = parts.expect("it is saved").into_inner();
@@ -52,7 +54,7 @@ async fn save(cluster: &Cluster, node: usize, stale: bool) -> (NamedTempFile, Su
     (file, summary)
 }
 
-async fn restore(file: &Path, summary: &Summary, missed: Missed) -> Cluster {
+async fn restore(file: &Path, summary: &SnapshotSummary, missed: MissedPolicy) -> Cluster {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let options = NodeOptions::on_loopback("r1", dir.path());
     let restored = backup::restore(file, summary, &options, (SystemClock.wall(), missed)).await;
@@ -100,7 +102,7 @@ async fn a_restored_cluster_has_the_same_jobs_and_its_own_snapshot_says_so() {
     let (file, before) = save(&cluster, 0, false).await;
     assert_eq!(before.content.inventory.queues["trade"].waiting, 500);
 
-    let restored = restore(file.path(), &before, Missed::RunLate).await;
+    let restored = restore(file.path(), &before, MissedPolicy::RunLate).await;
     let (_, after) = save(&restored, 0, false).await;
     same(&["jobs", "task_ids", "tokens"], &before.content.inventory, &after.content.inventory);
     assert_eq!(after.content.inventory.queues["trade"].waiting, 500);
@@ -108,7 +110,7 @@ async fn a_restored_cluster_has_the_same_jobs_and_its_own_snapshot_says_so() {
     grow(&restored).await;
     // Neither lets the other in, though both run.
     let there = restored.nodes[0].peer_addr().to_string();
-    let refused = cluster.nodes[0].raft().greet(&there, None, Duration::from_secs(5)).await;
+    let refused = cluster.nodes[0].raft().handshake(&there, None, Duration::from_secs(5)).await;
     assert!(refused.expect_err("it is of another cluster").to_string().contains("belongs to cluster"));
     restored.stop().await;
     cluster.stop().await;
@@ -125,7 +127,7 @@ async fn terms_and_ids_rise_when_a_newer_snapshot_is_restored_after_an_older_one
 
     let mut last = (0, raftsman::domain::Position::MIN);
     for (file, summary) in [&older, &newer, &older] {
-        let restored = restore(file.path(), summary, Missed::Skip).await;
+        let restored = restore(file.path(), summary, MissedPolicy::Skip).await;
         let id = submit(&restored, vec![in_an_hour("new")]).await[0].parse().expect("a job id");
         let term = restored.nodes[0].raft().metrics().term;
         assert!(term > last.0 && id > last.1, "term {term} and id {id} follow {last:?}");
@@ -149,7 +151,7 @@ async fn nothing_of_the_past_runs_unless_asked_and_fencing_tokens_go_on_above_al
     assert_eq!(tracker.complete(old.execution, b"").await, pb::CompletedOutcome::Accepted);
     let newest = tracker.next_push().await.remove(0).execution;
 
-    let skipping = restore(file.path(), &summary, Missed::Skip).await;
+    let skipping = restore(file.path(), &summary, MissedPolicy::Skip).await;
     assert_eq!(state(&skipping, &executing).await, pb::JobState::Dead);
     assert_eq!(state(&skipping, &ready).await, pb::JobState::Skipped);
     assert_eq!(state(&skipping, later).await, pb::JobState::Waiting);
@@ -160,7 +162,7 @@ async fn nothing_of_the_past_runs_unless_asked_and_fencing_tokens_go_on_above_al
     assert_eq!(its.complete(old.execution, b"").await, pb::CompletedOutcome::Stale);
     drop(its);
 
-    let late = restore(file.path(), &summary, Missed::RunLate).await;
+    let late = restore(file.path(), &summary, MissedPolicy::RunLate).await;
     let mut its = RawTracker::attach(late.channel(0).await, "trade", 100).await;
     let mut awaited = vec![executing, ready];
     while !awaited.is_empty() {
@@ -170,7 +172,7 @@ async fn nothing_of_the_past_runs_unless_asked_and_fencing_tokens_go_on_above_al
     }
     drop((tracker, its));
     let dirs = skipping.leave().await;
-    let found = backup::look_at_stopped(dirs[0].path()).await.expect("it is whole");
+    let found = backup::check_data_dir(dirs[0].path()).await.expect("it is whole");
     assert_eq!(found.violations, [""; 0]);
     late.stop().await;
     cluster.stop().await;
@@ -191,12 +193,12 @@ async fn one_node_goes_on_when_the_others_are_gone_for_good_and_not_before() {
     let mut dirs = cluster.leave().await;
 
     let somebody = std::net::TcpListener::bind(others[0]).expect("it was left");
-    let refused = Recovery::of(dirs[0].path()).await.expect_err("a majority may live");
-    assert!(matches!(refused, RecoverError::MajorityLives { .. }), "{refused}");
+    let refused = Recovery::prepare(dirs[0].path()).await.expect_err("a majority may live");
+    assert!(matches!(refused, RecoverError::MajorityAvailable { .. }), "{refused}");
     drop(somebody);
 
-    let found = Recovery::of(dirs[0].path()).await.expect("nobody answers");
-    let lost = found.lost();
+    let found = Recovery::prepare(dirs[0].path()).await.expect("nobody answers");
+    let lost = found.impact();
     assert_eq!((lost.cluster_id.as_str(), lost.node.as_str(), lost.others.len()), (old.as_str(), "n1", 2));
     let new = found.begin(SystemClock.wall()).await.expect("it begins");
     let survivor = Cluster::on(dirs.remove(0), "n1").await;
@@ -219,12 +221,12 @@ async fn a_node_that_is_stopped_is_looked_through_and_others_are_refused() {
     let token =
         pb::CreateTokenRequest { name: "guest".into(), role: pb::Role::Viewer.into(), ..Default::default() };
     access.create_token(token).await.expect("it is made");
-    let refused = backup::look_at_stopped(&cluster.nodes[0].options().data_dir).await;
-    assert!(matches!(refused, Err(LookError::Directory(_))), "it runs: {refused:?}");
+    let refused = backup::check_data_dir(&cluster.nodes[0].options().data_dir).await;
+    assert!(matches!(refused, Err(DataDirCheckError::Directory(_))), "it runs: {refused:?}");
     let dirs = cluster.leave().await;
     let mut found = Vec::new();
     for dir in &dirs {
-        found.push(backup::look_at_stopped(dir.path()).await.expect("it is whole"));
+        found.push(backup::check_data_dir(dir.path()).await.expect("it is whole"));
     }
     for one in &found {
         assert_eq!(one.violations, [""; 0]);
@@ -232,7 +234,7 @@ async fn a_node_that_is_stopped_is_looked_through_and_others_are_refused() {
         assert!(same.into_iter().all(|other| other.digest == one.digest), "{found:?}");
     }
     let nothing: TempDir = tempfile::tempdir().expect("a temporary directory");
-    let refused = backup::look_at_stopped(nothing.path()).await.expect_err("there is nothing").to_string();
+    let refused = backup::check_data_dir(nothing.path()).await.expect_err("there is nothing").to_string();
     assert!(refused.contains("it has no node.json"), "{refused}");
     assert!(nothing.path().read_dir().expect("it is there").next().is_none(), "and it stays so");
 }

@@ -60,7 +60,7 @@ async fn a_body_that_trickles_times_out_too() {
 async fn livez_responds_while_stalled_bodies_or_health_watches_hold_every_connection() {
     let cluster = Cluster::with(1, |options| {
         options.connections.max = 2;
-        options.connections.head_within = Duration::from_secs(3600);
+        options.connections.head_timeout = Duration::from_secs(3600);
         options.body_timeout = Duration::from_secs(3600);
     });
     let cluster = cluster.await;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raftsman::domain::Identity;
-use raftsman::jobtracker::lane_of;
+use raftsman::jobtracker::queue_of;
 use raftsman::machine::Command;
 use raftsman::machine::command::ClientOpen;
 use raftsman::wire::pb;
@@ -29,7 +29,7 @@ async fn an_init_that_died_half_way_is_done_again() {
 async fn a_leader_that_stops_answers_the_calls_under_way() {
     let cluster = Cluster::of(3).await;
     let node = cluster.nodes[cluster.leader().await].clone();
-    let under_way = node.answering();
+    let under_way = node.serving_guard();
     let stop = tokio::spawn({
         let node = node.clone();
         async move { node.shutdown().await }
@@ -39,7 +39,7 @@ async fn a_leader_that_stops_answers_the_calls_under_way() {
         leadership.wait_for(|seen| seen.leader.as_ref().is_some_and(|leader| leader.id != node.raft().id()));
     another.await.expect("it hears of the next leader");
     let command = Command::ClientOpen(ClientOpen { identity: Identity::new("c1").expect("a name") });
-    let done = node.command(lane_of(&command), command, Duration::from_secs(10)).await;
+    let done = node.command(queue_of(&command), command, Duration::from_secs(10)).await;
     done.expect("the next leader does it");
     drop(under_way);
     stop.await.expect("it stops");

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use crate::sdk::Double;
 
 /// Three JobTracker processes, each with a certificate for its own address.
-struct Nodes {
+struct TlsCluster {
     home: TempDir,
     /// The client port and the peer port of each node.
     ports: [[u16; 2]; 3],
@@ -37,8 +37,8 @@ fn raftsman() -> Command {
     command
 }
 
-impl Nodes {
-    fn new() -> Nodes {
+impl TlsCluster {
+    fn new() -> TlsCluster {
         let home = tempfile::tempdir().expect("it can be done");
         let held: Vec<TcpListener> =
             (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("it can be done")).collect();
@@ -49,7 +49,7 @@ impl Nodes {
                 raftsman().arg("tls").args(words).current_dir(home.path()).output().expect("it can be done");
             assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
         }
-        Nodes { home, ports, processes: [None, None, None] }
+        TlsCluster { home, ports, processes: [None, None, None] }
     }
 
     fn addresses(&self, port: usize) -> String {
@@ -119,7 +119,7 @@ impl Nodes {
     }
 }
 
-impl Drop for Nodes {
+impl Drop for TlsCluster {
     fn drop(&mut self) {
         for process in self.processes.iter_mut().flatten() {
             let _ = process.kill();
@@ -138,7 +138,7 @@ fn prefer(home: &Path) -> Access {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tls_and_tokens_are_turned_on_by_rolling_restarts_and_no_job_fails() {
-    let mut nodes = Nodes::new();
+    let mut nodes = TlsCluster::new();
     (0..3).for_each(|n| nodes.restart(n, "off", "off"));
     let (made, said) = nodes.ask("cluster init");
     assert!(made, "{said}\n{}", nodes.logs());
@@ -226,7 +226,7 @@ async fn plain(port: u16, bytes: &[u8]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_refused_changes_nothing_and_fills_no_log() {
     const ROUNDS: usize = 20;
-    let mut nodes = Nodes::new();
+    let mut nodes = TlsCluster::new();
     nodes.restart(0, "require", "token");
     let tls = "-o json --tls require --ca-file ca.pem";
     let (made, said) = nodes.ask(&format!("cluster init --join 127.0.0.1:{} {tls}", nodes.ports[0][1]));
@@ -241,7 +241,7 @@ async fn what_is_refused_changes_nothing_and_fills_no_log() {
     let ca = reqwest::Certificate::from_pem(&ca).expect("it is one");
     let client = reqwest::Client::builder().tls_certs_only([ca.clone()]).build().expect("it can be done");
     // The same names, by another authority.
-    let elsewhere = Nodes::new();
+    let elsewhere = TlsCluster::new();
     let pem = |name: &str| std::fs::read(elsewhere.home.path().join(name)).expect("it was made");
     let identity = reqwest::Identity::from_pem(&[pem("n1.example.pem"), pem("n1.example-key.pem")].concat());
     let foreign = reqwest::Client::builder().tls_certs_only([ca]).identity(identity.expect("it is one"));

@@ -11,7 +11,7 @@ use raftsman::wire::json::{PROTOCOL, base64};
 use serde_json::{Value, json};
 
 use crate::access::{closed, closed_at_level, closed_with, http};
-use crate::any_call::{Api, TIMEOUT, all_calls, eventually, long_sessions};
+use crate::any_call::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions};
 use crate::cluster::Cluster;
 
 /// The unary calls that never wait for an event. Every other call needs a case in [`long_calls`].
@@ -79,10 +79,15 @@ fn every_call_is_either_short_or_tested_with_a_token_that_ends() {
 
 /// A future that reads an open call to its end and returns everything that the call delivered, followed by
 /// its error.
-type Rest = BoxFuture<'static, String>;
+type RemainingOutput = BoxFuture<'static, String>;
 
 /// `None` if the token has expired already.
-async fn open_grpc(api: &Api, name: &'static str, request: Value, is_stream: bool) -> Option<Rest> {
+async fn open_grpc(
+    api: &DynamicClient,
+    name: &'static str,
+    request: Value,
+    is_stream: bool,
+) -> Option<RemainingOutput> {
     if !is_stream {
         let api = api.clone();
         let call = tokio::spawn(async move { format!("{:?}", api.open(name, request).await.err()) });
@@ -105,7 +110,7 @@ async fn open_grpc(api: &Api, name: &'static str, request: Value, is_stream: boo
     Some(rest.boxed())
 }
 
-async fn open_http(api: &Api, path: &str, body: &Value, is_stream: bool) -> Rest {
+async fn open_http(api: &DynamicClient, path: &str, body: &Value, is_stream: bool) -> RemainingOutput {
     let url = format!("{}{path}", api.address);
     let request = match body.get("identity") {
         Some(_) => http().post(url).header("content-type", "application/json").body(body.to_string()),
@@ -118,19 +123,24 @@ async fn open_http(api: &Api, path: &str, body: &Value, is_stream: bool) -> Rest
 }
 
 /// Opens every long call on the leader and on a follower, over gRPC and HTTP. `None` if the token expired meanwhile.
-async fn open_all(cluster: &Cluster, admin: &Api, token: &str, job: &str) -> Option<Vec<(String, Rest)>> {
+async fn open_all(
+    cluster: &Cluster,
+    admin: &DynamicClient,
+    token: &str,
+    job: &str,
+) -> Option<Vec<(String, RemainingOutput)>> {
     let leader = cluster.leader().await;
-    let from_index = cluster.nodes[leader].look(raftsman::machine::Machine::applied_index);
+    let from_index = cluster.nodes[leader].with_state(raftsman::machine::StateMachine::applied_index);
     let mut open = Vec::new();
     let prefix = &token[4..12];
     for (node, role) in [(leader, "leader"), ((leader + 1) % 3, "follower")] {
-        Api::new(cluster, node, &admin.token).ok("ListTokens", json!({})).await;
+        DynamicClient::new(cluster, node, &admin.token).ok("ListTokens", json!({})).await;
         for over in ["grpc", "http"] {
             for (name, request, path) in long_calls(job, from_index, &format!("{prefix}-{role}-{over}")) {
                 let is_stream =
                     all_calls().iter().any(|call| call.name() == name && call.is_server_streaming());
                 // A connection of its own, so that a stalled stream does not hold up the others.
-                let api = Api::new(cluster, node, token);
+                let api = DynamicClient::new(cluster, node, token);
                 let rest = match (over, name, path) {
                     // A follower refuses listeners. A node sends one snapshot at a time.
                     ("grpc", "Listen", _) if node != leader => continue,
@@ -143,7 +153,7 @@ async fn open_all(cluster: &Cluster, admin: &Api, token: &str, job: &str) -> Opt
         }
     }
     // Four pollers, four long-polling listeners, two sessions and one listener's stream.
-    let user = Api::new(cluster, leader, token);
+    let user = DynamicClient::new(cluster, leader, token);
     let connected = async || match admin.ok("ListNodes", json!({})).await.to_string().matches(prefix).count()
     {
         11 => Some(true),
@@ -153,9 +163,9 @@ async fn open_all(cluster: &Cluster, admin: &Api, token: &str, job: &str) -> Opt
 }
 
 /// A cluster whose snapshot is larger than the buffers on its way, and a job that stays waiting.
-async fn cluster_with_a_waiting_job() -> (Cluster, Api, String) {
+async fn cluster_with_a_waiting_job() -> (Cluster, DynamicClient, String) {
     let (cluster, admin) = closed_with(3, long_sessions).await;
-    let admin = Api::new(&cluster, cluster.leader().await, &admin);
+    let admin = DynamicClient::new(&cluster, cluster.leader().await, &admin);
     let job =
         |task: String| json!({ "task_id": task, "node_group": "later", "kind": "k", "trigger_delay": "1h" });
     for number in 0..16 {
@@ -168,9 +178,14 @@ async fn cluster_with_a_waiting_job() -> (Cluster, Api, String) {
     (cluster, admin, waiting)
 }
 
-async fn assert_all_end(cluster: Cluster, admin: &Api, token: &str, open: Vec<(String, Rest)>) {
+async fn assert_all_end(
+    cluster: Cluster,
+    admin: &DynamicClient,
+    token: &str,
+    open: Vec<(String, RemainingOutput)>,
+) {
     for node in 0..3 {
-        let api = Api::new(&cluster, node, token);
+        let api = DynamicClient::new(&cluster, node, token);
         eventually("new calls are rejected", async || api.is_rejected().await.then_some(())).await;
     }
     admin.submit(json!({ "task_id": TOO_LATE, "node_group": "trade", "kind": "k" })).await;
@@ -224,17 +239,19 @@ async fn the_secret_of_a_member_works_on_every_node_until_the_member_is_removed(
     let file = cluster.nodes[follower].options().data_dir.join("admin-token");
     let secret = std::fs::read_to_string(file).expect("the node wrote it").trim().to_owned();
     for node in 0..3 {
-        let api = Api::new(&cluster, node, &secret);
+        let api = DynamicClient::new(&cluster, node, &secret);
         eventually("the node has joined", async || api.call("ListTokens", json!({})).await.ok()).await;
         // A follower passes this call on to the leader.
         api.ok("FinishUpgrade", json!({})).await;
     }
-    assert!(Api::new(&cluster, leader, &format!("rft_local_{}", "0".repeat(64))).is_rejected().await);
+    assert!(
+        DynamicClient::new(&cluster, leader, &format!("rft_local_{}", "0".repeat(64))).is_rejected().await
+    );
 
-    let at_leader = Api::new(&cluster, leader, &secret);
+    let at_leader = DynamicClient::new(&cluster, leader, &secret);
     let mut stream = at_leader.open("TailLogs", json!({})).await.expect("it is accepted");
     let remove = json!({ "node": cluster.nodes[follower].name() });
-    Api::new(&cluster, leader, &admin).ok("RemoveNode", remove).await;
+    DynamicClient::new(&cluster, leader, &admin).ok("RemoveNode", remove).await;
     let end = async {
         loop {
             if let Err(fault) = stream.next().await {
@@ -247,7 +264,7 @@ async fn the_secret_of_a_member_works_on_every_node_until_the_member_is_removed(
     cluster.stop().await;
 }
 
-async fn run_cli(api: &Api, arguments: &[&str]) -> Output {
+async fn run_cli(api: &DynamicClient, arguments: &[&str]) -> Output {
     let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftsman"));
     command.args(arguments).env_clear().env("RAFTSMAN_ADDR", &api.address).env("RAFTSMAN_TOKEN", &api.token);
     let output =
@@ -258,7 +275,7 @@ async fn run_cli(api: &Api, arguments: &[&str]) -> Output {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn feedback_listen_exits_5_when_it_is_denied_or_its_token_is_revoked() {
     let (cluster, admin) = closed(1).await;
-    let admin = Api::new(&cluster, 0, &admin);
+    let admin = DynamicClient::new(&cluster, 0, &admin);
     let user =
         admin.with_new_token(json!({ "name": "u", "role": "SUBMITTER", "node_groups": ["trade"] })).await;
     let denied = run_cli(&user, &["feedback", "listen", "shop"]).await;
@@ -283,7 +300,7 @@ async fn an_expiring_token_is_a_doctor_finding_and_after_the_upgrade_an_alarm() 
         options.alarms.thresholds.no_tasktracker_after = Duration::ZERO;
     })
     .await;
-    let admin = Api::new(&cluster, 0, &admin);
+    let admin = DynamicClient::new(&cluster, 0, &admin);
     for (name, lifetime) in [("unused", "1h"), ("lasting", "30d"), ("expiring", "1h")] {
         let user =
             admin.with_new_token(json!({ "name": name, "role": "VIEWER", "lifetime": lifetime })).await;

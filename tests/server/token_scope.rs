@@ -3,11 +3,11 @@
 use raftsman::domain::Kind;
 use raftsman::machine::level::NEWEST;
 use raftsman::wire::Reason;
-use raftsman::wire::json::{PROTOCOL, word};
+use raftsman::wire::json::{PROTOCOL, enum_name};
 use serde_json::{Value, json};
 
 use crate::access::{closed_at_level, http};
-use crate::any_call::{Api, TIMEOUT, all_calls, eventually, long_sessions, text};
+use crate::any_call::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions, text};
 use crate::cluster::Cluster;
 
 /// In the params, results and log lines of all jobs outside the scope.
@@ -28,12 +28,12 @@ const FILTERED: Option<Reason> = None;
 type Case = (&'static str, Value, Option<Reason>);
 
 /// A cluster with jobs inside and outside the scope of one token. The scope always includes the group `trade` and the kind `own`.
-struct World {
+struct ScopeFixture {
     cluster: Cluster,
-    admin: Api,
+    admin: DynamicClient,
     /// A client with a scoped admin token, so that no call fails for lack of a permission. It calls a
     /// follower if there is one.
-    user: Api,
+    user: DynamicClient,
     /// The node group and kind of the jobs outside the scope.
     group: &'static str,
     kind: &'static str,
@@ -62,13 +62,13 @@ fn own_job(task: &str, more: Value) -> Value {
 }
 
 /// Submits a job and lets a TaskTracker take it. Returns the ids of the job and of its execution.
-async fn start(api: &Api, identity: &str, job: Value) -> (String, Value) {
+async fn start(api: &DynamicClient, identity: &str, job: Value) -> (String, Value) {
     let poll = tasktracker(&text(&job["node_group"]), identity, json!({ "kinds": [job["kind"]] }));
     let id = api.submit(job).await;
     (id, api.ok("Poll", poll).await["jobs"][0]["execution"].clone())
 }
 
-async fn finish(api: &Api, identity: &str, job: Value, error: &str) -> String {
+async fn finish(api: &DynamicClient, identity: &str, job: Value, error: &str) -> String {
     let group = text(&job["node_group"]);
     let (id, execution) = start(api, identity, job).await;
     let result = json!({ "execution": execution, "action": "EXECUTE_EXCEPTION", "error": error });
@@ -77,15 +77,15 @@ async fn finish(api: &Api, identity: &str, job: Value, error: &str) -> String {
     id
 }
 
-impl World {
+impl ScopeFixture {
     /// The token is limited to node groups.
-    async fn by_group(nodes: usize, level: u32) -> World {
-        World::new(nodes, level, json!([]), ("payroll", "own")).await
+    async fn by_group(nodes: usize, level: u32) -> ScopeFixture {
+        ScopeFixture::new(nodes, level, json!([]), ("payroll", "own")).await
     }
 
     /// The token is also limited to a kind, and shares its group with other kinds.
-    async fn by_kind(nodes: usize, level: u32) -> World {
-        World::new(nodes, level, json!(["own"]), ("trade", "other")).await
+    async fn by_kind(nodes: usize, level: u32) -> ScopeFixture {
+        ScopeFixture::new(nodes, level, json!(["own"]), ("trade", "other")).await
     }
 
     async fn new(
@@ -93,10 +93,10 @@ impl World {
         level: u32,
         kinds: Value,
         (group, kind): (&'static str, &'static str),
-    ) -> World {
+    ) -> ScopeFixture {
         let (cluster, admin) = closed_at_level(nodes, level, long_sessions).await;
         let leader = cluster.leader().await;
-        let follower = Api::new(&cluster, (leader + 1) % nodes, &admin);
+        let follower = DynamicClient::new(&cluster, (leader + 1) % nodes, &admin);
         eventually("the follower knows the token", async || {
             follower.call("ListTokens", json!({})).await.ok()
         })
@@ -104,7 +104,7 @@ impl World {
         let scope =
             json!({ "name": "user", "role": "ADMIN", "node_groups": ["trade", "spare"], "kinds": kinds });
         let user = follower.with_new_token(scope).await;
-        let admin = Api::new(&cluster, leader, &admin);
+        let admin = DynamicClient::new(&cluster, leader, &admin);
         let job = |task: &str, more| {
             with(
                 json!({ "task_id": task, "node_group": group, "kind": kind, "params": { "p": SECRET } }),
@@ -118,7 +118,7 @@ impl World {
         let (running, execution) = start(&admin, "victim", job("running", json!({}))).await;
         let own =
             user.submit(own_job("waiting", json!({ "node_group": "spare", "trigger_delay": "1h" }))).await;
-        World { cluster, admin, user, group, kind, waiting, dead, running, execution, own }
+        ScopeFixture { cluster, admin, user, group, kind, waiting, dead, running, execution, own }
     }
 
     /// Everything about the objects outside the scope, as an admin sees it.
@@ -136,7 +136,7 @@ impl World {
     }
 
     fn job_cases(&self) -> Vec<Case> {
-        let World { group, kind, waiting, dead, running, own, .. } = self;
+        let ScopeFixture { group, kind, waiting, dead, running, own, .. } = self;
         let by_task = if *group == "trade" { HIDDEN } else { DENIED };
         let mut cases = Vec::new();
         for call in
@@ -181,7 +181,7 @@ impl World {
             ("SelectJobs", json!({ "filter": { "job_ids": [own, waiting] } }), FILTERED),
         ]);
         let acts = PROTOCOL.get_enum_by_name("raftsman.v1.JobAct").expect("the protos have it");
-        for act in acts.values().skip(1).map(|act| word(&acts, act.number())) {
+        for act in acts.values().skip(1).map(|act| enum_name(&acts, act.number())) {
             let ids = match act.as_str() {
                 "CANCEL" | "SUSPEND" | "RESUME" | "TRIGGER" | "DELETE" => json!([waiting, dead]),
                 _ => json!([format!("{dead}/0"), format!("{running}/0")]),
@@ -192,7 +192,7 @@ impl World {
     }
 
     fn node_cases(&self) -> Vec<Case> {
-        let World { group, kind, dead, running, execution, .. } = self;
+        let ScopeFixture { group, kind, dead, running, execution, .. } = self;
         let mut cases: Vec<Case> =
             CLUSTER_WIDE.split_whitespace().map(|call| (call, json!({}), DENIED)).collect();
         // Counters and TaskTrackers belong to a node group, whatever their kinds.
@@ -279,7 +279,7 @@ impl World {
         }
         start(&self.user, "victim", own_job("session", json!({ "node_group": "spare" }))).await;
         let before = self.outside().await;
-        let at_leader = Api::new(&self.cluster, self.cluster.leader().await, &self.user.token);
+        let at_leader = DynamicClient::new(&self.cluster, self.cluster.leader().await, &self.user.token);
         let mut wrong = Vec::new();
         for (call, request, expected) in cases {
             let api = if call == "Listen" { &at_leader } else { &self.user };
@@ -302,23 +302,23 @@ impl World {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_reaches_another_node_group() {
-    World::by_group(3, NEWEST).await.assert_nothing_outside_is_reached().await;
+    ScopeFixture::by_group(3, NEWEST).await.assert_nothing_outside_is_reached().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_reaches_another_kind() {
-    World::by_kind(3, NEWEST).await.assert_nothing_outside_is_reached().await;
+    ScopeFixture::by_kind(3, NEWEST).await.assert_nothing_outside_is_reached().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_call_reaches_another_kind_before_the_upgrade_is_finished() {
-    World::by_kind(1, 6).await.assert_nothing_outside_is_reached().await;
+    ScopeFixture::by_kind(1, 6).await.assert_nothing_outside_is_reached().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retries_and_bulk_steps_work_within_the_scope_and_the_log_has_the_guard_from_level_7() {
     for level in [6, NEWEST] {
-        let World { cluster, admin, user, own, waiting, .. } = World::by_kind(1, level).await;
+        let ScopeFixture { cluster, admin, user, own, waiting, .. } = ScopeFixture::by_kind(1, level).await;
         let delete = json!({ "job_id": own, "idempotency": { "request_id": "d1" } });
         for _ in 0..2 {
             assert_eq!(user.ok("Delete", delete.clone()).await["outcome"], "DELETED");
@@ -350,7 +350,7 @@ async fn retries_and_bulk_steps_work_within_the_scope_and_the_log_has_the_guard_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_listener_receives_its_own_feedback_from_behind_that_of_other_kinds() {
-    let World { cluster, admin, user, dead, .. } = World::by_kind(1, NEWEST).await;
+    let ScopeFixture { cluster, admin, user, dead, .. } = ScopeFixture::by_kind(1, NEWEST).await;
     let feedback =
         json!({ "need_feedback": true, "submit_node_group": "trade", "retry": { "retries_max": 0 } });
     let own = finish(&user, "w", own_job("mine", feedback), "failed").await;
@@ -376,7 +376,7 @@ async fn a_listener_receives_its_own_feedback_from_behind_that_of_other_kinds() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_job_that_leaves_the_scope_disappears_from_open_calls() {
-    let World { cluster, admin, user, own, .. } = World::by_group(1, NEWEST).await;
+    let ScopeFixture { cluster, admin, user, own, .. } = ScopeFixture::by_group(1, NEWEST).await;
     let mut tail =
         user.open("TailLogs", json!({ "filter": { "job_id": own } })).await.expect("it is allowed");
     let leave = async {
@@ -409,7 +409,7 @@ async fn only_a_token_for_scripts_replaces_a_script() {
         options.script_kinds = vec![Kind::new("sh").expect("it is a kind")];
     };
     let (cluster, admin) = closed_at_level(1, NEWEST, scripts).await;
-    let admin = Api::new(&cluster, 0, &admin);
+    let admin = DynamicClient::new(&cluster, 0, &admin);
     admin.submit(own_job("backup", json!({ "kind": "sh", "trigger_delay": "1h" }))).await;
     let user = admin.with_new_token(json!({ "name": "user", "role": "SUBMITTER" })).await;
     let submit = async |rule: &str| {
@@ -422,7 +422,7 @@ async fn only_a_token_for_scripts_replaces_a_script() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lts_commands_work_within_the_scope_only() {
-    let world = World::by_kind(1, NEWEST).await;
+    let world = ScopeFixture::by_kind(1, NEWEST).await;
     let before = world.outside().await;
     let run = async |command: &str, parameters: &[(&str, &str)]| {
         let url = format!("{}/-/{command}", world.user.address);

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use watch::{Seen, Watch};
-use world::{AGENTS, GRACE, World};
+use watch::{ExecutionLifetimes, ProcessWatcher};
+use world::{AGENTS, GRACE, TestCluster};
 
 /// Runs at a time in a round.
 const AT_ONCE: usize = 4;
@@ -36,7 +36,7 @@ const SCRIPTS: &[(&str, &str)] = &[
 
 /// How the runs of one round are stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Stop {
+enum StopMethod {
     RunTimeout,
     Terminate,
     AgentKilled,
@@ -46,14 +46,14 @@ enum Stop {
     AgentStopped,
 }
 
-const STOPS: &[Stop] = &[
-    Stop::AgentKilled,
-    Stop::KeepersKilled,
-    Stop::RunTimeout,
-    Stop::AgentAndKeepersKilled,
-    Stop::Terminate,
-    Stop::LeaderKilled,
-    Stop::AgentStopped,
+const STOPS: &[StopMethod] = &[
+    StopMethod::AgentKilled,
+    StopMethod::KeepersKilled,
+    StopMethod::RunTimeout,
+    StopMethod::AgentAndKeepersKilled,
+    StopMethod::Terminate,
+    StopMethod::LeaderKilled,
+    StopMethod::AgentStopped,
 ];
 
 fn number(variable: &str) -> Option<u64> {
@@ -66,9 +66,9 @@ fn no_process_outlives_its_run_whoever_is_killed() {
     let count = usize::try_from(number("RAFTSMAN_STOPS").unwrap_or(8)).expect("a small number");
     println!("RAFTSMAN_SEED={seed}");
     let mut chance = fastrand::Rng::with_seed(seed);
-    let mut world = World::start();
+    let mut world = TestCluster::start();
     let mark = format!("stop-{}-{seed}", std::process::id());
-    let watch = Watch::start(&mark);
+    let watch = ProcessWatcher::start(&mark);
     let mut jobs = Vec::new();
     let first = chance.usize(..STOPS.len());
     for round in 0..count.div_ceil(AT_ONCE) {
@@ -87,13 +87,13 @@ fn no_process_outlives_its_run_whoever_is_killed() {
         std::thread::park_timeout(Duration::from_millis(chance.u64(..400)));
         let agent = chance.usize(..AGENTS);
         match stop {
-            Stop::RunTimeout => {}
-            Stop::Terminate => submitted.iter().for_each(|job| world.terminate(job)),
-            Stop::AgentKilled => world.kill_agent(agent),
-            Stop::KeepersKilled => world.kill_keepers(agent),
-            Stop::AgentAndKeepersKilled => world.kill_agent_and_keepers(agent),
-            Stop::LeaderKilled => world.kill_leader(),
-            Stop::AgentStopped => world.restart_agent(agent),
+            StopMethod::RunTimeout => {}
+            StopMethod::Terminate => submitted.iter().for_each(|job| world.terminate(job)),
+            StopMethod::AgentKilled => world.kill_agent(agent),
+            StopMethod::KeepersKilled => world.kill_keepers(agent),
+            StopMethod::AgentAndKeepersKilled => world.kill_agent_and_keepers(agent),
+            StopMethod::LeaderKilled => world.kill_leader(),
+            StopMethod::AgentStopped => world.restart_agent(agent),
         }
         println!("{stop:?}: {submitted:?}");
         jobs.extend(submitted.into_iter().map(|job| (stop, job)));
@@ -115,7 +115,7 @@ fn no_process_outlives_its_run_whoever_is_killed() {
 }
 
 /// What is wrong with the executions of one run, judged by when their processes were seen.
-fn judge(attempts: &[Value], seen: &Seen) -> Vec<String> {
+fn judge(attempts: &[Value], seen: &ExecutionLifetimes) -> Vec<String> {
     let mut wrong = Vec::new();
     let id = |attempt: &Value| attempt["execution_id"].as_str().expect("it has an id").to_owned();
     for (at, attempt) in attempts.iter().enumerate() {

@@ -13,19 +13,20 @@ use crate::world::now;
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// The first and last times at which each execution's processes were observed, since the Unix epoch.
-pub(crate) type Seen = BTreeMap<String, (Duration, Duration)>;
+pub(crate) type ExecutionLifetimes = BTreeMap<String, (Duration, Duration)>;
 
 /// Polls the process list in the background.
-pub(crate) struct Watch {
+pub(crate) struct ProcessWatcher {
     mark: String,
-    seen: Arc<Mutex<Seen>>,
+    seen: Arc<Mutex<ExecutionLifetimes>>,
     over: Arc<AtomicBool>,
     looking: JoinHandle<()>,
 }
 
-impl Watch {
-    pub(crate) fn start(mark: &str) -> Watch {
-        let (seen, over) = (Arc::new(Mutex::new(Seen::new())), Arc::new(AtomicBool::new(false)));
+impl ProcessWatcher {
+    pub(crate) fn start(mark: &str) -> ProcessWatcher {
+        let (seen, over) =
+            (Arc::new(Mutex::new(ExecutionLifetimes::new())), Arc::new(AtomicBool::new(false)));
         let looking = {
             let (mark, seen, over) = (mark.to_owned(), Arc::clone(&seen), Arc::clone(&over));
             thread::spawn(move || {
@@ -39,7 +40,7 @@ impl Watch {
                 }
             })
         };
-        Watch { mark: mark.to_owned(), seen, over, looking }
+        ProcessWatcher { mark: mark.to_owned(), seen, over, looking }
     }
 
     /// Waits until so many executions are alive of those that `executing` names.
@@ -51,7 +52,7 @@ impl Watch {
     }
 
     /// Waits until nothing lives any more, or for so long; then tells all that was seen.
-    pub(crate) fn until_gone(self, patience: Duration) -> Seen {
+    pub(crate) fn until_gone(self, patience: Duration) -> ExecutionLifetimes {
         let end = now() + patience;
         while now() < end && !living(&self.mark).is_empty() {
             thread::park_timeout(LOOK_EVERY);

@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
 /// The JobTracker and agent processes of one test.
-pub(crate) struct World {
+pub(crate) struct TestCluster {
     jobtrackers: Vec<Process>,
     agents: Vec<Process>,
     addresses: String,
@@ -55,8 +55,8 @@ impl Drop for Process {
     }
 }
 
-impl World {
-    pub(crate) fn start() -> World {
+impl TestCluster {
+    pub(crate) fn start() -> TestCluster {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let ports = free_ports(2 * JOBTRACKERS);
         let (clients, peers) = ports.split_at(JOBTRACKERS);
@@ -92,7 +92,7 @@ impl World {
             Process::start(command)
         });
         let agents = agents.collect();
-        let world = World { jobtrackers, agents, addresses, _directory: directory };
+        let world = TestCluster { jobtrackers, agents, addresses, _directory: directory };
         until("there is a cluster", || world.told(&["cluster", "init"]).is_some());
         world
     }

@@ -140,7 +140,10 @@ impl Sandbox {
         let (mut process, log) = self.shell(localized);
         let status = wait_for_exit(&mut process, COMMAND_TIMEOUT).ok_or_else(|| {
             let _gone = process.kill();
-            format!("$ {line}\n  did not exit; if that is intended, add it to LONG_RUNNING\n{}", read_log(&log))
+            format!(
+                "$ {line}\n  did not exit; if that is intended, add it to LONG_RUNNING\n{}",
+                read_log(&log)
+            )
         })?;
         let printed = read_log(&log);
         if rules::is_expected_exit(line, status.code()) {

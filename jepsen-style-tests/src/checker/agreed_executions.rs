@@ -3,20 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::trace::Execution;
 use super::words::Id;
 use crate::history::ExecEvent;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     seen_is_agreed(case, &mut finding);
     dispatches_are_in_order(case, &mut finding);
     finding
 }
 
-fn seen_is_agreed(case: &Case<'_>, finding: &mut Finding) {
+fn seen_is_agreed(case: &Analysis<'_>, finding: &mut Finding) {
     let mut seen: BTreeMap<u64, _> = BTreeMap::new();
     let mut begun = BTreeMap::new();
     for exec in &case.evidence.execs {
@@ -67,14 +67,14 @@ fn seen_is_agreed(case: &Case<'_>, finding: &mut Finding) {
 
 /// From feature level 7 on, a manual retry shows the planned time of the run that it retries. If no TaskTracker saw that run, its
 /// planned time is only known to be earlier.
-fn is_planned_time_of_original(case: &Case<'_>, retry: &Execution, seen_ms: i64) -> bool {
+fn is_planned_time_of_original(case: &Analysis<'_>, retry: &Execution, seen_ms: i64) -> bool {
     let Some(original) = case.trace.retry_of.get(&retry.run) else { return false };
     let original = original.map(|run| run.to_string());
     let seen = case.evidence.execs.iter().rfind(|exec| Some(&exec.run) == original.as_ref());
     seen.map_or(seen_ms < retry.due, |exec| exec.due_ns.div_euclid(1_000_000) == seen_ms)
 }
 
-fn dispatches_are_in_order(case: &Case<'_>, finding: &mut Finding) {
+fn dispatches_are_in_order(case: &Analysis<'_>, finding: &mut Finding) {
     for execution in &case.trace.executions {
         finding.count("dispatches", 1);
         if execution.due > execution.dispatched_at {

@@ -9,7 +9,7 @@ use super::command::Command;
 use super::evidence::Evidence;
 use super::finding::Finding;
 use super::reply::Reply;
-use super::words::At;
+use super::words::WallTime;
 
 /// The entries that any node exported, with whatever any of them said about each.
 #[derive(Debug, Default)]
@@ -24,20 +24,20 @@ pub(crate) struct Entry {
     pub(crate) index: u64,
     pub(crate) term: u64,
     /// None of an entry without commands.
-    pub(crate) at: Option<At>,
-    pub(crate) commands: Vec<Logged>,
+    pub(crate) at: Option<WallTime>,
+    pub(crate) commands: Vec<LoggedCommand>,
 }
 
 /// A command in the log, with its reply if a node exported one.
 #[derive(Clone, Debug)]
-pub(crate) struct Logged {
+pub(crate) struct LoggedCommand {
     pub(crate) command: Command,
     /// None where no node exported it.
     pub(crate) reply: Option<Reply>,
 }
 
 /// The first export of a log index, and the node that produced it.
-struct Said<'a> {
+struct FirstExport<'a> {
     node: &'a str,
     term: u64,
     at: &'a str,
@@ -49,7 +49,7 @@ struct Said<'a> {
 impl AgreedLog {
     pub(crate) fn merge(evidence: &Evidence) -> AgreedLog {
         let mut log = AgreedLog::default();
-        let mut said: BTreeMap<u64, Said<'_>> = BTreeMap::new();
+        let mut said: BTreeMap<u64, FirstExport<'_>> = BTreeMap::new();
         for (node, entries) in &evidence.logs {
             for applied in entries {
                 log.finding.checked(1);
@@ -60,7 +60,7 @@ impl AgreedLog {
                 let Some(first) = said.get_mut(&applied.index) else {
                     let digest = digest.map(|digest| (node.as_str(), digest));
                     let (term, at) = (applied.term, applied.at.as_str());
-                    said.insert(applied.index, Said { node, term, at, commands, replies, digest });
+                    said.insert(applied.index, FirstExport { node, term, at, commands, replies, digest });
                     continue;
                 };
                 let index = applied.index;
@@ -107,7 +107,7 @@ impl AgreedLog {
     }
 
     /// Digests that nodes were asked for, with each other and with those beside the entries.
-    fn compare_answers(&mut self, evidence: &Evidence, said: &BTreeMap<u64, Said<'_>>) {
+    fn compare_answers(&mut self, evidence: &Evidence, said: &BTreeMap<u64, FirstExport<'_>>) {
         let mut known: BTreeMap<u64, (&str, &str)> =
             said.iter().filter_map(|(index, said)| Some((*index, said.digest?))).collect();
         for asked in &evidence.digests {
@@ -122,9 +122,9 @@ impl AgreedLog {
         }
     }
 
-    fn read(&mut self, index: u64, said: &Said<'_>) {
+    fn read(&mut self, index: u64, said: &FirstExport<'_>) {
         let mut wrong = |what: String| self.unreadable.push(format!("index {index}: {what}"));
-        let at: Result<At, String> = said.at.parse();
+        let at: Result<WallTime, String> = said.at.parse();
         if let (Err(why), false) = (&at, said.commands.is_empty()) {
             wrong(why.clone());
         }
@@ -134,7 +134,7 @@ impl AgreedLog {
                 Reply::deserialize_from(reply).map_err(|why| wrong(format!("{why}: {reply}"))).ok()
             });
             match serde_json::from_value(Value::clone(command)) {
-                Ok(command) => commands.push(Logged { command, reply }),
+                Ok(command) => commands.push(LoggedCommand { command, reply }),
                 Err(why) => wrong(format!("{why}: {command}")),
             }
         }
@@ -155,7 +155,7 @@ impl AgreedLog {
     }
 
     /// All commands with the index of their entry, in their order.
-    pub(crate) fn commands(&self) -> impl Iterator<Item = (u64, &Logged)> {
+    pub(crate) fn commands(&self) -> impl Iterator<Item = (u64, &LoggedCommand)> {
         self.entries.values().flat_map(|entry| entry.commands.iter().map(|one| (entry.index, one)))
     }
 

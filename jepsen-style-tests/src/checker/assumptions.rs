@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{Case, Finding};
+use super::{Analysis, Finding};
 
 /// Doubts of one kind that are spelled out.
 const TOLD_MAX: usize = 5;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let evidence = case.evidence;
     finding.checked(case.operations.len());

@@ -3,17 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case::Case;
+use super::case::Analysis;
 use super::command::{Action, JobType};
 use super::finding::Finding;
 use super::model::State;
-use super::operation::{Answer, Outcome};
-use super::reply::{Fate, SubmitAnswer};
+use super::operation::{OperationResult, Outcome};
+use super::reply::{FinalState, SubmitResult};
 use super::trace::End;
 use super::words::{Id, RunRef};
 use crate::history::ExecEvent;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let begun: BTreeSet<u64> = case
         .evidence
@@ -33,7 +33,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 }
 
 /// No result without somebody who began it.
-fn results_were_executed(case: &Case<'_>, finding: &mut Finding, begun: &BTreeSet<u64>) {
+fn results_were_executed(case: &Analysis<'_>, finding: &mut Finding, begun: &BTreeSet<u64>) {
     for execution in &case.trace.executions {
         let Some((index, End::Completed(action))) = execution.ended else { continue };
         finding.checked(1);
@@ -47,15 +47,15 @@ fn results_were_executed(case: &Case<'_>, finding: &mut Finding, begun: &BTreeSe
     }
 }
 
-fn acknowledged_jobs_ended(case: &Case<'_>, finding: &mut Finding, begun: &BTreeSet<u64>) {
+fn acknowledged_jobs_ended(case: &Analysis<'_>, finding: &mut Finding, begun: &BTreeSet<u64>) {
     let mut begun_jobs: BTreeMap<Id, usize> = BTreeMap::new();
     for execution in case.trace.executions.iter().filter(|execution| begun.contains(&execution.id.0)) {
         *begun_jobs.entry(execution.run.job).or_default() += 1;
     }
     for operation in case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
-        let Answer::Submitted(answers) = &operation.answer else { continue };
+        let OperationResult::Submitted(answers) = &operation.answer else { continue };
         for answer in answers {
-            let SubmitAnswer::Accepted(id) = answer else { continue };
+            let SubmitResult::Accepted(id) = answer else { continue };
             let Some(job) = case.trace.jobs.get(id) else { continue };
             let one_shot = matches!(job.spec().job_type, JobType::RealTime | JobType::TriggerTime);
             if !one_shot || job.revisions.len() > 1 || job.deleted.is_some() {
@@ -69,11 +69,11 @@ fn acknowledged_jobs_ended(case: &Case<'_>, finding: &mut Finding, begun: &BTree
             let fates = &case.replay.model.jobs[id];
             let first = fates.runs.get(&0).map(|run| run.state);
             match first {
-                Some(State::Ended(Fate::Cancelled | Fate::Skipped)) => {
+                Some(State::Ended(FinalState::Cancelled | FinalState::Skipped)) => {
                     finding.count("cancelled or skipped jobs", 1);
                 }
                 Some(State::Ended(_)) if begun_jobs.contains_key(id) => finding.count("executed jobs", 1),
-                Some(State::Ended(Fate::Dead | Fate::Failed)) => {
+                Some(State::Ended(FinalState::Dead | FinalState::Failed)) => {
                     finding.count("given up without a beginning", 1);
                 }
                 Some(State::Ended(fate)) => {
@@ -101,7 +101,7 @@ fn acknowledged_jobs_ended(case: &Case<'_>, finding: &mut Finding, begun: &BTree
 }
 
 /// An attempt more for each retry that the job allows and each reclaim or return that happened, and no other.
-fn attempts_are_bounded(case: &Case<'_>, finding: &mut Finding) {
+fn attempts_are_bounded(case: &Analysis<'_>, finding: &mut Finding) {
     let mut tried: BTreeMap<RunRef, (u64, u64)> = BTreeMap::new();
     for execution in &case.trace.executions {
         let (attempts, taken_back) = tried.entry(execution.run).or_default();

@@ -22,7 +22,7 @@ pub(super) fn cron_instants(
     after: i64,
     until: i64,
 ) -> Result<Vec<i64>, String> {
-    let fields = Fields::parse(expression)?;
+    let fields = CronFields::parse(expression)?;
     let zone = match zone {
         "" | "UTC" => TimeZone::UTC,
         name => TimeZone::get(name).map_err(|error| error.to_string())?,
@@ -51,7 +51,7 @@ pub(super) fn cron_instants(
 /// Whether no day of any year matches, such as the 31st of February.
 pub(super) fn never_fires(expression: &str) -> bool {
     const LONGEST: [usize; 12] = [31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    Fields::parse(expression).is_ok_and(|fields| {
+    CronFields::parse(expression).is_ok_and(|fields| {
         let has_day = |month: usize| (1..=LONGEST[month - 1]).any(|day| fields.days[day]);
         !(1..=12).any(|month| fields.months[month] && has_day(month))
     })
@@ -65,7 +65,7 @@ pub(super) fn grid_instants(first: i64, every: i64, count: Option<u64>, until: i
 }
 
 /// The parsed fields of a cron expression.
-struct Fields {
+struct CronFields {
     seconds: Vec<bool>,
     minutes: Vec<bool>,
     hours: Vec<bool>,
@@ -75,8 +75,8 @@ struct Fields {
     years: Option<Vec<i64>>,
 }
 
-impl Fields {
-    fn parse(expression: &str) -> Result<Fields, String> {
+impl CronFields {
+    fn parse(expression: &str) -> Result<CronFields, String> {
         let words: Vec<&str> = expression.split_whitespace().collect();
         let [seconds, minutes, hours, days, months, weekdays, years @ ..] = words.as_slice() else {
             return Err(format!("the expression {expression:?}"));
@@ -86,7 +86,7 @@ impl Fields {
             [one] => Some(one.parse().map(|year| vec![year]).map_err(|_| format!("the years {one:?}"))?),
             _ => return Err(format!("the expression {expression:?}")),
         };
-        Ok(Fields {
+        Ok(CronFields {
             seconds: field(seconds, 0, 59, &[])?,
             minutes: field(minutes, 0, 59, &[])?,
             hours: field(hours, 0, 23, &[])?,
@@ -144,12 +144,12 @@ fn field(text: &str, min: usize, max: usize, names: &[&str]) -> Result<Vec<bool>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::words::At;
+    use crate::checker::words::WallTime;
 
     fn check(expression: &str, zone: &str, after: &str, until: &str, expected: &[&str]) {
-        let at = |text: &str| text.parse::<At>().unwrap().0;
+        let at = |text: &str| text.parse::<WallTime>().unwrap().0;
         let instants = cron_instants(expression, zone, at(after), at(until)).unwrap();
-        let instants: Vec<String> = instants.into_iter().map(|ms| At(ms).to_string()).collect();
+        let instants: Vec<String> = instants.into_iter().map(|ms| WallTime(ms).to_string()).collect();
         assert_eq!(instants, expected, "{expression}");
     }
 

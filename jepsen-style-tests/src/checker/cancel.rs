@@ -1,18 +1,18 @@
 //! Rules C1 and C3, checked against the log: no run of a job is dispatched after CANCELLED or
 //! CANCEL_REQUESTED, and each cancel result matches the job's state at that log position.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::command::{JobRef, JobType};
 use super::finding::Finding;
-use super::reply::CancelAnswer;
+use super::reply::CancelResult;
 use super::trace::{Cancelled, End};
 use super::words::Id;
 
 /// Nothing is dispatched after it.
-pub(super) fn judge_log(case: &Case<'_>) -> Finding {
+pub(super) fn judge_log(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for cancel in &case.trace.cancels {
-        let (CancelAnswer::Cancelled(id) | CancelAnswer::CancelRequested(id)) = cancel.answer else {
+        let (CancelResult::Cancelled(id) | CancelResult::CancelRequested(id)) = cancel.answer else {
             continue;
         };
         finding.checked(1);
@@ -38,14 +38,14 @@ pub(super) fn judge_log(case: &Case<'_>) -> Finding {
 
 /// The answer is the truth at its place. One-shot jobs are judged in full; of periodic ones, whose runs end by
 /// themselves in between, what executes.
-pub(super) fn judge_truth(case: &Case<'_>) -> Finding {
+pub(super) fn judge_truth(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for cancel in &case.trace.cancels {
         finding.checked(1);
         finding.count(cancel.answer.word(), 1);
         match cancel.answer {
-            CancelAnswer::NotFound => not_found(case, &mut finding, cancel),
-            CancelAnswer::AlreadyFinished { job, .. } => {
+            CancelResult::NotFound => not_found(case, &mut finding, cancel),
+            CancelResult::AlreadyFinished { job, .. } => {
                 if !cancel.executing.is_empty() {
                     finding.violation(format!(
                         "index {}: {job} was answered already finished while {:?} executed",
@@ -53,7 +53,7 @@ pub(super) fn judge_truth(case: &Case<'_>) -> Finding {
                     ));
                 }
             }
-            CancelAnswer::Cancelled(id) => {
+            CancelResult::Cancelled(id) => {
                 let touched = case.trace.of_job(id).filter(|execution| execution.place < cancel.dispatched);
                 let one_shot = one_shot(case, id);
                 let touched: Vec<Id> = touched
@@ -73,7 +73,7 @@ pub(super) fn judge_truth(case: &Case<'_>) -> Finding {
                     ));
                 }
             }
-            CancelAnswer::CancelRequested(id) => {
+            CancelResult::CancelRequested(id) => {
                 let touched = case.trace.of_job(id).any(|execution| execution.place < cancel.dispatched);
                 if !touched {
                     finding.violation(format!(
@@ -88,14 +88,14 @@ pub(super) fn judge_truth(case: &Case<'_>) -> Finding {
 }
 
 /// Once submitted, once to run, never by hand: what was executed and is not over waits for a retry.
-fn one_shot(case: &Case<'_>, id: Id) -> bool {
+fn one_shot(case: &Analysis<'_>, id: Id) -> bool {
     case.trace.jobs.get(&id).is_some_and(|job| {
         let once = matches!(job.spec().job_type, JobType::RealTime | JobType::TriggerTime);
         once && job.revisions.len() == 1 && !job.was_acted_on()
     })
 }
 
-fn not_found(case: &Case<'_>, finding: &mut Finding, cancel: &Cancelled) {
+fn not_found(case: &Analysis<'_>, finding: &mut Finding, cancel: &Cancelled) {
     let known = match &cancel.target {
         JobRef::Id { id } => case.trace.jobs.contains_key(id).then_some(*id),
         JobRef::Key { node_group, task_id } => case

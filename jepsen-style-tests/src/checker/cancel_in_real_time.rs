@@ -2,18 +2,18 @@
 //! TaskTracker. The rule compares client results with the TaskTrackers' records. It uses the log only to
 //! exclude executions of revisions that had already been replaced.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
-use super::operation::{Answer, Operation};
-use super::reply::CancelAnswer;
+use super::operation::{Operation, OperationResult};
+use super::reply::CancelResult;
 use super::trace::JobTrace;
 use super::words::Id;
 use crate::history::ExecEvent;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for operation in &case.operations {
-        let Answer::Cancelled(CancelAnswer::Cancelled(id)) = &operation.answer else { continue };
+        let OperationResult::Cancelled(CancelResult::Cancelled(id)) = &operation.answer else { continue };
         let Some(answered) = operation.ended else { continue };
         finding.checked(1);
         finding.count("answered cancelled", 1);
@@ -59,7 +59,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 
 /// Executions that were dispatched before the revision that the cancel met, and had ended before the cancel. A replaced
 /// revision gets no further execution, so whatever was dispatched later is of the run that was answered.
-fn replaced(case: &Case<'_>, operation: &Operation, id: Id, job: &JobTrace) -> Vec<Id> {
+fn replaced(case: &Analysis<'_>, operation: &Operation, id: Id, job: &JobTrace) -> Vec<Id> {
     let Some(index) = operation.pos else { return Vec::new() };
     let met = job.revisions.iter().zip(&job.dispatched).rev().find(|((at, ..), _)| *at <= index);
     let Some((_, dispatched)) = met else { return Vec::new() };

@@ -12,14 +12,14 @@ use crate::history::{Exec, FaultEdge, FaultOutcome};
 
 /// The evidence of a test run, with the merged log, operations, replay, trace and faults derived from it.
 #[derive(Debug)]
-pub(crate) struct Case<'a> {
+pub(crate) struct Analysis<'a> {
     pub(crate) evidence: &'a Evidence,
     pub(crate) log: AgreedLog,
     pub(crate) operations: Vec<Operation>,
     pub(crate) malformed: Vec<String>,
     pub(crate) replay: Replay,
     pub(crate) trace: Trace,
-    pub(crate) faults: Vec<Window>,
+    pub(crate) faults: Vec<FaultWindow>,
     /// What TaskTrackers saw, by execution and by job.
     execs_of_execution: BTreeMap<Id, Vec<&'a Exec>>,
     execs_of_job: BTreeMap<Id, Vec<&'a Exec>>,
@@ -29,7 +29,7 @@ pub(crate) struct Case<'a> {
 
 /// One fault, from its start to its end.
 #[derive(Clone, Debug)]
-pub(crate) struct Window {
+pub(crate) struct FaultWindow {
     pub(crate) what: String,
     pub(crate) detail: String,
     pub(crate) targets: Vec<String>,
@@ -39,7 +39,7 @@ pub(crate) struct Window {
     pub(crate) outcome: FaultOutcome,
 }
 
-impl Window {
+impl FaultWindow {
     pub(crate) fn overlaps(&self, from: u64, to: u64) -> bool {
         self.from <= to && from <= self.to
     }
@@ -49,8 +49,8 @@ impl Window {
     }
 }
 
-impl Case<'_> {
-    pub(crate) fn new(evidence: &Evidence) -> Case<'_> {
+impl Analysis<'_> {
+    pub(crate) fn new(evidence: &Evidence) -> Analysis<'_> {
         let log = AgreedLog::merge(evidence);
         let (operations, malformed) = operation::pair(&evidence.history);
         let replay = Replay::run(&log, &operations);
@@ -72,7 +72,7 @@ impl Case<'_> {
             }
         }
         let faults = windows(evidence);
-        Case {
+        Analysis {
             evidence,
             log,
             operations,
@@ -119,8 +119,8 @@ impl Case<'_> {
     }
 }
 
-fn windows(evidence: &Evidence) -> Vec<Window> {
-    let mut open: BTreeMap<u64, Window> = BTreeMap::new();
+fn windows(evidence: &Evidence) -> Vec<FaultWindow> {
+    let mut open: BTreeMap<u64, FaultWindow> = BTreeMap::new();
     let mut all = Vec::new();
     let end = evidence.end_ns();
     let mut edges: Vec<_> = evidence.faults.iter().collect();
@@ -128,7 +128,7 @@ fn windows(evidence: &Evidence) -> Vec<Window> {
     for edge in edges {
         match edge.f {
             FaultEdge::Start => {
-                let window = Window {
+                let window = FaultWindow {
                     what: edge.what.clone(),
                     detail: edge.detail.clone(),
                     targets: edge.targets.clone(),

@@ -1,7 +1,7 @@
 //! Rule O1: excess requests are rejected promptly, with a documented error reason and a retry delay. The rule
 //! checks the calls of the flooding clients, which never retry.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::operation::{Operation, Outcome};
 
@@ -14,7 +14,7 @@ const NO_ANSWER: [&str; 6] =
 /// The deadline of a call is a second; the rest is for a machine that is shared.
 const HANGS_NS: u64 = 6_000_000_000;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let Some(flood) = &case.evidence.info.flood else { return finding };
     let calls = case.operations.iter().filter(|call| call.node_group().is_some_and(|of| flood.is_of(of)));

@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::words::{At, Id, RunRef, Span};
+use super::words::{DurationMs, Id, RunRef, WallTime};
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -28,10 +28,10 @@ pub(crate) enum Command {
         #[serde(default)]
         last_dead_of: Option<JobRef>,
     },
-    Suspend(OnJob),
-    Resume(OnJob),
-    Trigger(OnJob),
-    Delete(OnJob),
+    Suspend(JobActionCommand),
+    Resume(JobActionCommand),
+    Trigger(JobActionCommand),
+    Delete(JobActionCommand),
     TrackerOnline {
         node_group: String,
         identity: String,
@@ -144,7 +144,7 @@ pub(crate) enum JobRef {
 
 /// The arguments of a suspend, resume, trigger or delete command.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-pub(crate) struct OnJob {
+pub(crate) struct JobActionCommand {
     pub(crate) request: Option<Request>,
     pub(crate) job: JobRef,
     /// 0 is any.
@@ -157,7 +157,7 @@ pub(crate) struct Completion {
     pub(crate) execution: Id,
     pub(crate) action: Action,
     #[serde(default, alias = "retry_after_ms")]
-    pub(crate) retry_after: Option<Span>,
+    pub(crate) retry_after: Option<DurationMs>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -196,27 +196,27 @@ impl Plans {
 pub(crate) struct JobPlan {
     pub(crate) job: Id,
     pub(crate) revision: u64,
-    pub(crate) after: At,
+    pub(crate) after: WallTime,
     /// When the job was resumed, if no plan came since.
     #[serde(default)]
-    pub(crate) resumed: Option<At>,
+    pub(crate) resumed: Option<WallTime>,
     /// What fell due while it was suspended.
     #[serde(default)]
-    pub(crate) suspended: Option<Skipped>,
+    pub(crate) suspended: Option<SkippedRange>,
     #[serde(default)]
-    pub(crate) skipped: Option<Skipped>,
-    pub(crate) instants: Vec<At>,
+    pub(crate) skipped: Option<SkippedRange>,
+    pub(crate) instants: Vec<WallTime>,
     #[serde(default)]
     pub(crate) ended: bool,
 }
 
 /// A range of occurrences that a plan skips, including both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
-pub(crate) struct Skipped {
+pub(crate) struct SkippedRange {
     #[serde(alias = "from")]
-    pub(crate) first: At,
+    pub(crate) first: WallTime,
     #[serde(alias = "to")]
-    pub(crate) last: At,
+    pub(crate) last: WallTime,
     pub(crate) count: u64,
 }
 
@@ -230,26 +230,26 @@ pub(crate) struct Spec {
     pub(crate) job_type: JobType,
     /// Of a trigger-time job.
     #[serde(default)]
-    pub(crate) due: Option<At>,
+    pub(crate) due: Option<WallTime>,
     #[serde(default)]
     pub(crate) expression: Option<String>,
     #[serde(default, alias = "time_zone")]
     pub(crate) zone: Option<String>,
     #[serde(default, alias = "interval")]
-    pub(crate) interval_ms: Option<Span>,
+    pub(crate) interval_ms: Option<DurationMs>,
     /// -1 or absent is for ever.
     #[serde(default)]
     pub(crate) count: Option<i64>,
     #[serde(default, alias = "first_time")]
-    pub(crate) first: Option<At>,
+    pub(crate) first: Option<WallTime>,
     #[serde(default = "yes", alias = "rely_on_previous_cycle")]
     pub(crate) rely_on_prev_cycle: bool,
     #[serde(default)]
     pub(crate) misfire: Misfire,
     #[serde(default = "minute", alias = "misfire_after")]
-    pub(crate) misfire_after_ms: Span,
+    pub(crate) misfire_after_ms: DurationMs,
     #[serde(default, alias = "start_deadline")]
-    pub(crate) start_deadline_ms: Option<Span>,
+    pub(crate) start_deadline_ms: Option<DurationMs>,
     #[serde(default, alias = "retries_max")]
     pub(crate) max_retries: u64,
     #[serde(default)]
@@ -268,8 +268,8 @@ fn yes() -> bool {
     true
 }
 
-fn minute() -> Span {
-    Span(60_000)
+fn minute() -> DurationMs {
+    DurationMs(60_000)
 }
 
 fn hundred() -> i64 {
@@ -329,12 +329,12 @@ pub(crate) enum OnConflict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Backoff {
-    Fixed { fixed_ms: Span },
-    Exponential { initial_ms: Span, max_ms: Span, jitter_percent: u64 },
+    Fixed { fixed_ms: DurationMs },
+    Exponential { initial_ms: DurationMs, max_ms: DurationMs, jitter_percent: u64 },
 }
 
 impl Default for Backoff {
     fn default() -> Backoff {
-        Backoff::Fixed { fixed_ms: Span(30_000) }
+        Backoff::Fixed { fixed_ms: DurationMs(30_000) }
     }
 }

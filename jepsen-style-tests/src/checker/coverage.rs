@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::operation::Outcome;
-use super::reply::CompleteAnswer;
+use super::reply::CompleteResult;
 use super::trace::End;
 use crate::history::FaultOutcome;
 
@@ -15,7 +15,7 @@ const STALLED_ONE_IN: u64 = 20;
 /// Below this a run is a smoke test.
 const ANSWERED_MIN: usize = 20;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let answered: Vec<_> =
         case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok).collect();
@@ -28,7 +28,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
     let reclaimed =
         reclaimed.filter(|execution| matches!(execution.ended, Some((_, End::Reclaimed)))).count();
     let stale = case.trace.completions.iter();
-    let stale = stale.filter(|completed| completed.answer == CompleteAnswer::Stale).count();
+    let stale = stale.filter(|completed| completed.answer == CompleteResult::Stale).count();
     let terms: std::collections::BTreeSet<u64> = case.log.entries.values().map(|entry| entry.term).collect();
     let counts = [
         ("operations answered", answered.len()),
@@ -56,7 +56,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 }
 
 /// A run on a machine that itself stood still is about the machine.
-fn machine(case: &Case<'_>, finding: &mut Finding) {
+fn machine(case: &Analysis<'_>, finding: &mut Finding) {
     let info = &case.evidence.info;
     let lasted_ms = info.drained_ns.saturating_sub(info.started_ns) / 1_000_000;
     finding.count("ms the machine stood still", usize::try_from(info.stalled_ms).unwrap_or(usize::MAX));
@@ -65,7 +65,7 @@ fn machine(case: &Case<'_>, finding: &mut Finding) {
     }
 }
 
-fn faults(case: &Case<'_>, finding: &mut Finding, answered_under_faults: usize) {
+fn faults(case: &Analysis<'_>, finding: &mut Finding, answered_under_faults: usize) {
     let mut installed: BTreeMap<&str, usize> = BTreeMap::new();
     let mut skipped: BTreeMap<&str, usize> = BTreeMap::new();
     for fault in &case.faults {

@@ -1,7 +1,7 @@
 //! Rule X2: no node panics or exits unexpectedly. Exits caused by an injected disk failure or a failpoint are
 //! expected.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 
 /// Faults after which a process may end itself loudly.
@@ -13,7 +13,7 @@ const FAILPOINT: &str = "/fail-";
 /// What the harness writes down when a process ends that nobody ended.
 const UNEXPECTED_END: &str = "unexpected_end";
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     finding.checked(case.evidence.info.nodes.len());
     let armed = |node: &str| case.faults.iter().any(|fault| fault.what == "failpoint" && fault.hits(node));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::history::{Applied, Effect, Event, Exec, Fault, Heard, RunInfo, Save};
+use crate::history::{AppliedEntry, Effect, Event, Exec, Fault, ReceivedFeedback, RunInfo, Save};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Evidence {
@@ -13,14 +13,14 @@ pub(crate) struct Evidence {
     pub(crate) history: Vec<Event>,
     pub(crate) execs: Vec<Exec>,
     pub(crate) effects: Vec<Effect>,
-    pub(crate) heard: Vec<Heard>,
+    pub(crate) heard: Vec<ReceivedFeedback>,
     pub(crate) faults: Vec<Fault>,
     /// What JobClients with a FailStore submitted and were answered.
     pub(crate) saves: Vec<Save>,
     /// What each node exported, by its name.
-    pub(crate) logs: BTreeMap<String, Vec<Applied>>,
+    pub(crate) logs: BTreeMap<String, Vec<AppliedEntry>>,
     /// What nodes answered when they were asked for their digest.
-    pub(crate) digests: Vec<Digested>,
+    pub(crate) digests: Vec<NodeDigest>,
     /// What nodes wrote to their standard error that only a crash writes.
     pub(crate) crashes: Vec<CrashMarker>,
     /// Lines that could not be read, and files that are missing: nothing is skipped in silence.
@@ -29,7 +29,7 @@ pub(crate) struct Evidence {
 
 /// One line of `digests.jsonl`.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-pub(crate) struct Digested {
+pub(crate) struct NodeDigest {
     pub(crate) node: String,
     pub(crate) index: u64,
     pub(crate) digest: String,

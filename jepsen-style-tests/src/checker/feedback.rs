@@ -4,14 +4,14 @@
 
 use std::collections::BTreeSet;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::command::Command;
 use super::finding::Finding;
 use super::model::State;
-use super::reply::Fate;
+use super::reply::FinalState;
 use super::words::RunRef;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut handled: BTreeSet<RunRef> = BTreeSet::new();
     for heard in &case.evidence.heard {
@@ -23,7 +23,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
         let wanted = state.filter(|run| run.is_told());
         let is_deleted = case.trace.jobs.get(&run.job).is_some_and(|job| job.deleted.is_some());
         match wanted.map(|run| run.state) {
-            Some(State::Ended(fate)) if Fate::from_word(&heard.state) == Some(fate) => {}
+            Some(State::Ended(fate)) if FinalState::from_word(&heard.state) == Some(fate) => {}
             Some(State::Ended(fate)) => {
                 finding.violation(format!("{run} was heard as {} and ended as {fate:?}", heard.state));
             }
@@ -41,7 +41,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
     finding
 }
 
-fn every_end_was_heard(case: &Case<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
+fn every_end_was_heard(case: &Analysis<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
     for (job, it) in &case.replay.model.jobs {
         for (number, run) in it.runs.iter().filter(|(_, run)| run.is_told()) {
             finding.checked(1);
@@ -54,7 +54,7 @@ fn every_end_was_heard(case: &Case<'_>, finding: &mut Finding, handled: &BTreeSe
     }
 }
 
-fn only_success_is_acknowledged(case: &Case<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
+fn only_success_is_acknowledged(case: &Analysis<'_>, finding: &mut Finding, handled: &BTreeSet<RunRef>) {
     for (_, logged) in case.log.commands() {
         let Command::FeedbackHeard { runs, .. } = &logged.command else { continue };
         for run in runs.iter().filter(|run| !handled.contains(*run)) {

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::words::Id;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut highest: BTreeMap<&str, u64> = BTreeMap::new();
     let mut effects: Vec<_> = case.evidence.effects.iter().collect();

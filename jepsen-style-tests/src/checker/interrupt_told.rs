@@ -2,10 +2,10 @@
 //! at most one second. A new leader or connection repeats the interrupt, so it arrives at the latest when the
 //! faults are healed.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
-use super::operation::Answer;
-use super::reply::CancelAnswer;
+use super::operation::OperationResult;
+use super::reply::CancelResult;
 use crate::history::ExecEvent;
 
 /// The promise is a second; the rest is for a machine that is shared.
@@ -13,10 +13,12 @@ const TOLD_WITHIN_NS: u64 = 2_500_000_000;
 /// How long after a fault its consequences may last.
 const AFTERMATH_NS: u64 = 15_000_000_000;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for operation in &case.operations {
-        let Answer::Cancelled(CancelAnswer::CancelRequested(id)) = &operation.answer else { continue };
+        let OperationResult::Cancelled(CancelResult::CancelRequested(id)) = &operation.answer else {
+            continue;
+        };
         let (Some(answered), Some(pos)) = (operation.ended, operation.pos) else { continue };
         let executing = case.trace.of_job(*id).filter(|execution| {
             let over = execution.ended.is_some_and(|(ended, _)| ended <= pos);

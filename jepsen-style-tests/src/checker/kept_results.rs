@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::command::Command;
 use super::finding::Finding;
 use super::words::Id;
@@ -13,7 +13,7 @@ use crate::history::ExecEvent;
 /// A runner's end is written down before its result is kept; a process that dies in between has nothing to report.
 const KEPT_WITHIN_NS: u64 = 500_000_000;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut reported: BTreeSet<Id> =
         case.trace.completions.iter().map(|completed| completed.execution).collect();

@@ -1,7 +1,7 @@
 //! Rule V1: the cluster recovers after all faults are healed. It elects a leader within seconds, every node
 //! serves reads and writes, all jobs finish, and every node catches up.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::operation::{Operation, Outcome};
 
@@ -12,7 +12,7 @@ const NODE_NS: u64 = 10_000_000_000;
 /// For a machine that is shared.
 const SLACK_NS: u64 = 5_000_000_000;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let healed = case.evidence.info.healed_ns;
     let after: Vec<&Operation> =
@@ -70,7 +70,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
     finding
 }
 
-fn caught_up(case: &Case<'_>, finding: &mut Finding) {
+fn caught_up(case: &Analysis<'_>, finding: &mut Finding) {
     let acked = case.operations.iter().filter_map(|operation| operation.pos).max().unwrap_or(0);
     let logs = case.evidence.logs.iter().filter(|(node, _)| case.evidence.info.nodes.contains(node));
     for (node, log) in logs {
@@ -82,7 +82,7 @@ fn caught_up(case: &Case<'_>, finding: &mut Finding) {
     }
 }
 
-fn drained(case: &Case<'_>, finding: &mut Finding) {
+fn drained(case: &Analysis<'_>, finding: &mut Finding) {
     if !case.replay.is_whole() {
         return finding.doubt("the replay ended early, so what is still under way is not known");
     }

@@ -4,12 +4,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case::Case;
+use super::case::Analysis;
 use super::command::Misfire;
 use super::finding::Finding;
-use super::words::{At, Id};
+use super::words::{Id, WallTime};
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut runs: BTreeMap<Id, BTreeSet<i64>> = BTreeMap::new();
     for execution in &case.trace.executions {
@@ -34,7 +34,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
             if spec.misfire == Misfire::Skip {
                 finding.violation(format!(
                     "{id} ran for {}, {} ms late, and its policy is to skip",
-                    At(*due),
+                    WallTime(*due),
                     now - due
                 ));
             }

@@ -46,7 +46,7 @@ mod turns;
 mod words;
 
 pub(crate) use as_before::left_by;
-pub(crate) use case::Case;
+pub(crate) use case::Analysis;
 pub(crate) use evidence::{CrashMarker, Evidence};
 pub(crate) use finding::{Finding, Verdict};
 pub(crate) use operation::{Operation, Outcome};
@@ -59,7 +59,7 @@ pub(crate) struct Rule {
     pub(crate) id: &'static str,
     pub(crate) name: &'static str,
     pub(crate) promise: &'static str,
-    judge: fn(&Case<'_>) -> Finding,
+    judge: fn(&Analysis<'_>) -> Finding,
 }
 
 /// All rules, in the order of the table in README.md.
@@ -266,14 +266,14 @@ pub(crate) const RULES: &[Rule] = &[
 
 /// A rule and its finding for one test run.
 #[derive(Debug)]
-pub(crate) struct Judged {
+pub(crate) struct RuleFinding {
     pub(crate) rule: Rule,
     pub(crate) finding: Finding,
 }
 
 /// All rules over one run, and the verdict of the whole.
-pub(crate) fn check(case: &Case<'_>) -> (Verdict, Vec<Judged>) {
-    let judged: Vec<Judged> =
-        RULES.iter().map(|rule| Judged { rule: *rule, finding: (rule.judge)(case) }).collect();
+pub(crate) fn check(case: &Analysis<'_>) -> (Verdict, Vec<RuleFinding>) {
+    let judged: Vec<RuleFinding> =
+        RULES.iter().map(|rule| RuleFinding { rule: *rule, finding: (rule.judge)(case) }).collect();
     (Verdict::combine(judged.iter().map(|one| one.finding.verdict())), judged)
 }

@@ -2,7 +2,7 @@
 //! TaskTracker stalls for longer than the session timeout while the cluster is otherwise healthy, its
 //! executions are reclaimed in time.
 
-use super::case::{Case, Window};
+use super::case::{Analysis, FaultWindow};
 use super::finding::Finding;
 use super::trace::{End, Execution};
 use crate::history::{ExecEvent, FaultOutcome};
@@ -12,7 +12,7 @@ const PATIENCE_NS: u64 = (10 + 1 + 3) * 1_000_000_000;
 /// How long before a reclaim its cause may lie.
 const CAUSE_NS: u64 = 30_000_000_000;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for execution in &case.trace.executions {
         let Some((index, End::Reclaimed)) = execution.ended else { continue };
@@ -50,14 +50,14 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 }
 
 /// When an entry was made, on the run's own clock, as far as the machine's time tells.
-fn time_of(case: &Case<'_>, index: u64) -> Option<u64> {
+fn time_of(case: &Analysis<'_>, index: u64) -> Option<u64> {
     let at = case.log.entries.get(&index)?.at?;
     let since_start = i128::from(at.0) * 1_000_000 - case.evidence.started_wall_ns()?;
     u64::try_from(i128::from(case.evidence.info.started_ns) + since_start).ok()
 }
 
 /// A TaskTracker paused for longer than the patience, and nothing else disturbed meanwhile or shortly before.
-fn stands_still(case: &Case<'_>, fault: &Window) -> bool {
+fn stands_still(case: &Analysis<'_>, fault: &FaultWindow) -> bool {
     let trackers = !fault.targets.iter().any(|target| case.evidence.info.nodes.contains(target));
     let alone = !case.faults.iter().any(|other| {
         let elsewhere = other.targets != fault.targets || other.what != fault.what;
@@ -67,7 +67,7 @@ fn stands_still(case: &Case<'_>, fault: &Window) -> bool {
     fault.what.contains("pause") && trackers && alone && fault.to > fault.from + PATIENCE_NS
 }
 
-fn held_through(case: &Case<'_>, execution: &Execution, pause: &Window) -> bool {
+fn held_through(case: &Analysis<'_>, execution: &Execution, pause: &FaultWindow) -> bool {
     let on_it =
         case.trace.trackers.get(&execution.session).is_some_and(|session| pause.hits(&session.identity));
     let begun = case.seen_of(execution.id).any(|exec| exec.ev == ExecEvent::Begin && exec.t < pause.from);

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::operation::{Answer, JobSeen, Operation, Outcome};
-use super::reply::SubmitAnswer;
+use super::operation::{ObservedJob, Operation, OperationResult, Outcome};
+use super::reply::SubmitResult;
 use super::words::Id;
-use super::{Case, Finding};
+use super::{Analysis, Finding};
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let last_reads = last_reads(case);
     let mut attempted: BTreeSet<String> = BTreeSet::new();
@@ -17,7 +17,8 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
             continue;
         }
         attempted.extend(operation.task_ids());
-        let (Outcome::Ok, Answer::Submitted(answers)) = (operation.outcome, &operation.answer) else {
+        let (Outcome::Ok, OperationResult::Submitted(answers)) = (operation.outcome, &operation.answer)
+        else {
             continue;
         };
         let tasks = operation.task_ids();
@@ -40,11 +41,11 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 }
 
 /// Lists of everything, read page by page after the heal: each must have every job that was acknowledged before.
-fn left_out(case: &Case<'_>, finding: &mut Finding) {
+fn left_out(case: &Analysis<'_>, finding: &mut Finding) {
     let healed = case.evidence.info.healed_ns;
     let mut open: BTreeMap<String, (u64, BTreeSet<Id>)> = BTreeMap::new();
     for read in case.operations.iter().filter(|read| read.invoked >= healed && !read.is_stale_read()) {
-        let Answer::Listed(page) = &read.answer else { continue };
+        let OperationResult::Listed(page) = &read.answer else { continue };
         let asked = |name: &str| read.asked.get(name).and_then(serde_json::Value::as_str).unwrap_or_default();
         let states = read.asked.get("states").and_then(serde_json::Value::as_array);
         let filters = ["kind", "task_id_prefix", "job_type"].iter().any(|name| !asked(name).is_empty());
@@ -72,26 +73,26 @@ fn left_out(case: &Case<'_>, finding: &mut Finding) {
     }
 }
 
-fn acknowledged_before<'a>(case: &'a Case<'_>, t: u64) -> impl Iterator<Item = (Id, &'a str)> {
+fn acknowledged_before<'a>(case: &'a Analysis<'_>, t: u64) -> impl Iterator<Item = (Id, &'a str)> {
     let ended =
         case.operations.iter().filter(move |operation| operation.ended.is_some_and(|ended| ended < t));
     ended.flat_map(|operation| {
         let answers = match &operation.answer {
-            Answer::Submitted(answers) => answers.as_slice(),
+            OperationResult::Submitted(answers) => answers.as_slice(),
             _ => &[],
         };
-        let accepted = answers.iter().filter(|answer| matches!(answer, SubmitAnswer::Accepted(_)));
+        let accepted = answers.iter().filter(|answer| matches!(answer, SubmitResult::Accepted(_)));
         accepted.filter_map(|answer| Some((answer.job()?, operation.req.as_str())))
     })
 }
 
 fn acknowledged(
-    case: &Case<'_>,
+    case: &Analysis<'_>,
     finding: &mut Finding,
-    last_reads: &BTreeMap<Id, (u64, Option<&JobSeen>)>,
+    last_reads: &BTreeMap<Id, (u64, Option<&ObservedJob>)>,
     operation: &Operation,
     task: &str,
-    answer: &SubmitAnswer,
+    answer: &SubmitResult,
 ) {
     let Some(id) = answer.job() else { return };
     finding.checked(1);
@@ -129,19 +130,19 @@ fn acknowledged(
 }
 
 /// The last answer about each job that was asked for after all had been healed.
-fn last_reads<'a>(case: &'a Case<'_>) -> BTreeMap<Id, (u64, Option<&'a JobSeen>)> {
+fn last_reads<'a>(case: &'a Analysis<'_>) -> BTreeMap<Id, (u64, Option<&'a ObservedJob>)> {
     let mut last = BTreeMap::new();
     let healed = case.evidence.info.healed_ns;
     for read in case.operations.iter().filter(|read| read.invoked >= healed && !read.is_stale_read()) {
         let t = read.ended.unwrap_or(read.invoked);
         match &read.answer {
-            Answer::Got(Some(job)) => {
+            OperationResult::Got(Some(job)) => {
                 last.insert(job.id, (t, Some(job)));
             }
-            Answer::Listed(page) => {
+            OperationResult::Listed(page) => {
                 last.extend(page.jobs.iter().map(|job| (job.id, (t, Some(job)))));
             }
-            Answer::Got(None) => {
+            OperationResult::Got(None) => {
                 let asked = read.asked.get("job_id").and_then(serde_json::Value::as_str);
                 if let Some(id) = asked.and_then(|id| id.parse().ok()) {
                     last.insert(id, (t, None));
@@ -153,7 +154,7 @@ fn last_reads<'a>(case: &'a Case<'_>) -> BTreeMap<Id, (u64, Option<&'a JobSeen>)
     last
 }
 
-fn unasked(case: &Case<'_>, finding: &mut Finding, attempted: &BTreeSet<String>) {
+fn unasked(case: &Analysis<'_>, finding: &mut Finding, attempted: &BTreeSet<String>) {
     for (id, job) in &case.trace.jobs {
         let task = &job.revisions[0].2.task_id;
         if !attempted.contains(task) {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::operation::{Answer, Outcome};
-use super::reply::{Reply, SubmitAnswer};
-use super::{Case, Finding};
+use super::operation::{OperationResult, Outcome};
+use super::reply::{Reply, SubmitResult};
+use super::{Analysis, Finding};
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for (request, places) in &case.requests {
         let replies: Vec<&Reply> = places
@@ -25,9 +25,9 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
     }
     let mut made_by = BTreeMap::new();
     for operation in case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok) {
-        let Answer::Submitted(answers) = &operation.answer else { continue };
+        let OperationResult::Submitted(answers) = &operation.answer else { continue };
         for answer in answers {
-            let SubmitAnswer::Accepted(id) = answer else { continue };
+            let SubmitResult::Accepted(id) = answer else { continue };
             if let Some(other) = made_by.insert(*id, &operation.req).filter(|other| **other != operation.req)
             {
                 finding.violation(format!(

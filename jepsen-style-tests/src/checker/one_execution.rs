@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::trace::JobTrace;
 use super::words::{Id, RunRef};
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let trace = &case.trace;
     let mut runs: BTreeSet<RunRef> = BTreeSet::new();

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::command::Action;
-use super::reply::CompleteAnswer;
+use super::reply::CompleteResult;
 use super::trace::End;
-use super::{Case, Finding};
+use super::{Analysis, Finding};
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let trace = &case.trace;
     let mut said = BTreeSet::new();
@@ -18,7 +18,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
         let (execution, index) = (completed.execution, completed.index);
         let run = trace.by_id.get(&execution).map(|i| trace.executions[*i].run);
         match completed.answer {
-            CompleteAnswer::Stale => {
+            CompleteResult::Stale => {
                 finding.count("stale completions", 1);
                 let current = trace.by_id.get(&execution).and_then(|i| trace.executions[*i].ended);
                 if run.is_some() && current.is_none_or(|(ended, _)| ended > index) {
@@ -27,7 +27,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
                     ));
                 }
             }
-            CompleteAnswer::Accepted if completed.ended_it => {
+            CompleteResult::Accepted if completed.ended_it => {
                 finding.count("accepted completions", 1);
                 said.insert((execution, completed.action));
                 let last = matches!(completed.action, Action::Success | Action::Failed);
@@ -39,10 +39,10 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
                     ));
                 }
             }
-            CompleteAnswer::Accepted if said.contains(&(execution, completed.action)) => {
+            CompleteResult::Accepted if said.contains(&(execution, completed.action)) => {
                 finding.count("completions that came again", 1);
             }
-            CompleteAnswer::Accepted => finding.violation(format!(
+            CompleteResult::Accepted => finding.violation(format!(
                 "index {index}: the completion of {execution} was accepted, and it did not have the run {}",
                 run.map(|run| run.to_string()).unwrap_or_default()
             )),
@@ -56,7 +56,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 }
 
 /// Nothing is dispatched of a run that has its result.
-fn after_the_end(case: &Case<'_>, finding: &mut Finding) {
+fn after_the_end(case: &Analysis<'_>, finding: &mut Finding) {
     let mut ended = BTreeMap::new();
     for execution in &case.trace.executions {
         if let Some((index, other)) = ended.get(&execution.run)

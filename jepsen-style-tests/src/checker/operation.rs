@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::command::Spec;
-use super::reply::{ActAnswer, CancelAnswer, Fate, SubmitAnswer};
-use super::words::{At, Id, RunRef};
+use super::reply::{ActionResult, CancelResult, FinalState, SubmitResult};
+use super::words::{Id, RunRef, WallTime};
 use crate::history::{Event, EventKind};
 
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Operation {
     /// What its client was told of a failure, or said itself.
     pub(crate) failure: Option<Failure>,
     pub(crate) asked: Value,
-    pub(crate) answer: Answer,
+    pub(crate) answer: OperationResult,
     pub(crate) pos: Option<u64>,
     pub(crate) rdx: Option<u64>,
 }
@@ -48,74 +48,74 @@ pub(crate) enum Outcome {
 
 /// The result that a client received for an operation.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Answer {
+pub(crate) enum OperationResult {
     /// Not ok, or nothing that is checked.
     None,
-    Submitted(Vec<SubmitAnswer>),
-    Cancelled(CancelAnswer),
-    Acted(ActAnswer),
+    Submitted(Vec<SubmitResult>),
+    Cancelled(CancelResult),
+    Acted(ActionResult),
     Refused(String),
-    Got(Option<JobSeen>),
+    Got(Option<ObservedJob>),
     Listed(Page),
     /// One page of a job's ledger.
-    Ledger(Ledger),
+    RunHistoryPage(RunHistoryPage),
     Unreadable(String),
 }
 
 /// One page of a list.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Page {
-    pub(crate) jobs: Vec<JobSeen>,
+    pub(crate) jobs: Vec<ObservedJob>,
     /// The token of the next one; empty on the last.
     pub(crate) next: String,
 }
 
 /// One page of a job's run history.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Ledger {
-    pub(crate) rows: Vec<LedgerRow>,
+pub(crate) struct RunHistoryPage {
+    pub(crate) rows: Vec<HistoryRow>,
     /// It begins with the first row and ends with the last.
     pub(crate) is_whole: bool,
 }
 
 /// A run, or a range of skipped occurrences.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-pub(crate) struct LedgerRow {
-    pub(crate) planned: Option<At>,
-    pub(crate) until: Option<At>,
+pub(crate) struct HistoryRow {
+    pub(crate) planned: Option<WallTime>,
+    pub(crate) until: Option<WallTime>,
     pub(crate) state: String,
 }
 
-impl LedgerRow {
+impl HistoryRow {
     pub(crate) fn covers(&self, due: i64) -> bool {
-        let Some(At(from)) = self.planned else { return false };
+        let Some(WallTime(from)) = self.planned else { return false };
         (from..=self.until.map_or(from, |until| until.0)).contains(&due)
     }
 }
 
 /// A job as a read returned it.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct JobSeen {
+pub(crate) struct ObservedJob {
     pub(crate) id: Id,
     pub(crate) state: String,
-    pub(crate) runs: Vec<RunSeen>,
+    pub(crate) runs: Vec<ObservedRun>,
 }
 
-impl JobSeen {
+impl ObservedJob {
     /// Its state in lower case, without the protocol's prefix.
     pub(crate) fn word(&self) -> String {
         let state = self.state.to_ascii_lowercase();
         state.rsplit("state_").next().unwrap_or_default().to_owned()
     }
 
-    pub(crate) fn fate(&self) -> Option<Fate> {
-        Fate::from_word(&self.state)
+    pub(crate) fn fate(&self) -> Option<FinalState> {
+        FinalState::from_word(&self.state)
     }
 }
 
 /// A run as a read returned it.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-pub(crate) struct RunSeen {
+pub(crate) struct ObservedRun {
     #[serde(alias = "run_id", alias = "run")]
     pub(crate) id: RunRef,
     pub(crate) state: String,
@@ -212,7 +212,7 @@ pub(crate) fn pair(history: &[Event]) -> (Vec<Operation>, Vec<String>) {
             }
             Outcome::Fail => {}
         }
-        if let Answer::Unreadable(why) = &operation.answer {
+        if let OperationResult::Unreadable(why) = &operation.answer {
             wrong.push(format!("{}: {why}", operation.req));
         }
     }
@@ -230,77 +230,82 @@ fn invoked(event: &Event) -> Operation {
         outcome: Outcome::Unknown,
         failure: None,
         asked: event.v.clone(),
-        answer: Answer::None,
+        answer: OperationResult::None,
         pos: None,
         rdx: None,
     }
 }
 
-fn answer(operation: &Operation, v: &Value) -> Answer {
+fn answer(operation: &Operation, v: &Value) -> OperationResult {
     let of = v.get("answer").or_else(|| v.get("answers"));
     if let Some(refused) = of.and_then(|of| of.get("refused")) {
         let reason = refused.get("reason").and_then(Value::as_str).unwrap_or("?");
         // At the door a live job with the same name is an error like others; in the log it is an answer of its own.
         let holder = refused.get("job").and_then(|job| Id::deserialize(job).ok());
         return match holder.filter(|_| reason == "JOB_EXISTS") {
-            Some(holder) => Answer::Submitted(vec![SubmitAnswer::Conflict(holder)]),
-            None => Answer::Refused(reason.to_ascii_lowercase()),
+            Some(holder) => OperationResult::Submitted(vec![SubmitResult::Conflict(holder)]),
+            None => OperationResult::Refused(reason.to_ascii_lowercase()),
         };
     }
     let read = match operation.f.as_str() {
         "submit" | "submit_batch" => of.ok_or("no answer".into()).and_then(submitted),
         "cancel" => of.ok_or("no answer".into()).and_then(|of| {
-            CancelAnswer::deserialize(of).map(Answer::Cancelled).map_err(|why| format!("{why}: {of}"))
+            CancelResult::deserialize(of)
+                .map(OperationResult::Cancelled)
+                .map_err(|why| format!("{why}: {of}"))
         }),
         "suspend" | "resume" | "trigger" | "delete" => of.ok_or("no answer".into()).and_then(|of| {
-            ActAnswer::deserialize(of).map(Answer::Acted).map_err(|why| format!("{why}: {of}"))
+            ActionResult::deserialize(of).map(OperationResult::Acted).map_err(|why| format!("{why}: {of}"))
         }),
         "get" => got(v),
         "list" => listed(v),
         "runs" => ledger(&operation.asked, v),
-        _ => Ok(Answer::None),
+        _ => Ok(OperationResult::None),
     };
-    read.unwrap_or_else(Answer::Unreadable)
+    read.unwrap_or_else(OperationResult::Unreadable)
 }
 
-fn submitted(of: &Value) -> Result<Answer, String> {
+fn submitted(of: &Value) -> Result<OperationResult, String> {
     let answers = of.as_array().map_or(std::slice::from_ref(of), Vec::as_slice).iter();
-    let answers: Result<_, _> = answers.map(SubmitAnswer::deserialize).collect();
-    answers.map(Answer::Submitted).map_err(|why| format!("{why}: {of}"))
+    let answers: Result<_, _> = answers.map(SubmitResult::deserialize).collect();
+    answers.map(OperationResult::Submitted).map_err(|why| format!("{why}: {of}"))
 }
 
-fn got(v: &Value) -> Result<Answer, String> {
+fn got(v: &Value) -> Result<OperationResult, String> {
     let job = match v.get("job") {
         None => return Err(format!("a read without `job`: {v}")),
-        Some(Value::Null) => return Ok(Answer::Got(None)),
+        Some(Value::Null) => return Ok(OperationResult::Got(None)),
         Some(job) => job,
     };
     let mut seen = job_seen(job)?;
     let runs = v.get("runs").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default().iter();
-    let runs: Result<Vec<_>, _> = runs.map(RunSeen::deserialize).collect();
+    let runs: Result<Vec<_>, _> = runs.map(ObservedRun::deserialize).collect();
     seen.runs = runs.map_err(|why| why.to_string())?;
-    Ok(Answer::Got(Some(seen)))
+    Ok(OperationResult::Got(Some(seen)))
 }
 
-fn job_seen(job: &Value) -> Result<JobSeen, String> {
+fn job_seen(job: &Value) -> Result<ObservedJob, String> {
     let id = job.get("job_id").or_else(|| job.get("id")).ok_or_else(|| format!("a job without id: {job}"))?;
     let id = Id::deserialize(id).map_err(|why| why.to_string())?;
     let state = job.get("state").and_then(Value::as_str).unwrap_or_default().to_owned();
-    Ok(JobSeen { id, state, runs: Vec::new() })
+    Ok(ObservedJob { id, state, runs: Vec::new() })
 }
 
-fn ledger(asked: &Value, v: &Value) -> Result<Answer, String> {
+fn ledger(asked: &Value, v: &Value) -> Result<OperationResult, String> {
     let rows = v.get("runs").and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default().iter();
-    let rows: Result<Vec<_>, _> = rows.map(LedgerRow::deserialize).collect();
+    let rows: Result<Vec<_>, _> = rows.map(HistoryRow::deserialize).collect();
     let empty = |of: &Value, name: &str| of.get(name).and_then(Value::as_str).is_none_or(str::is_empty);
     let is_whole = empty(asked, "page_token") && empty(v, "next_page_token");
-    Ok(Answer::Ledger(Ledger { rows: rows.map_err(|why| why.to_string())?, is_whole }))
+    Ok(OperationResult::RunHistoryPage(RunHistoryPage {
+        rows: rows.map_err(|why| why.to_string())?,
+        is_whole,
+    }))
 }
 
-fn listed(v: &Value) -> Result<Answer, String> {
+fn listed(v: &Value) -> Result<OperationResult, String> {
     // A list of something else, such as runs.
-    let Some(jobs) = v.get("jobs").and_then(Value::as_array) else { return Ok(Answer::None) };
+    let Some(jobs) = v.get("jobs").and_then(Value::as_array) else { return Ok(OperationResult::None) };
     let jobs: Result<Vec<_>, _> = jobs.iter().map(job_seen).collect();
     let next = v.get("next_page_token").and_then(Value::as_str).unwrap_or_default().to_owned();
-    Ok(Answer::Listed(Page { jobs: jobs?, next }))
+    Ok(OperationResult::Listed(Page { jobs: jobs?, next }))
 }

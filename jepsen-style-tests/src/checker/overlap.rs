@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::words::Id;
 use crate::history::{Exec, ExecEvent};
@@ -23,7 +23,7 @@ struct Attempt<'a> {
     last_sign: u64,
 }
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for attempts in attempts(case).values_mut() {
         attempts.sort_by_key(|attempt| attempt.begin.execution);
@@ -61,11 +61,11 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
     finding
 }
 
-fn attempts<'a>(case: &'a Case<'_>) -> BTreeMap<&'a str, Vec<Attempt<'a>>> {
+fn attempts<'a>(case: &'a Analysis<'_>) -> BTreeMap<&'a str, Vec<Attempt<'a>>> {
     let mut all: BTreeMap<&str, BTreeMap<u64, Attempt<'_>>> = BTreeMap::new();
     let mut execs: Vec<&Exec> = case.evidence.execs.iter().collect();
     execs.sort_by_key(|exec| exec.t);
-    let processes = Processes::new(&execs);
+    let processes = ProcessLifetimes::new(&execs);
     for exec in execs {
         let of_run = all.entry(&exec.run).or_default();
         match (exec.ev, of_run.get_mut(&exec.execution)) {
@@ -82,16 +82,16 @@ fn attempts<'a>(case: &'a Case<'_>) -> BTreeMap<&'a str, Vec<Attempt<'a>>> {
 }
 
 /// The first and last observation of each process of each TaskTracker.
-struct Processes<'a>(BTreeMap<&'a str, BTreeMap<u32, (u64, u64)>>);
+struct ProcessLifetimes<'a>(BTreeMap<&'a str, BTreeMap<u32, (u64, u64)>>);
 
-impl<'a> Processes<'a> {
-    fn new(execs: &[&'a Exec]) -> Processes<'a> {
+impl<'a> ProcessLifetimes<'a> {
+    fn new(execs: &[&'a Exec]) -> ProcessLifetimes<'a> {
         let mut all: BTreeMap<&str, BTreeMap<u32, (u64, u64)>> = BTreeMap::new();
         for exec in execs {
             let (_, last) = all.entry(&exec.tracker).or_default().entry(exec.pid).or_insert((exec.t, exec.t));
             *last = exec.t;
         }
-        Processes(all)
+        ProcessLifetimes(all)
     }
 
     fn last_sign(&self, of: &Exec) -> u64 {
@@ -100,7 +100,7 @@ impl<'a> Processes<'a> {
 
     /// When the process that began it was killed, or at the latest when another of its name was first seen after the
     /// last that was seen of it: two processes may bear one name at once.
-    fn death(&self, case: &Case<'_>, begin: &Exec) -> Option<u64> {
+    fn death(&self, case: &Analysis<'_>, begin: &Exec) -> Option<u64> {
         let kills = case.faults.iter().filter(|fault| {
             let kills = ["kill", "power", "restart"].iter().any(|word| fault.what.contains(word));
             kills && fault.hits(&begin.tracker) && fault.from >= begin.t
@@ -117,7 +117,7 @@ impl<'a> Processes<'a> {
     }
 }
 
-fn paralysed(case: &Case<'_>, older: &Attempt<'_>, until: u64) -> bool {
+fn paralysed(case: &Analysis<'_>, older: &Attempt<'_>, until: u64) -> bool {
     case.faults.iter().any(|fault| {
         PARALYSING.iter().any(|word| fault.what.contains(word))
             && fault.hits(&older.begin.tracker)

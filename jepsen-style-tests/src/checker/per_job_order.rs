@@ -9,11 +9,11 @@ mod life;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
-use super::operation::{Answer, Operation, Outcome};
+use super::operation::{Operation, OperationResult, Outcome};
 use super::words::seconds;
-use life::{Life, Op};
+use life::{JobLifecycle, Op};
 
 /// Configurations that are looked at for one answer; beyond that the job is unknown.
 const CONFIGURATIONS_MAX: usize = 200_000;
@@ -30,24 +30,24 @@ struct Call {
     op: Op,
 }
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for (job, calls) in calls(case, &mut finding) {
         finding.checked(1);
         finding.count("jobs", 1);
         finding.count("operations", calls.len());
         match search(&calls) {
-            Found::AnOrder => {}
-            Found::None { stuck_at } => {
+            SearchResult::AnOrder => {}
+            SearchResult::None { stuck_at } => {
                 finding.violation(explain(&job, &calls, stuck_at, case.evidence.info.started_ns));
             }
-            Found::TooMuch => finding.doubt(format!("{job}: too many orders to look at")),
+            SearchResult::TooMuch => finding.doubt(format!("{job}: too many orders to look at")),
         }
     }
     finding
 }
 
-fn calls(case: &Case<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Call>> {
+fn calls(case: &Analysis<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Call>> {
     let mut all: BTreeMap<String, Vec<Call>> = BTreeMap::new();
     let mut beyond = BTreeSet::new();
     for operation in &case.operations {
@@ -74,13 +74,15 @@ fn calls(case: &Case<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Call>> 
 }
 
 fn call(operation: &Operation, op: Op) -> Call {
-    let ended = operation.ended.filter(|_| !matches!(operation.answer, Answer::None | Answer::Unreadable(_)));
+    let ended = operation
+        .ended
+        .filter(|_| !matches!(operation.answer, OperationResult::None | OperationResult::Unreadable(_)));
     Call { req: operation.req.clone(), invoked: operation.invoked, ended, op }
 }
 
 /// The result of the search for a linearization.
 #[derive(Debug, PartialEq)]
-enum Found {
+enum SearchResult {
     AnOrder,
     /// The answer that fits nowhere.
     None {
@@ -90,9 +92,9 @@ enum Found {
 }
 
 /// A possible state, and which of the open operations have taken effect in it.
-type Configuration = (Life, u64);
+type Configuration = (JobLifecycle, u64);
 
-fn search(calls: &[Call]) -> Found {
+fn search(calls: &[Call]) -> SearchResult {
     let mut edges: Vec<(u64, bool, usize)> = Vec::new();
     for (i, call) in calls.iter().enumerate() {
         edges.push((call.invoked, false, i));
@@ -100,22 +102,22 @@ fn search(calls: &[Call]) -> Found {
     }
     edges.sort_unstable();
     let mut slots: Vec<Option<usize>> = vec![None; OPEN_MAX];
-    let mut configurations: BTreeSet<Configuration> = BTreeSet::from([(Life::default(), 0)]);
+    let mut configurations: BTreeSet<Configuration> = BTreeSet::from([(JobLifecycle::default(), 0)]);
     for (_, answered, i) in edges {
         if !answered {
-            let Some(slot) = slots.iter().position(Option::is_none) else { return Found::TooMuch };
+            let Some(slot) = slots.iter().position(Option::is_none) else { return SearchResult::TooMuch };
             slots[slot] = Some(i);
             continue;
         }
         let slot = slots.iter().position(|open| *open == Some(i)).expect("it was opened before");
         match until_taken(&configurations, slot, &slots, calls) {
-            None => return Found::TooMuch,
-            Some(next) if next.is_empty() => return Found::None { stuck_at: i },
+            None => return SearchResult::TooMuch,
+            Some(next) if next.is_empty() => return SearchResult::None { stuck_at: i },
             Some(next) => configurations = next,
         }
         slots[slot] = None;
     }
-    Found::AnOrder
+    SearchResult::AnOrder
 }
 
 /// All configurations in which the operation of this slot has taken effect.
@@ -165,9 +167,9 @@ fn explain(job: &str, calls: &[Call], stuck_at: usize, start_ns: u64) -> String 
 
 #[cfg(test)]
 mod tests {
-    use super::life::Seen;
+    use super::life::ObservedState;
     use super::*;
-    use crate::checker::reply::{CancelAnswer, Fate, SubmitAnswer};
+    use crate::checker::reply::{CancelResult, FinalState, SubmitResult};
     use crate::checker::words::Id;
 
     const JOB: Id = Id::new(3, 0);
@@ -177,66 +179,66 @@ mod tests {
     }
 
     fn submit() -> Op {
-        Op::Submit { periodic: false, replaces: false, answer: Some(SubmitAnswer::Accepted(JOB)) }
+        Op::Submit { periodic: false, replaces: false, answer: Some(SubmitResult::Accepted(JOB)) }
     }
 
-    fn cancel(answer: CancelAnswer) -> Op {
+    fn cancel(answer: CancelResult) -> Op {
         Op::Cancel { answer: Some(answer) }
     }
 
-    fn finished(fate: Fate) -> Op {
-        cancel(CancelAnswer::AlreadyFinished { job: JOB, fate })
+    fn finished(fate: FinalState) -> Op {
+        cancel(CancelResult::AlreadyFinished { job: JOB, fate })
     }
 
     #[test]
     fn what_could_have_been_is_accepted() {
         let calls = [
             call(0, 10, submit()),
-            call(20, 40, cancel(CancelAnswer::CancelRequested(JOB))),
-            call(25, 50, finished(Fate::Succeeded)),
-            call(60, 70, Op::Get { seen: Some(Seen::Ended(JOB, Fate::Succeeded)) }),
+            call(20, 40, cancel(CancelResult::CancelRequested(JOB))),
+            call(25, 50, finished(FinalState::Succeeded)),
+            call(60, 70, Op::Get { seen: Some(ObservedState::Ended(JOB, FinalState::Succeeded)) }),
         ];
-        assert_eq!(search(&calls), Found::AnOrder);
+        assert_eq!(search(&calls), SearchResult::AnOrder);
         // A submit whose answer never came may have been done, or not.
         let lost = Op::Submit { periodic: false, replaces: false, answer: None };
-        let seen = call(30, 40, cancel(CancelAnswer::Cancelled(JOB)));
-        assert_eq!(search(&[call(0, None, lost.clone()), seen]), Found::AnOrder);
+        let seen = call(30, 40, cancel(CancelResult::Cancelled(JOB)));
+        assert_eq!(search(&[call(0, None, lost.clone()), seen]), SearchResult::AnOrder);
         assert_eq!(
-            search(&[call(0, None, lost), call(30, 40, cancel(CancelAnswer::NotFound))]),
-            Found::AnOrder
+            search(&[call(0, None, lost), call(30, 40, cancel(CancelResult::NotFound))]),
+            SearchResult::AnOrder
         );
     }
 
     #[test]
     fn what_could_not_have_been_is_refused() {
-        let not_found = cancel(CancelAnswer::NotFound);
+        let not_found = cancel(CancelResult::NotFound);
         assert_eq!(
             search(&[call(0, 10, submit()), call(20, 30, not_found.clone())]),
-            Found::None { stuck_at: 1 }
+            SearchResult::None { stuck_at: 1 }
         );
         // Concurrent with the submit it may stand before it.
-        assert_eq!(search(&[call(0, 25, submit()), call(20, 30, not_found)]), Found::AnOrder);
-        let cancelled = cancel(CancelAnswer::Cancelled(JOB));
-        let requested = cancel(CancelAnswer::CancelRequested(JOB));
+        assert_eq!(search(&[call(0, 25, submit()), call(20, 30, not_found)]), SearchResult::AnOrder);
+        let cancelled = cancel(CancelResult::Cancelled(JOB));
+        let requested = cancel(CancelResult::CancelRequested(JOB));
         assert_eq!(
             search(&[call(0, 1, submit()), call(2, 3, cancelled.clone()), call(4, 5, requested.clone())]),
-            Found::None { stuck_at: 2 }
+            SearchResult::None { stuck_at: 2 }
         );
         assert_eq!(
             search(&[
                 call(0, 1, submit()),
-                call(2, 3, finished(Fate::Dead)),
-                call(4, 5, finished(Fate::Failed))
+                call(2, 3, finished(FinalState::Dead)),
+                call(4, 5, finished(FinalState::Failed))
             ]),
-            Found::None { stuck_at: 2 }
+            SearchResult::None { stuck_at: 2 }
         );
         assert_eq!(
             search(&[
                 call(0, 1, submit()),
                 call(2, 3, cancelled),
-                call(4, 5, Op::Get { seen: Some(Seen::Executing(JOB)) })
+                call(4, 5, Op::Get { seen: Some(ObservedState::Executing(JOB)) })
             ]),
-            Found::None { stuck_at: 2 }
+            SearchResult::None { stuck_at: 2 }
         );
     }
 }

@@ -12,19 +12,19 @@ use std::iter::Peekable;
 use serde_json::Value;
 
 use super::calendar::{cron_instants, grid_instants, never_fires};
-use super::case::Case;
-use super::command::{JobType, Skipped, Spec};
+use super::case::Analysis;
+use super::command::{JobType, SkippedRange, Spec};
 use super::finding::Finding;
-use super::operation::{Answer, Ledger};
-use super::reply::CancelAnswer;
-use super::trace::{JobTrace, Rest};
-use super::words::{At, Id};
+use super::operation::{OperationResult, RunHistoryPage};
+use super::reply::CancelResult;
+use super::trace::{JobTrace, Suspension};
+use super::words::{Id, WallTime};
 
 /// How far beyond the end of a run plans are read.
 const HORIZON_MS: i64 = 3600 * 1000;
 
 /// One revision of a recurring job, and the range of state machine time in which it applies.
-struct Era<'a> {
+struct RevisionPeriod<'a> {
     id: Id,
     number: u64,
     spec: &'a Spec,
@@ -42,7 +42,7 @@ struct Era<'a> {
 /// A leader that has just come plans what it finds within this.
 const PLANNING_MS: i64 = 2_000;
 
-pub(super) fn judge_cron(case: &Case<'_>) -> Finding {
+pub(super) fn judge_cron(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for era in eras(case, JobType::Cron) {
         let expression = era.spec.expression.as_deref().unwrap_or_default();
@@ -69,9 +69,9 @@ pub(super) fn judge_cron(case: &Case<'_>) -> Finding {
 /// were due then. Instants of a calendar are planned by a leader: those that none could plan, since none was in office when
 /// they became due, end with their job.
 fn demanded(
-    case: &Case<'_>,
+    case: &Analysis<'_>,
     finding: &mut Finding,
-    era: &Era<'_>,
+    era: &RevisionPeriod<'_>,
     instants: &[i64],
     planned: Option<&JobTrace>,
 ) -> usize {
@@ -99,7 +99,7 @@ fn demanded(
 }
 
 /// When the leader came, by the machine's time, in whose term this index stands.
-fn in_office_since(case: &Case<'_>, index: u64) -> i64 {
+fn in_office_since(case: &Analysis<'_>, index: u64) -> i64 {
     let mut before = case.log.entries.range(..=index).rev();
     let Some(term) = before.next().map(|(_, entry)| entry.term) else { return i64::MIN };
     let of_term = before.take_while(|(_, entry)| entry.term == term);
@@ -107,7 +107,7 @@ fn in_office_since(case: &Case<'_>, index: u64) -> i64 {
 }
 
 /// A count of n gives n instants on the grid of the first one; without a count they never end.
-pub(super) fn judge_repeat(case: &Case<'_>) -> Finding {
+pub(super) fn judge_repeat(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for era in eras(case, JobType::Repeat) {
         let first = era.spec.first.map_or(era.from, |first| first.0.max(era.from));
@@ -119,7 +119,7 @@ pub(super) fn judge_repeat(case: &Case<'_>) -> Finding {
     finding
 }
 
-fn eras<'a>(case: &'a Case<'_>, job_type: JobType) -> Vec<Era<'a>> {
+fn eras<'a>(case: &'a Analysis<'_>, job_type: JobType) -> Vec<RevisionPeriod<'a>> {
     let mut eras = Vec::new();
     let (last_index, last_now) = case.trace.ticks.last().copied().unwrap_or((0, i64::MIN));
     for (id, job) in &case.trace.jobs {
@@ -129,10 +129,10 @@ fn eras<'a>(case: &'a Case<'_>, job_type: JobType) -> Vec<Era<'a>> {
             }
             let replaced = job.revisions.get(i + 1).map(|(index, at, _)| (*index, *at));
             let cancelled = case.trace.cancels.iter().find_map(|cancel| match cancel.answer {
-                CancelAnswer::Cancelled(of) | CancelAnswer::CancelRequested(of) => {
+                CancelResult::Cancelled(of) | CancelResult::CancelRequested(of) => {
                     (of == *id && cancel.index >= *index).then_some((cancel.index, cancel.at))
                 }
-                CancelAnswer::AlreadyFinished { .. } | CancelAnswer::NotFound => None,
+                CancelResult::AlreadyFinished { .. } | CancelResult::NotFound => None,
             });
             // What is due when its job is deleted is forgotten with it; what a tick saw had its fate.
             let deleted = job.deleted.map(|(index, at)| {
@@ -142,7 +142,7 @@ fn eras<'a>(case: &'a Case<'_>, job_type: JobType) -> Vec<Era<'a>> {
             let ended = replaced.into_iter().chain(cancelled).chain(deleted).min();
             let (to_index, to) = ended.unwrap_or((last_index + 1, last_now));
             // Of what it did not outlast no instant was planned.
-            let over = |rest: &&Rest| {
+            let over = |rest: &&Suspension| {
                 rest.from.index <= to_index && rest.to.is_none_or(|resumed| resumed.index > to_index)
             };
             let rest = job.rests.iter().find(over).map(|rest| (rest.from.index, rest.from.at));
@@ -151,14 +151,23 @@ fn eras<'a>(case: &'a Case<'_>, job_type: JobType) -> Vec<Era<'a>> {
             let resumed = job.rests.iter().filter_map(|rest| rest.to).filter(|place| place.index < to_index);
             let resumed = resumed.map(|place| place.at).max().unwrap_or(i64::MIN);
             let (number, was_ended) = (i as u64 + 1, ended.is_some());
-            eras.push(Era { id: *id, number, spec, from: *from, to, to_index, was_ended, resumed });
+            eras.push(RevisionPeriod {
+                id: *id,
+                number,
+                spec,
+                from: *from,
+                to,
+                to_index,
+                was_ended,
+                resumed,
+            });
         }
     }
     eras
 }
 
 /// The plans that were taken, one after another, are the calendar: no gap, no repeat, none of an old revision.
-fn plans_follow(finding: &mut Finding, era: &Era<'_>, job: &JobTrace, instants: &[i64]) {
+fn plans_follow(finding: &mut Finding, era: &RevisionPeriod<'_>, job: &JobTrace, instants: &[i64]) {
     let mut last = era.from;
     let mut rest = instants.iter().copied().peekable();
     for (index, plan) in &job.plans {
@@ -186,7 +195,7 @@ fn plans_follow(finding: &mut Finding, era: &Era<'_>, job: &JobTrace, instants: 
                 finding.violation(format!(
                     "index {index}: {} planned {at} where its calendar has {}",
                     era.id,
-                    At(expected)
+                    WallTime(expected)
                 ));
                 return;
             }
@@ -197,9 +206,9 @@ fn plans_follow(finding: &mut Finding, era: &Era<'_>, job: &JobTrace, instants: 
 /// A plan goes over a range of instants: as many as the calendar has.
 fn gone_over(
     finding: &mut Finding,
-    era: &Era<'_>,
+    era: &RevisionPeriod<'_>,
     index: u64,
-    range: Skipped,
+    range: SkippedRange,
     rest: &mut Peekable<impl Iterator<Item = i64>>,
 ) -> i64 {
     let mut count = 0;
@@ -215,7 +224,13 @@ fn gone_over(
     range.last.0
 }
 
-fn fates(case: &Case<'_>, finding: &mut Finding, era: &Era<'_>, instants: &[i64], demanded: usize) {
+fn fates(
+    case: &Analysis<'_>,
+    finding: &mut Finding,
+    era: &RevisionPeriod<'_>,
+    instants: &[i64],
+    demanded: usize,
+) {
     let job = &case.trace.jobs[&era.id];
     let mut runs: BTreeMap<i64, BTreeSet<u64>> = BTreeMap::new();
     for execution in case.trace.of_job(era.id) {
@@ -229,14 +244,14 @@ fn fates(case: &Case<'_>, finding: &mut Finding, era: &Era<'_>, instants: &[i64]
                 finding.violation(format!(
                     "{} ran for {}, which its schedule does not have",
                     era.id,
-                    At(*due)
+                    WallTime(*due)
                 ));
             }
             if numbers.len() > 1 {
                 finding.violation(format!(
                     "{} has the runs {numbers:?} for the one instant {}",
                     era.id,
-                    At(*due)
+                    WallTime(*due)
                 ));
             }
         }
@@ -249,7 +264,7 @@ fn fates(case: &Case<'_>, finding: &mut Finding, era: &Era<'_>, instants: &[i64]
         if let Some(ledger) = ledger {
             finding.count("looked up in the ledger", 1);
             if !ledger.rows.iter().any(|row| row.covers(*due)) {
-                finding.violation(format!("{}: the instant {} is not in the ledger", era.id, At(*due)));
+                finding.violation(format!("{}: the instant {} is not in the ledger", era.id, WallTime(*due)));
                 continue;
             }
         }
@@ -260,7 +275,7 @@ fn fates(case: &Case<'_>, finding: &mut Finding, era: &Era<'_>, instants: &[i64]
         match skipped.iter().find(|settled| settled.covers(*due)) {
             Some(settled) => finding.count(settled.word(), 1),
             None if case.replay.is_whole() => {
-                finding.violation(format!("{}: the instant {} has no fate", era.id, At(*due)));
+                finding.violation(format!("{}: the instant {} has no fate", era.id, WallTime(*due)));
             }
             None => finding.count("not followed, as the replay ended early", 1),
         }
@@ -271,13 +286,13 @@ fn fates(case: &Case<'_>, finding: &mut Finding, era: &Era<'_>, instants: &[i64]
 }
 
 /// The job's ledger, read in one piece after the era had ended and all its runs with it.
-fn ledger<'a>(case: &'a Case<'_>, era: &Era<'_>) -> Option<&'a Ledger> {
+fn ledger<'a>(case: &'a Analysis<'_>, era: &RevisionPeriod<'_>) -> Option<&'a RunHistoryPage> {
     let drained = case.evidence.info.drained_ns;
     let id = era.id.to_string();
     let reads = case.operations.iter().filter(|read| read.invoked >= drained);
     let mut of_job = reads.filter(|read| read.asked.get("job_id").and_then(Value::as_str) == Some(&id));
     of_job.find_map(|read| match &read.answer {
-        Answer::Ledger(ledger) if ledger.is_whole => Some(ledger),
+        OperationResult::RunHistoryPage(ledger) if ledger.is_whole => Some(ledger),
         _ => None,
     })
 }

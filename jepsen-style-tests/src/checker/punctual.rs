@@ -1,7 +1,7 @@
 //! Rules K2 and K3: no run starts early, and every late start has a cause. Start times use the host's
 //! monotonic clock, which no fault affects, anchored to the wall clock at the start of the test run.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::command::JobType;
 use super::finding::Finding;
 use super::trace::Execution;
@@ -15,7 +15,7 @@ const LATE_NS: i128 = 1_500_000_000;
 /// How long after a fault its consequences may last: the bound for a new leader, and reclaiming.
 const AFTERMATH_NS: u64 = 20_000_000_000;
 
-pub(super) fn judge_early(case: &Case<'_>) -> Finding {
+pub(super) fn judge_early(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for (exec, late) in beginnings(case) {
         finding.checked(1);
@@ -37,7 +37,7 @@ pub(super) fn judge_early(case: &Case<'_>) -> Finding {
     finding
 }
 
-pub(super) fn judge_late(case: &Case<'_>) -> Finding {
+pub(super) fn judge_late(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let mut quiet = Vec::new();
     let mut disturbed = Vec::new();
@@ -91,7 +91,7 @@ pub(super) fn judge_late(case: &Case<'_>) -> Finding {
 }
 
 /// Each beginning with how late it was, nanoseconds.
-fn beginnings<'a>(case: &'a Case<'_>) -> impl Iterator<Item = (&'a Exec, i128)> {
+fn beginnings<'a>(case: &'a Analysis<'_>) -> impl Iterator<Item = (&'a Exec, i128)> {
     let begun = case.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::Begin);
     begun.filter_map(|exec| Some((exec, case.evidence.wall_ns(exec.t)? - i128::from(exec.due_ns))))
 }
@@ -102,7 +102,7 @@ fn ms(ns: i128) -> f64 {
 }
 
 /// Between its due time and its dispatch its node group never had all slots taken.
-fn slots_were_free(case: &Case<'_>, execution: &Execution) -> bool {
+fn slots_were_free(case: &Analysis<'_>, execution: &Execution) -> bool {
     let mut others = case.trace.executions.iter().filter(|other| {
         let within = other.dispatched_at >= execution.due && other.dispatched <= execution.dispatched;
         within && other.id != execution.id
@@ -112,7 +112,7 @@ fn slots_were_free(case: &Case<'_>, execution: &Execution) -> bool {
     !full(load, capacity) && others.all(|other| !full(other.load.0, other.load.1))
 }
 
-fn clocks_of_a_majority_wrong(case: &Case<'_>, t: u64) -> bool {
+fn clocks_of_a_majority_wrong(case: &Analysis<'_>, t: u64) -> bool {
     let mut wrong: Vec<&String> = case
         .faults
         .iter()

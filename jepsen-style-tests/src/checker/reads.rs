@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::model::Model;
-use super::operation::{Answer, JobSeen, Operation, Page};
-use super::reply::Fate;
+use super::operation::{ObservedJob, Operation, OperationResult, Page};
+use super::reply::FinalState;
 use super::words::Id;
 
 /// The results so far of comparing reads with the model.
 #[derive(Debug, Default)]
-pub(crate) struct Reads {
+pub(crate) struct ReadComparison {
     pub(crate) gets: usize,
     pub(crate) pages: usize,
     pub(crate) filtered_pages: usize,
@@ -25,7 +25,7 @@ pub(crate) struct Reads {
     tokens: BTreeMap<String, Id>,
 }
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let reads = &case.replay.reads;
     finding.checked(reads.gets + reads.pages);
@@ -39,7 +39,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 }
 
 /// Reads that may be stale go forward, on each JobTracker that lives on.
-fn monotonic(case: &Case<'_>, finding: &mut Finding) {
+fn monotonic(case: &Analysis<'_>, finding: &mut Finding) {
     for node in &case.evidence.info.nodes {
         let stale = case.operations.iter().filter(|read| read.is_read() && read.is_stale_read());
         let of_node = stale.filter(|read| read.node.as_ref() == Some(node));
@@ -65,24 +65,26 @@ fn monotonic(case: &Case<'_>, finding: &mut Finding) {
     }
 }
 
-impl Reads {
+impl ReadComparison {
     /// Where pages continue, known from all answers: a token may be used before the model comes to its page.
-    pub(crate) fn of(operations: &[Operation]) -> Reads {
+    pub(crate) fn of(operations: &[Operation]) -> ReadComparison {
         let pages = operations.iter().filter_map(|operation| match &operation.answer {
-            Answer::Listed(page) if !page.next.is_empty() => Some((page.next.clone(), page.jobs.last()?.id)),
+            OperationResult::Listed(page) if !page.next.is_empty() => {
+                Some((page.next.clone(), page.jobs.last()?.id))
+            }
             _ => None,
         });
-        Reads { tokens: pages.collect(), ..Reads::default() }
+        ReadComparison { tokens: pages.collect(), ..ReadComparison::default() }
     }
 
     /// The model is at the read's index.
     pub(crate) fn compare(&mut self, model: &Model, read: &Operation) {
         let wrong = match &read.answer {
-            Answer::Got(seen) => {
+            OperationResult::Got(seen) => {
                 self.gets += 1;
                 got(model, read, seen.as_ref())
             }
-            Answer::Listed(page) => {
+            OperationResult::Listed(page) => {
                 self.pages += 1;
                 self.jobs_listed += page.jobs.len();
                 self.listed(model, read, page)
@@ -125,7 +127,7 @@ impl Reads {
     }
 }
 
-fn got(model: &Model, read: &Operation, seen: Option<&JobSeen>) -> Option<String> {
+fn got(model: &Model, read: &Operation, seen: Option<&ObservedJob>) -> Option<String> {
     let Some(seen) = seen else {
         let asked = read.asked.get("job_id").and_then(Value::as_str);
         let known = asked.and_then(|id| id.parse().ok()).filter(|id| model.jobs.contains_key(id));
@@ -135,14 +137,14 @@ fn got(model: &Model, read: &Operation, seen: Option<&JobSeen>) -> Option<String
 }
 
 /// What of a job that was shown is not so.
-fn job_is(model: &Model, seen: &JobSeen) -> Option<String> {
+fn job_is(model: &Model, seen: &ObservedJob) -> Option<String> {
     let Some(job) = model.jobs.get(&seen.id) else {
         return Some(format!("{} was shown and is not there", seen.id));
     };
     let state = model.shown_state(seen.id)?;
     let shown = seen.word();
     // An ended job is judged by one of its runs; the contract does not say by which.
-    let both_ended = Fate::from_word(state).is_some() && Fate::from_word(&shown).is_some();
+    let both_ended = FinalState::from_word(state).is_some() && FinalState::from_word(&shown).is_some();
     let open = shown.is_empty() || (both_ended && job.spec.is_periodic());
     (shown != state && !open).then(|| format!("{} was shown {shown} and is {state}", seen.id))
 }
@@ -184,7 +186,7 @@ impl Filter<'_> {
             return Some(names);
         }
         let state = model.shown_state(id)?;
-        if spec.is_periodic() && Fate::from_word(state).is_some() {
+        if spec.is_periodic() && FinalState::from_word(state).is_some() {
             return None;
         }
         Some(self.states.iter().any(|wanted| wanted == state))

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::agreed_log::AgreedLog;
 use super::model::Model;
 use super::operation::Operation;
-use super::reads::Reads;
+use super::reads::ReadComparison;
 use super::reply::Reply;
 
 #[derive(Debug, Default)]
@@ -20,12 +20,12 @@ pub(crate) struct Replay {
     pub(crate) disagreement: Option<String>,
     /// Why the replay ended early otherwise.
     pub(crate) stopped: Option<String>,
-    pub(crate) reads: Reads,
+    pub(crate) reads: ReadComparison,
 }
 
 impl Replay {
     pub(crate) fn run(log: &AgreedLog, operations: &[Operation]) -> Replay {
-        let mut replay = Replay { reads: Reads::of(operations), ..Replay::default() };
+        let mut replay = Replay { reads: ReadComparison::of(operations), ..Replay::default() };
         let mut reads: Vec<(u64, &Operation)> = operations
             .iter()
             .filter(|operation| operation.is_read())

@@ -6,7 +6,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use super::words::{At, Id, RunRef};
+use super::words::{Id, RunRef, WallTime};
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -15,25 +15,25 @@ pub(crate) enum Reply {
     ClientOpened(Id),
     /// Of what came into the log: an element that was refused at the door is left out, as it is of the command's jobs.
     #[serde(deserialize_with = "without_refused")]
-    Submitted(Vec<SubmitAnswer>),
-    Cancelled(CancelAnswer),
+    Submitted(Vec<SubmitResult>),
+    Cancelled(CancelResult),
     Terminating(Id),
     Retried(RunRef),
-    Acted(ActAnswer),
+    Acted(ActionResult),
     Online(Id),
     Dispatched {
         session: Id,
         pushes: Vec<Push>,
     },
-    Completed(Vec<CompleteAnswer>),
+    Completed(Vec<CompleteResult>),
     FeedbackMoved(u64),
     Switched(bool),
-    Refused(Refusal),
+    Refused(Rejection),
 }
 
-fn without_refused<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<SubmitAnswer>, D::Error> {
+fn without_refused<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<SubmitResult>, D::Error> {
     let all = Vec::<Value>::deserialize(from)?.into_iter().filter(|answer| answer != "refused");
-    all.map(|answer| SubmitAnswer::deserialize(answer).map_err(D::Error::custom)).collect()
+    all.map(|answer| SubmitResult::deserialize(answer).map_err(D::Error::custom)).collect()
 }
 
 impl Reply {
@@ -42,7 +42,7 @@ impl Reply {
     }
 
     pub(crate) fn refused(reason: &str) -> Reply {
-        Reply::Refused(Refusal { reason: reason.into() })
+        Reply::Refused(Rejection { reason: reason.into() })
     }
 
     /// The ids that this reply names and that may have been made by it.
@@ -52,7 +52,7 @@ impl Reply {
             Reply::Submitted(answers) => answers
                 .iter()
                 .filter_map(|answer| match answer {
-                    SubmitAnswer::Accepted(id) => Some(*id),
+                    SubmitResult::Accepted(id) => Some(*id),
                     _ => None,
                 })
                 .collect(),
@@ -65,7 +65,7 @@ impl Reply {
 /// The result of submitting one job.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum SubmitAnswer {
+pub(crate) enum SubmitResult {
     Accepted(Id),
     Exists(Id),
     Replaced {
@@ -74,16 +74,16 @@ pub(crate) enum SubmitAnswer {
     },
     Conflict(Id),
     /// Only to a client, at the door; it is not in the log.
-    Refused(Refusal),
+    Refused(Rejection),
 }
 
-impl SubmitAnswer {
+impl SubmitResult {
     /// The job that now does what was submitted; none of a conflict.
     pub(crate) fn job(&self) -> Option<Id> {
         match self {
-            SubmitAnswer::Accepted(id) | SubmitAnswer::Exists(id) => Some(*id),
-            SubmitAnswer::Replaced { job, .. } => Some(*job),
-            SubmitAnswer::Conflict(_) | SubmitAnswer::Refused(_) => None,
+            SubmitResult::Accepted(id) | SubmitResult::Exists(id) => Some(*id),
+            SubmitResult::Replaced { job, .. } => Some(*job),
+            SubmitResult::Conflict(_) | SubmitResult::Refused(_) => None,
         }
     }
 }
@@ -91,28 +91,28 @@ impl SubmitAnswer {
 /// The result of cancelling a job.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum CancelAnswer {
+pub(crate) enum CancelResult {
     Cancelled(Id),
     CancelRequested(Id),
-    AlreadyFinished { job: Id, fate: Fate },
+    AlreadyFinished { job: Id, fate: FinalState },
     NotFound,
 }
 
-impl CancelAnswer {
+impl CancelResult {
     pub(crate) fn job(&self) -> Option<Id> {
         match self {
-            CancelAnswer::Cancelled(id) | CancelAnswer::CancelRequested(id) => Some(*id),
-            CancelAnswer::AlreadyFinished { job, .. } => Some(*job),
-            CancelAnswer::NotFound => None,
+            CancelResult::Cancelled(id) | CancelResult::CancelRequested(id) => Some(*id),
+            CancelResult::AlreadyFinished { job, .. } => Some(*job),
+            CancelResult::NotFound => None,
         }
     }
 
     pub(crate) fn word(&self) -> &'static str {
         match self {
-            CancelAnswer::Cancelled(_) => "cancelled",
-            CancelAnswer::CancelRequested(_) => "cancel_requested",
-            CancelAnswer::AlreadyFinished { .. } => "already_finished",
-            CancelAnswer::NotFound => "not_found",
+            CancelResult::Cancelled(_) => "cancelled",
+            CancelResult::CancelRequested(_) => "cancel_requested",
+            CancelResult::AlreadyFinished { .. } => "already_finished",
+            CancelResult::NotFound => "not_found",
         }
     }
 }
@@ -120,7 +120,7 @@ impl CancelAnswer {
 /// The result of a suspend, resume, trigger or delete.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum ActAnswer {
+pub(crate) enum ActionResult {
     Suspended(Id),
     AlreadySuspended(Id),
     Resumed(Id),
@@ -132,51 +132,51 @@ pub(crate) enum ActAnswer {
     Deleted(Id),
     StillExecuting(RunRef),
     CancelRequested(Id),
-    AlreadyFinished { job: Id, fate: Fate },
+    AlreadyFinished { job: Id, fate: FinalState },
     NotFound,
 }
 
-impl ActAnswer {
+impl ActionResult {
     pub(crate) fn job(&self) -> Option<Id> {
         match self {
-            ActAnswer::Suspended(id)
-            | ActAnswer::AlreadySuspended(id)
-            | ActAnswer::Resumed(id)
-            | ActAnswer::NotSuspended(id)
-            | ActAnswer::Ended(id)
-            | ActAnswer::Deleted(id)
-            | ActAnswer::CancelRequested(id)
-            | ActAnswer::AlreadyFinished { job: id, .. } => Some(*id),
-            ActAnswer::Triggered(run)
-            | ActAnswer::AlreadyReady(run)
-            | ActAnswer::AlreadyRunning(run)
-            | ActAnswer::StillExecuting(run) => Some(run.job),
-            ActAnswer::NotFound => None,
+            ActionResult::Suspended(id)
+            | ActionResult::AlreadySuspended(id)
+            | ActionResult::Resumed(id)
+            | ActionResult::NotSuspended(id)
+            | ActionResult::Ended(id)
+            | ActionResult::Deleted(id)
+            | ActionResult::CancelRequested(id)
+            | ActionResult::AlreadyFinished { job: id, .. } => Some(*id),
+            ActionResult::Triggered(run)
+            | ActionResult::AlreadyReady(run)
+            | ActionResult::AlreadyRunning(run)
+            | ActionResult::StillExecuting(run) => Some(run.job),
+            ActionResult::NotFound => None,
         }
     }
 
     pub(crate) fn word(&self) -> &'static str {
         match self {
-            ActAnswer::Suspended(_) => "suspended",
-            ActAnswer::AlreadySuspended(_) => "already_suspended",
-            ActAnswer::Resumed(_) => "resumed",
-            ActAnswer::NotSuspended(_) => "not_suspended",
-            ActAnswer::Ended(_) => "ended",
-            ActAnswer::Triggered(_) => "triggered",
-            ActAnswer::AlreadyReady(_) => "already_ready",
-            ActAnswer::AlreadyRunning(_) => "already_running",
-            ActAnswer::Deleted(_) => "deleted",
-            ActAnswer::StillExecuting(_) => "executing",
-            ActAnswer::CancelRequested(_) => "cancel_requested",
-            ActAnswer::AlreadyFinished { .. } => "already_finished",
-            ActAnswer::NotFound => "not_found",
+            ActionResult::Suspended(_) => "suspended",
+            ActionResult::AlreadySuspended(_) => "already_suspended",
+            ActionResult::Resumed(_) => "resumed",
+            ActionResult::NotSuspended(_) => "not_suspended",
+            ActionResult::Ended(_) => "ended",
+            ActionResult::Triggered(_) => "triggered",
+            ActionResult::AlreadyReady(_) => "already_ready",
+            ActionResult::AlreadyRunning(_) => "already_running",
+            ActionResult::Deleted(_) => "deleted",
+            ActionResult::StillExecuting(_) => "executing",
+            ActionResult::CancelRequested(_) => "cancel_requested",
+            ActionResult::AlreadyFinished { .. } => "already_finished",
+            ActionResult::NotFound => "not_found",
         }
     }
 }
 
 /// The final state of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Fate {
+pub(crate) enum FinalState {
     Succeeded,
     Failed,
     Dead,
@@ -184,37 +184,37 @@ pub(crate) enum Fate {
     Skipped,
 }
 
-impl Fate {
+impl FinalState {
     /// Also as states of jobs and runs are written, `RUN_STATE_SUCCEEDED`; none for a live one.
-    pub(crate) fn from_word(word: &str) -> Option<Fate> {
+    pub(crate) fn from_word(word: &str) -> Option<FinalState> {
         let word = word.to_ascii_lowercase();
         Some(match word.rsplit("state_").next().unwrap_or(&word) {
-            "succeeded" => Fate::Succeeded,
-            "failed" => Fate::Failed,
-            "dead" => Fate::Dead,
-            "cancelled" => Fate::Cancelled,
-            "skipped" => Fate::Skipped,
+            "succeeded" => FinalState::Succeeded,
+            "failed" => FinalState::Failed,
+            "dead" => FinalState::Dead,
+            "cancelled" => FinalState::Cancelled,
+            "skipped" => FinalState::Skipped,
             _ => return None,
         })
     }
 }
 
-impl<'de> Deserialize<'de> for Fate {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Fate, D::Error> {
+impl<'de> Deserialize<'de> for FinalState {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<FinalState, D::Error> {
         let value = Value::deserialize(from)?;
         let word = match &value {
             Value::String(word) => Some(word.as_str()),
             Value::Object(object) if object.len() == 1 => object.keys().next().map(String::as_str),
             _ => None,
         };
-        word.and_then(Fate::from_word).ok_or_else(|| D::Error::custom(format!("{value} is no fate")))
+        word.and_then(FinalState::from_word).ok_or_else(|| D::Error::custom(format!("{value} is no fate")))
     }
 }
 
 /// Whether a completion was accepted or stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum CompleteAnswer {
+pub(crate) enum CompleteResult {
     Accepted,
     Stale,
 }
@@ -224,7 +224,7 @@ pub(crate) struct Push {
     pub(crate) execution: Id,
     pub(crate) run: RunRef,
     pub(crate) task_id: String,
-    pub(crate) due: At,
+    pub(crate) due: WallTime,
     pub(crate) attempt: u64,
     pub(crate) retries: u64,
     pub(crate) reclaims: u64,
@@ -232,11 +232,11 @@ pub(crate) struct Push {
 
 /// The reason why a command changed nothing. The details that accompany the reason are not compared.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-pub(crate) struct Refusal {
+pub(crate) struct Rejection {
     pub(crate) reason: String,
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.reason)
     }
@@ -251,7 +251,7 @@ mod tests {
         let reply =
             serde_json::json!({ "submitted": [{ "accepted": "5.0" }, "refused", { "accepted": "5.1" }] });
         let Reply::Submitted(answers) = Reply::deserialize_from(&reply).unwrap() else { panic!("{reply}") };
-        let ids: Vec<Id> = answers.iter().filter_map(SubmitAnswer::job).collect();
+        let ids: Vec<Id> = answers.iter().filter_map(SubmitResult::job).collect();
         assert_eq!(ids, ["5.0".parse().unwrap(), "5.1".parse().unwrap()]);
     }
 }

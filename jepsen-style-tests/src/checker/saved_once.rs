@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
 use super::words::Id;
 use crate::history::{Save, SaveEvent};
@@ -16,7 +16,7 @@ struct Submission<'a> {
     answered: Option<&'a Save>,
 }
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     if case.evidence.saves.is_empty() {
         return finding;
@@ -64,7 +64,7 @@ fn word(submission: &Submission<'_>) -> &'static str {
     }
 }
 
-fn submissions<'a>(case: &'a Case<'_>) -> BTreeMap<(&'a str, &'a str), Submission<'a>> {
+fn submissions<'a>(case: &'a Analysis<'_>) -> BTreeMap<(&'a str, &'a str), Submission<'a>> {
     let mut all: BTreeMap<(&str, &str), Submission<'_>> = BTreeMap::new();
     for save in &case.evidence.saves {
         let of = (save.client.as_str(), save.task.as_str());
@@ -81,7 +81,7 @@ fn submissions<'a>(case: &'a Case<'_>) -> BTreeMap<(&'a str, &'a str), Submissio
 }
 
 /// What began later than another one was answered is later in the log.
-fn in_order(case: &Case<'_>, finding: &mut Finding, client: &str, mut all: Vec<(Submission<'_>, Id)>) {
+fn in_order(case: &Analysis<'_>, finding: &mut Finding, client: &str, mut all: Vec<(Submission<'_>, Id)>) {
     all.sort_by_key(|(submission, _)| submission.invoked);
     let mut answered: Vec<(u64, Id, &str)> = all
         .iter()

@@ -7,11 +7,11 @@
 //!   operations.
 //! - An operation that definitely failed is not in the log.
 
-use super::operation::{Answer, Operation, Outcome};
-use super::reply::{Reply, SubmitAnswer};
-use super::{Case, Finding};
+use super::operation::{Operation, OperationResult, Outcome};
+use super::reply::{Reply, SubmitResult};
+use super::{Analysis, Finding};
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     positions(case, &mut finding);
     replies(case, &mut finding);
@@ -19,7 +19,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
     finding
 }
 
-fn positions(case: &Case<'_>, finding: &mut Finding) {
+fn positions(case: &Analysis<'_>, finding: &mut Finding) {
     for operation in case.operations.iter().filter(|operation| operation.is_mutation()) {
         let places = case.requests.get(&operation.req).map(Vec::as_slice).unwrap_or_default();
         match operation.outcome {
@@ -37,7 +37,7 @@ fn positions(case: &Case<'_>, finding: &mut Finding) {
     }
 }
 
-fn answered(case: &Case<'_>, finding: &mut Finding, operation: &Operation, places: &[(u64, usize)]) {
+fn answered(case: &Analysis<'_>, finding: &mut Finding, operation: &Operation, places: &[(u64, usize)]) {
     let Some(pos) = operation.pos else {
         return finding.count("answers without a position", 1);
     };
@@ -59,18 +59,18 @@ fn answered(case: &Case<'_>, finding: &mut Finding, operation: &Operation, place
         return finding.doubt(format!("{}: nobody knows the reply at {pos}", operation.req));
     }
     let same = replies.iter().any(|reply| match (&operation.answer, reply) {
-        (Answer::Submitted(told), Reply::Submitted(applied)) => {
+        (OperationResult::Submitted(told), Reply::Submitted(applied)) => {
             // What was refused at the door never came here.
-            told.iter().filter(|answer| !matches!(answer, SubmitAnswer::Refused(_))).eq(applied)
+            told.iter().filter(|answer| !matches!(answer, SubmitResult::Refused(_))).eq(applied)
         }
-        (Answer::Cancelled(told), Reply::Cancelled(applied)) => told == applied,
-        (Answer::Acted(told), Reply::Acted(applied)) => told == applied,
-        (Answer::Refused(told), Reply::Refused(applied)) => *told == applied.reason,
+        (OperationResult::Cancelled(told), Reply::Cancelled(applied)) => told == applied,
+        (OperationResult::Acted(told), Reply::Acted(applied)) => told == applied,
+        (OperationResult::Refused(told), Reply::Refused(applied)) => *told == applied.reason,
         // All that was asked for was refused at the door; the empty request is in the log, to be answered again.
-        (Answer::Refused(told), Reply::Submitted(applied)) => {
+        (OperationResult::Refused(told), Reply::Submitted(applied)) => {
             applied.is_empty() && told == "invalid_argument"
         }
-        (Answer::None, _) => true,
+        (OperationResult::None, _) => true,
         _ => false,
     });
     if !same {
@@ -81,7 +81,7 @@ fn answered(case: &Case<'_>, finding: &mut Finding, operation: &Operation, place
     }
 }
 
-fn replies(case: &Case<'_>, finding: &mut Finding) {
+fn replies(case: &Analysis<'_>, finding: &mut Finding) {
     let replay = &case.replay;
     finding.checked(replay.compared);
     finding.count("replies that the model gave too", replay.compared);
@@ -95,7 +95,7 @@ fn replies(case: &Case<'_>, finding: &mut Finding) {
 }
 
 /// A sweep over invocations and completions: nothing stands at or before what had been answered before it began.
-fn real_time(case: &Case<'_>, finding: &mut Finding) {
+fn real_time(case: &Analysis<'_>, finding: &mut Finding) {
     let ok = case.operations.iter().filter(|operation| operation.outcome == Outcome::Ok);
     let mut edges: Vec<(u64, bool, &Operation)> = Vec::new();
     for operation in ok.filter(|operation| !operation.is_stale_read()) {

@@ -2,12 +2,12 @@
 //! job are dispatched. After a delete, none are. Rules K1 and K5 check the final states of the occurrences
 //! during a suspension.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
-use super::trace::{Execution, Rest};
+use super::trace::{Execution, Suspension};
 use super::words::Id;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     for (word, count) in &case.trace.acts {
         finding.count(format!("answered {word}"), *count);
@@ -34,7 +34,7 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
     finding
 }
 
-fn rests(case: &Case<'_>, finding: &mut Finding, id: Id, rest: &Rest) {
+fn rests(case: &Analysis<'_>, finding: &mut Finding, id: Id, rest: &Suspension) {
     let within = |execution: &&Execution| {
         execution.place >= rest.from.dispatched
             && rest.to.is_none_or(|resumed| execution.place < resumed.dispatched)

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use super::agreed_log::AgreedLog;
 use super::command::{Action, Command, JobPlan, JobRef, Request, Spec};
 use super::replay::Replay;
-use super::reply::{ActAnswer, CancelAnswer, CompleteAnswer, Reply, SubmitAnswer};
+use super::reply::{ActionResult, CancelResult, CompleteResult, Reply, SubmitResult};
 use super::words::{Id, RunRef};
 
 #[derive(Debug, Default)]
@@ -80,7 +80,7 @@ pub(crate) struct JobTrace {
     pub(crate) retried: Vec<u64>,
     pub(crate) plans: Vec<(u64, JobPlan)>,
     /// When it was suspended.
-    pub(crate) rests: Vec<Rest>,
+    pub(crate) rests: Vec<Suspension>,
     /// The index and the machine's time at which it was deleted.
     pub(crate) deleted: Option<(u64, i64)>,
     /// How many executions of any job had been dispatched before each revision.
@@ -113,17 +113,17 @@ impl JobTrace {
 
 /// The period from a suspend to its resume.
 #[derive(Debug)]
-pub(crate) struct Rest {
-    pub(crate) from: Place,
+pub(crate) struct Suspension {
+    pub(crate) from: LogPosition,
     /// None while it lasts, and where the job ended in it for good.
-    pub(crate) to: Option<Place>,
+    pub(crate) to: Option<LogPosition>,
     /// Runs that somebody asked for meanwhile.
     pub(crate) asked: Vec<RunRef>,
 }
 
 /// A position in the log.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct LogPosition {
     pub(crate) index: u64,
     /// The machine's time.
     pub(crate) at: i64,
@@ -136,7 +136,7 @@ pub(crate) struct Completed {
     pub(crate) index: u64,
     pub(crate) execution: Id,
     pub(crate) action: Action,
-    pub(crate) answer: CompleteAnswer,
+    pub(crate) answer: CompleteResult,
     /// It was the one that ended the execution.
     pub(crate) ended_it: bool,
 }
@@ -147,7 +147,7 @@ pub(crate) struct Cancelled {
     /// The machine's time.
     pub(crate) at: i64,
     pub(crate) target: JobRef,
-    pub(crate) answer: CancelAnswer,
+    pub(crate) answer: CancelResult,
     /// The job's executions under way at that place.
     pub(crate) executing: Vec<Id>,
     /// How many executions of any job had been dispatched before it: entries hold several commands.
@@ -268,7 +268,7 @@ impl Trace {
             (Command::Complete { results }, Reply::Completed(answers)) => {
                 for (result, answer) in results.iter().zip(answers) {
                     let (execution, action, answer) = (result.execution, result.action, *answer);
-                    let ended_it = answer == CompleteAnswer::Accepted
+                    let ended_it = answer == CompleteResult::Accepted
                         && self.end(index, execution, End::Completed(action));
                     self.completions.push(Completed { index, execution, action, answer, ended_it });
                 }
@@ -277,11 +277,11 @@ impl Trace {
         }
     }
 
-    fn submitted(&mut self, index: u64, now: i64, spec: &Spec, answer: &SubmitAnswer) {
+    fn submitted(&mut self, index: u64, now: i64, spec: &Spec, answer: &SubmitResult) {
         let revision = (index, now, Rc::new(spec.clone()));
         let dispatched = self.executions.len();
         match answer {
-            SubmitAnswer::Accepted(id) if id.index() == index => {
+            SubmitResult::Accepted(id) if id.index() == index => {
                 let job = JobTrace {
                     revisions: vec![revision],
                     retried: Vec::new(),
@@ -292,7 +292,7 @@ impl Trace {
                 };
                 self.jobs.entry(*id).or_insert(job);
             }
-            SubmitAnswer::Replaced { job, revision: number } => {
+            SubmitResult::Replaced { job, revision: number } => {
                 if let Some(job) = self.jobs.get_mut(job)
                     && job.revisions.len() as u64 + 1 == *number
                 {
@@ -300,41 +300,41 @@ impl Trace {
                     job.dispatched.push(dispatched);
                 }
             }
-            SubmitAnswer::Accepted(_)
-            | SubmitAnswer::Exists(_)
-            | SubmitAnswer::Conflict(_)
-            | SubmitAnswer::Refused(_) => {}
+            SubmitResult::Accepted(_)
+            | SubmitResult::Exists(_)
+            | SubmitResult::Conflict(_)
+            | SubmitResult::Refused(_) => {}
         }
     }
 
-    fn acted(&mut self, index: u64, at: i64, answer: &ActAnswer) {
+    fn acted(&mut self, index: u64, at: i64, answer: &ActionResult) {
         *self.acts.entry(answer.word()).or_default() += 1;
-        let place = Place { index, at, dispatched: self.executions.len() };
+        let place = LogPosition { index, at, dispatched: self.executions.len() };
         let Some(job) = answer.job().and_then(|id| self.jobs.get_mut(&id)) else { return };
         match answer {
-            ActAnswer::Suspended(_) => {
+            ActionResult::Suspended(_) => {
                 // It ended in the rest before, and was made to live again.
                 if let Some(rest) = job.rests.last_mut() {
                     rest.to.get_or_insert(place);
                 }
-                job.rests.push(Rest { from: place, to: None, asked: Vec::new() });
+                job.rests.push(Suspension { from: place, to: None, asked: Vec::new() });
             }
-            ActAnswer::Resumed(_) => {
+            ActionResult::Resumed(_) => {
                 if let Some(rest) = job.rests.last_mut() {
                     rest.to.get_or_insert(place);
                 }
             }
-            ActAnswer::Triggered(run) => job.asked_for(index, *run),
-            ActAnswer::Deleted(_) => job.deleted = Some((index, at)),
-            ActAnswer::AlreadySuspended(_)
-            | ActAnswer::NotSuspended(_)
-            | ActAnswer::Ended(_)
-            | ActAnswer::AlreadyReady(_)
-            | ActAnswer::AlreadyRunning(_)
-            | ActAnswer::StillExecuting(_)
-            | ActAnswer::CancelRequested(_)
-            | ActAnswer::AlreadyFinished { .. }
-            | ActAnswer::NotFound => {}
+            ActionResult::Triggered(run) => job.asked_for(index, *run),
+            ActionResult::Deleted(_) => job.deleted = Some((index, at)),
+            ActionResult::AlreadySuspended(_)
+            | ActionResult::NotSuspended(_)
+            | ActionResult::Ended(_)
+            | ActionResult::AlreadyReady(_)
+            | ActionResult::AlreadyRunning(_)
+            | ActionResult::StillExecuting(_)
+            | ActionResult::CancelRequested(_)
+            | ActionResult::AlreadyFinished { .. }
+            | ActionResult::NotFound => {}
         }
     }
 

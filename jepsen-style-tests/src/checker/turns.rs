@@ -2,10 +2,10 @@
 //! quiet group. The limit is a fraction of the flooding group's wait in the same test run, not a fixed time,
 //! so it scales with the speed of the host.
 
-use super::case::Case;
+use super::case::Analysis;
 use super::finding::Finding;
-use super::operation::{Answer, Operation};
-use super::reply::SubmitAnswer;
+use super::operation::{Operation, OperationResult};
+use super::reply::SubmitResult;
 use crate::history::ExecEvent;
 
 /// Three of four quiet jobs begin within one fourth of the time that a job of the flood waits. Who stands in the line waits for
@@ -16,7 +16,7 @@ const LINE_NS: u64 = 2_000_000_000;
 /// How long the consequences of a fault may last.
 const AFTERMATH_NS: u64 = 20_000_000_000;
 
-pub(super) fn judge(case: &Case<'_>) -> Finding {
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();
     let Some(flood) = &case.evidence.info.flood else { return finding };
     let (mut loud, mut quiet) = (Vec::new(), Vec::new());
@@ -60,9 +60,9 @@ pub(super) fn judge(case: &Case<'_>) -> Finding {
 }
 
 /// From the call to the first beginning, of a new job that was due at once.
-fn waited(case: &Case<'_>, call: &Operation) -> Option<u64> {
-    let Answer::Submitted(answers) = &call.answer else { return None };
-    let [SubmitAnswer::Accepted(id)] = answers[..] else { return None };
+fn waited(case: &Analysis<'_>, call: &Operation) -> Option<u64> {
+    let OperationResult::Submitted(answers) = &call.answer else { return None };
+    let [SubmitResult::Accepted(id)] = answers[..] else { return None };
     call.asked["spec"]["job_type"].as_str().filter(|of| *of == "real_time")?;
     let begun = case.seen_of_job(id).filter(|exec| exec.ev == ExecEvent::Begin).map(|exec| exec.t).min()?;
     Some(begun.saturating_sub(call.invoked))

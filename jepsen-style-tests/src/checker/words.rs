@@ -104,9 +104,9 @@ impl<'de> Deserialize<'de> for RunRef {
 
 /// A wall clock time in milliseconds since 1970, written as RFC 3339.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct At(pub(crate) i64);
+pub(crate) struct WallTime(pub(crate) i64);
 
-impl fmt::Display for At {
+impl fmt::Display for WallTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match jiff::Timestamp::from_millisecond(self.0) {
             Ok(at) => write!(f, "{at:.3}"),
@@ -115,39 +115,39 @@ impl fmt::Display for At {
     }
 }
 
-impl fmt::Debug for At {
+impl fmt::Debug for WallTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl FromStr for At {
+impl FromStr for WallTime {
     type Err = String;
-    fn from_str(text: &str) -> Result<At, String> {
+    fn from_str(text: &str) -> Result<WallTime, String> {
         let at: jiff::Timestamp = text.parse().map_err(|error| format!("{text:?} is no time: {error}"))?;
-        Ok(At(at.as_millisecond()))
+        Ok(WallTime(at.as_millisecond()))
     }
 }
 
-impl<'de> Deserialize<'de> for At {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<At, D::Error> {
+impl<'de> Deserialize<'de> for WallTime {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<WallTime, D::Error> {
         String::deserialize(from)?.parse().map_err(D::Error::custom)
     }
 }
 
 /// A duration in milliseconds, written as a number or as text such as `500ms` or `30s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Span(pub(crate) i64);
+pub(crate) struct DurationMs(pub(crate) i64);
 
-impl<'de> Deserialize<'de> for Span {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Span, D::Error> {
+impl<'de> Deserialize<'de> for DurationMs {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<DurationMs, D::Error> {
         let value = Value::deserialize(from)?;
         let wrong = || D::Error::custom(format!("{value} is no span"));
         let parse = |number: &str, unit: i64| {
-            number.parse::<i64>().ok().and_then(|number| number.checked_mul(unit)).map(Span)
+            number.parse::<i64>().ok().and_then(|number| number.checked_mul(unit)).map(DurationMs)
         };
         match &value {
-            Value::Number(ms) => ms.as_i64().map(Span).ok_or_else(wrong),
+            Value::Number(ms) => ms.as_i64().map(DurationMs).ok_or_else(wrong),
             Value::String(text) => match (text.strip_suffix("ms"), text.strip_suffix('s')) {
                 (Some(ms), _) => parse(ms, 1).ok_or_else(wrong),
                 (None, Some(seconds)) => parse(seconds, 1000).ok_or_else(wrong),
@@ -182,9 +182,9 @@ mod tests {
 
     #[test]
     fn times_and_spans_are_read() {
-        assert_eq!("1970-01-01T00:00:01.5Z".parse(), Ok(At(1500)));
-        assert_eq!(At(1500).to_string(), "1970-01-01T00:00:01.500Z");
-        let spans: Vec<Span> = serde_json::from_str(r#"[5, "7ms", "3s"]"#).unwrap();
-        assert_eq!(spans, [Span(5), Span(7), Span(3000)]);
+        assert_eq!("1970-01-01T00:00:01.5Z".parse(), Ok(WallTime(1500)));
+        assert_eq!(WallTime(1500).to_string(), "1970-01-01T00:00:01.500Z");
+        let spans: Vec<DurationMs> = serde_json::from_str(r#"[5, "7ms", "3s"]"#).unwrap();
+        assert_eq!(spans, [DurationMs(5), DurationMs(7), DurationMs(3000)]);
     }
 }

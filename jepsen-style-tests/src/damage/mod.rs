@@ -18,7 +18,7 @@ const RUNS_FOR_COVERAGE: u64 = 5;
 
 /// The arguments of `jst damage`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct Campaign {
+pub(crate) struct DamageArgs {
     /// Number of test runs.
     #[arg(long, default_value_t = 5)]
     runs: u64,
@@ -36,7 +36,7 @@ pub(crate) struct Campaign {
     dir: PathBuf,
 }
 
-impl Campaign {
+impl DamageArgs {
     /// Returns whether every run passed. It needs a `LocalSet`.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 use super::Target;
-use super::calls::{self, Answers};
+use super::calls::{self, ResponseCounts};
 use super::frames;
 use crate::admin::channel;
 
@@ -51,8 +51,8 @@ impl Attack {
     ];
 
     /// A broken connection is the node's good right; only what it answers to whole calls is noted.
-    pub(super) async fn launch(self, target: &Target, random: &mut Rng) -> Answers {
-        let mut answers = Answers::default();
+    pub(super) async fn launch(self, target: &Target, random: &mut Rng) -> ResponseCounts {
+        let mut answers = ResponseCounts::default();
         let method = *random.choice(target.methods).expect("a port has methods");
         let address = &target.address;
         match self {

@@ -70,7 +70,7 @@ const ANSWERS_READ: usize = 3;
 
 /// The responses to the calls, counted by status code, and those that were incorrect.
 #[derive(Debug, Default)]
-pub(super) struct Answers {
+pub(super) struct ResponseCounts {
     pub(super) by_code: BTreeMap<String, u64>,
     /// Refusals that do not say what is wrong with the request.
     pub(super) wrong: BTreeMap<String, String>,
@@ -78,22 +78,22 @@ pub(super) struct Answers {
 
 /// A gRPC codec that passes bytes through unchanged.
 #[derive(Clone, Copy, Debug, Default)]
-struct Raw;
+struct RawCodec;
 
-impl Codec for Raw {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = Raw;
-    type Decoder = Raw;
-    fn encoder(&mut self) -> Raw {
-        Raw
+    type Encoder = RawCodec;
+    type Decoder = RawCodec;
+    fn encoder(&mut self) -> RawCodec {
+        RawCodec
     }
-    fn decoder(&mut self) -> Raw {
-        Raw
+    fn decoder(&mut self) -> RawCodec {
+        RawCodec
     }
 }
 
-impl Encoder for Raw {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
     fn encode(&mut self, item: Bytes, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
@@ -102,7 +102,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
     fn decode(&mut self, from: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
@@ -111,14 +111,24 @@ impl Decoder for Raw {
 }
 
 /// Calls a method with one or some messages, and notes what came of it.
-pub(super) async fn call(channel: Channel, method: &'static str, random: &mut Rng, answers: &mut Answers) {
+pub(super) async fn call(
+    channel: Channel,
+    method: &'static str,
+    random: &mut Rng,
+    answers: &mut ResponseCounts,
+) {
     let messages: Vec<Bytes> = (0..random.usize(1..4)).map(|_| frames::message(random, 3).into()).collect();
     let noted = send(channel, method, messages).await;
     answers.note(method, noted);
 }
 
 /// A message that is larger than any limit of the method.
-pub(super) async fn too_large(channel: Channel, method: &'static str, bytes: usize, answers: &mut Answers) {
+pub(super) async fn too_large(
+    channel: Channel,
+    method: &'static str,
+    bytes: usize,
+    answers: &mut ResponseCounts,
+) {
     let noted = send(channel, method, vec![vec![0x0a; bytes].into()]).await;
     answers.note(method, noted);
 }
@@ -129,7 +139,7 @@ async fn send(channel: Channel, method: &'static str, messages: Vec<Bytes>) -> O
         grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
         let path = PathAndQuery::from_static(method);
         let request = Request::new(tokio_stream::iter(messages));
-        let mut answered = grpc.streaming(request, path, Raw).await?.into_inner();
+        let mut answered = grpc.streaming(request, path, RawCodec).await?.into_inner();
         for _ in 0..ANSWERS_READ {
             if answered.message().await?.is_none() {
                 break;
@@ -140,7 +150,7 @@ async fn send(channel: Channel, method: &'static str, messages: Vec<Bytes>) -> O
     timeout(PATIENCE, conversation).await.ok()
 }
 
-impl Answers {
+impl ResponseCounts {
     fn note(&mut self, method: &str, outcome: Option<Result<(), Status>>) {
         let name = match outcome {
             None => "dropped by us".to_owned(),
@@ -168,7 +178,7 @@ impl Answers {
         !nameless && (ours || contains(status.details(), ERROR_DOMAIN.as_bytes()))
     }
 
-    pub(super) fn add(&mut self, other: Answers) {
+    pub(super) fn add(&mut self, other: ResponseCounts) {
         other.by_code.into_iter().for_each(|(code, count)| *self.by_code.entry(code).or_default() += count);
         self.wrong.extend(other.wrong);
     }

@@ -19,8 +19,8 @@ use fastrand::Rng;
 use tokio::time::{Instant, sleep};
 
 use attacks::Attack;
-use calls::{Answers, CLIENT_METHODS, PEER_METHODS};
-use node::{Footprint, Node};
+use calls::{CLIENT_METHODS, PEER_METHODS, ResponseCounts};
+use node::{Node, ResourceUsage};
 
 /// Attacks at a time.
 const STRANGERS: usize = 4;
@@ -34,7 +34,7 @@ const SETTLE: Duration = Duration::from_secs(15);
 
 /// Send malformed traffic to both ports of a temporary node. Exits with 0 if the node stays healthy.
 #[derive(clap::Args, Debug)]
-pub(crate) struct Fuzz {
+pub(crate) struct FuzzArgs {
     /// Duration of the attacks, in seconds.
     #[arg(long, default_value_t = 30)]
     seconds: u64,
@@ -63,7 +63,7 @@ struct Target {
 #[derive(Debug, Default)]
 struct Report {
     attacks: BTreeMap<Attack, u64>,
-    answers: Answers,
+    answers: ResponseCounts,
     /// The longest that a job of ours took meanwhile.
     slowest_job: Duration,
     /// Jobs of ours that did not end in time while the attacks lasted.
@@ -71,7 +71,7 @@ struct Report {
     wrong: Vec<String>,
 }
 
-impl Fuzz {
+impl FuzzArgs {
     /// Says whether the node bore it.
     ///
     /// # Errors
@@ -114,7 +114,7 @@ impl Node {
 }
 
 /// What the process holds when it holds little again: at most `enough`, or whatever there is after [`SETTLE`].
-async fn settled(node: &Node, enough: Option<Footprint>) -> anyhow::Result<Footprint> {
+async fn settled(node: &Node, enough: Option<ResourceUsage>) -> anyhow::Result<ResourceUsage> {
     let begun = Instant::now();
     loop {
         sleep(Duration::from_secs(1)).await;
@@ -154,12 +154,12 @@ impl Report {
         self.note(attack, answers);
     }
 
-    fn note(&mut self, attack: Attack, answers: Answers) {
+    fn note(&mut self, attack: Attack, answers: ResponseCounts) {
         *self.attacks.entry(attack).or_default() += 1;
         self.answers.add(answers);
     }
 
-    async fn judge(&mut self, node: &mut Node, before: Footprint) -> anyhow::Result<()> {
+    async fn judge(&mut self, node: &mut Node, before: ResourceUsage) -> anyhow::Result<()> {
         self.wrong.extend(node.panics()?.into_iter().map(|line| format!("a panic: {line}")));
         for (method, said) in &self.answers.wrong {
             self.wrong.push(format!("{method} was refused without a reason: {said}"));
@@ -172,7 +172,7 @@ impl Report {
             Ok(took) => println!("  a job afterwards took {took:?}"),
             Err(error) => self.wrong.push(format!("a job afterwards: {error:#}")),
         }
-        let most = Footprint {
+        let most = ResourceUsage {
             memory_bytes: before.memory_bytes + MEMORY_KEPT_MAX,
             files: before.files + FILES_KEPT_MAX,
         };

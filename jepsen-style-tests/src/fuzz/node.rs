@@ -28,7 +28,7 @@ pub(super) struct Node {
 
 /// The memory and open files of a process.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Footprint {
+pub(super) struct ResourceUsage {
     pub(super) memory_bytes: u64,
     pub(super) files: usize,
 }
@@ -86,13 +86,13 @@ impl Node {
         Ok(begun.elapsed())
     }
 
-    pub(super) fn footprint(&self) -> anyhow::Result<Footprint> {
+    pub(super) fn footprint(&self) -> anyhow::Result<ResourceUsage> {
         let process = format!("/proc/{}", self.child.id());
         let status = fs::read_to_string(format!("{process}/status")).context("the process is gone")?;
         let line =
             status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("a process has RSS")?;
         let kib: u64 = line.trim().trim_end_matches("kB").trim().parse().context("RSS is a number")?;
-        Ok(Footprint { memory_bytes: kib << 10, files: fs::read_dir(format!("{process}/fd"))?.count() })
+        Ok(ResourceUsage { memory_bytes: kib << 10, files: fs::read_dir(format!("{process}/fd"))?.count() })
     }
 
     /// Lines of its log that tell of a panic.

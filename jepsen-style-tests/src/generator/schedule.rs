@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::nemesis::Family;
+use crate::nemesis::Nemesis;
 
 /// Between the end of one fault and the begin of the next in a lane, on average.
 const GAP_MEAN_S: f64 = 2.0;
@@ -23,7 +23,7 @@ const FIRST: Duration = Duration::from_millis(500);
 
 /// The nodes that a fault affects, if it has a choice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Aim {
+pub(crate) enum FaultTarget {
     Leader,
     /// One of them, by the number.
     One(usize),
@@ -32,11 +32,11 @@ pub(crate) enum Aim {
 
 /// One fault in the schedule.
 #[derive(Clone, Debug)]
-pub(crate) struct Plan {
-    pub(crate) family: Family,
+pub(crate) struct PlannedFault {
+    pub(crate) family: Nemesis,
     pub(crate) at: Duration,
     pub(crate) hold: Duration,
-    pub(crate) aim: Aim,
+    pub(crate) aim: FaultTarget,
     /// Chooses among the family's variants.
     pub(crate) variant: usize,
     /// How much, where there is a measure: 0 to 99.
@@ -45,22 +45,23 @@ pub(crate) struct Plan {
 
 /// A group of faults that never overlap each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Lane {
+pub(crate) enum FaultTrack {
     JobTrackers,
     TaskTrackers,
     Network,
     Clients,
 }
 
-impl Lane {
-    pub(crate) const ALL: [Lane; 4] = [Lane::JobTrackers, Lane::TaskTrackers, Lane::Network, Lane::Clients];
+impl FaultTrack {
+    pub(crate) const ALL: [FaultTrack; 4] =
+        [FaultTrack::JobTrackers, FaultTrack::TaskTrackers, FaultTrack::Network, FaultTrack::Clients];
 }
 
 /// The faults of one run, in the order of their times.
-pub(crate) fn schedule(seed: u64, families: &[Family], time: Duration) -> Vec<Plan> {
+pub(crate) fn schedule(seed: u64, families: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
     let mut plans = Vec::new();
-    for (number, lane) in Lane::ALL.into_iter().enumerate() {
-        let mine: Vec<Family> =
+    for (number, lane) in FaultTrack::ALL.into_iter().enumerate() {
+        let mine: Vec<Nemesis> =
             families.iter().copied().filter(|family| family.lane() == Some(lane)).collect();
         if !mine.is_empty() {
             let mut rng = Rng::with_seed(seed.wrapping_mul(31).wrapping_add(number as u64));
@@ -71,26 +72,27 @@ pub(crate) fn schedule(seed: u64, families: &[Family], time: Duration) -> Vec<Pl
     plans
 }
 
-fn one_lane(rng: &mut Rng, families: &[Family], time: Duration) -> Vec<Plan> {
+fn one_lane(rng: &mut Rng, families: &[Nemesis], time: Duration) -> Vec<PlannedFault> {
     let mut plans = Vec::new();
     let mut at = FIRST + gap(rng);
     // Each family once, then any: a short run has had them all.
-    let mut order: Vec<Family> = families.to_vec();
+    let mut order: Vec<Nemesis> = families.to_vec();
     rng.shuffle(&mut order);
     while at < time {
         let family = order.pop().unwrap_or_else(|| {
-            let kill = families.contains(&Family::Kill) && rng.u8(..10) < KILLS;
-            if kill { Family::Kill } else { families[rng.usize(..families.len())] }
+            let kill = families.contains(&Nemesis::Kill) && rng.u8(..10) < KILLS;
+            if kill { Nemesis::Kill } else { families[rng.usize(..families.len())] }
         });
         let (shortest, longest) = family.hold_ms();
         let hold = Duration::from_millis(rng.u64(shortest..=longest));
         let aim = match rng.u8(..10) {
-            0..=5 => Aim::Leader,
-            7.. if family == Family::Kill => Aim::Leader,
-            6 if family.may_hit_all() => Aim::All,
-            _ => Aim::One(rng.usize(..3)),
+            0..=5 => FaultTarget::Leader,
+            7.. if family == Nemesis::Kill => FaultTarget::Leader,
+            6 if family.may_hit_all() => FaultTarget::All,
+            _ => FaultTarget::One(rng.usize(..3)),
         };
-        let plan = Plan { family, at, hold, aim, variant: rng.usize(..1000), measure: rng.u32(..100) };
+        let plan =
+            PlannedFault { family, at, hold, aim, variant: rng.usize(..1000), measure: rng.u32(..100) };
         at += hold + gap(rng);
         plans.push(plan);
     }
@@ -108,19 +110,20 @@ mod tests {
 
     #[test]
     fn the_same_seed_gives_the_same_faults_and_another_one_gives_others() {
-        let of = |seed| format!("{:?}", schedule(seed, Family::ALL, Duration::from_secs(60)));
+        let of = |seed| format!("{:?}", schedule(seed, Nemesis::ALL, Duration::from_secs(60)));
         assert_eq!(of(7), of(7));
         assert_ne!(of(7), of(8));
     }
 
     #[test]
     fn faults_of_one_lane_do_not_overlap_and_each_family_comes_in_a_long_run() {
-        let plans = schedule(3, Family::ALL, Duration::from_secs(3600));
-        for lane in Lane::ALL {
-            let mine: Vec<&Plan> = plans.iter().filter(|plan| plan.family.lane() == Some(lane)).collect();
+        let plans = schedule(3, Nemesis::ALL, Duration::from_secs(3600));
+        for lane in FaultTrack::ALL {
+            let mine: Vec<&PlannedFault> =
+                plans.iter().filter(|plan| plan.family.lane() == Some(lane)).collect();
             assert!(mine.windows(2).all(|pair| pair[0].at + pair[0].hold <= pair[1].at));
         }
-        for family in Family::ALL.iter().filter(|family| family.lane().is_some()) {
+        for family in Nemesis::ALL.iter().filter(|family| family.lane().is_some()) {
             assert!(plans.iter().any(|plan| plan.family == *family), "{family:?}");
         }
     }

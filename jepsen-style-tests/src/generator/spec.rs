@@ -12,7 +12,7 @@ pub(crate) const GROUP: &str = "work";
 
 /// The behavior that a job's payload requests from the test TaskTracker.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Work {
+pub(crate) struct JobBehavior {
     /// How long it takes.
     pub(crate) ms: u64,
     /// How many attempts fail before one succeeds.
@@ -50,7 +50,7 @@ impl Kind {
 }
 
 /// A real-time job without retries.
-pub(crate) fn job(task_id: String, kind: Kind, work: Work) -> pb::Job {
+pub(crate) fn job(task_id: String, kind: Kind, work: JobBehavior) -> pb::Job {
     pb::Job {
         task_id,
         node_group: GROUP.into(),

@@ -2,38 +2,38 @@
 
 use std::time::Duration;
 
-use crate::generator::schedule::Plan;
-use crate::launch::Launch;
+use crate::generator::schedule::PlannedFault;
+use crate::launch::RunRequest;
 use crate::workload::Workload;
 
 /// A test run that must expose a planted bug.
 #[derive(Clone, Debug)]
-pub(super) struct Chase {
+pub(super) struct Reproduction {
     workload: Workload,
     time_s: u64,
     faults: &'static [&'static str],
     write_back: bool,
 }
 
-impl Chase {
-    pub(super) fn launch(&self, seed: u64, env: Vec<(String, String)>) -> Launch {
-        let told = self.faults.iter().map(|fault| fault.parse::<Plan>());
-        let told: Result<Vec<Plan>, _> = told.collect();
+impl Reproduction {
+    pub(super) fn launch(&self, seed: u64, env: Vec<(String, String)>) -> RunRequest {
+        let told = self.faults.iter().map(|fault| fault.parse::<PlannedFault>());
+        let told: Result<Vec<PlannedFault>, _> = told.collect();
         let told = told.expect("a test reads them all");
         let (workload, time) = (self.workload, Duration::from_secs(self.time_s));
-        Launch { workload, families: Vec::new(), told, seed, time, env, write_back: self.write_back }
+        RunRequest { workload, families: Vec::new(), told, seed, time, env, write_back: self.write_back }
     }
 }
 
 /// The system writes back now and then meanwhile: else not even the cluster is known afterwards.
-fn power_of_all() -> Chase {
+fn power_of_all() -> Reproduction {
     let faults = &["power:at=4000,hold=500,aim=all", "power:at=9000,hold=500,aim=all"];
-    Chase { workload: Workload::Submit, time_s: 12, faults, write_back: true }
+    Reproduction { workload: Workload::Submit, time_s: 12, faults, write_back: true }
 }
 
 /// Of the bug with this name, if it is known.
-pub(super) fn of(bug: &str) -> Option<Chase> {
-    let chase = |workload, time_s, faults| Some(Chase { workload, time_s, faults, write_back: false });
+pub(super) fn of(bug: &str) -> Option<Reproduction> {
+    let chase = |workload, time_s, faults| Some(Reproduction { workload, time_s, faults, write_back: false });
     match bug {
         // One that forgets is outvoted; all must lose power.
         "log_not_synced" => Some(power_of_all()),

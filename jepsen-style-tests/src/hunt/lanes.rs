@@ -7,12 +7,12 @@ use std::process::Stdio;
 use anyhow::Context as _;
 use tokio::time::Instant;
 
-use super::tally::{Caught, Tally};
+use super::tally::{BugResult, ResultTable};
 use crate::disk::text;
 use crate::product::Bug;
 
 /// The seeded world, in a test of the product: the command that docs/internals/planted-bugs.md names.
-pub(super) async fn world(bugs: &[Bug], tally: &mut Tally) -> anyhow::Result<()> {
+pub(super) async fn world(bugs: &[Bug], tally: &mut ResultTable) -> anyhow::Result<()> {
     let words = [
         "cargo",
         "test",
@@ -31,7 +31,7 @@ pub(super) async fn world(bugs: &[Bug], tally: &mut Tally) -> anyhow::Result<()>
 pub(super) async fn simulation(
     bugs: &[Bug],
     program: Option<&Path>,
-    tally: &mut Tally,
+    tally: &mut ResultTable,
 ) -> anyhow::Result<()> {
     match program {
         Some(program) => lane(bugs, Some(&[text(program), "--planted"]), tally).await,
@@ -39,7 +39,7 @@ pub(super) async fn simulation(
     }
 }
 
-async fn lane(bugs: &[Bug], words: Option<&[&str]>, tally: &mut Tally) -> anyhow::Result<()> {
+async fn lane(bugs: &[Bug], words: Option<&[&str]>, tally: &mut ResultTable) -> anyhow::Result<()> {
     if bugs.is_empty() {
         return Ok(());
     }
@@ -58,7 +58,7 @@ async fn lane(bugs: &[Bug], words: Option<&[&str]>, tally: &mut Tally) -> anyhow
     for bug in bugs {
         let said = line_of(bug, &printed);
         let seeds = said.as_deref().map_or(0, seeds);
-        tally.add(bug, Caught { runs: seeds, unit: "seeds", seconds, said });
+        tally.add(bug, BugResult { runs: seeds, unit: "seeds", seconds, said });
     }
     Ok(())
 }

@@ -11,10 +11,10 @@ use anyhow::Context as _;
 use tokio::time::Instant;
 
 use crate::checker::Verdict;
-use crate::launch::Ran;
+use crate::launch::RunOutcome;
 use crate::product::{Bug, planted_bugs};
-use tally::Caught;
-pub(crate) use tally::Tally;
+use tally::BugResult;
+pub(crate) use tally::ResultTable;
 
 /// Names the bug that a process has.
 const VARIABLE: &str = "RAFTSMAN_PLANTED_BUG";
@@ -24,7 +24,7 @@ const PROCESS: &str = "process";
 
 /// The arguments of `jst planted`.
 #[derive(clap::Args, Debug)]
-pub(crate) struct Planted {
+pub(crate) struct PlantedArgs {
     /// Test only this bug; can be repeated. Default: all bugs.
     #[arg(long = "bug")]
     bugs: Vec<String>,
@@ -52,7 +52,7 @@ pub(crate) struct Planted {
     dir: PathBuf,
 }
 
-impl Planted {
+impl PlantedArgs {
     /// So many of these lanes, drawn from the seed.
     pub(crate) fn some(
         some: usize,
@@ -60,15 +60,15 @@ impl Planted {
         seed: u64,
         simulation: Option<PathBuf>,
         dir: PathBuf,
-    ) -> Planted {
+    ) -> PlantedArgs {
         let (bugs, some, sound, binary) = (Vec::new(), Some(some), false, None);
-        Planted { bugs, lanes, some, seed, sound, binary, simulation, dir }
+        PlantedArgs { bugs, lanes, some, seed, sound, binary, simulation, dir }
     }
 
     /// Hunts; says whether every bug was caught.
     ///
     /// # Errors
-    /// As [`Planted::hunt_all`].
+    /// As [`PlantedArgs::hunt_all`].
     pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<bool> {
         let tally = self.hunt_all(binary).await?;
         print!("{}", tally.table());
@@ -79,9 +79,9 @@ impl Planted {
     ///
     /// # Errors
     /// If the binary has no planted bugs, or one is asked for that it does not have.
-    pub(crate) async fn hunt_all(&self, binary: &Path) -> anyhow::Result<Tally> {
+    pub(crate) async fn hunt_all(&self, binary: &Path) -> anyhow::Result<ResultTable> {
         let bugs = self.chosen(planted_bugs(binary).await?)?;
-        let mut tally = Tally::default();
+        let mut tally = ResultTable::default();
         for bug in bugs.iter().filter(|bug| bug.lane == PROCESS) {
             self.hunt(binary, bug, &mut tally).await?;
         }
@@ -107,7 +107,7 @@ impl Planted {
         Ok(bugs)
     }
 
-    async fn hunt(&self, binary: &Path, bug: &Bug, tally: &mut Tally) -> anyhow::Result<()> {
+    async fn hunt(&self, binary: &Path, bug: &Bug, tally: &mut ResultTable) -> anyhow::Result<()> {
         let began = Instant::now();
         let chase = chase::of(&bug.name).with_context(|| format!("nothing is known to show {}", bug.name))?;
         let env = vec![(VARIABLE.to_owned(), bug.name.clone())];
@@ -124,7 +124,7 @@ impl Planted {
             caught = by.map(|(_, example)| example.clone());
         }
         let seconds = began.elapsed().as_secs();
-        tally.add(bug, Caught { runs, unit: "runs", seconds, said: caught });
+        tally.add(bug, BugResult { runs, unit: "runs", seconds, said: caught });
         if self.sound {
             let dir = self.dir.join(format!("{}-sound", bug.name));
             let ran = chase.launch(self.seed, Vec::new()).run(binary, &dir).await?;
@@ -134,7 +134,7 @@ impl Planted {
     }
 }
 
-fn is_sound(ran: &Ran) -> Result<(), String> {
+fn is_sound(ran: &RunOutcome) -> Result<(), String> {
     if ran.verdict == Verdict::Valid { Ok(()) } else { Err(format!("{:?}: {}", ran.verdict, ran.said())) }
 }
 

@@ -9,7 +9,7 @@ const SAID_MAX: usize = 90;
 
 /// The result of the search for one planted bug.
 #[derive(Clone, Debug)]
-pub(super) struct Caught {
+pub(super) struct BugResult {
     pub(super) runs: u64,
     /// What is counted: runs, seeds.
     pub(super) unit: &'static str,
@@ -20,16 +20,16 @@ pub(super) struct Caught {
 
 /// The results for all planted bugs.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
-    rows: Vec<(Bug, Caught)>,
+pub(crate) struct ResultTable {
+    rows: Vec<(Bug, BugResult)>,
     /// Of the chases without a bug, what was wrong; by bug.
     sound: BTreeMap<String, Result<(), String>>,
     /// Bugs that nobody looked for, and why.
     skipped: Vec<(Bug, String)>,
 }
 
-impl Tally {
-    pub(super) fn add(&mut self, bug: &Bug, caught: Caught) {
+impl ResultTable {
+    pub(super) fn add(&mut self, bug: &Bug, caught: BugResult) {
         self.rows.push((bug.clone(), caught));
     }
 
@@ -59,7 +59,7 @@ impl Tally {
         );
         for (bug, caught) in &self.rows {
             let verdict = if caught.said.is_some() { "caught" } else { "MISSED" };
-            let Caught { runs, unit, seconds, said } = caught;
+            let BugResult { runs, unit, seconds, said } = caught;
             let said: String = said.clone().unwrap_or_default().chars().take(SAID_MAX).collect();
             text += &format!(
                 "{:<30} {:<10} {:<8} {:<5} {verdict} {runs:>4} {unit:<5} {seconds:>5}  {said}\n",

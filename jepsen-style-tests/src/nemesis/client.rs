@@ -3,10 +3,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::Strike;
+use super::Injection;
 use crate::cluster::CLIENTS;
 
-pub(super) async fn kill(strike: &Strike) {
+pub(super) async fn kill(strike: &Injection) {
     let number = strike.variant(CLIENTS.len());
     let clients = &strike.cluster.clients[number];
     let submitter = &strike.cluster.submitters[number];

@@ -1,12 +1,12 @@
 //! Makes the wall clock of one JobTracker jump, and resets it later.
 
-use super::Strike;
+use super::Injection;
 use crate::clock::offset;
 
 /// How far, in seconds.
 const JUMPS: [i64; 6] = [1, -1, 30, -30, 3600, -3600];
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (node, word) = strike.target().await;
     let jump = JUMPS[strike.variant(JUMPS.len())];
     let begin = async { offset(&node, jump) };

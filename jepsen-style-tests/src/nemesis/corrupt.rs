@@ -5,14 +5,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::time::{sleep, timeout};
 
-use super::Strike;
+use super::Injection;
 use crate::damage::files::{Area, damage};
 
 /// Faults of the network may delay the repair.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (node, word) = strike.target().await;
     if let Err(error) = node.kill().await {
         return println!("  corrupt: {error:#}");

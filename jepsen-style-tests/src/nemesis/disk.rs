@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use super::Strike;
+use super::Injection;
 
 /// A JobTracker whose disk fails must have ended by itself after this.
 const END_PATIENCE: Duration = Duration::from_secs(15);
 
-pub(super) async fn full(strike: &Strike) {
+pub(super) async fn full(strike: &Injection) {
     let (node, word) = strike.target().await;
     let end = async {
         node.disk.free()?;
@@ -21,7 +21,7 @@ pub(super) async fn full(strike: &Strike) {
     strike.between(word.into(), vec![node.name.clone()], node.disk.fill(), end).await;
 }
 
-pub(super) async fn dead(strike: &Strike) {
+pub(super) async fn dead(strike: &Injection) {
     let (node, word) = strike.target().await;
     let begin = async {
         node.expect_end().await;
@@ -37,7 +37,7 @@ pub(super) async fn dead(strike: &Strike) {
     strike.between(word.into(), vec![node.name.clone()], begin, end).await;
 }
 
-pub(super) async fn slow(strike: &Strike) {
+pub(super) async fn slow(strike: &Injection) {
     let (node, word) = strike.target().await;
     let bytes_per_s = u64::from(50 + strike.plan.measure * 4) * 1024;
     let begin = async {

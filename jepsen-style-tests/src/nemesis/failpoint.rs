@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::partition::{close, open};
-use super::{Strike, names, told};
+use super::{Injection, names, told};
 use crate::cluster::Cluster;
-use crate::generator::schedule::Aim;
+use crate::generator::schedule::FaultTarget;
 use crate::history::{Fault, FaultEdge, FaultOutcome};
 use crate::jobtracker::JobTracker;
 use crate::netns::both_ways;
@@ -32,7 +32,7 @@ const PASSES_MAX: u32 = 30;
 
 /// The activity that makes a JobTracker reach a failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum FailpointTrigger {
     /// What clients and TaskTrackers do anyhow.
     Traffic,
     /// It leads.
@@ -49,18 +49,18 @@ enum Way {
     Install,
 }
 
-impl Way {
-    fn to(name: &str) -> Way {
+impl FailpointTrigger {
+    fn to(name: &str) -> FailpointTrigger {
         match name {
-            "leader::before_step_down" => Way::StepDown,
-            "leader::before_redispatch" => Way::LoseATracker,
-            "log::before_truncate" => Way::BeOverruled,
+            "leader::before_step_down" => FailpointTrigger::StepDown,
+            "leader::before_redispatch" => FailpointTrigger::LoseATracker,
+            "log::before_truncate" => FailpointTrigger::BeOverruled,
             "snapshot::before_install" | "snapshot::before_current" | "snapshot::after_current" => {
-                Way::Install
+                FailpointTrigger::Install
             }
-            _ if name.starts_with("leader::") => Way::Lead,
-            _ if name.starts_with("vote::") || name.starts_with("hand_over::") => Way::Elect,
-            _ => Way::Traffic,
+            _ if name.starts_with("leader::") => FailpointTrigger::Lead,
+            _ if name.starts_with("vote::") || name.starts_with("hand_over::") => FailpointTrigger::Elect,
+            _ => FailpointTrigger::Traffic,
         }
     }
 
@@ -68,34 +68,34 @@ impl Way {
     fn often(self, name: &str) -> bool {
         let rare = ["recover", "plan", "welcome", "terminate", "snapshot::", "purge", "flush", "layer"];
         let rare = rare.iter().any(|word| name.contains(word));
-        matches!(self, Way::Traffic | Way::Lead) && !rare
+        matches!(self, FailpointTrigger::Traffic | FailpointTrigger::Lead) && !rare
     }
 }
 
 /// Whether it is passed only where a log was shortened: one that is whole is sent as it is, and no snapshot with it.
 pub(crate) fn wants_a_long_log(name: &str) -> bool {
-    Way::to(name) == Way::Install
+    FailpointTrigger::to(name) == FailpointTrigger::Install
 }
 
 /// The result of one attempt to trigger a failpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Struck {
+pub(crate) struct FailpointAttempt {
     pub(crate) name: String,
     pub(crate) panicked: bool,
 }
 
 /// What `nemesis.jsonl` tells of them.
-pub(crate) fn struck(faults: &[Fault]) -> Vec<Struck> {
+pub(crate) fn struck(faults: &[Fault]) -> Vec<FailpointAttempt> {
     let ours = faults.iter().filter(|fault| fault.what == WHAT);
     let ends = ours.filter(|fault| fault.f == FaultEdge::Stop && fault.outcome == FaultOutcome::Installed);
     let told = ends.filter_map(|fault| {
         let (name, rest) = fault.detail.split_once(' ')?;
-        Some(Struck { name: name.to_owned(), panicked: rest == PANICKED })
+        Some(FailpointAttempt { name: name.to_owned(), panicked: rest == PANICKED })
     });
     told.collect()
 }
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let cluster = &strike.cluster;
     // A wiped or a slow one may be on its way back still; a place that is not reached then says so.
     let _ = cluster.admin.agree(AGREE_PATIENCE).await;
@@ -117,7 +117,7 @@ fn outcome(name: &str, panicked: bool) -> String {
     format!("{name} {}", if panicked { PANICKED } else { NOT_REACHED })
 }
 
-async fn in_a_tracker(strike: &Strike, name: &str, pass: u32) {
+async fn in_a_tracker(strike: &Injection, name: &str, pass: u32) {
     let trackers = &strike.cluster.trackers;
     let tracker = &trackers[strike.plan.measure as usize % trackers.len()];
     let detail = format!("{name} at pass {}", pass + 1);
@@ -139,18 +139,18 @@ async fn in_a_tracker(strike: &Strike, name: &str, pass: u32) {
     }
 }
 
-async fn in_a_node(strike: &Strike, name: &str, pass: u32) {
+async fn in_a_node(strike: &Injection, name: &str, pass: u32) {
     let cluster = &strike.cluster;
-    let way = Way::to(name);
+    let way = FailpointTrigger::to(name);
     let pass = if way.often(name) { pass } else { 0 };
-    let leads = strike.plan.aim == Aim::Leader;
+    let leads = strike.plan.aim == FaultTarget::Leader;
     let node = &cluster.nodes[strike.plan.measure as usize % cluster.nodes.len()];
-    let role = if leads || way == Way::Lead { "the leader" } else { "a follower" };
+    let role = if leads || way == FailpointTrigger::Lead { "the leader" } else { "a follower" };
     let detail = format!("{name} at pass {} in {role}", pass + 1);
     let fault = cluster.faults.open(WHAT, detail, vec![node.name.clone()]);
     let strikes = async {
         node.kill().await?;
-        if way == Way::Install {
+        if way == FailpointTrigger::Install {
             node.disk.empty().await?;
         }
         node.start_armed(&environment(name, pass)).await?;
@@ -159,7 +159,7 @@ async fn in_a_node(strike: &Strike, name: &str, pass: u32) {
         let panicked = !node.lives().await;
         node.kill().await?;
         node.start().await?;
-        if way == Way::Install {
+        if way == FailpointTrigger::Install {
             cluster.admin.admit(node, READMIT_PATIENCE).await?;
         }
         fault.stop(FaultOutcome::Installed, &outcome(name, panicked));
@@ -173,21 +173,32 @@ async fn in_a_node(strike: &Strike, name: &str, pass: u32) {
 }
 
 /// Until it has ended by itself, or patience has.
-async fn provoke(strike: &Strike, node: &JobTracker, way: Way, leads: bool) -> anyhow::Result<()> {
+async fn provoke(
+    strike: &Injection,
+    node: &JobTracker,
+    way: FailpointTrigger,
+    leads: bool,
+) -> anyhow::Result<()> {
     let cluster = &strike.cluster;
     let until = Instant::now() + PATIENCE;
-    let must_lead = matches!(way, Way::Lead | Way::StepDown | Way::LoseATracker | Way::BeOverruled);
-    if way == Way::Install {
+    let must_lead = matches!(
+        way,
+        FailpointTrigger::Lead
+            | FailpointTrigger::StepDown
+            | FailpointTrigger::LoseATracker
+            | FailpointTrigger::BeOverruled
+    );
+    if way == FailpointTrigger::Install {
         // It may well be that it dies of that.
         let _ = cluster.admin.admit(node, PATIENCE).await;
     }
     while Instant::now() < until && node.lives().await {
-        if must_lead || (leads && way == Way::Traffic) {
+        if must_lead || (leads && way == FailpointTrigger::Traffic) {
             let leads_now = cluster.admin.transfer(&node.name).await;
             if leads_now {
                 one_way_more(strike, node, way).await?;
             }
-        } else if way == Way::Elect {
+        } else if way == FailpointTrigger::Elect {
             kill_another_leader(cluster, node).await?;
         }
         wait_for_its_end(node, Duration::from_millis(200)).await;
@@ -197,19 +208,19 @@ async fn provoke(strike: &Strike, node: &JobTracker, way: Way, leads: bool) -> a
 }
 
 /// It leads now.
-async fn one_way_more(strike: &Strike, node: &JobTracker, way: Way) -> anyhow::Result<()> {
+async fn one_way_more(strike: &Injection, node: &JobTracker, way: FailpointTrigger) -> anyhow::Result<()> {
     let cluster = &strike.cluster;
     let others: Vec<String> = names(&cluster.nodes).into_iter().filter(|name| *name != node.name).collect();
     match way {
-        Way::StepDown => {
+        FailpointTrigger::StepDown => {
             cluster.admin.transfer(&others[0]).await;
         }
-        Way::LoseATracker => {
+        FailpointTrigger::LoseATracker => {
             let tracker = &cluster.trackers[0];
             tracker.stop().await?;
             tracker.start().await?;
         }
-        Way::BeOverruled => {
+        FailpointTrigger::BeOverruled => {
             let ways = both_ways(std::slice::from_ref(&node.name), &others);
             close(strike, &ways).await?;
             wait_for_its_end(node, CUT).await;
@@ -217,7 +228,10 @@ async fn one_way_more(strike: &Strike, node: &JobTracker, way: Way) -> anyhow::R
             // Connections come back when they try again.
             wait_for_its_end(node, PATIENCE).await;
         }
-        Way::Traffic | Way::Lead | Way::Elect | Way::Install => {}
+        FailpointTrigger::Traffic
+        | FailpointTrigger::Lead
+        | FailpointTrigger::Elect
+        | FailpointTrigger::Install => {}
     }
     Ok(())
 }
@@ -261,7 +275,7 @@ mod tests {
             edge(FaultEdge::Stop, &outcome("vote::after_save", false), FaultOutcome::Installed),
             edge(FaultEdge::Stop, "it hangs", FaultOutcome::Indeterminate),
         ];
-        let of = |name: &str, panicked| Struck { name: name.into(), panicked };
+        let of = |name: &str, panicked| FailpointAttempt { name: name.into(), panicked };
         assert_eq!(struck(&faults), [of("log::after_sync", true), of("vote::after_save", false)]);
     }
 }

@@ -1,8 +1,8 @@
 //! Kills a JobTracker with SIGKILL. It loses its memory, but its files stay intact.
 
-use super::{Strike, names};
+use super::{Injection, names};
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (nodes, word) = strike.targets().await;
     let begin = async {
         for node in &nodes {

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Strike, names};
+use super::{Injection, names};
 use crate::jobtracker::JobTracker;
 
 /// For one change; a new one has to catch up before it votes.
 const CHANGE_PATIENCE: Duration = Duration::from_secs(30);
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let cluster = &strike.cluster;
     let mut leaving = cluster.nodes.clone();
     let stays = leaving.remove(strike.variant(cluster.nodes.len()));
@@ -36,7 +36,7 @@ pub(super) async fn run(strike: &Strike) {
     strike.between(format!("all but {}", stays.name), targets, change, back).await;
 }
 
-async fn join(strike: &Strike, nodes: &[Arc<JobTracker>]) -> anyhow::Result<()> {
+async fn join(strike: &Injection, nodes: &[Arc<JobTracker>]) -> anyhow::Result<()> {
     for node in nodes {
         node.start().await?;
         strike.cluster.admin.admit(node, CHANGE_PATIENCE).await?;
@@ -44,7 +44,7 @@ async fn join(strike: &Strike, nodes: &[Arc<JobTracker>]) -> anyhow::Result<()> 
     Ok(())
 }
 
-async fn leave(strike: &Strike, nodes: &[Arc<JobTracker>]) -> anyhow::Result<()> {
+async fn leave(strike: &Injection, nodes: &[Arc<JobTracker>]) -> anyhow::Result<()> {
     for node in nodes {
         strike.cluster.admin.dismiss(node, CHANGE_PATIENCE).await?;
         node.kill().await?;

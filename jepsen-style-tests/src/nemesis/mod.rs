@@ -26,13 +26,13 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::cluster::Cluster;
-use crate::generator::schedule::{Aim, Lane, Plan};
+use crate::generator::schedule::{FaultTarget, FaultTrack, PlannedFault};
 use crate::history::FaultOutcome;
 use crate::jobtracker::JobTracker;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
-pub(crate) enum Family {
+pub(crate) enum Nemesis {
     /// Kill a JobTracker with SIGKILL.
     Kill,
     /// Pause a JobTracker with SIGSTOP, and resume it later.
@@ -85,39 +85,39 @@ pub(crate) enum Family {
     Failpoint,
 }
 
-impl Family {
-    pub(crate) const ALL: &[Family] = &[
-        Family::Kill,
-        Family::Pause,
-        Family::Power,
-        Family::Partition,
-        Family::TrackerKill,
-        Family::TrackerPause,
-        Family::TrackerCut,
-        Family::TrackerTwin,
-        Family::Loss,
-        Family::Delay,
-        Family::DiskFull,
-        Family::DiskDead,
-        Family::DiskSlow,
-        Family::Wipe,
-        Family::Corrupt,
-        Family::Clock,
-        Family::Rolling,
-        Family::Upgrade,
-        Family::Members,
-        Family::CpuStarve,
-        Family::Flap,
-        Family::ClientKill,
-        Family::TrackerPower,
-        Family::Snapshot,
-        Family::Failpoint,
+impl Nemesis {
+    pub(crate) const ALL: &[Nemesis] = &[
+        Nemesis::Kill,
+        Nemesis::Pause,
+        Nemesis::Power,
+        Nemesis::Partition,
+        Nemesis::TrackerKill,
+        Nemesis::TrackerPause,
+        Nemesis::TrackerCut,
+        Nemesis::TrackerTwin,
+        Nemesis::Loss,
+        Nemesis::Delay,
+        Nemesis::DiskFull,
+        Nemesis::DiskDead,
+        Nemesis::DiskSlow,
+        Nemesis::Wipe,
+        Nemesis::Corrupt,
+        Nemesis::Clock,
+        Nemesis::Rolling,
+        Nemesis::Upgrade,
+        Nemesis::Members,
+        Nemesis::CpuStarve,
+        Nemesis::Flap,
+        Nemesis::ClientKill,
+        Nemesis::TrackerPower,
+        Nemesis::Snapshot,
+        Nemesis::Failpoint,
     ];
 
     /// Those that the shipped product can be hurt by, and that need no other binary.
-    pub(crate) fn of_the_shipped() -> Vec<Family> {
-        let needs_another = [Family::Failpoint, Family::Upgrade];
-        Family::ALL.iter().copied().filter(|family| !needs_another.contains(family)).collect()
+    pub(crate) fn of_the_shipped() -> Vec<Nemesis> {
+        let needs_another = [Nemesis::Failpoint, Nemesis::Upgrade];
+        Nemesis::ALL.iter().copied().filter(|family| !needs_another.contains(family)).collect()
     }
 
     /// As it is told on the command line and in `nemesis.jsonl`.
@@ -127,82 +127,83 @@ impl Family {
     }
 
     /// What it excludes; `None` if it is a setting.
-    pub(crate) fn lane(self) -> Option<Lane> {
+    pub(crate) fn lane(self) -> Option<FaultTrack> {
         match self {
-            Family::Kill | Family::Pause | Family::Power | Family::Partition | Family::DiskFull => {
-                Some(Lane::JobTrackers)
+            Nemesis::Kill | Nemesis::Pause | Nemesis::Power | Nemesis::Partition | Nemesis::DiskFull => {
+                Some(FaultTrack::JobTrackers)
             }
-            Family::DiskDead | Family::DiskSlow | Family::Wipe | Family::Corrupt | Family::Clock => {
-                Some(Lane::JobTrackers)
+            Nemesis::DiskDead | Nemesis::DiskSlow | Nemesis::Wipe | Nemesis::Corrupt | Nemesis::Clock => {
+                Some(FaultTrack::JobTrackers)
             }
-            Family::Rolling | Family::Upgrade | Family::Failpoint | Family::CpuStarve | Family::Flap => {
-                Some(Lane::JobTrackers)
+            Nemesis::Rolling | Nemesis::Upgrade | Nemesis::Failpoint | Nemesis::CpuStarve | Nemesis::Flap => {
+                Some(FaultTrack::JobTrackers)
             }
-            Family::Members => Some(Lane::JobTrackers),
-            Family::ClientKill => Some(Lane::Clients),
-            Family::TrackerPower => Some(Lane::TaskTrackers),
-            Family::TrackerKill | Family::TrackerPause | Family::TrackerCut | Family::TrackerTwin => {
-                Some(Lane::TaskTrackers)
+            Nemesis::Members => Some(FaultTrack::JobTrackers),
+            Nemesis::ClientKill => Some(FaultTrack::Clients),
+            Nemesis::TrackerPower => Some(FaultTrack::TaskTrackers),
+            Nemesis::TrackerKill | Nemesis::TrackerPause | Nemesis::TrackerCut | Nemesis::TrackerTwin => {
+                Some(FaultTrack::TaskTrackers)
             }
-            Family::Loss | Family::Delay => Some(Lane::Network),
-            Family::Snapshot => None,
+            Nemesis::Loss | Nemesis::Delay => Some(FaultTrack::Network),
+            Nemesis::Snapshot => None,
         }
     }
 
     /// The shortest and the longest time between its start and its stop.
     pub(crate) fn hold_ms(self) -> (u64, u64) {
         match self {
-            Family::Kill => (0, 4_000),
-            Family::Pause => (300, 6_000),
-            Family::Power => (0, 2_000),
-            Family::Partition => (1_000, 10_000),
-            Family::TrackerKill => (0, 8_000),
-            Family::TrackerPause => (3_000, 18_000),
-            Family::TrackerCut => (2_000, 15_000),
-            Family::TrackerTwin => (3_000, 10_000),
-            Family::Loss | Family::Delay => (3_000, 10_000),
-            Family::DiskFull => (3_000, 8_000),
-            Family::DiskDead => (500, 4_000),
-            Family::DiskSlow => (3_000, 8_000),
-            Family::Wipe | Family::Corrupt => (0, 2_000),
-            Family::Members => (1_000, 4_000),
-            Family::Clock => (2_000, 8_000),
-            Family::CpuStarve => (3_000, 10_000),
-            Family::Flap => (3_000, 8_000),
-            Family::ClientKill => (100, 2_000),
-            Family::TrackerPower => (0, 6_000),
-            Family::Rolling | Family::Upgrade | Family::Snapshot | Family::Failpoint => (0, 0),
+            Nemesis::Kill => (0, 4_000),
+            Nemesis::Pause => (300, 6_000),
+            Nemesis::Power => (0, 2_000),
+            Nemesis::Partition => (1_000, 10_000),
+            Nemesis::TrackerKill => (0, 8_000),
+            Nemesis::TrackerPause => (3_000, 18_000),
+            Nemesis::TrackerCut => (2_000, 15_000),
+            Nemesis::TrackerTwin => (3_000, 10_000),
+            Nemesis::Loss | Nemesis::Delay => (3_000, 10_000),
+            Nemesis::DiskFull => (3_000, 8_000),
+            Nemesis::DiskDead => (500, 4_000),
+            Nemesis::DiskSlow => (3_000, 8_000),
+            Nemesis::Wipe | Nemesis::Corrupt => (0, 2_000),
+            Nemesis::Members => (1_000, 4_000),
+            Nemesis::Clock => (2_000, 8_000),
+            Nemesis::CpuStarve => (3_000, 10_000),
+            Nemesis::Flap => (3_000, 8_000),
+            Nemesis::ClientKill => (100, 2_000),
+            Nemesis::TrackerPower => (0, 6_000),
+            Nemesis::Rolling | Nemesis::Upgrade | Nemesis::Snapshot | Nemesis::Failpoint => (0, 0),
         }
     }
 
     /// Whether it may take all JobTrackers at once.
     pub(crate) fn may_hit_all(self) -> bool {
-        matches!(self, Family::Kill | Family::Pause | Family::Power)
+        matches!(self, Nemesis::Kill | Nemesis::Pause | Nemesis::Power)
     }
 
     /// What the JobTrackers must be told for the whole run.
     pub(crate) fn settings(self) -> &'static [&'static str] {
         match self {
-            Family::Snapshot | Family::Failpoint => &["raft.snapshot_entries=300", "raft.keep_entries=50"],
+            Nemesis::Snapshot | Nemesis::Failpoint => &["raft.snapshot_entries=300", "raft.keep_entries=50"],
             _ => &[],
         }
     }
 }
 
 /// One fault that is being injected.
-struct Strike {
+struct Injection {
     cluster: Arc<Cluster>,
-    plan: Plan,
+    plan: PlannedFault,
     over: watch::Receiver<bool>,
 }
 
 /// Plays the plans; when `time` is over, ends what is still held.
-pub(crate) async fn play(cluster: &Arc<Cluster>, plans: &[Plan], time: Duration) {
+pub(crate) async fn play(cluster: &Arc<Cluster>, plans: &[PlannedFault], time: Duration) {
     let began = Instant::now();
     let (tell_over, over) = watch::channel(false);
     let mut lanes = JoinSet::new();
-    for lane in Lane::ALL {
-        let mine: Vec<Plan> = plans.iter().filter(|plan| plan.family.lane() == Some(lane)).cloned().collect();
+    for lane in FaultTrack::ALL {
+        let mine: Vec<PlannedFault> =
+            plans.iter().filter(|plan| plan.family.lane() == Some(lane)).cloned().collect();
         let (cluster, over) = (Arc::clone(cluster), over.clone());
         lanes.spawn(async move {
             for plan in mine {
@@ -212,7 +213,7 @@ pub(crate) async fn play(cluster: &Arc<Cluster>, plans: &[Plan], time: Duration)
                     () = sleep_until(began + plan.at) => {}
                     _ = until_over => return,
                 }
-                let strike = Strike { cluster: Arc::clone(&cluster), plan, over: over.clone() };
+                let strike = Injection { cluster: Arc::clone(&cluster), plan, over: over.clone() };
                 strike.run().await;
             }
         });
@@ -223,46 +224,46 @@ pub(crate) async fn play(cluster: &Arc<Cluster>, plans: &[Plan], time: Duration)
     lanes.join_all().await;
 }
 
-impl Strike {
+impl Injection {
     async fn run(&self) {
         match self.plan.family {
-            Family::Kill => kill::run(self).await,
-            Family::Pause => pause::run(self).await,
-            Family::Power => power::run(self).await,
-            Family::Partition => partition::run(self).await,
-            Family::TrackerKill => tracker::kill(self).await,
-            Family::TrackerPause => tracker::pause(self).await,
-            Family::TrackerCut => tracker::cut(self).await,
-            Family::TrackerTwin => tracker::twin(self).await,
-            Family::Loss => network::lose(self).await,
-            Family::Delay => network::delay(self).await,
-            Family::DiskFull => disk::full(self).await,
-            Family::DiskDead => disk::dead(self).await,
-            Family::DiskSlow => disk::slow(self).await,
-            Family::Wipe => wipe::run(self).await,
-            Family::Corrupt => corrupt::run(self).await,
-            Family::Clock => clock::run(self).await,
-            Family::Rolling => rolling::run(self).await,
-            Family::Upgrade => upgrade::run(self).await,
-            Family::Members => members::run(self).await,
-            Family::Failpoint => failpoint::run(self).await,
-            Family::CpuStarve => starve::run(self).await,
-            Family::Flap => partition::flap(self).await,
-            Family::ClientKill => client::kill(self).await,
-            Family::TrackerPower => tracker::power(self).await,
-            Family::Snapshot => {}
+            Nemesis::Kill => kill::run(self).await,
+            Nemesis::Pause => pause::run(self).await,
+            Nemesis::Power => power::run(self).await,
+            Nemesis::Partition => partition::run(self).await,
+            Nemesis::TrackerKill => tracker::kill(self).await,
+            Nemesis::TrackerPause => tracker::pause(self).await,
+            Nemesis::TrackerCut => tracker::cut(self).await,
+            Nemesis::TrackerTwin => tracker::twin(self).await,
+            Nemesis::Loss => network::lose(self).await,
+            Nemesis::Delay => network::delay(self).await,
+            Nemesis::DiskFull => disk::full(self).await,
+            Nemesis::DiskDead => disk::dead(self).await,
+            Nemesis::DiskSlow => disk::slow(self).await,
+            Nemesis::Wipe => wipe::run(self).await,
+            Nemesis::Corrupt => corrupt::run(self).await,
+            Nemesis::Clock => clock::run(self).await,
+            Nemesis::Rolling => rolling::run(self).await,
+            Nemesis::Upgrade => upgrade::run(self).await,
+            Nemesis::Members => members::run(self).await,
+            Nemesis::Failpoint => failpoint::run(self).await,
+            Nemesis::CpuStarve => starve::run(self).await,
+            Nemesis::Flap => partition::flap(self).await,
+            Nemesis::ClientKill => client::kill(self).await,
+            Nemesis::TrackerPower => tracker::power(self).await,
+            Nemesis::Snapshot => {}
         }
     }
 
     /// The JobTrackers that the plan means, and the word for that.
     async fn targets(&self) -> (Vec<Arc<JobTracker>>, &'static str) {
         match self.plan.aim {
-            Aim::Leader => match self.cluster.known_leader().await {
+            FaultTarget::Leader => match self.cluster.known_leader().await {
                 Some(leader) => (vec![leader], "the leader"),
                 None => (vec![Arc::clone(&self.cluster.nodes[0])], "one, as none leads"),
             },
-            Aim::One(number) => (vec![Arc::clone(&self.cluster.nodes[number])], "one"),
-            Aim::All => (self.cluster.nodes.clone(), "all"),
+            FaultTarget::One(number) => (vec![Arc::clone(&self.cluster.nodes[number])], "one"),
+            FaultTarget::All => (self.cluster.nodes.clone(), "all"),
         }
     }
 
@@ -284,7 +285,7 @@ impl Strike {
         let _ = timeout(self.plan.hold, over.wait_for(|over| *over)).await;
     }
 
-    /// Something that lasts as long as [`Strike::hold`] and undoes itself; writes down from when to when.
+    /// Something that lasts as long as [`Injection::hold`] and undoes itself; writes down from when to when.
     async fn while_doing(
         &self,
         detail: String,

@@ -1,12 +1,12 @@
 //! Degrades the network by dropping or delaying some packets.
 
-use super::{Strike, names};
+use super::{Injection, names};
 use crate::cluster::{CLIENTS, TRACKERS};
 use crate::delay::Delay;
-use crate::netns::{Way, both_ways};
+use crate::netns::{Direction, both_ways};
 
 /// The ways to and from one JobTracker, or all of them.
-fn ways(strike: &Strike) -> (Vec<Way>, Vec<String>) {
+fn ways(strike: &Injection) -> (Vec<Direction>, Vec<String>) {
     let nodes = names(&strike.cluster.nodes);
     let some = match strike.variant(4) {
         3 => nodes.clone(),
@@ -18,7 +18,7 @@ fn ways(strike: &Strike) -> (Vec<Way>, Vec<String>) {
     (ways, some)
 }
 
-pub(super) async fn lose(strike: &Strike) {
+pub(super) async fn lose(strike: &Injection) {
     let (ways, targets) = ways(strike);
     let percent = u8::try_from(1 + strike.plan.measure % 30).expect("at most 30");
     let network = &strike.cluster.network;
@@ -26,7 +26,7 @@ pub(super) async fn lose(strike: &Strike) {
     strike.between(detail, targets, network.lose(&ways, percent), network.lose(&ways, 0)).await;
 }
 
-pub(super) async fn delay(strike: &Strike) {
+pub(super) async fn delay(strike: &Injection) {
     let (_, targets) = ways(strike);
     let base_ms = u64::from(5 + strike.plan.measure * 2);
     let delay = Delay { base_ms, jitter_ms: base_ms / 2, seed: strike.plan.measure.into() };

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::{Strike, names};
+use super::{Injection, names};
 use crate::cluster::{CLIENTS, TRACKERS};
-use crate::netns::{Way, both_ways, one_way};
+use crate::netns::{Direction, both_ways, one_way};
 
 /// How long a flapping link is down, and then up.
 const FLAP: Duration = Duration::from_millis(500);
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (node, word) = strike.target().await;
     let alone = vec![node.name.clone()];
     let others: Vec<String> =
@@ -40,7 +40,7 @@ pub(super) async fn run(strike: &Strike) {
 }
 
 /// Cut off and reached again, until the fault is over.
-pub(super) async fn flap(strike: &Strike) {
+pub(super) async fn flap(strike: &Injection) {
     let (node, word) = strike.target().await;
     let alone = vec![node.name.clone()];
     let others: Vec<String> =
@@ -60,11 +60,11 @@ pub(super) async fn flap(strike: &Strike) {
     strike.while_doing(format!("{word}: off and on every {FLAP:?}"), alone, flapping).await;
 }
 
-pub(super) async fn close(strike: &Strike, ways: &[Way]) -> anyhow::Result<()> {
+pub(super) async fn close(strike: &Injection, ways: &[Direction]) -> anyhow::Result<()> {
     strike.cluster.network.close(ways).await
 }
 
-pub(super) async fn open(strike: &Strike, ways: &[Way]) -> anyhow::Result<()> {
+pub(super) async fn open(strike: &Injection, ways: &[Direction]) -> anyhow::Result<()> {
     strike.cluster.network.open(ways).await
 }
 

@@ -2,9 +2,9 @@
 
 use rustix::process::Signal;
 
-use super::{Strike, names};
+use super::{Injection, names};
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (nodes, word) = strike.targets().await;
     let all = |signal| {
         let nodes = &nodes;

@@ -1,8 +1,8 @@
 //! Simulates a power loss: kills the process and discards all data that it had not synced to disk.
 
-use super::{Strike, names};
+use super::{Injection, names};
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (nodes, word) = strike.targets().await;
     let begin = async {
         for node in &nodes {

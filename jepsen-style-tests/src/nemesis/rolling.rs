@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::{Strike, names};
+use super::{Injection, names};
 
 const AGREE_PATIENCE: Duration = Duration::from_secs(20);
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let cluster = &strike.cluster;
     let begin = async {
         for node in &cluster.nodes {

@@ -2,15 +2,15 @@
 
 use anyhow::Context as _;
 
-use super::Strike;
-use crate::throttle::Cpu;
+use super::Injection;
+use crate::throttle::CpuLimit;
 
 /// Of one core, in percent.
 const SHARE: u32 = 10;
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (node, word) = strike.target().await;
-    let cpu = Cpu::of(&node.throttle);
+    let cpu = CpuLimit::of(&node.throttle);
     let begin = async {
         let pid = node.pid().await.context("it is not running")?;
         cpu.limit(pid, SHARE)

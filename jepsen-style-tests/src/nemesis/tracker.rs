@@ -7,12 +7,12 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::partition::{close, open};
-use super::{Strike, names, outcome, told};
+use super::{Injection, names, outcome, told};
 use crate::cluster::TWIN;
 use crate::netns::{both_ways, one_way};
 use crate::tracker::Tracker;
 
-fn one(strike: &Strike) -> &Arc<Tracker> {
+fn one(strike: &Injection) -> &Arc<Tracker> {
     let trackers = &strike.cluster.trackers;
     &trackers[strike.variant(trackers.len())]
 }
@@ -21,7 +21,7 @@ fn one(strike: &Strike) -> &Arc<Tracker> {
 const CUT_BEFORE: Duration = Duration::from_secs(4);
 
 /// One in three is cut off first, so that it dies with results that it owes.
-pub(super) async fn kill(strike: &Strike) {
+pub(super) async fn kill(strike: &Injection) {
     let tracker = one(strike);
     if strike.plan.measure.is_multiple_of(3) {
         let name = vec![tracker.name.clone()];
@@ -42,12 +42,12 @@ pub(super) async fn kill(strike: &Strike) {
     strike.between(String::new(), vec![tracker.name.clone()], tracker.kill(), tracker.start()).await;
 }
 
-pub(super) async fn power(strike: &Strike) {
+pub(super) async fn power(strike: &Injection) {
     let tracker = one(strike);
     strike.between(String::new(), vec![tracker.name.clone()], tracker.lose_power(), tracker.start()).await;
 }
 
-pub(super) async fn pause(strike: &Strike) {
+pub(super) async fn pause(strike: &Injection) {
     let tracker = one(strike);
     let send = |signal| async move {
         tracker.signal(signal).await;
@@ -56,7 +56,7 @@ pub(super) async fn pause(strike: &Strike) {
     strike.between(String::new(), vec![tracker.name.clone()], send(Signal::STOP), send(Signal::CONT)).await;
 }
 
-pub(super) async fn cut(strike: &Strike) {
+pub(super) async fn cut(strike: &Injection) {
     let tracker = vec![one(strike).name.clone()];
     let all = names(&strike.cluster.nodes);
     let (detail, ways) = match strike.plan.measure % 4 {
@@ -68,7 +68,7 @@ pub(super) async fn cut(strike: &Strike) {
     strike.between(detail.into(), tracker, close(strike, &ways), open(strike, &ways)).await;
 }
 
-pub(super) async fn twin(strike: &Strike) {
+pub(super) async fn twin(strike: &Injection) {
     let twin = &strike.cluster.twin;
     let detail = "the identity of w1, once more";
     strike.between(detail.into(), vec![TWIN.into()], twin.start(), twin.stop()).await;

@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::Context as _;
 use tokio::time::sleep;
 
-use super::{Strike, names};
+use super::{Injection, names};
 
 const AGREE_PATIENCE: Duration = Duration::from_secs(20);
 /// So long a cluster of both releases works in between, each time that one node more has changed.
 const MIXED: Duration = Duration::from_millis(700);
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let cluster = &strike.cluster;
     let begin = async {
         let releases = cluster.releases.as_ref().context("there is no other release")?;
@@ -30,7 +30,7 @@ pub(super) async fn run(strike: &Strike) {
         .await;
 }
 
-async fn roll(strike: &Strike, to: &Path) -> anyhow::Result<()> {
+async fn roll(strike: &Injection, to: &Path) -> anyhow::Result<()> {
     for node in &strike.cluster.nodes {
         node.stop().await?;
         node.becomes(to).await;

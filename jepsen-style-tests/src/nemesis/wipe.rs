@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use super::Strike;
+use super::Injection;
 
 const READMIT_PATIENCE: Duration = Duration::from_secs(30);
 
-pub(super) async fn run(strike: &Strike) {
+pub(super) async fn run(strike: &Injection) {
     let (node, word) = strike.target().await;
     let begin = async {
         node.kill().await?;

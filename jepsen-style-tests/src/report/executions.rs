@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use super::svg::{Axis, LEFT, Plot};
-use crate::checker::{Case, End, Execution, RunRef};
+use crate::checker::{Analysis, End, Execution, RunRef};
 use crate::history::ExecEvent;
 
 const ROW: f64 = 14.0;
 const ROWS_MAX: usize = 50;
 
-pub(super) fn draw(case: &Case<'_>, axis: &Axis) -> String {
+pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
     let mut runs: BTreeMap<RunRef, Vec<&Execution>> = BTreeMap::new();
     for execution in &case.trace.executions {
         runs.entry(execution.run).or_default().push(execution);
@@ -37,7 +37,7 @@ pub(super) fn draw(case: &Case<'_>, axis: &Axis) -> String {
     format!("<p>{} of {of} runs, those with most attempts.</p>{}", runs.len(), plot.done())
 }
 
-fn bar(case: &Case<'_>, axis: &Axis, plot: &mut Plot, y: f64, attempt: &Execution) {
+fn bar(case: &Analysis<'_>, axis: &Axis, plot: &mut Plot, y: f64, attempt: &Execution) {
     let at = |ev: ExecEvent| case.seen_of(attempt.id).find(|exec| exec.ev == ev).map(|exec| exec.t);
     let Some(begun) = at(ExecEvent::Begin) else { return };
     let interrupted = at(ExecEvent::Interrupted);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::svg::{Axis, LEFT, Plot};
-use crate::checker::{Case, Id};
+use crate::checker::{Analysis, Id};
 use crate::history::ExecEvent;
 
 const ROW: f64 = 14.0;
@@ -11,7 +11,7 @@ const ROWS_MAX: usize = 40;
 /// Later than this is drawn as late.
 const LATE_S: f64 = 1.0;
 
-pub(super) fn draw(case: &Case<'_>, axis: &Axis) -> String {
+pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
     let recurring = case.trace.jobs.iter().filter(|(_, job)| job.spec().is_periodic());
     let jobs: Vec<(Id, String)> =
         recurring.map(|(id, job)| (*id, job.spec().task_id.clone())).take(ROWS_MAX).collect();

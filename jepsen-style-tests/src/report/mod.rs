@@ -8,10 +8,10 @@ mod svg;
 mod tracks;
 mod traffic;
 
-use crate::checker::{Case, Judged, Verdict};
+use crate::checker::{Analysis, RuleFinding, Verdict};
 
 /// The whole page.
-pub(crate) fn render(case: &Case<'_>, verdict: Verdict, judged: &[Judged]) -> String {
+pub(crate) fn render(case: &Analysis<'_>, verdict: Verdict, judged: &[RuleFinding]) -> String {
     let axis = svg::Axis::of(case);
     let plots = [
         ("Operations a second", traffic::rate(case, &axis)),

@@ -5,10 +5,15 @@ use std::fmt::Write as _;
 
 use super::svg::escape;
 use crate::check::word;
-use crate::checker::{Case, Judged, Verdict};
+use crate::checker::{Analysis, RuleFinding, Verdict};
 use crate::history::FaultOutcome;
 
-pub(super) fn page(case: &Case<'_>, verdict: Verdict, judged: &[Judged], plots: &[(&str, String)]) -> String {
+pub(super) fn page(
+    case: &Analysis<'_>,
+    verdict: Verdict,
+    judged: &[RuleFinding],
+    plots: &[(&str, String)],
+) -> String {
     let info = &case.evidence.info;
     let mut html = String::new();
     let _ = write!(
@@ -65,9 +70,9 @@ pub(super) fn page(case: &Case<'_>, verdict: Verdict, judged: &[Judged], plots: 
     html + "</body></html>\n"
 }
 
-fn rules(html: &mut String, judged: &[Judged]) {
+fn rules(html: &mut String, judged: &[RuleFinding]) {
     *html += "<table><thead><tr><th>rule</th><th>promise</th><th>verdict</th><th>checked</th><th>counts</th></tr></thead>";
-    for Judged { rule, finding } in judged {
+    for RuleFinding { rule, finding } in judged {
         let verdict = finding.verdict();
         let counts: Vec<String> =
             finding.counts.iter().map(|(what, n)| format!("{n} {}", escape(what))).collect();
@@ -101,7 +106,7 @@ fn rules(html: &mut String, judged: &[Judged]) {
     *html += "</table>";
 }
 
-fn faults(html: &mut String, case: &Case<'_>) {
+fn faults(html: &mut String, case: &Analysis<'_>) {
     *html += "<h2>Faults</h2><table><thead><tr><th>what</th><th>on</th><th>from</th><th>to</th><th></th></tr></thead>";
     for fault in &case.faults {
         let outcome = match fault.outcome {

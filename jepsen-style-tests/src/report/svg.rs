@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use crate::checker::Case;
+use crate::checker::Analysis;
 use crate::history::FaultOutcome;
 
 /// The width of every plot, and what stands left of its time axis.
@@ -22,7 +22,7 @@ pub(super) struct Axis {
 }
 
 impl Axis {
-    pub(super) fn of(case: &Case<'_>) -> Axis {
+    pub(super) fn of(case: &Analysis<'_>) -> Axis {
         let start_ns = case.evidence.info.started_ns;
         let seconds = seconds_between(start_ns, case.evidence.end_ns()).max(1.0);
         Axis { start_ns, seconds }
@@ -68,7 +68,7 @@ pub(super) struct Plot {
 
 impl Plot {
     /// An empty plot with its time axis and the faults of the run behind it.
-    pub(super) fn new(case: &Case<'_>, axis: &Axis, height: f64) -> Plot {
+    pub(super) fn new(case: &Analysis<'_>, axis: &Axis, height: f64) -> Plot {
         let mut plot = Plot { body: String::new(), height };
         for fault in case.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped) {
             let (from, to) = (axis.x_of(fault.from), axis.x_of(fault.to));

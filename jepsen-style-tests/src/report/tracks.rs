@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::svg::{Axis, LEFT, Plot};
-use crate::checker::Case;
+use crate::checker::Analysis;
 use crate::history::FaultOutcome;
 
 const ROW: f64 = 18.0;
 
-pub(super) fn draw(case: &Case<'_>, axis: &Axis) -> String {
+pub(super) fn draw(case: &Analysis<'_>, axis: &Axis) -> String {
     let faults = case.faults.iter().filter(|fault| fault.outcome != FaultOutcome::Skipped);
     let nodes = case.evidence.info.nodes.iter();
     let mut targets: BTreeSet<&str> =
@@ -35,7 +35,7 @@ pub(super) fn draw(case: &Case<'_>, axis: &Axis) -> String {
 }
 
 /// From the first entry of each term to the first of the next.
-fn terms(case: &Case<'_>, axis: &Axis, plot: &mut Plot) {
+fn terms(case: &Analysis<'_>, axis: &Axis, plot: &mut Plot) {
     let Some(start) = case.evidence.started_wall_ns() else { return };
     let second = |ms: i64| {
         #[expect(clippy::cast_precision_loss, reason = "pixels")]

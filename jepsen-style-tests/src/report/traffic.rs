@@ -1,7 +1,7 @@
 //! Plots the operations per second by outcome, and their latency.
 
 use super::svg::{Axis, LEFT, Plot};
-use crate::checker::{Case, Operation, Outcome};
+use crate::checker::{Analysis, Operation, Outcome};
 
 const BUCKETS: usize = 160;
 const HEIGHT: f64 = 170.0;
@@ -10,7 +10,7 @@ const DOTS_MAX: usize = 4000;
 /// The latencies between which the logarithmic axis runs, milliseconds.
 const MS: (f64, f64) = (0.1, 100_000.0);
 
-pub(super) fn rate(case: &Case<'_>, axis: &Axis) -> String {
+pub(super) fn rate(case: &Analysis<'_>, axis: &Axis) -> String {
     let mut counts = vec![[0_u32; 3]; BUCKETS];
     for operation in &case.operations {
         let kind = match operation.outcome {
@@ -45,7 +45,7 @@ pub(super) fn rate(case: &Case<'_>, axis: &Axis) -> String {
     plot.done()
 }
 
-pub(super) fn latency(case: &Case<'_>, axis: &Axis) -> String {
+pub(super) fn latency(case: &Analysis<'_>, axis: &Axis) -> String {
     let mut plot = Plot::new(case, axis, HEIGHT);
     let mut decade = 0.1;
     while decade <= MS.1 {

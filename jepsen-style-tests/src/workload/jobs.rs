@@ -5,7 +5,7 @@ use raftsman::wire::pb;
 use raftsman::wire::pb::job::Schedule;
 
 use super::Workload;
-use crate::generator::spec::{Kind, Work, in_ms, job, span_ms};
+use crate::generator::spec::{JobBehavior, Kind, in_ms, job, span_ms};
 use crate::listener::EARS;
 
 /// Instants that ripen later than this are the misfire policy's: short, so that a failover makes some.
@@ -42,7 +42,7 @@ pub(super) fn draw(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Jo
         Workload::Mixed => match rng.u8(..200) {
             0 => cron(rng, task_id),
             1 => repeat(rng, task_id),
-            2..=20 => job(task_id, Kind::Effect, Work { ms: rng.u64(500..3_000), failures: 0 }),
+            2..=20 => job(task_id, Kind::Effect, JobBehavior { ms: rng.u64(500..3_000), failures: 0 }),
             _ => one_shot(rng, task_id),
         },
     }
@@ -50,16 +50,16 @@ pub(super) fn draw(workload: Workload, rng: &mut Rng, task_id: String) -> pb::Jo
 
 /// A job that is due soon, so that a cancel can be aimed at that moment.
 pub(super) fn soon(rng: &mut Rng, task_id: String, due_in_ms: u64) -> pb::Job {
-    let mut soon = job(task_id, Kind::Sleep, Work { ms: rng.u64(20..400), failures: 0 });
+    let mut soon = job(task_id, Kind::Sleep, JobBehavior { ms: rng.u64(20..400), failures: 0 });
     soon.schedule = Some(Schedule::TriggerTime(in_ms(due_in_ms)));
     soon
 }
 
 fn one_shot(rng: &mut Rng, task_id: String) -> pb::Job {
     let mut one = match rng.u8(..10) {
-        0..=6 => job(task_id, Kind::Sleep, Work { ms: rng.u64(0..150), failures: 0 }),
+        0..=6 => job(task_id, Kind::Sleep, JobBehavior { ms: rng.u64(0..150), failures: 0 }),
         7..=8 => failing(rng, task_id),
-        _ => job(task_id, Kind::Effect, Work { ms: rng.u64(100..800), failures: 0 }),
+        _ => job(task_id, Kind::Effect, JobBehavior { ms: rng.u64(100..800), failures: 0 }),
     };
     if rng.u8(..10) < 4 {
         one.schedule = Some(Schedule::TriggerTime(in_ms(rng.u64(100..4_000))));
@@ -72,11 +72,11 @@ fn one_shot(rng: &mut Rng, task_id: String) -> pb::Job {
 
 fn execution(rng: &mut Rng, task_id: String) -> pb::Job {
     match rng.u16(..1000) {
-        0..=499 => job(task_id, Kind::Effect, Work { ms: rng.u64(500..5_000), failures: 0 }),
-        500..=749 => job(task_id, Kind::Sleep, Work { ms: rng.u64(500..9_000), failures: 0 }),
+        0..=499 => job(task_id, Kind::Effect, JobBehavior { ms: rng.u64(500..5_000), failures: 0 }),
+        500..=749 => job(task_id, Kind::Sleep, JobBehavior { ms: rng.u64(500..9_000), failures: 0 }),
         750..=899 => failing(rng, task_id),
-        900..=996 => job(task_id, Kind::Stubborn, Work { ms: rng.u64(1_000..8_000), failures: 0 }),
-        _ => job(task_id, Kind::Poison, Work { ms: 50, failures: 0 }),
+        900..=996 => job(task_id, Kind::Stubborn, JobBehavior { ms: rng.u64(1_000..8_000), failures: 0 }),
+        _ => job(task_id, Kind::Poison, JobBehavior { ms: 50, failures: 0 }),
     }
 }
 
@@ -84,12 +84,12 @@ fn execution(rng: &mut Rng, task_id: String) -> pb::Job {
 /// which the TaskTrackers have runners even while one of them is away.
 fn marathon(rng: &mut Rng, task_id: String) -> pb::Job {
     let ms = if rng.u8(..6) == 0 { rng.u64(30_000..45_000) } else { rng.u64(100..2_000) };
-    job(task_id, Kind::Sleep, Work { ms, failures: 0 })
+    job(task_id, Kind::Sleep, JobBehavior { ms, failures: 0 })
 }
 
 /// Fails once or more; some use up their retries.
 fn failing(rng: &mut Rng, task_id: String) -> pb::Job {
-    let mut one = job(task_id, Kind::Fail, Work { ms: rng.u64(0..100), failures: rng.u32(1..=3) });
+    let mut one = job(task_id, Kind::Fail, JobBehavior { ms: rng.u64(0..100), failures: rng.u32(1..=3) });
     let backoff = pb::retry_policy::Backoff::Fixed(span_ms(rng.u64(100..800)));
     one.retry = Some(pb::RetryPolicy { retries_max: rng.i32(0..=3), backoff: Some(backoff) });
     one
@@ -98,7 +98,7 @@ fn failing(rng: &mut Rng, task_id: String) -> pb::Job {
 fn cron(rng: &mut Rng, task_id: String) -> pb::Job {
     let expression = ["* * * * * ?", "*/2 * * * * ?", "*/3 * * * * *", "* * * * * ? *"][rng.usize(..4)];
     let ms = if rng.bool() { rng.u64(0..200) } else { rng.u64(800..1_500) };
-    let mut one = job(task_id, Kind::Sleep, Work { ms, failures: 0 });
+    let mut one = job(task_id, Kind::Sleep, JobBehavior { ms, failures: 0 });
     let (expression, dst) = (expression.into(), pb::DstRule::Unspecified.into());
     let time_zone = ["", "Asia/Shanghai", "Europe/Berlin"][rng.usize(..3)].into();
     one.schedule = Some(Schedule::Cron(pb::CronSchedule { expression, time_zone, dst }));
@@ -115,7 +115,7 @@ pub(super) fn hopeless(rng: &mut Rng, task_id: String) -> pb::Job {
 }
 
 fn repeat(rng: &mut Rng, task_id: String) -> pb::Job {
-    let mut one = job(task_id, Kind::Sleep, Work { ms: rng.u64(0..300), failures: 0 });
+    let mut one = job(task_id, Kind::Sleep, JobBehavior { ms: rng.u64(0..300), failures: 0 });
     let count = (rng.u8(..10) < 7).then(|| rng.i64(1..=30));
     let interval = Some(span_ms(rng.u64(250..2_000)));
     let first_time = rng.bool().then(|| in_ms(rng.u64(200..2_000)));

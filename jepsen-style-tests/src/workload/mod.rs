@@ -5,13 +5,13 @@ mod player;
 
 use std::time::Duration;
 
-pub(crate) use player::{Known, Player};
+pub(crate) use player::{AcknowledgedJobs, WorkloadDriver};
 
 use crate::cluster::TRACKERS;
 use crate::flood;
-use crate::generator::schedule::{Aim, Plan};
+use crate::generator::schedule::{FaultTarget, PlannedFault};
 use crate::generator::spec::GROUP;
-use crate::nemesis::Family;
+use crate::nemesis::Nemesis;
 
 /// The pattern of jobs and calls in a test run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -49,7 +49,7 @@ pub(crate) enum Workload {
 
 /// The relative frequency of each class of operation, and the pace of operations.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mix {
+pub(crate) struct OperationMix {
     pub(crate) submit: u32,
     pub(crate) batch: u32,
     /// A submit for soon, and a cancel around the due time.
@@ -122,9 +122,9 @@ impl Workload {
     }
 
     /// So many changes a second as the TaskTrackers can follow, and reads beside them up to the rate of all workloads.
-    pub(crate) fn mix(self) -> Mix {
+    pub(crate) fn mix(self) -> OperationMix {
         let ms = Duration::from_millis;
-        let reads = |get, list, gap| Mix {
+        let reads = |get, list, gap| OperationMix {
             submit: 0,
             batch: 0,
             race: 0,
@@ -139,35 +139,36 @@ impl Workload {
         };
         match self {
             Workload::Submit | Workload::SnapshotRejoin | Workload::Rolling | Workload::Feedback => {
-                let changes = Mix { submit: 8, batch: 2, race: 2, cancel: 3, ..reads(8, 1, ms(20)) };
-                Mix { terminate: 1, retry: 1, ..changes }
+                let changes = OperationMix { submit: 8, batch: 2, race: 2, cancel: 3, ..reads(8, 1, ms(20)) };
+                OperationMix { terminate: 1, retry: 1, ..changes }
             }
             Workload::Lists => {
-                Mix { submit: 6, batch: 1, race: 1, cancel: 3, pages: 4, ..reads(2, 2, ms(40)) }
+                OperationMix { submit: 6, batch: 1, race: 1, cancel: 3, pages: 4, ..reads(2, 2, ms(40)) }
             }
             Workload::Suspend => {
-                Mix { submit: 5, race: 1, cancel: 1, retry: 1, act: 12, ..reads(10, 2, ms(60)) }
+                OperationMix { submit: 5, race: 1, cancel: 1, retry: 1, act: 12, ..reads(10, 2, ms(60)) }
             }
             // Little else: its jobs come from the submitters.
-            Workload::FailStore => Mix { submit: 2, cancel: 1, ..reads(8, 1, ms(300)) },
+            Workload::FailStore => OperationMix { submit: 2, cancel: 1, ..reads(8, 1, ms(300)) },
             // The quiet group, whose one TaskTracker has slots to spare.
-            Workload::Overload => Mix { submit: 6, cancel: 1, ..reads(4, 1, ms(500)) },
-            Workload::Cron => Mix { submit: 2, cancel: 2, ..reads(85, 10, ms(70)) },
+            Workload::Overload => OperationMix { submit: 6, cancel: 1, ..reads(4, 1, ms(500)) },
+            Workload::Cron => OperationMix { submit: 2, cancel: 2, ..reads(85, 10, ms(70)) },
             Workload::Executions => {
-                Mix { submit: 5, race: 1, cancel: 1, terminate: 1, retry: 1, ..reads(85, 6, ms(70)) }
+                OperationMix { submit: 5, race: 1, cancel: 1, terminate: 1, retry: 1, ..reads(85, 6, ms(70)) }
             }
-            Workload::Repeat => Mix { submit: 5, cancel: 3, ..reads(85, 8, ms(70)) },
+            Workload::Repeat => OperationMix { submit: 5, cancel: 3, ..reads(85, 8, ms(70)) },
             // Little else, so that the long executions and what becomes of them are what the run is about.
-            Workload::Marathon => Mix { submit: 5, cancel: 1, ..reads(10, 3, ms(1000)) },
+            Workload::Marathon => OperationMix { submit: 5, cancel: 1, ..reads(10, 3, ms(1000)) },
             Workload::Mixed => {
-                let changes = Mix { submit: 8, batch: 1, race: 3, cancel: 3, ..reads(6, 1, ms(100)) };
-                Mix { terminate: 1, retry: 1, ..changes }
+                let changes =
+                    OperationMix { submit: 8, batch: 1, race: 3, cancel: 3, ..reads(6, 1, ms(100)) };
+                OperationMix { terminate: 1, retry: 1, ..changes }
             }
         }
     }
 
     /// The faults that it is nothing without.
-    pub(crate) fn must_have(self) -> &'static [Family] {
+    pub(crate) fn must_have(self) -> &'static [Nemesis] {
         match self {
             Workload::Submit
             | Workload::Cron
@@ -175,13 +176,13 @@ impl Workload {
             | Workload::Lists
             | Workload::Suspend
             | Workload::Overload => &[],
-            Workload::Mixed => &[Family::Members],
-            Workload::Feedback => &[Family::Kill],
-            Workload::FailStore => &[Family::ClientKill],
-            Workload::Marathon => &[Family::TrackerCut],
-            Workload::Executions => &[Family::TrackerPause],
-            Workload::SnapshotRejoin => &[Family::Snapshot, Family::Wipe],
-            Workload::Rolling => &[Family::Rolling],
+            Workload::Mixed => &[Nemesis::Members],
+            Workload::Feedback => &[Nemesis::Kill],
+            Workload::FailStore => &[Nemesis::ClientKill],
+            Workload::Marathon => &[Nemesis::TrackerCut],
+            Workload::Executions => &[Nemesis::TrackerPause],
+            Workload::SnapshotRejoin => &[Nemesis::Snapshot, Nemesis::Wipe],
+            Workload::Rolling => &[Nemesis::Rolling],
         }
     }
 
@@ -202,53 +203,60 @@ impl Workload {
 
     /// The faults that no draw may leave out: twice all JobTrackers are away, and the second time each JobClient dies with
     /// what it has saved.
-    pub(crate) fn comes_anyway(self, time: Duration) -> Vec<Plan> {
+    pub(crate) fn comes_anyway(self, time: Duration) -> Vec<PlannedFault> {
         if !self.saves() {
             return Vec::new();
         }
         let hold = Duration::from_secs(4).min(time / 4);
-        let plan = |family, at, hold, aim, variant| Plan { family, at, hold, aim, variant, measure: 1 };
+        let plan =
+            |family, at, hold, aim, variant| PlannedFault { family, at, hold, aim, variant, measure: 1 };
         let second = time * 5 / 8;
         let die = |variant| {
             let at = second + hold / 4 * (1 + u32::try_from(variant).unwrap_or(0));
-            plan(Family::ClientKill, at, hold / 8, Aim::Leader, variant)
+            plan(Nemesis::ClientKill, at, hold / 8, FaultTarget::Leader, variant)
         };
         vec![
-            plan(Family::Kill, time / 8, hold, Aim::All, 0),
-            plan(Family::Kill, second, hold, Aim::All, 0),
+            plan(Nemesis::Kill, time / 8, hold, FaultTarget::All, 0),
+            plan(Nemesis::Kill, second, hold, FaultTarget::All, 0),
             die(0),
             die(1),
         ]
     }
 
     /// The faults that come with it unless others are asked for.
-    pub(crate) fn nemeses(self) -> &'static [Family] {
+    pub(crate) fn nemeses(self) -> &'static [Nemesis] {
         match self {
-            Workload::Submit => &[Family::Kill, Family::Pause, Family::Power, Family::Partition],
-            Workload::Cron => &[Family::Kill, Family::Pause, Family::Partition, Family::Power],
+            Workload::Submit => &[Nemesis::Kill, Nemesis::Pause, Nemesis::Power, Nemesis::Partition],
+            Workload::Cron => &[Nemesis::Kill, Nemesis::Pause, Nemesis::Partition, Nemesis::Power],
             Workload::Executions => &[
-                Family::TrackerKill,
-                Family::TrackerPause,
-                Family::TrackerCut,
-                Family::TrackerTwin,
-                Family::Kill,
+                Nemesis::TrackerKill,
+                Nemesis::TrackerPause,
+                Nemesis::TrackerCut,
+                Nemesis::TrackerTwin,
+                Nemesis::Kill,
             ],
-            Workload::Repeat => &[Family::Kill, Family::Partition, Family::Loss, Family::TrackerKill],
-            Workload::SnapshotRejoin => &[Family::Snapshot, Family::Wipe, Family::Kill, Family::Partition],
-            Workload::Rolling => &[Family::Rolling, Family::Pause, Family::Delay],
-            Workload::Marathon => &[Family::TrackerCut, Family::TrackerPause, Family::Kill],
+            Workload::Repeat => &[Nemesis::Kill, Nemesis::Partition, Nemesis::Loss, Nemesis::TrackerKill],
+            Workload::SnapshotRejoin => {
+                &[Nemesis::Snapshot, Nemesis::Wipe, Nemesis::Kill, Nemesis::Partition]
+            }
+            Workload::Rolling => &[Nemesis::Rolling, Nemesis::Pause, Nemesis::Delay],
+            Workload::Marathon => &[Nemesis::TrackerCut, Nemesis::TrackerPause, Nemesis::Kill],
             Workload::Mixed => {
-                &[Family::Members, Family::Kill, Family::Pause, Family::TrackerKill, Family::Partition]
+                &[Nemesis::Members, Nemesis::Kill, Nemesis::Pause, Nemesis::TrackerKill, Nemesis::Partition]
             }
             Workload::Overload => &[],
-            Workload::Lists => &[Family::Kill, Family::Partition, Family::Pause, Family::ClientKill],
+            Workload::Lists => &[Nemesis::Kill, Nemesis::Partition, Nemesis::Pause, Nemesis::ClientKill],
             Workload::Feedback => {
-                &[Family::Kill, Family::Partition, Family::Pause, Family::Power, Family::TrackerKill]
+                &[Nemesis::Kill, Nemesis::Partition, Nemesis::Pause, Nemesis::Power, Nemesis::TrackerKill]
             }
-            Workload::Suspend => &[Family::Kill, Family::Power, Family::Partition, Family::TrackerKill],
-            Workload::FailStore => {
-                &[Family::Kill, Family::Power, Family::Partition, Family::ClientKill, Family::TrackerKill]
-            }
+            Workload::Suspend => &[Nemesis::Kill, Nemesis::Power, Nemesis::Partition, Nemesis::TrackerKill],
+            Workload::FailStore => &[
+                Nemesis::Kill,
+                Nemesis::Power,
+                Nemesis::Partition,
+                Nemesis::ClientKill,
+                Nemesis::TrackerKill,
+            ],
         }
     }
 }

@@ -8,9 +8,9 @@ use raftsman::wire::pb;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::{Mix, Workload, jobs};
-use crate::act::Act;
-use crate::client::{Client, Ended, Task};
+use super::{OperationMix, Workload, jobs};
+use crate::act::ActionKind;
+use crate::client::{CallOutcome, Client, JobHandle};
 use crate::generator::spec::GROUP;
 
 /// A batch has at most so many jobs.
@@ -38,25 +38,25 @@ const RECENT: usize = 60;
 
 /// The jobs that the cluster has acknowledged to any client of the test run.
 #[derive(Debug, Default)]
-pub(crate) struct Known {
-    jobs: Mutex<Vec<Acknowledged>>,
+pub(crate) struct AcknowledgedJobs {
+    jobs: Mutex<Vec<AcknowledgedJob>>,
     numbers: AtomicU64,
 }
 
 /// The identifiers of one acknowledged job.
 #[derive(Clone, Debug)]
-pub(crate) struct Acknowledged {
+pub(crate) struct AcknowledgedJob {
     pub(crate) task_id: String,
     pub(crate) job_id: String,
 }
 
-impl Known {
-    fn add(&self, jobs: impl IntoIterator<Item = Acknowledged>) {
+impl AcknowledgedJobs {
+    fn add(&self, jobs: impl IntoIterator<Item = AcknowledgedJob>) {
         self.jobs.lock().expect("nobody panics while it is held").extend(jobs);
     }
 
     /// One of the last.
-    fn recent(&self, rng: &mut fastrand::Rng) -> Option<Acknowledged> {
+    fn recent(&self, rng: &mut fastrand::Rng) -> Option<AcknowledgedJob> {
         let jobs = self.jobs.lock().expect("nobody panics while it is held");
         let from = jobs.len().saturating_sub(RECENT);
         (!jobs.is_empty()).then(|| jobs[rng.usize(from..jobs.len())].clone())
@@ -69,14 +69,14 @@ impl Known {
 
 /// One client and its workload.
 #[derive(Debug)]
-pub(crate) struct Player {
+pub(crate) struct WorkloadDriver {
     pub(crate) client: Client,
-    pub(crate) known: Arc<Known>,
+    pub(crate) known: Arc<AcknowledgedJobs>,
     pub(crate) workload: Workload,
-    pub(crate) mix: Mix,
+    pub(crate) mix: OperationMix,
 }
 
-impl Player {
+impl WorkloadDriver {
     /// Plays until `stop` says so; the operation under way is finished.
     pub(crate) async fn play(mut self, mut stop: watch::Receiver<bool>) {
         loop {
@@ -142,9 +142,9 @@ impl Player {
         self.submit_one(job).await;
     }
 
-    async fn submit_one(&mut self, job: pb::Job) -> Option<Acknowledged> {
+    async fn submit_one(&mut self, job: pb::Job) -> Option<AcknowledgedJob> {
         let described = job.clone();
-        let Ended::Answered { answer, .. } = self.client.submit(job).await else { return None };
+        let CallOutcome::Answered { answer, .. } = self.client.submit(job).await else { return None };
         let acknowledged = answer.results.first().and_then(|result| acknowledged(&described, result))?;
         self.known.add([acknowledged.clone()]);
         Some(acknowledged)
@@ -157,7 +157,7 @@ impl Player {
             let name = self.known.fresh_name();
             batch.push(jobs::draw(self.workload, &mut self.client.rng, name));
         }
-        if let Ended::Answered { answer, .. } = self.client.submit_batch(batch.clone()).await {
+        if let CallOutcome::Answered { answer, .. } = self.client.submit_batch(batch.clone()).await {
             let pairs = batch.iter().zip(&answer.results);
             self.known.add(pairs.filter_map(|(job, result)| acknowledged(job, result)));
         }
@@ -181,12 +181,14 @@ impl Player {
 
     async fn cancel(&mut self) {
         if self.client.rng.u8(..20) == 0 {
-            let nobody = Task { node_group: GROUP.into(), task_id: "nobody".into(), job_id: None };
+            let nobody = JobHandle { node_group: GROUP.into(), task_id: "nobody".into(), job_id: None };
             self.client.cancel(nobody).await;
         } else if self.workload == Workload::Marathon {
             // What executes, above all: to cancel it is to tell its TaskTracker.
             if let Some((task_id, job_id)) = self.job_in(pb::JobState::Executing).await {
-                self.client.cancel(Task { node_group: GROUP.into(), task_id, job_id: Some(job_id) }).await;
+                self.client
+                    .cancel(JobHandle { node_group: GROUP.into(), task_id, job_id: Some(job_id) })
+                    .await;
             }
         } else if let Some(job) = self.known.recent(&mut self.client.rng) {
             let by_key = self.client.rng.bool();
@@ -211,16 +213,16 @@ impl Player {
     /// Mostly suspends, and what they need: a resume of what rests, a trigger meanwhile, rarely a delete.
     async fn act(&mut self) {
         let act = match self.client.rng.u8(..20) {
-            0..=7 => Act::Suspend,
-            8..=14 => Act::Resume,
-            15..=17 => Act::Trigger,
-            _ => Act::Delete,
+            0..=7 => ActionKind::Suspend,
+            8..=14 => ActionKind::Resume,
+            15..=17 => ActionKind::Trigger,
+            _ => ActionKind::Delete,
         };
-        if act == Act::Resume
+        if act == ActionKind::Resume
             && self.client.rng.u8(..3) > 0
             && let Some((task_id, job_id)) = self.job_in(pb::JobState::Suspended).await
         {
-            let task = Task { node_group: GROUP.into(), task_id, job_id: Some(job_id) };
+            let task = JobHandle { node_group: GROUP.into(), task_id, job_id: Some(job_id) };
             self.client.act(act, task).await;
         } else if let Some(job) = self.known.recent(&mut self.client.rng) {
             let by_key = self.client.rng.bool();
@@ -248,7 +250,7 @@ impl Player {
             page_size: 20,
             ..pb::ListJobsRequest::default()
         };
-        let Ended::Answered { answer, .. } = self.client.list(request).await else { return None };
+        let CallOutcome::Answered { answer, .. } = self.client.list(request).await else { return None };
         let count = answer.jobs.len();
         answer.jobs.into_iter().nth(self.client.rng.usize(..count.max(1)))
     }
@@ -270,7 +272,9 @@ impl Player {
         let size = self.client.rng.i32(1..=40);
         let mut request = self.filters(size);
         for _ in 0..PAGES_MAX {
-            let Ended::Answered { answer, .. } = self.client.list(request.clone()).await else { return };
+            let CallOutcome::Answered { answer, .. } = self.client.list(request.clone()).await else {
+                return;
+            };
             if answer.next_page_token.is_empty() {
                 return;
             }
@@ -304,12 +308,12 @@ impl Player {
     }
 }
 
-fn task(job: &Acknowledged, by_key: bool) -> Task {
+fn task(job: &AcknowledgedJob, by_key: bool) -> JobHandle {
     let job_id = (!by_key).then(|| job.job_id.clone());
-    Task { node_group: GROUP.into(), task_id: job.task_id.clone(), job_id }
+    JobHandle { node_group: GROUP.into(), task_id: job.task_id.clone(), job_id }
 }
 
-fn acknowledged(job: &pb::Job, result: &pb::SubmitResult) -> Option<Acknowledged> {
+fn acknowledged(job: &pb::Job, result: &pb::SubmitResult) -> Option<AcknowledgedJob> {
     (result.outcome() != pb::SubmitOutcome::Refused)
-        .then(|| Acknowledged { task_id: job.task_id.clone(), job_id: result.job_id.clone() })
+        .then(|| AcknowledgedJob { task_id: job.task_id.clone(), job_id: result.job_id.clone() })
 }

@@ -6,8 +6,8 @@
 
 use super::super::expression::ALIASES;
 use super::super::field::Dialect;
-use super::super::words::span;
-use super::{crontab, reads, systemd, weekdays};
+use super::super::words::format_interval;
+use super::{crontab, is_valid, systemd, weekdays};
 use crate::domain::Millis;
 
 /// Alias-like words that are not supported, with their equivalent expressions.
@@ -32,26 +32,26 @@ const LETTERS_MAX: usize = 3;
 
 /// Returns an error message with a suggestion for `plain`, which failed to parse, or `None` if no pattern
 /// applies.
-pub(super) fn on(plain: &str) -> Option<String> {
+pub(super) fn suggest(plain: &str) -> Option<String> {
     let advice = [
-        several,
+        multiple_expressions,
         crontab::file,
         alias,
-        beat,
+        interval,
         time_of_day,
         systemd::advice,
-        other_form,
+        eventbridge,
         crontab::line,
-        more_behind,
-        sunday,
+        trailing_text,
+        weekday_zero,
     ];
     advice.into_iter().find_map(|advise| advise(plain))
 }
 
-fn several(plain: &str) -> Option<String> {
+fn multiple_expressions(plain: &str) -> Option<String> {
     let texts: Vec<&str> =
         plain.split(['\n', ';', '|']).map(str::trim).filter(|text| !text.is_empty()).collect();
-    let several = texts.len() > 1 && texts.iter().all(|text| reads(text));
+    let several = texts.len() > 1 && texts.iter().all(|text| is_valid(text));
     several.then(|| format!("has {} expressions; submit a job for each", texts.len()))
 }
 
@@ -67,13 +67,13 @@ fn alias(plain: &str) -> Option<String> {
 }
 
 /// Handles intervals such as `every 5 minutes`, `@every 1.5h` and AWS's `rate(5 minutes)`.
-fn beat(plain: &str) -> Option<String> {
+fn interval(plain: &str) -> Option<String> {
     let upper = plain.to_ascii_uppercase();
     let rate = upper.strip_prefix("RATE(").and_then(|rate| rate.strip_suffix(')'));
     let every = || upper.trim_start_matches('@').strip_prefix("EVERY");
     let seconds = seconds_of(rate.or_else(every)?)?;
-    let beat = format!("@every {}", span(Millis::from_secs(seconds)).replace(' ', ""));
-    reads(&beat).then(|| format!("is an interval in an unsupported format; write \"{beat}\""))
+    let suggestion = format!("@every {}", format_interval(Millis::from_secs(seconds)).replace(' ', ""));
+    is_valid(&suggestion).then(|| format!("is an interval in an unsupported format; write \"{suggestion}\""))
 }
 
 /// Parses a sequence of numbers with units. Returns `None` unless the total is a whole number of seconds.
@@ -81,13 +81,13 @@ fn seconds_of(text: &str) -> Option<u64> {
     let mut rest = text.trim();
     let mut seconds = 0.0;
     while !rest.is_empty() {
-        let (number, behind) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
-        let behind = behind.trim_start();
-        let (unit, behind) =
-            behind.split_at(behind.find(|c: char| !c.is_alphabetic()).unwrap_or(behind.len()));
+        let (number, remainder) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);
+        let remainder = remainder.trim_start();
+        let (unit, remainder) =
+            remainder.split_at(remainder.find(|c: char| !c.is_alphabetic()).unwrap_or(remainder.len()));
         let (_, each) = UNITS.iter().find(|(names, _)| names.contains(&unit))?;
         seconds += number.parse::<f64>().ok()? * each;
-        rest = behind.trim_start();
+        rest = remainder.trim_start();
     }
     let whole = seconds.fract() == 0.0 && (1.0..1e10).contains(&seconds);
     #[expect(
@@ -102,39 +102,39 @@ fn time_of_day(plain: &str) -> Option<String> {
     let (hour, minute) = plain.split_once(':')?;
     let (hour, minute) = (hour.parse::<u8>().ok()?, minute.parse::<u8>().ok()?);
     let daily = format!("{minute} {hour} * * *");
-    reads(&daily).then(|| format!("is a time of day; write \"{daily}\""))
+    is_valid(&daily).then(|| format!("is a time of day; write \"{daily}\""))
 }
 
 /// Handles AWS EventBridge's six fields from minute to year, with or without the surrounding `cron(...)`.
-fn other_form(plain: &str) -> Option<String> {
+fn eventbridge(plain: &str) -> Option<String> {
     let bare = plain.strip_prefix("cron(").and_then(|fields| fields.strip_suffix(')')).unwrap_or(plain);
     let with_seconds = format!("0 {bare}");
-    let is_it = bare.split_whitespace().count() == 6 && reads(&with_seconds);
-    is_it.then(|| format!("is in AWS EventBridge's dialect, which begins with the minute and ends with the year; write \"{with_seconds}\""))
+    let is_eventbridge = bare.split_whitespace().count() == 6 && is_valid(&with_seconds);
+    is_eventbridge.then(|| format!("is in AWS EventBridge's dialect, which begins with the minute and ends with the year; write \"{with_seconds}\""))
 }
 
 /// Handles a comment or other text after a valid expression.
-fn more_behind(plain: &str) -> Option<String> {
+fn trailing_text(plain: &str) -> Option<String> {
     let fields: Vec<&str> = plain.split_whitespace().collect();
     let text_begins = fields.iter().position(|field| is_text(field))?;
     let expression = fields[..text_begins].join(" ");
-    let behind = fields[text_begins];
-    reads(&expression).then(|| format!("has extra text starting at {behind:?}; write \"{expression}\""))
+    let remainder = fields[text_begins];
+    is_valid(&expression).then(|| format!("has extra text starting at {remainder:?}; write \"{expression}\""))
 }
 
 fn is_text(field: &str) -> bool {
     let letters = field.split(|c: char| !c.is_alphabetic()).map(|run| run.chars().count()).max();
-    let strange = |c: char| !c.is_ascii_alphanumeric() && !"*/,-?#".contains(c);
+    let invalid = |c: char| !c.is_ascii_alphanumeric() && !"*/,-?#".contains(c);
     let path = field.strip_prefix('/').is_some_and(|rest| rest.starts_with(|c: char| c.is_alphabetic()));
-    letters > Some(LETTERS_MAX) || field.contains(strange) || path || field == "#"
+    letters > Some(LETTERS_MAX) || field.contains(invalid) || path || field == "#"
 }
 
 /// Handles weekday 0 in an expression with seconds. It always means Sunday, but Quartz does not accept it.
-fn sunday(plain: &str) -> Option<String> {
+fn weekday_zero(plain: &str) -> Option<String> {
     let mut fields: Vec<&str> = plain.split_whitespace().collect();
     let weekdays = *fields.get(5)?;
     let names = weekdays::named(weekdays, Dialect::Vixie);
     fields[5] = &names;
-    let says_zero = weekdays.contains('0') && reads(&fields.join(" "));
-    says_zero.then(|| format!("has the weekday {weekdays:?}, counted from 0 as in Spring; with seconds, weekdays count as in Quartz, where 1 is Sunday; write {names}"))
+    let has_zero = weekdays.contains('0') && is_valid(&fields.join(" "));
+    has_zero.then(|| format!("has the weekday {weekdays:?}, counted from 0 as in Spring; with seconds, weekdays count as in Quartz, where 1 is Sunday; write {names}"))
 }

@@ -1,6 +1,6 @@
 //! Advice for text that was pasted from a crontab: a line with its command, or a whole file.
 
-use super::reads;
+use super::is_valid;
 
 /// The fields of a crontab line before its command.
 const FIELDS: usize = 5;
@@ -39,8 +39,8 @@ fn split(line: &str) -> Option<(String, Vec<&str>)> {
     let (schedule, command) = words.split_at_checked(fields)?;
     let (schedule, program) = (schedule.join(" "), command.first()?);
     let is_field = program.starts_with(|c: char| c.is_ascii_digit() || "*?#".contains(c))
-        || reads(&format!("0 0 0 ? * {program}"));
-    (!is_field && !schedule.contains('?') && reads(&schedule)).then(|| (schedule, command.to_vec()))
+        || is_valid(&format!("0 0 0 ? * {program}"));
+    (!is_field && !schedule.contains('?') && is_valid(&schedule)).then(|| (schedule, command.to_vec()))
 }
 
 /// Whether the words may instead be the end of a Quartz expression with a mistake in its weekday.

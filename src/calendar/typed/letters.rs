@@ -45,14 +45,14 @@ const NAMES: [(&str, &str); 25] = [
 
 /// Converts the text to ASCII where possible, strips surrounding quotes and abbreviates names. Line breaks
 /// are kept, because they separate expressions.
-pub(super) fn plain(text: &str) -> String {
+pub(super) fn to_plain_ascii(text: &str) -> String {
     let ascii: String = text.chars().filter_map(ascii).collect();
     let bare = ascii.trim().trim_matches(QUOTES).trim();
-    words(bare).map(short).collect()
+    words(bare).map(abbreviate).collect()
 }
 
 /// Removes the spaces inside lists and ranges, as in `MON, FRI` and `MON - FRI`.
-pub(super) fn joined(plain: &str) -> String {
+pub(super) fn join_lists(plain: &str) -> String {
     let mut fields: Vec<String> = Vec::new();
     for part in plain.split_whitespace() {
         match fields.last_mut() {
@@ -65,13 +65,13 @@ pub(super) fn joined(plain: &str) -> String {
 
 /// Returns the ASCII equivalent of a character. Returns `None` for invisible characters and for backslashes,
 /// which escape a star in shells and Markdown.
-fn ascii(sign: char) -> Option<char> {
-    Some(match sign {
+fn ascii(character: char) -> Option<char> {
+    Some(match character {
         '\\' | '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}' | '\u{feff}' => {
             return None;
         }
-        sign if FULL_WIDTH.contains(&sign) => {
-            char::from_u32(u32::from(sign) - FULL_WIDTH_ABOVE_ASCII).unwrap_or(sign)
+        character if FULL_WIDTH.contains(&character) => {
+            char::from_u32(u32::from(character) - FULL_WIDTH_ABOVE_ASCII).unwrap_or(character)
         }
         '\u{2010}'..='\u{2015}' | '−' | '﹣' | '﹘' => '-',
         '、' | '﹐' | '﹑' => ',',
@@ -79,8 +79,8 @@ fn ascii(sign: char) -> Option<char> {
         '∕' | '⁄' => '/',
         '﹖' => '?',
         '﹟' => '#',
-        sign if sign.is_whitespace() && !sign.is_control() => ' ',
-        sign => sign,
+        character if character.is_whitespace() && !character.is_control() => ' ',
+        character => character,
     })
 }
 
@@ -90,14 +90,14 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let is_word = rest.chars().next()?.is_ascii_alphabetic();
         let end = rest.find(|c: char| c.is_ascii_alphabetic() != is_word).unwrap_or(rest.len());
-        let (word, behind) = rest.split_at(end);
-        rest = behind;
+        let (word, after_part) = rest.split_at(end);
+        rest = after_part;
         Some(word)
     })
 }
 
 /// Abbreviates a name: `MONDAY` becomes `MON` and `FRIDAYL` becomes `FRIL`.
-fn short(word: &str) -> Cow<'_, str> {
+fn abbreviate(word: &str) -> Cow<'_, str> {
     let upper = word.to_ascii_uppercase();
     let known = |name: &str| NAMES.iter().find(|(long, _)| *long == name).map(|(_, short)| *short);
     match (known(&upper), upper.strip_suffix('L').and_then(known)) {

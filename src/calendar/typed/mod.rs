@@ -20,18 +20,18 @@ use crate::domain::limits::EXPRESSION_BYTES_MAX;
 use crate::domain::{CronSchedule, FieldError};
 
 pub use weekdays::weekday_note;
-pub use zone::typed_zone;
+pub use zone::normalize_zone;
 
 /// The longest input that is normalised. It exceeds the stored limit because a full-width character takes
 /// three bytes and becomes one.
-const TYPED_BYTES_MAX: usize = 4 * EXPRESSION_BYTES_MAX;
+const INPUT_BYTES_MAX: usize = 4 * EXPRESSION_BYTES_MAX;
 
 /// Returns the schedule with its expression and time zone in their stored form.
 ///
 /// # Errors
 /// Returns the errors for both `cron.expression` and `cron.time_zone`, with suggestions.
-pub fn typed(cron: &CronSchedule) -> Result<CronSchedule, Vec<FieldError>> {
-    match (typed_expression(&cron.expression), typed_zone(&cron.time_zone)) {
+pub fn normalize_schedule(cron: &CronSchedule) -> Result<CronSchedule, Vec<FieldError>> {
+    match (normalize_expression(&cron.expression), normalize_zone(&cron.time_zone)) {
         (Ok(expression), Ok(time_zone)) => Ok(CronSchedule { expression, time_zone, dst: cron.dst }),
         (expression, time_zone) => Err(expression.err().into_iter().chain(time_zone.err()).collect()),
     }
@@ -41,26 +41,26 @@ pub fn typed(cron: &CronSchedule) -> Result<CronSchedule, Vec<FieldError>> {
 ///
 /// # Errors
 /// Returns a [`FieldError`] for `cron.expression` with a suggestion.
-pub fn typed_expression(text: &str) -> Result<String, FieldError> {
-    if text.len() > TYPED_BYTES_MAX {
+pub fn normalize_expression(text: &str) -> Result<String, FieldError> {
+    if text.len() > INPUT_BYTES_MAX {
         return CronExpression::parse(text).map(|_| text.to_owned());
     }
-    let plain = letters::plain(text);
-    let joined = letters::joined(&plain);
+    let plain = letters::to_plain_ascii(text);
+    let joined = letters::join_lists(&plain);
     for spelled in [text, &plain, &joined] {
         if let Ok(cron) = CronExpression::parse(spelled) {
             return weekdays::check(&cron).map(|()| spelled.to_owned());
         }
     }
-    match (advice::on(&plain), CronExpression::parse(&plain)) {
+    match (advice::suggest(&plain), CronExpression::parse(&plain)) {
         (Some(problem), _) => Err(FieldError::new("cron.expression", problem)),
         (None, Ok(cron)) => Ok(cron.as_str().to_owned()),
-        (None, Err(wrong)) => Err(FieldError { problem: wrong.problem + &crontab::hint(&plain), ..wrong }),
+        (None, Err(error)) => Err(FieldError { problem: error.problem + &crontab::hint(&plain), ..error }),
     }
 }
 
 /// Returns whether `text` can be stored unchanged.
-fn reads(text: &str) -> bool {
+fn is_valid(text: &str) -> bool {
     CronExpression::parse(text).is_ok_and(|cron| weekdays::check(&cron).is_ok())
 }
 
@@ -68,12 +68,12 @@ fn reads(text: &str) -> bool {
 mod tests {
     use super::*;
 
-    fn refusal(text: &str) -> String {
-        typed_expression(text).expect_err(text).problem
+    fn error_for(text: &str) -> String {
+        normalize_expression(text).expect_err(text).problem
     }
 
     #[test]
-    fn what_the_calendar_reads_is_stored_as_it_came() {
+    fn valid_input_is_stored_unchanged() {
         for text in [
             "0 15 10 ? * MON-FRI",
             " 0  9\t* * 1 ",
@@ -84,12 +84,12 @@ mod tests {
             "0 0 9 ? * 2-6",
             "0\u{a0}9 * * 1-5",
         ] {
-            assert_eq!(typed_expression(text).as_deref(), Ok(text));
+            assert_eq!(normalize_expression(text).as_deref(), Ok(text));
         }
     }
 
     #[test]
-    fn signs_of_other_keyboards_and_of_papers_are_spelled_as_every_release_reads_them() {
+    fn full_width_and_typographic_input_is_normalised() {
         for (text, stored) in [
             ("０ ０ ９ ？ ＊ ２－６", "0 0 9 ? * 2-6"),
             ("0　0　9，18　＊　＊　？", "0 0 9,18 * * ?"),
@@ -110,14 +110,14 @@ mod tests {
             ("0 0 9 ? * MON - FRI", "0 0 9 ? * MON-FRI"),
             ("0 0 9 ? * 6 #3", "0 0 9 ? * 6#3"),
         ] {
-            assert_eq!(typed_expression(text).as_deref(), Ok(stored), "{text}");
-            assert_eq!(typed_expression(stored).as_deref(), Ok(stored), "normalisation is idempotent");
+            assert_eq!(normalize_expression(text).as_deref(), Ok(stored), "{text}");
+            assert_eq!(normalize_expression(stored).as_deref(), Ok(stored), "normalisation is idempotent");
             assert!(CronExpression::parse(stored).is_ok());
         }
     }
 
     #[test]
-    fn what_cannot_be_read_is_answered_with_what_to_write() {
+    fn invalid_input_gets_a_suggestion() {
         for (text, advice) in [
             ("0 0/90 * * * ?", "write @every 90m"),
             ("0/90 * * * * ?", "write @every 90s"),
@@ -143,12 +143,12 @@ mod tests {
             ("0 0 9 * * ?; 0 0 18 * * ?", "submit a job for each"),
             ("9:30", "write \"30 9 * * *\""),
         ] {
-            assert!(refusal(text).contains(advice), "{text}: {}", refusal(text));
+            assert!(error_for(text).contains(advice), "{text}: {}", error_for(text));
         }
     }
 
     #[test]
-    fn nonsense_stays_refused_by_its_first_fault() {
+    fn other_invalid_input_reports_its_first_error() {
         for (text, problem) in [
             ("", "is empty"),
             ("hello", "has 1 field"),
@@ -157,18 +157,19 @@ mod tests {
             ("@reboot", "a cluster does not reboot"),
             ("TZ=UTC 0 9 * * *", "starts with a time zone"),
         ] {
-            assert!(refusal(text).contains(problem), "{text}: {}", refusal(text));
+            assert!(error_for(text).contains(problem), "{text}: {}", error_for(text));
         }
     }
 
     #[test]
-    fn expression_and_zone_are_both_told() {
+    fn expression_and_zone_errors_are_both_reported() {
         let cron = CronSchedule {
             expression: "0 0 9 * * 1-5".into(),
             time_zone: "Mars".into(),
             dst: crate::domain::DstRule::Auto,
         };
-        let fields: Vec<_> = typed(&cron).unwrap_err().into_iter().map(|wrong| wrong.field).collect();
+        let fields: Vec<_> =
+            normalize_schedule(&cron).unwrap_err().into_iter().map(|error| error.field).collect();
         assert_eq!(fields, ["cron.expression", "cron.time_zone"]);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! It is translated for the error message only, so that stored expressions stay readable for every release.
 
-use super::{reads, typed_zone};
+use super::{is_valid, normalize_zone};
 
 /// systemd's shorthands that have no cron alias.
 const SHORTHANDS: [(&str, &str); 2] = [("quarterly", "*-01,04,07,10-01"), ("semiannually", "*-01,07-01")];
@@ -18,9 +18,9 @@ pub(super) fn advice(plain: &str) -> Option<String> {
     if prefixed.is_none() && !is_marked {
         return None;
     }
-    let zone = words.pop_if(|last| last.starts_with(char::is_alphabetic) && typed_zone(last).is_ok());
+    let zone = words.pop_if(|last| last.starts_with(char::is_alphabetic) && normalize_zone(last).is_ok());
     let zone = zone.map(|zone| format!(" with the time zone {zone}")).unwrap_or_default();
-    match translate(&words).filter(|expression| reads(expression)) {
+    match translate(&words).filter(|expression| is_valid(expression)) {
         Some(expression) => Some(format!("{DIALECT}; write \"{expression}\"{zone}")),
         None if prefixed.is_some() || words.iter().any(|word| is_full_date(word) || word.contains("..")) => {
             Some(format!(

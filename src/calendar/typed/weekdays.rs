@@ -70,14 +70,14 @@ fn name(day: &str, dialect: Dialect) -> String {
 mod tests {
     use super::*;
 
-    fn refusal(text: &str) -> Option<String> {
-        check(&CronExpression::parse(text).expect("the expression parses")).err().map(|wrong| wrong.problem)
+    fn error_for(text: &str) -> Option<String> {
+        check(&CronExpression::parse(text).expect("the expression parses")).err().map(|error| error.problem)
     }
 
     #[test]
-    fn six_fields_without_a_question_mark_want_names() {
+    fn six_fields_without_a_question_mark_require_names() {
         assert_eq!(
-            refusal("0 0 9 * * 1-5").as_deref(),
+            error_for("0 0 9 * * 1-5").as_deref(),
             Some(
                 "has the weekday \"1-5\" and no ?: write MON-FRI, or ? as day of month; cron and Spring count from 0 and \
                  mean MON-FRI, Quartz counts from 1 and means SUN-THU"
@@ -91,12 +91,16 @@ mod tests {
             ("0 0 9 * * 6#3", "write SAT#3,"),
             ("0 0 9 * * 2-6/2", "write TUE-SAT/2,"),
         ] {
-            assert!(refusal(text).is_some_and(|said| said.contains(names)), "{text}: {:?}", refusal(text));
+            assert!(
+                error_for(text).is_some_and(|message| message.contains(names)),
+                "{text}: {:?}",
+                error_for(text)
+            );
         }
     }
 
     #[test]
-    fn where_it_is_clear_who_counts_or_all_agree_digits_are_taken() {
+    fn unambiguous_numeric_weekdays_are_accepted() {
         for text in [
             "0 0 9 ? * 1-5",
             "0 0 9 ? * 1-5 2030",
@@ -113,7 +117,7 @@ mod tests {
             "@weekly",
             "@every 5m",
         ] {
-            assert_eq!(refusal(text), None, "{text}");
+            assert_eq!(error_for(text), None, "{text}");
         }
     }
 }

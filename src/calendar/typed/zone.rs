@@ -9,7 +9,7 @@ use super::letters;
 use crate::domain::FieldError;
 
 /// Offsets in minutes that are not whole hours, each with a zone that uses it all year.
-const PLACES: [(i32, &str); 8] = [
+const FRACTIONAL_OFFSET_ZONES: [(i32, &str); 8] = [
     (-570, "Pacific/Marquesas"),
     (210, "Asia/Tehran"),
     (270, "Asia/Kabul"),
@@ -62,24 +62,26 @@ const OTHER_NAMES: [(&str, &str); 33] = [
 ///
 /// # Errors
 /// Returns a [`FieldError`] for `cron.time_zone` with a suggestion.
-pub fn typed_zone(text: &str) -> Result<String, FieldError> {
+pub fn normalize_zone(text: &str) -> Result<String, FieldError> {
     let unknown = match find(text) {
         Ok(_) => return Ok(text.to_owned()),
         Err(unknown) => unknown,
     };
-    let plain = letters::plain(text);
+    let plain = letters::to_plain_ascii(text);
     if find(&plain).is_ok() {
         return Ok(plain);
     }
     if let Some(minutes) = offset(&plain) {
-        return at_offset(&plain, minutes);
+        return zone_for_offset(&plain, minutes);
     }
     if let Some(signed) = with_sign(&plain) {
-        return Err(refused(format!("{plain:?} has no sign; write {signed}, or - for a zone behind UTC")));
+        return Err(zone_error(format!("{plain:?} has no sign; write {signed}, or - for a zone behind UTC")));
     }
     let lower = plain.to_lowercase();
     match OTHER_NAMES.iter().find(|(name, _)| *name == lower) {
-        Some((_, write)) => Err(refused(format!("{plain:?} is not an IANA time zone name; write {write}"))),
+        Some((_, write)) => {
+            Err(zone_error(format!("{plain:?} is not an IANA time zone name; write {write}")))
+        }
         None => Err(unknown),
     }
 }
@@ -91,20 +93,22 @@ fn with_sign(text: &str) -> Option<String> {
     (!name.contains(['+', '-']) && offset(&signed).is_some()).then_some(signed)
 }
 
-fn refused(problem: String) -> FieldError {
+fn zone_error(problem: String) -> FieldError {
     FieldError::new("cron.time_zone", problem)
 }
 
-fn at_offset(text: &str, minutes: i32) -> Result<String, FieldError> {
-    let place = PLACES.iter().find(|(offset, _)| *offset == minutes);
-    match (minutes / 60, minutes % 60, place) {
+fn zone_for_offset(text: &str, minutes: i32) -> Result<String, FieldError> {
+    let zone_name = FRACTIONAL_OFFSET_ZONES.iter().find(|(offset, _)| *offset == minutes);
+    match (minutes / 60, minutes % 60, zone_name) {
         (0, 0, _) => Ok("UTC".into()),
         // IANA defines `Etc/GMT` zones only for this range.
         (hours @ -12..=14, 0, _) => Ok(format!("Etc/GMT{:+}", -hours)),
-        (_, _, Some((_, place))) => Err(refused(format!("{text:?} is not a whole-hour offset; write {place}"))),
-        (_, _, None) => {
-            Err(refused(format!("{text:?} is not a supported offset; give an IANA name such as Asia/Shanghai")))
+        (_, _, Some((_, zone_name))) => {
+            Err(zone_error(format!("{text:?} is not a whole-hour offset; write {zone_name}")))
         }
+        (_, _, None) => Err(zone_error(format!(
+            "{text:?} is not a supported offset; give an IANA name such as Asia/Shanghai"
+        ))),
     }
 }
 
@@ -135,21 +139,21 @@ mod tests {
     use super::*;
 
     fn stored(text: &str) -> String {
-        typed_zone(text).unwrap_or_else(|wrong| panic!("{text}: {wrong}"))
+        normalize_zone(text).unwrap_or_else(|error| panic!("{text}: {error}"))
     }
 
-    fn refusal(text: &str) -> String {
-        typed_zone(text).expect_err(text).problem
+    fn error_for(text: &str) -> String {
+        normalize_zone(text).expect_err(text).problem
     }
 
     /// Returns the zone's offset in seconds ahead of UTC at the start of 2031.
     fn ahead(zone: &str) -> i32 {
-        let instant = jiff::Timestamp::from_second(1_925_000_000).expect("a time");
-        find(zone).expect(zone).to_offset(instant).seconds()
+        let time = jiff::Timestamp::from_second(1_925_000_000).expect("a time");
+        find(zone).expect(zone).to_offset(time).seconds()
     }
 
     #[test]
-    fn an_offset_is_read_as_java_and_everybody_means_it() {
+    fn offset_sign_follows_the_usual_convention() {
         for text in [
             "GMT+8",
             "gmt+8",
@@ -171,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_iana_knows_stays_as_it_was_typed() {
+    fn iana_names_are_stored_unchanged() {
         for text in
             ["Asia/Shanghai", "asia/shanghai", "PRC", "prc", "EST", "UTC", "GMT", "Etc/GMT+8", "GMT+0"]
         {
@@ -182,20 +186,20 @@ mod tests {
     }
 
     #[test]
-    fn offsets_that_are_no_whole_hours_name_a_place_that_has_them() {
-        assert_eq!(refusal("GMT+5:30"), "\"GMT+5:30\" is not a whole-hour offset; write Asia/Kolkata");
-        for (minutes, place) in PLACES {
-            assert_eq!(ahead(place), minutes * 60, "{place}");
+    fn fractional_offsets_suggest_a_zone() {
+        assert_eq!(error_for("GMT+5:30"), "\"GMT+5:30\" is not a whole-hour offset; write Asia/Kolkata");
+        for (minutes, zone_name) in FRACTIONAL_OFFSET_ZONES {
+            assert_eq!(ahead(zone_name), minutes * 60, "{zone_name}");
         }
-        for strange in ["GMT+15", "GMT+25", "+08:99", "GMT+", "GMT8", "+1:2:3", "UTC+a", "+"] {
-            assert!(typed_zone(strange).is_err(), "{strange}");
+        for invalid in ["GMT+15", "GMT+25", "+08:99", "GMT+", "GMT8", "+1:2:3", "UTC+a", "+"] {
+            assert!(normalize_zone(invalid).is_err(), "{invalid}");
         }
     }
 
     #[test]
-    fn names_of_several_regions_are_asked_back_and_no_advice_is_hours_off() {
-        assert!(refusal("CST").ends_with("write Asia/Shanghai for China, America/Chicago for America"));
-        assert!(refusal("China Standard Time").ends_with("write Asia/Shanghai"));
+    fn ambiguous_names_get_suggestions_without_numbered_zones() {
+        assert!(error_for("CST").ends_with("write Asia/Shanghai for China, America/Chicago for America"));
+        assert!(error_for("China Standard Time").ends_with("write Asia/Shanghai"));
         for (_, write) in OTHER_NAMES {
             for zone in write.split([' ', ',']).filter(|word| word.contains('/')) {
                 assert!(find(zone).is_ok(), "{zone}");
@@ -203,10 +207,14 @@ mod tests {
         }
         for (text, signed) in [("GMT8", "GMT+8"), ("GMT 8", "GMT+8"), ("utc08:00", "utc+08:00"), ("8", "+8")]
         {
-            assert!(refusal(text).contains(&format!("has no sign; write {signed},")), "{}", refusal(text));
+            assert!(
+                error_for(text).contains(&format!("has no sign; write {signed},")),
+                "{}",
+                error_for(text)
+            );
         }
         for text in ["Etc/GMT8", "EST4", "CST6", "UTC+8+"] {
-            assert!(!refusal(text).contains("did you mean"), "{}", refusal(text));
+            assert!(!error_for(text).contains("did you mean"), "{}", error_for(text));
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Describes a cron schedule in Chinese, in the customary order from the year down to the second.
 
 use super::{
-    TIMES_SPELLED_MAX, YEARS_SPELLED_MAX, bits, even_step, from_monday, plain_values, runs, span_parts,
-    spelled_times, sunday_zero, zone,
+    TIMES_SPELLED_MAX, YEARS_SPELLED_MAX, bits, collapse_runs, even_step, from_monday, interval_parts,
+    plain_values, spelled_times, sunday_zero, zone,
 };
 use crate::calendar::expression::Form;
 use crate::calendar::field::{Dialect, SpecialDay};
-use crate::calendar::parsers::Fields;
+use crate::calendar::parsers::CronFields;
 use crate::calendar::prepared::PreparedCron;
-use crate::calendar::wall::{Wall, Years};
+use crate::calendar::wall::{LocalPattern, Years};
 
 const WEEKDAYS: [&str; 7] = ["星期日", "星期一", "星期二", "星期三", "星期四", "星期五", "星期六"];
 const ORDINALS: [&str; 5] = ["一", "二", "三", "四", "五"];
@@ -16,10 +16,10 @@ const UNITS: [&str; 4] = ["天", "小时", "分钟", "秒"];
 /// The range separators for numbers and for names.
 const TO: [&str; 2] = [" 至 ", "至"];
 
-pub(super) fn words(cron: &PreparedCron) -> String {
+pub(super) fn description(cron: &PreparedCron) -> String {
     match &cron.expression().form {
         Form::Every(every) => {
-            let parts = span_parts(*every).into_iter().zip(UNITS).filter(|(count, _)| *count > 0);
+            let parts = interval_parts(*every).into_iter().zip(UNITS).filter(|(count, _)| *count > 0);
             let shown: Vec<String> = parts.map(|(count, unit)| format!("{count} {unit}")).collect();
             format!("每 {}，不随时钟调整", shown.join(" "))
         }
@@ -34,20 +34,20 @@ pub(super) fn words(cron: &PreparedCron) -> String {
     }
 }
 
-fn times(wall: &Wall, daily: bool) -> String {
+fn times(wall: &LocalPattern, daily: bool) -> String {
     let each_day = if daily { "每天 " } else { "" };
     let few = wall.seconds.count_ones() * wall.minutes.count_ones() * wall.hours.count_ones();
-    if few <= TIMES_SPELLED_MAX && !wall.takes_every_hour() {
+    if few <= TIMES_SPELLED_MAX && !wall.matches_every_hour() {
         return format!("{each_day}{}", spelled_times(wall).join("、"));
     }
     let mut parts = Vec::new();
     let on_the_minute = wall.seconds == 1;
-    if !wall.takes_every_hour() {
+    if !wall.matches_every_hour() {
         parts.push(format!("{each_day}{} 时", numbers(&bits(u64::from(wall.hours)))));
     }
     if on_the_minute || wall.minutes.count_ones() < 60 {
         let each_hour =
-            if wall.takes_every_hour() && wall.minutes.count_ones() == 1 { "每小时" } else { "" };
+            if wall.matches_every_hour() && wall.minutes.count_ones() == 1 { "每小时" } else { "" };
         parts.push(format!("{each_hour}{}", unit(wall.minutes, "分钟", "分")));
     }
     if !on_the_minute {
@@ -57,15 +57,15 @@ fn times(wall: &Wall, daily: bool) -> String {
 }
 
 /// Describes the minutes or seconds: `每 5 分钟` or `第 3、10 至 20 分`.
-fn unit(values: u64, span: &str, at: &str) -> String {
+fn unit(values: u64, unit_name: &str, at: &str) -> String {
     match even_step(values) {
-        Some(1) => format!("每{span}"),
-        Some(step) => format!("每 {step} {span}"),
+        Some(1) => format!("每{unit_name}"),
+        Some(step) => format!("每 {step} {unit_name}"),
         None => format!("第 {} {at}", numbers(&bits(values))),
     }
 }
 
-fn days(fields: &Fields) -> Option<String> {
+fn days(fields: &CronFields) -> Option<String> {
     let days_of_month = (!fields.day_of_month.is_any).then(|| days_of_month(fields));
     let weekdays = (!fields.weekday.is_any).then(|| weekdays(fields));
     match (days_of_month, weekdays) {
@@ -74,15 +74,16 @@ fn days(fields: &Fields) -> Option<String> {
     }
 }
 
-fn days_of_month(fields: &Fields) -> String {
+fn days_of_month(fields: &CronFields) -> String {
     let plain = plain_values(&fields.day_of_month.rewritten);
     let plain = (!plain.is_empty()).then(|| format!("每月 {} 日", numbers(&plain)));
     let specials = fields.day_of_month.specials.iter().map(|day| special(*day, fields.dialect));
     plain.into_iter().chain(specials).collect::<Vec<_>>().join("、")
 }
 
-fn weekdays(fields: &Fields) -> String {
-    let mut parts = runs(&from_monday(fields), TO[1], |day| WEEKDAYS[(day as usize + 1) % 7].to_owned());
+fn weekdays(fields: &CronFields) -> String {
+    let mut parts =
+        collapse_runs(&from_monday(fields), TO[1], |day| WEEKDAYS[(day as usize + 1) % 7].to_owned());
     parts.extend(fields.weekday.specials.iter().map(|day| special(*day, fields.dialect)));
     parts.join("、")
 }
@@ -105,15 +106,15 @@ fn special(day: SpecialDay, dialect: Dialect) -> String {
     }
 }
 
-fn months(wall: &Wall) -> Option<String> {
+fn months(wall: &LocalPattern) -> Option<String> {
     let months = bits(u64::from(wall.months));
     (months.len() < 12).then(|| format!("{} 月", numbers(&months)))
 }
 
-fn years(wall: &Wall) -> Option<String> {
+fn years(wall: &LocalPattern) -> Option<String> {
     let Years::Listed(years) = &wall.years else { return None };
     let years: Vec<u32> = years.iter().filter_map(|year| u32::try_from(*year).ok()).collect();
-    let mut shown = runs(&years, TO[0], |year| year.to_string());
+    let mut shown = collapse_runs(&years, TO[0], |year| year.to_string());
     if shown.len() > YEARS_SPELLED_MAX {
         shown.splice(YEARS_SPELLED_MAX / 2..shown.len() - 1, ["…".to_owned()]);
     }
@@ -122,7 +123,7 @@ fn years(wall: &Wall) -> Option<String> {
 
 /// Formats a list of numbers, such as `3、10 至 20`.
 fn numbers(values: &[u32]) -> String {
-    runs(values, TO[0], |value| value.to_string()).join("、")
+    collapse_runs(values, TO[0], |value| value.to_string()).join("、")
 }
 
 #[cfg(test)]
@@ -153,13 +154,13 @@ mod tests {
             ("0 12 * NOV-FEB 0", "1、2、11、12 月，星期日，12:00（UTC）"),
             ("@every 90m", "每 1 小时 30 分钟，不随时钟调整"),
         ];
-        for (expression, words) in cases {
+        for (expression, expected) in cases {
             let schedule =
                 CronSchedule { expression: expression.into(), time_zone: "UTC".into(), dst: DstRule::Auto };
             let cron = PreparedCron::new(&schedule).expect("the schedule is valid");
-            assert_eq!(cron.words_in("zh-CN"), words, "{expression}");
-            assert_eq!(cron.words_in("ZH"), words, "{expression}");
-            assert_eq!(cron.words_in("de"), cron.words(), "{expression}");
+            assert_eq!(cron.description_in("zh-CN"), expected, "{expression}");
+            assert_eq!(cron.description_in("ZH"), expected, "{expression}");
+            assert_eq!(cron.description_in("de"), cron.description(), "{expression}");
         }
     }
 }

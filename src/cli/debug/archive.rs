@@ -14,12 +14,12 @@ const FOLDER: &str = "raftsman-debug";
 pub(super) struct Archive {
     tar: Vec<u8>,
     files: Vec<String>,
-    at: Timestamp,
+    modified_at: Timestamp,
 }
 
 impl Archive {
-    pub(super) fn new(at: Timestamp) -> Archive {
-        Archive { tar: Vec::new(), files: Vec::new(), at }
+    pub(super) fn new(modified_at: Timestamp) -> Archive {
+        Archive { tar: Vec::new(), files: Vec::new(), modified_at }
     }
 
     pub(super) fn add(&mut self, name: &str, content: &[u8]) {
@@ -31,7 +31,7 @@ impl Archive {
         put(108, "0000000\0");
         put(116, "0000000\0");
         put(124, &format!("{:011o}\0", content.len()));
-        put(136, &format!("{:011o}\0", self.at.as_millis() / 1000));
+        put(136, &format!("{:011o}\0", self.modified_at.as_millis() / 1000));
         // The tar checksum is computed with its own field set to spaces.
         put(148, "        ");
         put(156, "0");
@@ -48,7 +48,7 @@ impl Archive {
         self.files.clone()
     }
 
-    pub(super) fn end(mut self) -> io::Result<Vec<u8>> {
+    pub(super) fn finish(mut self) -> io::Result<Vec<u8>> {
         self.tar.resize(self.tar.len() + 2 * BLOCK, 0);
         let mut packed = GzEncoder::new(Vec::new(), Compression::default());
         packed.write_all(&self.tar)?;

@@ -3,19 +3,19 @@
 //! It prefers to redact too much. A URL keeps only its scheme and host, because webhook URLs have their
 //! secret in the path.
 
-const STRUCK: &str = "***";
+const REDACTED: &str = "***";
 /// Prefixes that are directly followed by a secret. Matching ignores case.
-const SIGNS: [&str; 4] = ["rft_", "bearer ", "basic ", "token="];
+const SECRET_PREFIXES: [&str; 4] = ["rft_", "bearer ", "basic ", "token="];
 /// Names, or name prefixes, of settings whose values are secret.
-const NAMES: [&str; 5] = ["password", "passwd", "secret", "api_key", "apikey"];
+const SECRET_NAMES: [&str; 5] = ["password", "passwd", "secret", "api_key", "apikey"];
 /// A setting whose name contains this holds a file path, which is useful for diagnosis and is not redacted.
-const IS_PATH: &str = "_file";
+const PATH_MARKER: &str = "_file";
 
 pub(super) fn redacted(text: &str) -> String {
-    text.split_inclusive('\n').map(|line| without_words(&without_urls(line))).collect()
+    text.split_inclusive('\n').map(|line| redact_secrets(&redact_urls(line))).collect()
 }
 
-fn without_urls(line: &str) -> String {
+fn redact_urls(line: &str) -> String {
     let mut left = line;
     let mut out = String::with_capacity(line.len());
     while let Some(at) = left.find("://") {
@@ -28,7 +28,7 @@ fn without_urls(line: &str) -> String {
         out.push_str(host.rsplit_once('@').map_or(host, |(_, host)| host));
         if path.len() > 1 {
             out.push('/');
-            out.push_str(STRUCK);
+            out.push_str(REDACTED);
         } else {
             out.push_str(path);
         }
@@ -38,15 +38,16 @@ fn without_urls(line: &str) -> String {
     out
 }
 
-fn without_words(line: &str) -> String {
+fn redact_secrets(line: &str) -> String {
     let lower = line.to_ascii_lowercase();
     let (mut out, mut from) = (String::with_capacity(line.len()), 0);
-    while let Some((at, word)) = next(&lower, from) {
+    while let Some((at, word)) = next_marker(&lower, from) {
         let after = at + word.len();
         let name_ends = |c: char| !(c.is_ascii_alphanumeric() || "_-".contains(c));
-        let length = lower[after..].find(name_ends).filter(|_| NAMES.contains(&word)).unwrap_or_default();
+        let length =
+            lower[after..].find(name_ends).filter(|_| SECRET_NAMES.contains(&word)).unwrap_or_default();
         let name_end = after + length;
-        if lower[after..name_end].contains(IS_PATH) {
+        if lower[after..name_end].contains(PATH_MARKER) {
             out.push_str(&line[from..name_end]);
             from = name_end;
             continue;
@@ -62,7 +63,7 @@ fn without_words(line: &str) -> String {
         let length = value.find(ends).unwrap_or(value.trim_end().len());
         out.push_str(&line[from..begin]);
         if length > 0 {
-            out.push_str(STRUCK);
+            out.push_str(REDACTED);
         }
         from = begin + length;
     }
@@ -71,8 +72,8 @@ fn without_words(line: &str) -> String {
 }
 
 /// Finds the first secret prefix or secret name at or after `from`.
-fn next(lower: &str, from: usize) -> Option<(usize, &'static str)> {
-    let words = SIGNS.iter().chain(&NAMES);
+fn next_marker(lower: &str, from: usize) -> Option<(usize, &'static str)> {
+    let words = SECRET_PREFIXES.iter().chain(&SECRET_NAMES);
     words.filter_map(|word| Some((lower[from..].find(word)? + from, *word))).min()
 }
 
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_secret_gets_through_and_the_rest_stays() {
+    fn secrets_are_redacted_and_other_text_is_unchanged() {
         let lines = [
             "a token rft_k3x9q2ab_SECRET was refused from 10.0.0.7",
             "authorization: Bearer SECRET, next",
@@ -93,8 +94,8 @@ mod tests {
             "alarms.mail_password_file = \"/etc/raftsman/mail\"",
             "see http://127.0.0.1:5870/ and raft.heartbeat = \"50ms\"",
         ];
-        let told = redacted(&lines.join("\n"));
-        assert!(!told.contains("SE"), "{told}");
+        let output = redacted(&lines.join("\n"));
+        assert!(!output.contains("SE"), "{output}");
         expect_test::expect![[r#"
             a token rft_*** was refused from 10.0.0.7
             authorization: Bearer ***, next
@@ -105,6 +106,6 @@ mod tests {
             url?token=***&user=bob
             alarms.mail_password_file = "/etc/raftsman/mail"
             see http://127.0.0.1:5870/ and raft.heartbeat = "50ms""#]]
-        .assert_eq(&told);
+        .assert_eq(&output);
     }
 }

@@ -2,45 +2,46 @@
 
 use std::time::Duration;
 
-use crate::cli::failure::Outcome;
+use crate::cli::failure::CommandResult;
 use crate::cli::job::NODE_GROUP_DEFAULT;
-use crate::cli::output::tell;
-use crate::client::{Act, JobClient, JobRef, Retry, Submit, SubmitOutcome};
+use crate::cli::output::print_stdout;
+use crate::client::{JobAction, JobClient, JobRef, Retry, Submit, SubmitOutcome};
 use crate::domain::Millis;
 use crate::jobtracker::JobTracker;
 use crate::wire::pb::access_service_client::AccessServiceClient;
 use crate::wire::{duration, pb};
 /// A slow script that prints its progress, so that the user can watch it run and its log grow.
-const SLOW: &str = "for part in $(seq 1 12); do echo \"imported part $part of 12\"; sleep 1.5; done";
-const BROKEN: &str = "echo 'cannot reach the warehouse: connection refused' >&2; exit 1";
+const SLOW_SCRIPT: &str = "for part in $(seq 1 12); do echo \"imported part $part of 12\"; sleep 1.5; done";
+const FAILING_SCRIPT: &str = "echo 'cannot reach the warehouse: connection refused' >&2; exit 1";
 
 /// Submits a recurring job and one example of each job state.
-pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> Outcome {
+pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> CommandResult {
     let heartbeat = client.submit_raw("sh", "date").task_id("demo-every-10s").cron("*/10 * * * * ?", "UTC");
     let heartbeat = heartbeat.await?;
-    for submit in others(client) {
+    for submit in sample_jobs(client) {
         submit.await?;
     }
     client
         .suspend(
-            Act::on(JobRef::task(NODE_GROUP_DEFAULT, "demo-suspended")).because("waiting for the new disk"),
+            JobAction::on(JobRef::task(NODE_GROUP_DEFAULT, "demo-suspended"))
+                .reason("waiting for the new disk"),
         )
         .await?;
-    make_token(client).await;
+    create_token(client).await;
     tracker.begin_series().await;
-    let what = match heartbeat.outcome() {
+    let status = match heartbeat.outcome() {
         SubmitOutcome::Accepted => "runs every 10 s",
         SubmitOutcome::Exists | SubmitOutcome::Replaced | SubmitOutcome::SavedLocally => {
             "still runs every 10 s"
         }
     };
-    tell(format_args!("job {} (task id demo-every-10s) {what}", heartbeat.id()))?;
+    print_stdout(format_args!("job {} (task id demo-every-10s) {status}", heartbeat.id()))?;
     Ok(())
 }
 
 /// Creates a sample token and discards its secret. The fixed request id prevents duplicates when a persistent
 /// cluster restarts within the token's lifetime of one day.
-async fn make_token(client: &JobClient) {
+async fn create_token(client: &JobClient) {
     let request = pb::CreateTokenRequest {
         name: "demo-dashboard".into(),
         role: pb::Role::Viewer.into(),
@@ -55,16 +56,16 @@ async fn make_token(client: &JobClient) {
     }
 }
 
-fn others(client: &JobClient) -> Vec<Submit> {
+fn sample_jobs(client: &JobClient) -> Vec<Submit> {
     let second = Duration::from_secs(1);
     vec![
-        client.submit_raw("sh", SLOW).task_id("demo-import").repeat(20 * second, None),
+        client.submit_raw("sh", SLOW_SCRIPT).task_id("demo-import").repeat(20 * second, None),
         client
             .submit_raw("sh", "echo sent")
             .task_id("demo-nightly-report")
             .cron("0 0 2 * * ?", "Asia/Shanghai"),
         client.submit_raw("sh", "echo clean").task_id("demo-suspended").repeat(600 * second, None),
-        client.submit_raw("sh", BROKEN).task_id("demo-broken").retry(Retry::fixed(2, 2 * second)),
+        client.submit_raw("sh", FAILING_SCRIPT).task_id("demo-broken").retry(Retry::fixed(2, 2 * second)),
         client
             .submit_raw("echo", r#"{"order":9001,"total":"49.90"}"#)
             .task_id("demo-order")

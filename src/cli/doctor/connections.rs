@@ -19,24 +19,24 @@ pub(super) fn findings(views: &[pb::StatusResponse]) -> Vec<Finding> {
 }
 
 fn finding(from: &pb::ClusterNode, to: &pb::ClusterNode, limit: Option<prost_types::Duration>) -> Finding {
-    let of = format!("{} -> {}", from.name, to.name);
+    let subject = format!("{} -> {}", from.name, to.name);
     if to.health() != pb::NodeHealth::Up {
-        let cure = format!(
+        let fix = format!(
             "check the route to {}, and that tls.peer_names on {} includes {}",
             to.peer_address, to.name, from.name
         );
-        return Finding::wrong("connection", &of, &to.note, cure);
+        return Finding::failed("connection", &subject, &to.note, fix);
     }
     let millis = |time: Option<prost_types::Duration>| Some(Duration::try_from(time?).ok()?.as_millis());
     match (millis(to.round_trip), millis(limit)) {
-        (Some(time), Some(limit)) if time > limit => Finding::wrong(
+        (Some(time), Some(limit)) if time > limit => Finding::failed(
             "connection",
-            &of,
+            &subject,
             format!("round trip {time} ms; the timers allow {limit} ms"),
             "raise raft.election_timeout_min and raft.election_timeout_max on every node",
         ),
-        (Some(time), _) => Finding::right("connection", &of, format!("round trip {time} ms")),
-        (None, _) => Finding::right("connection", &of, "connected"),
+        (Some(time), _) => Finding::passed("connection", &subject, format!("round trip {time} ms")),
+        (None, _) => Finding::passed("connection", &subject, "connected"),
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) struct Attempt<'a> {
 }
 
 /// The state of the job that an earlier import created.
-pub(super) enum Earlier {
+pub(super) enum EarlierJob {
     Deleted,
     NotDeleted,
     /// It is missing, and the caller may not read the audit log.
@@ -36,10 +36,10 @@ pub(super) async fn check_earlier(
     client: &JobClient,
     earlier: JobRef,
     attempt: Attempt<'_>,
-) -> Result<Earlier, ClientError> {
+) -> Result<EarlierJob, ClientError> {
     match client.get(earlier.clone()).await {
-        Err(ClientError::Refused(fault)) if fault.reason == Reason::JobNotFound => {}
-        Ok(_) | Err(ClientError::Refused(_)) => return Ok(Earlier::NotDeleted),
+        Err(ClientError::Refused(rpc_error)) if rpc_error.reason == Reason::JobNotFound => {}
+        Ok(_) | Err(ClientError::Refused(_)) => return Ok(EarlierJob::NotDeleted),
         Err(error) => return Err(error),
     }
     // The records of a task id include the deletions of the jobs that had it before.
@@ -49,11 +49,11 @@ pub(super) async fn check_earlier(
     };
     let filter =
         pb::ListAuditRequest { node_group: attempt.job.node_group.clone(), target, ..Default::default() };
-    let Some(records) = job_audit(client, filter).await? else { return Ok(Earlier::Unknown) };
+    let Some(records) = job_audit(client, filter).await? else { return Ok(EarlierJob::Unknown) };
     let is_deletion = |record: &&pb::AuditRecord| record.what == JOB_DELETE;
     let is_deleted = records.first().filter(is_deletion).is_some()
         && records.iter().filter(is_deletion).count() > explained;
-    Ok(if is_deleted { Earlier::Deleted } else { Earlier::NotDeleted })
+    Ok(if is_deleted { EarlierJob::Deleted } else { EarlierJob::NotDeleted })
 }
 
 /// The audit records of actions on jobs that match `filter`, newest first. `None` if the caller may not read them.

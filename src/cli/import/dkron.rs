@@ -4,16 +4,16 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use super::super::Global;
+use super::super::GlobalOptions;
 use super::super::cron::Dst;
-use super::super::failure::{Failure, Outcome};
-use super::carry_out::carry_out;
-use super::file::bytes_of;
+use super::super::failure::{CommandResult, Failure};
+use super::carry_out::execute;
+use super::file::read_bytes;
 use super::report::{Origin, Report};
-use crate::calendar::typed_zone;
-use crate::dkron::{JobsOfFile, Options, needs_zone, plan, read};
+use crate::calendar::normalize_zone;
+use crate::dkron::{FileJobs, Options, needs_zone, plan, read};
 use crate::domain::{Clock, FieldError, Millis, SystemClock};
-use crate::import::{Zone, read_characters};
+use crate::import::{CronZone, read_to_string};
 
 const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
 
@@ -73,12 +73,12 @@ pub(super) struct Import {
 }
 
 impl Import {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        let zone = Zone { name: self.time_zone.clone(), dst: self.dst.into() };
-        if let Some(wrong) = zone.name.as_ref().and_then(|zone| typed_zone(zone).err()) {
-            return Err(Failure::usage("--time-zone", wrong.problem));
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let zone = CronZone { name: self.time_zone.clone(), dst: self.dst.into() };
+        if let Some(invalid) = zone.name.as_ref().and_then(|zone| normalize_zone(zone).err()) {
+            return Err(Failure::usage("--time-zone", invalid.problem));
         }
-        let files = jobs_of(&self.files)?;
+        let files = read_jobs(&self.files)?;
         if zone.name.is_none() && needs_zone(&files) {
             let problem = "is required because some schedules have no time zone; use the zone of the Dkron \
              servers, such as UTC";
@@ -88,32 +88,32 @@ impl Import {
             node_group: self.node_group,
             group_tag: self.group_tag,
             kind: self.kind,
-            one_node: self.one_node,
+            check_single_node: self.one_node,
             zone,
             retry_delay: self.retry_delay,
         };
         let plan = plan(&files, &options, SystemClock.wall());
-        let file = |(name, jobs): &JobsOfFile| -> Value {
+        let file = |(name, jobs): &FileJobs| -> Value {
             json!({ "file": name.as_ref(), "table": "jobs", "rows": jobs.len(), "assumed": [] })
         };
         let report = Report::new(DKRON, plan, files.iter().map(file).collect(), self.dry_run);
-        carry_out(global, report, self.report.as_deref()).await
+        execute(global, report, self.report.as_deref()).await
     }
 }
 
 /// Reads all files, and reports the errors of all of them together.
-fn jobs_of(paths: &[String]) -> Result<Vec<JobsOfFile>, Failure> {
-    let (mut files, mut wrong) = (Vec::new(), Vec::new());
+fn read_jobs(paths: &[String]) -> Result<Vec<FileJobs>, Failure> {
+    let (mut files, mut invalid) = (Vec::new(), Vec::new());
     for path in paths {
-        let text = bytes_of(path)
-            .and_then(|bytes| read_characters(&bytes).map_err(|error| format!("{path}: {error}")));
+        let text = read_bytes(path)
+            .and_then(|bytes| read_to_string(&bytes).map_err(|error| format!("{path}: {error}")));
         match text.and_then(|text| read(&text).map_err(|problem| format!("{path}: {problem}"))) {
             Ok(jobs) => {
                 let name = Path::new(path).file_name().map(|name| name.to_string_lossy().into_owned());
                 files.push((name.unwrap_or_default().into(), jobs));
             }
-            Err(problem) => wrong.push(FieldError::new("FILE", problem)),
+            Err(problem) => invalid.push(FieldError::new("FILE", problem)),
         }
     }
-    if wrong.is_empty() { Ok(files) } else { Err(Failure::Usage(wrong)) }
+    if invalid.is_empty() { Ok(files) } else { Err(Failure::Usage(invalid)) }
 }

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::super::failure::Failure;
-use super::super::output::say;
+use super::super::output::print_stderr;
 use crate::domain::FieldError;
-use crate::import::{BYTES_MAX, FileError, How, Part, Record, Tables, read};
+use crate::import::{BYTES_MAX, FileError, ReadOptions, Record, SourceTable, TableData, read};
 
 /// The tables that were read from the input files.
 #[derive(Debug)]
@@ -28,52 +28,57 @@ pub(super) struct Files<T> {
 ///
 /// # Errors
 /// A usage error that lists the problem of each unreadable file.
-pub(super) fn read_files<T: Tables>(arguments: &[String], how: How) -> Result<Files<T>, Failure> {
+pub(super) fn read_files<T: SourceTable>(
+    arguments: &[String],
+    options: ReadOptions,
+) -> Result<Files<T>, Failure> {
     let mut files = Files {
         tables: Vec::new(),
         read_as: Vec::new(),
         warnings: Vec::new(),
         listed_totals: BTreeMap::new(),
     };
-    let mut wrong = Vec::new();
+    let mut errors = Vec::new();
     for argument in arguments {
-        if let Err(problem) = files.add(argument, how) {
-            wrong.push(FieldError::new("FILE", problem));
+        if let Err(problem) = files.add(argument, options) {
+            errors.push(FieldError::new("FILE", problem));
         }
     }
     files.warnings = files.incomplete_lists();
-    if wrong.is_empty() { Ok(files) } else { Err(Failure::Usage(wrong)) }
+    if errors.is_empty() { Ok(files) } else { Err(Failure::Usage(errors)) }
 }
 
-impl<T: Tables> Files<T> {
-    fn add(&mut self, argument: &str, how: How) -> Result<(), String> {
-        let told = argument.split_once('=').and_then(|(table, path)| Some((T::of_file(table)?, path)));
-        let (told, path) = told.map_or((None, argument), |(table, path)| (Some(table), path));
+impl<T: SourceTable> Files<T> {
+    fn add(&mut self, argument: &str, options: ReadOptions) -> Result<(), String> {
+        let explicit =
+            argument.split_once('=').and_then(|(table, path)| Some((T::from_file_name(table)?, path)));
+        let (explicit, path) = explicit.map_or((None, argument), |(table, path)| (Some(table), path));
         let name =
             Path::new(path).file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        if told.is_none() && T::is_without_jobs(&name) {
+        if explicit.is_none() && T::is_without_jobs(&name) {
             self.skip(&name.into());
             return Ok(());
         }
-        let table = told.clone().or_else(|| T::of_file(&name));
+        let table = explicit.clone().or_else(|| T::from_file_name(&name));
         let name: Arc<str> = name.into();
-        for part in read::<T>(&bytes_of(path)?, how).map_err(|error| format!("{path}: {error}"))? {
-            let called = part.name.as_deref().unwrap_or_default();
-            if told.is_none() && T::is_without_jobs(called) {
-                self.skip(&format!("{called} in {name}").into());
+        for part in read::<T>(&read_bytes(path)?, options).map_err(|error| format!("{path}: {error}"))? {
+            let part_name = part.name.as_deref().unwrap_or_default();
+            if explicit.is_none() && T::is_without_jobs(part_name) {
+                self.skip(&format!("{part_name} in {name}").into());
                 continue;
             }
-            let of_part = if told.is_none() { T::of_file(called).or_else(|| part.table()) } else { None };
-            let table = of_part.or_else(|| table.clone()).ok_or_else(|| no_table::<T>(path))?;
-            self.take(&name, table, part).map_err(|error| format!("{path}: {error}"))?;
+            let of_part =
+                if explicit.is_none() { T::from_file_name(part_name).or_else(|| part.table()) } else { None };
+            let table = of_part.or_else(|| table.clone()).ok_or_else(|| unknown_table_error::<T>(path))?;
+            self.add_table(&name, table, part).map_err(|error| format!("{path}: {error}"))?;
         }
         if table.is_none() && !self.tables.iter().any(|(file, ..)| *file == name) {
-            return Err(no_table::<T>(path));
+            return Err(unknown_table_error::<T>(path));
         }
         Ok(())
     }
 
-    fn take(&mut self, name: &Arc<str>, table: T, mut part: Part) -> Result<(), FileError> {
+    fn add_table(&mut self, name: &Arc<str>, table: T, mut part: TableData) -> Result<(), FileError> {
         part.check_columns(&table)?;
         if let Some(total) = part.listed_total() {
             let known = self.listed_totals.entry(table.to_string()).or_default();
@@ -83,7 +88,7 @@ impl<T: Tables> Files<T> {
             part.assumed.push("without rows".into());
         }
         if !part.assumed.is_empty() {
-            say(format!("{name}: read as {}, {}", table.called(), part.assumed.join(", ")));
+            print_stderr(format!("{name}: read as {}, {}", table.display_name(), part.assumed.join(", ")));
         }
         self.read_as.push(json!({
             "file": name.as_ref(), "table": table.to_string(), "rows": part.rows.len(), "assumed": part.assumed,
@@ -108,24 +113,32 @@ impl<T: Tables> Files<T> {
     }
 
     fn skip(&mut self, name: &Arc<str>) {
-        say(format!("{name}: skipped, because {} stores no jobs in this table", T::SHAPE.of));
+        print_stderr(format!(
+            "{name}: skipped, because {} stores no jobs in this table",
+            T::SCHEMA.scheduler
+        ));
         self.read_as.push(json!({ "file": name.as_ref(), "table": null, "rows": 0, "assumed": [] }));
     }
 }
 
-fn no_table<T: Tables>(path: &str) -> String {
-    let (of, example) = (T::SHAPE.of, T::EXAMPLE);
-    format!("{path}: the file name contains no {of} table name; specify the table, as in {example}={path}")
+fn unknown_table_error<T: SourceTable>(path: &str) -> String {
+    let (scheduler, example) = (T::SCHEMA.scheduler, T::EXAMPLE);
+    format!(
+        "{path}: the file name contains no {scheduler} table name; specify the table, as in {example}={path}"
+    )
 }
 
-pub(super) fn bytes_of(path: &str) -> Result<Vec<u8>, String> {
+pub(super) fn read_bytes(path: &str) -> Result<Vec<u8>, String> {
     let unreadable = |error: std::io::Error| format!("{path}: {error}");
-    let about = std::fs::metadata(path).map_err(unreadable)?;
-    if about.is_dir() {
+    let metadata = std::fs::metadata(path).map_err(unreadable)?;
+    if metadata.is_dir() {
         return Err(format!("{path}: is a directory; pass its files, such as {path}/*.csv"));
     }
-    if about.len() > BYTES_MAX {
-        return Err(format!("{path}: has {} bytes, and the limit is {BYTES_MAX}; split the file", about.len()));
+    if metadata.len() > BYTES_MAX {
+        return Err(format!(
+            "{path}: has {} bytes, and the limit is {BYTES_MAX}; split the file",
+            metadata.len()
+        ));
     }
     std::fs::read(path).map_err(unreadable)
 }
@@ -144,26 +157,33 @@ mod tests {
     }
 
     fn tables(argument: &str) -> Vec<(String, Table, usize)> {
-        let files: Files<Table> =
-            read_files(&[argument.to_owned()], How::default()).unwrap_or_else(|wrong| panic!("{wrong:?}"));
+        let files: Files<Table> = read_files(&[argument.to_owned()], ReadOptions::default())
+            .unwrap_or_else(|errors| panic!("{errors:?}"));
         files.tables.into_iter().map(|(name, table, rows)| (name.to_string(), table, rows.len())).collect()
     }
 
-    fn refusal(argument: &str) -> String {
-        read_files::<Table>(&[argument.to_owned()], How::default()).expect_err("the file is invalid").message()
+    fn error_message(argument: &str) -> String {
+        read_files::<Table>(&[argument.to_owned()], ReadOptions::default())
+            .expect_err("the file is invalid")
+            .message()
     }
 
     #[test]
-    fn a_file_says_its_table_by_its_name_or_is_told() {
+    fn table_comes_from_the_file_name_or_the_argument() {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let named = file(&folder, "2026-lts_wjq_trade.csv", ROWS);
         assert_eq!(tables(&named), [("2026-lts_wjq_trade.csv".into(), Table::Executable, 1)]);
         let other = file(&folder, "queue.csv", ROWS);
         assert_eq!(tables(&format!("lts_repeat_job_queue={other}"))[0].1, Table::Repeat);
-        assert!(refusal(&other).contains("contains no LTS table name"));
-        assert!(refusal(&file(&folder, "lts_cron_job_queue.csv", "a,b\n")).contains("has no column task_id"));
-        assert!(refusal(&format!("{other}.gone")).contains("No such file"));
-        assert!(refusal(&folder.path().display().to_string()).contains("is a directory; pass its files"));
+        assert!(error_message(&other).contains("contains no LTS table name"));
+        assert!(
+            error_message(&file(&folder, "lts_cron_job_queue.csv", "a,b\n"))
+                .contains("has no column task_id")
+        );
+        assert!(error_message(&format!("{other}.gone")).contains("No such file"));
+        assert!(
+            error_message(&folder.path().display().to_string()).contains("is a directory; pass its files")
+        );
     }
 
     #[test]

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::super::Global;
+use super::super::GlobalOptions;
 use super::super::cron::Dst;
-use super::super::failure::{Failure, Outcome};
-use super::carry_out::carry_out;
+use super::super::failure::{CommandResult, Failure};
+use super::carry_out::execute;
 use super::file::{Files, read_files};
 use super::report::{Origin, Report};
 use crate::domain::{Clock, Millis, SystemClock};
-use crate::import::{Dialect, Encoding, How};
+use crate::import::{Encoding, QuoteStyle, ReadOptions};
 use crate::lts::{Options, Table, plan};
 
 const LTS: Origin = Origin { name: "LTS", id_key: "lts_job_id" };
@@ -77,11 +77,11 @@ pub(super) struct Import {
 }
 
 impl Import {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let options = self.options();
         options.check().map_err(Failure::Usage)?;
-        let dialect = if self.backslash_escapes { Dialect::Backslash } else { Dialect::Doubled };
-        let files: Files<Table> = read_files(&self.files, How { dialect, encoding: self.encoding })?;
+        let dialect = if self.backslash_escapes { QuoteStyle::Backslash } else { QuoteStyle::Doubled };
+        let files: Files<Table> = read_files(&self.files, ReadOptions { dialect, encoding: self.encoding })?;
         let plan = plan(&files.tables, &options, SystemClock.wall());
         if options.time_zone.is_none() && plan.has_cron() {
             let problem = "is required because there are cron jobs; use the time zone of the LTS JobTrackers' JVMs \
@@ -89,21 +89,21 @@ impl Import {
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(LTS, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
-        carry_out(global, report, self.report.as_deref()).await
+        execute(global, report, self.report.as_deref()).await
     }
 
     fn options(&self) -> Options {
-        let mut kinds_of_groups = BTreeMap::new();
+        let mut kinds_by_group = BTreeMap::new();
         let mut kind = Options::default().kind;
-        for told in &self.kinds {
-            match told.rsplit_once('=') {
-                Some((group, of_group)) => drop(kinds_of_groups.insert(group.into(), of_group.into())),
-                None => kind.clone_from(told),
+        for argument in &self.kinds {
+            match argument.rsplit_once('=') {
+                Some((group, group_kind)) => drop(kinds_by_group.insert(group.into(), group_kind.into())),
+                None => kind.clone_from(argument),
             }
         }
         Options {
             kind,
-            kinds_of_groups,
+            kinds_by_group,
             kind_param: self.kind_param.clone(),
             params_as_payload: self.params_as_payload,
             time_zone: self.time_zone.clone(),
@@ -122,28 +122,28 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct CommandLine {
         #[command(flatten)]
         import: Import,
     }
 
     fn import(line: &[&str]) -> Import {
         let line = ["import"].iter().chain(line);
-        Line::try_parse_from(line).unwrap_or_else(|error| panic!("{error}")).import
+        CommandLine::try_parse_from(line).unwrap_or_else(|error| panic!("{error}")).import
     }
 
     #[test]
-    fn a_kind_is_for_all_or_for_a_group() {
+    fn kind_applies_to_all_jobs_or_to_one_group() {
         let options = import(&["x", "--kind", "old", "--kind", "trade=order"]).options();
         assert_eq!(
-            (options.kind.as_str(), options.kinds_of_groups.get("trade").map(String::as_str)),
+            (options.kind.as_str(), options.kinds_by_group.get("trade").map(String::as_str)),
             ("old", Some("order"))
         );
         assert_eq!(import(&["x"]).options().dst, crate::domain::DstRule::SkipSecond);
     }
 
     #[tokio::test]
-    async fn cron_jobs_without_a_zone_are_refused_before_anything_is_asked() {
+    async fn cron_jobs_without_a_time_zone_are_rejected_before_connecting() {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let path = folder.path().join("lts_cron_job_queue.csv");
         std::fs::write(&path, "task_id,task_tracker_node_group,cron_expression\nt,g,0 0 2 * * ?\n")

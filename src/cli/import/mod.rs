@@ -11,29 +11,29 @@ mod xxl_job;
 
 use clap::Subcommand;
 
-use super::Global;
-use super::failure::Outcome;
+use super::GlobalOptions;
+use super::failure::CommandResult;
 
 /// Import jobs from another scheduler
 #[derive(Debug, clap::Args)]
 pub(super) struct ImportCommand {
     #[command(subcommand)]
-    from: From,
+    scheduler: Scheduler,
 }
 
 #[derive(Debug, Subcommand)]
-enum From {
+enum Scheduler {
     Lts(Box<lts::Import>),
     XxlJob(Box<xxl_job::Import>),
     Dkron(Box<dkron::Import>),
 }
 
 impl ImportCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.from {
-            From::Lts(import) => import.run(global).await,
-            From::XxlJob(import) => import.run(global).await,
-            From::Dkron(import) => import.run(global).await,
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.scheduler {
+            Scheduler::Lts(import) => import.run(global).await,
+            Scheduler::XxlJob(import) => import.run(global).await,
+            Scheduler::Dkron(import) => import.run(global).await,
         }
     }
 }

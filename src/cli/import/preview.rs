@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::super::Global;
+use super::super::GlobalOptions;
 use super::super::connect::cluster;
 use super::super::failure::Failure;
 use super::super::output::warn;
 use super::deleted::{JOB_DELETE, job_audit};
-use super::report::{Done, Report};
+use super::report::{JobOutcome, Report};
 use crate::client::{ClientError, JobClient, JobRef};
 use crate::domain::{Clock, Millis, SystemClock, Timestamp};
 use crate::wire::{Reason, pb, read_timestamp, timestamp};
@@ -26,11 +26,11 @@ type LastActions = BTreeMap<(String, String), pb::AuditRecord>;
 
 /// Marks the rows whose jobs the cluster already has. A dry run also checks files before a cluster exists, so an unreachable
 /// cluster is only a warning.
-pub(super) async fn preview(global: &Global, report: &mut Report) {
+pub(super) async fn preview(global: &GlobalOptions, report: &mut Report) {
     match existing(global, report).await {
         Ok(rows) => {
             for (row, job_id) in rows {
-                report.done(row, Done::There { job_id, note: None });
+                report.outcomes(row, JobOutcome::AlreadyExists { job_id, note: None });
             }
             report.set_cluster_checked();
         }
@@ -45,14 +45,14 @@ pub(super) async fn preview(global: &Global, report: &mut Report) {
 }
 
 /// Returns the index and job id of each row whose job already exists.
-async fn existing(global: &Global, report: &Report) -> Result<Vec<(usize, String)>, Failure> {
+async fn existing(global: &GlobalOptions, report: &Report) -> Result<Vec<(usize, String)>, Failure> {
     // This fails at once if nothing listens, whereas a JobClient would retry until its timeout.
-    global.connect.straight().await?;
+    global.connect.direct_channel().await?;
     let client = &global.connect.client().await?;
     let since = request_window_start(client).await?;
     let actions = &last_actions(client, since).await?;
-    let lookups = stream::iter(report.carried()).map(|(row, carried)| async move {
-        let job_id = existing_job(client, carried.job, since, actions).await?;
+    let lookups = stream::iter(report.planned_jobs()).map(|(row, planned)| async move {
+        let job_id = existing_job(client, planned.job, since, actions).await?;
         Ok::<_, ClientError>(job_id.map(|job_id| (row, job_id)))
     });
     let found: Vec<_> = lookups.buffer_unordered(IN_FLIGHT_MAX).try_collect().await?;

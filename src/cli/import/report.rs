@@ -6,24 +6,24 @@ use std::io;
 
 use serde_json::{Value, json};
 
-use super::super::Global;
-use super::super::output::{Column, Format, Row, Shape, column, say, warn, wide};
-use crate::import::{Carried, Entry, Fate, Note, Plan, Reason};
+use super::super::GlobalOptions;
+use super::super::output::{Column, Format, Row, Shape, column, print_stderr, warn, wide};
+use crate::import::{Disposition, Entry, ImportedJob, Note, Plan, Reason};
 
 /// The result of submitting one job.
 #[derive(Clone, Debug)]
-pub(super) enum Done {
+pub(super) enum JobOutcome {
     Imported {
         job_id: String,
     },
     /// An earlier import created the job, or an active job has the same task id.
-    There {
+    AlreadyExists {
         job_id: String,
         note: Option<Note>,
     },
     /// An earlier import created it and it is missing now, but the caller cannot find out whether it was deleted.
     Missing,
-    Refused(Note),
+    Rejected(Note),
 }
 
 /// The scheduler that jobs are imported from.
@@ -46,7 +46,7 @@ pub(super) struct Report {
     dry_run: bool,
     /// The outcomes take the cluster's jobs into account. False only for a dry run that could not read them.
     cluster_checked: bool,
-    done: BTreeMap<usize, Done>,
+    outcomes: BTreeMap<usize, JobOutcome>,
 }
 
 /// The outcome codes of the report. They are stable.
@@ -60,7 +60,7 @@ const MISSING_WARNING: &str = "some jobs of an earlier import no longer exist an
                                again, use a token that may read the audit log";
 
 /// The outcome of one row, as the report shows it.
-struct Told<'a> {
+struct RowOutcome<'a> {
     outcome: &'static str,
     reason: Option<&'a Note>,
     job_id: &'a str,
@@ -90,7 +90,7 @@ impl Report {
             warnings: Vec::new(),
             dry_run,
             cluster_checked: !dry_run,
-            done: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
         }
     }
 
@@ -115,65 +115,71 @@ impl Report {
     }
 
     /// Returns the jobs to submit, each with its row index.
-    pub(super) fn carried(&self) -> Vec<(usize, Carried)> {
-        let carried = |(at, entry): (usize, &Entry)| match &entry.fate {
-            Fate::Carry(carried) => Some((at, Carried::clone(carried))),
-            Fate::Folded | Fate::Left(_) => None,
+    pub(super) fn planned_jobs(&self) -> Vec<(usize, ImportedJob)> {
+        let planned = |(index, entry): (usize, &Entry)| match &entry.disposition {
+            Disposition::Import(planned) => Some((index, ImportedJob::clone(planned))),
+            Disposition::Merged | Disposition::Skipped(_) => None,
         };
-        self.plan.entries.iter().enumerate().filter_map(carried).collect()
+        self.plan.entries.iter().enumerate().filter_map(planned).collect()
     }
 
-    pub(super) fn done(&mut self, at: usize, done: Done) {
-        if let Done::There { note: Some(note), .. } = &done {
-            self.plan.entries[at].notes.push(note.clone());
+    pub(super) fn outcomes(&mut self, index: usize, job_outcome: JobOutcome) {
+        if let JobOutcome::AlreadyExists { note: Some(note), .. } = &job_outcome {
+            self.plan.entries[index].notes.push(note.clone());
         }
-        if matches!(done, Done::Missing) && !self.warnings.iter().any(|warning| warning == MISSING_WARNING) {
+        if matches!(job_outcome, JobOutcome::Missing)
+            && !self.warnings.iter().any(|warning| warning == MISSING_WARNING)
+        {
             self.warnings.push(MISSING_WARNING.into());
         }
-        self.done.insert(at, done);
+        self.outcomes.insert(index, job_outcome);
     }
 
-    fn told<'a>(&'a self, at: usize, entry: &'a Entry, not_tried: &'a Note) -> Told<'a> {
-        let (outcome, reason, job_id, suspended) = match (&entry.fate, self.done.get(&at)) {
-            (Fate::Folded, _) => (FOLDED, None, "", false),
-            (Fate::Left(note), _) | (Fate::Carry(_), Some(Done::Refused(note))) => {
+    fn row_outcome<'a>(&'a self, index: usize, entry: &'a Entry, not_tried: &'a Note) -> RowOutcome<'a> {
+        let (outcome, reason, job_id, suspended) = match (&entry.disposition, self.outcomes.get(&index)) {
+            (Disposition::Merged, _) => (FOLDED, None, "", false),
+            (Disposition::Skipped(note), _) | (Disposition::Import(_), Some(JobOutcome::Rejected(note))) => {
                 (LEFT, Some(note), "", false)
             }
-            (Fate::Carry(carried), Some(Done::Imported { job_id })) => {
-                (IMPORTED, None, job_id.as_str(), carried.suspended)
+            (Disposition::Import(planned), Some(JobOutcome::Imported { job_id })) => {
+                (IMPORTED, None, job_id.as_str(), planned.suspended)
             }
-            (Fate::Carry(carried), Some(Done::There { job_id, .. })) => {
-                (ALREADY_THERE, None, job_id.as_str(), carried.suspended)
+            (Disposition::Import(planned), Some(JobOutcome::AlreadyExists { job_id, .. })) => {
+                (ALREADY_THERE, None, job_id.as_str(), planned.suspended)
             }
-            (Fate::Carry(carried), Some(Done::Missing)) => (ALREADY_THERE, None, "", carried.suspended),
-            (Fate::Carry(carried), None) if self.dry_run => (WOULD_IMPORT, None, "", carried.suspended),
-            (Fate::Carry(_), None) => (LEFT, Some(not_tried), "", false),
+            (Disposition::Import(planned), Some(JobOutcome::Missing)) => {
+                (ALREADY_THERE, None, "", planned.suspended)
+            }
+            (Disposition::Import(planned), None) if self.dry_run => {
+                (WOULD_IMPORT, None, "", planned.suspended)
+            }
+            (Disposition::Import(_), None) => (LEFT, Some(not_tried), "", false),
         };
-        Told { outcome, reason, job_id, suspended }
+        RowOutcome { outcome, reason, job_id, suspended }
     }
 
-    fn each<T>(&self, mut show: impl FnMut(&Entry, Told<'_>) -> T) -> Vec<T> {
+    fn map_rows<T>(&self, mut show: impl FnMut(&Entry, RowOutcome<'_>) -> T) -> Vec<T> {
         let not_tried = Note::new(Reason::NotTried, "the cluster could not be reached");
         let entries = self.plan.entries.iter().enumerate();
-        entries.map(|(at, entry)| show(entry, self.told(at, entry, &not_tried))).collect()
+        entries.map(|(index, entry)| show(entry, self.row_outcome(index, entry, &not_tried))).collect()
     }
 
     /// Counts the rows by outcome.
     fn totals(&self) -> BTreeMap<&'static str, usize> {
         let mut totals = BTreeMap::new();
-        for outcome in self.each(|_, told| told.outcome) {
+        for outcome in self.map_rows(|_, result| result.outcome) {
             *totals.entry(outcome).or_default() += 1;
         }
         totals
     }
 
-    pub(super) fn left(&self) -> usize {
+    pub(super) fn skipped_count(&self) -> usize {
         self.totals().get(LEFT).copied().unwrap_or(0)
     }
 
     /// Returns the whole report as JSON.
     pub(super) fn json(&self) -> Value {
-        let rows = self.each(|entry, told| row_json(entry, told, self.origin.id_key));
+        let rows = self.map_rows(|entry, result| row_json(entry, result, self.origin.id_key));
         json!({
             "dry_run": self.dry_run, "files": self.files, "rows_total": rows.len(), "totals": self.totals(), "rows": rows,
             "warnings": self.warnings, "cluster_checked": self.cluster_checked,
@@ -181,49 +187,49 @@ impl Report {
     }
 
     /// Prints the rows that need attention, and the totals on stderr.
-    pub(super) fn print(&self, global: &Global) -> io::Result<()> {
-        let mut lines: Vec<Line> = self.each(rows_of).into_iter().flatten().collect();
-        let is_for_people = matches!(global.output, Format::Table | Format::Wide);
-        let more = if is_for_people { take_repeated(&mut lines) } else { Vec::new() };
+    pub(super) fn print(&self, global: &GlobalOptions) -> io::Result<()> {
+        let mut lines: Vec<TableLine> = self.map_rows(table_lines).into_iter().flatten().collect();
+        let is_human_readable = matches!(global.output, Format::Table | Format::Wide);
+        let more = if is_human_readable { take_repeated(&mut lines) } else { Vec::new() };
         let rows: Vec<Row> = lines.into_iter().map(|line| line.row).collect();
         if !rows.is_empty() {
             global.output().print(Shape::Many, &COLUMNS, &rows)?;
         }
-        more.into_iter().for_each(say);
-        let word = |outcome: &str| outcome.to_lowercase().replace('_', " ");
+        more.into_iter().for_each(print_stderr);
+        let label = |outcome: &str| outcome.to_lowercase().replace('_', " ");
         let totals: Vec<String> =
-            self.totals().into_iter().map(|(outcome, count)| format!("{count} {}", word(outcome))).collect();
-        say(format!("{} rows: {}", self.plan.entries.len(), totals.join(", ")));
+            self.totals().into_iter().map(|(outcome, count)| format!("{count} {}", label(outcome))).collect();
+        print_stderr(format!("{} rows: {}", self.plan.entries.len(), totals.join(", ")));
         self.warnings.iter().for_each(warn);
         Ok(())
     }
 }
 
 fn note_json(note: &Note) -> Value {
-    json!({ "code": note.reason.as_str(), "about": note.reason.about(), "message": note.message })
+    json!({ "code": note.reason.as_str(), "about": note.reason.description(), "message": note.message })
 }
 
-fn row_json(entry: &Entry, told: Told<'_>, id_key: &str) -> Value {
+fn row_json(entry: &Entry, result: RowOutcome<'_>, id_key: &str) -> Value {
     json!({
         "file": entry.file.as_ref(), "row": entry.row, "table": entry.table,
         "node_group": entry.node_group, "task_id": entry.task_id, id_key: entry.job_id,
-        "outcome": told.outcome, "job_id": told.job_id, "suspended": told.suspended,
-        "reason": told.reason.map(note_json), "notes": entry.notes.iter().map(note_json).collect::<Vec<_>>(),
+        "outcome": result.outcome, "job_id": result.job_id, "suspended": result.suspended,
+        "reason": result.reason.map(note_json), "notes": entry.notes.iter().map(note_json).collect::<Vec<_>>(),
     })
 }
 
 /// A line of the table.
-struct Line {
+struct TableLine {
     /// The message, if it is a kind of note that many rows may repeat.
-    shared: Option<String>,
+    repeated_note: Option<String>,
     row: Row,
 }
 
 /// Keeps only the first `REPEATED_MAX` lines of each repeated note, and returns a summary line for the
 /// others.
-fn take_repeated(lines: &mut Vec<Line>) -> Vec<String> {
+fn take_repeated(lines: &mut Vec<TableLine>) -> Vec<String> {
     let mut seen: BTreeMap<String, usize> = BTreeMap::new();
-    lines.retain(|line| match &line.shared {
+    lines.retain(|line| match &line.repeated_note {
         None => true,
         Some(message) => {
             let count = seen.entry(message.clone()).or_default();
@@ -236,7 +242,7 @@ fn take_repeated(lines: &mut Vec<Line>) -> Vec<String> {
 }
 
 /// Returns one line for the row's skip reason, if any, and one for each note.
-fn rows_of(entry: &Entry, told: Told<'_>) -> Vec<Line> {
+fn table_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
     let row = |note: &Note| Row {
         id: entry.task_id.clone(),
         cells: vec![
@@ -244,34 +250,34 @@ fn rows_of(entry: &Entry, told: Told<'_>) -> Vec<Line> {
             entry.row.to_string(),
             entry.node_group.clone(),
             entry.task_id.clone(),
-            told.outcome.into(),
+            result.outcome.into(),
             note.reason.to_string(),
             note.message.clone(),
             entry.file.to_string(),
         ],
         json: json!({
             "file": entry.file.as_ref(), "row": entry.row, "table": entry.table,
-            "node_group": entry.node_group, "task_id": entry.task_id, "outcome": told.outcome,
+            "node_group": entry.node_group, "task_id": entry.task_id, "outcome": result.outcome,
             "code": note.reason.as_str(), "message": note.message,
         }),
     };
-    let line = |note: &Note| Line {
-        shared: (note.reason == Reason::NotCarried).then(|| note.message.clone()),
+    let line = |note: &Note| TableLine {
+        repeated_note: (note.reason == Reason::NotCarried).then(|| note.message.clone()),
         row: row(note),
     };
-    told.reason.into_iter().chain(&entry.notes).map(line).collect()
+    result.reason.into_iter().chain(&entry.notes).map(line).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::import::{How, read};
+    use crate::import::{ReadOptions, read};
     use crate::lts::{Options, Table, plan};
 
     fn report(dry_run: bool) -> Report {
         let csv = "task_id,task_tracker_node_group,cron_expression,trigger_time\n\
                    a,g,,\nb,g,* * *,\nc,g,,1000\nc,g,,1000\n";
-        let parts = read::<Table>(csv.as_bytes(), How::default()).expect("the CSV is valid");
+        let parts = read::<Table>(csv.as_bytes(), ReadOptions::default()).expect("the CSV is valid");
         let rows = parts.into_iter().flat_map(|part| part.rows).collect();
         let now = crate::domain::Timestamp::from_millis(1_800_000_000_000);
         let files = [("f.csv".into(), Table::Executable, rows)];
@@ -279,9 +285,10 @@ mod tests {
         Report::new(origin, plan(&files, &Options::default(), now), Vec::new(), dry_run)
     }
 
-    fn told(report: &Report) -> Vec<String> {
+    fn summary(report: &Report) -> Vec<String> {
         let rows = report.json()["rows"].as_array().expect("rows").clone();
-        let text = |row: &Value, at: &str| row.pointer(at).and_then(Value::as_str).unwrap_or("").to_owned();
+        let text =
+            |row: &Value, index: &str| row.pointer(index).and_then(Value::as_str).unwrap_or("").to_owned();
         let note = |row: &Value| format!("{}{}", text(row, "/reason/code"), text(row, "/notes/0/code"));
         rows.iter()
             .map(|row| format!("{} {} {}", text(row, "/task_id"), text(row, "/outcome"), note(row)))
@@ -289,10 +296,10 @@ mod tests {
     }
 
     #[test]
-    fn every_row_is_in_the_report_with_what_became_of_it() {
+    fn report_has_every_row_with_its_outcome() {
         let dry = report(true);
         assert_eq!(
-            told(&dry),
+            summary(&dry),
             [
                 "a WOULD_IMPORT ",
                 "b LEFT TEMPLATE_NOT_CARRIED",
@@ -300,15 +307,15 @@ mod tests {
                 "c LEFT DUPLICATE_KEY"
             ]
         );
-        assert_eq!((dry.left(), dry.json()["totals"]["WOULD_IMPORT"].as_u64()), (2, Some(2)));
-        let mut wet = report(false);
-        assert_eq!(told(&wet)[0], "a LEFT NOT_TRIED");
-        wet.done(0, Done::Imported { job_id: "7.0".into() });
-        wet.done(2, Done::Refused(Note::new(Reason::ClusterRefused, "no")));
-        assert_eq!(told(&wet)[0], "a IMPORTED ");
-        assert_eq!(told(&wet)[2], "c LEFT CLUSTER_REFUSEDOVERDUE_RUNS_NOW");
+        assert_eq!((dry.skipped_count(), dry.json()["totals"]["WOULD_IMPORT"].as_u64()), (2, Some(2)));
+        let mut real = report(false);
+        assert_eq!(summary(&real)[0], "a LEFT NOT_TRIED");
+        real.outcomes(0, JobOutcome::Imported { job_id: "7.0".into() });
+        real.outcomes(2, JobOutcome::Rejected(Note::new(Reason::ClusterRefused, "no")));
+        assert_eq!(summary(&real)[0], "a IMPORTED ");
+        assert_eq!(summary(&real)[2], "c LEFT CLUSTER_REFUSEDOVERDUE_RUNS_NOW");
         let note = Note::new(Reason::ImportedOtherwise, "before");
-        wet.done(2, Done::There { job_id: String::new(), note: Some(note) });
-        assert_eq!((wet.left(), wet.json()["rows_total"].as_u64()), (2, Some(4)));
+        real.outcomes(2, JobOutcome::AlreadyExists { job_id: String::new(), note: Some(note) });
+        assert_eq!((real.skipped_count(), real.json()["rows_total"].as_u64()), (2, Some(4)));
     }
 }

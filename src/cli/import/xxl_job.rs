@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
-use super::super::Global;
+use super::super::GlobalOptions;
 use super::super::cron::Dst;
-use super::super::failure::{Failure, Outcome};
-use super::carry_out::carry_out;
+use super::super::failure::{CommandResult, Failure};
+use super::carry_out::execute;
 use super::file::{Files, read_files};
 use super::report::{Origin, Report};
-use crate::calendar::typed_zone;
+use crate::calendar::normalize_zone;
 use crate::domain::{Clock, Millis, SystemClock};
-use crate::import::{Dialect, Encoding, How, Zone};
+use crate::import::{CronZone, Encoding, QuoteStyle, ReadOptions};
 use crate::xxl_job::{Options, Table, plan};
 
 const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
@@ -71,11 +71,11 @@ pub(super) struct Import {
 }
 
 impl Import {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let options = self.options()?;
-        let dialect = if self.backslash_escapes { Dialect::Backslash } else { Dialect::Doubled };
-        let how = How { dialect, encoding: self.encoding };
-        let files: Files<Table> = read_files(&self.files, how)?;
+        let dialect = if self.backslash_escapes { QuoteStyle::Backslash } else { QuoteStyle::Doubled };
+        let read_options = ReadOptions { dialect, encoding: self.encoding };
+        let files: Files<Table> = read_files(&self.files, read_options)?;
         let names_executors = files.tables.iter().any(|(_, table, _)| *table == Table::Group);
         if !names_executors && options.node_group.is_none() && options.node_groups.is_empty() {
             let problem = "is required because no file contains the executor names; also pass xxl_job_group, or specify \
@@ -89,13 +89,13 @@ impl Import {
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(XXL_JOB, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
-        carry_out(global, report, self.report.as_deref()).await
+        execute(global, report, self.report.as_deref()).await
     }
 
     fn options(&self) -> Result<Options, Failure> {
-        let zone = Zone { name: self.time_zone.clone(), dst: self.dst.into() };
-        if let Some(wrong) = zone.name.as_ref().and_then(|zone| typed_zone(zone).err()) {
-            return Err(Failure::usage("--time-zone", wrong.problem));
+        let zone = CronZone { name: self.time_zone.clone(), dst: self.dst.into() };
+        if let Some(invalid) = zone.name.as_ref().and_then(|zone| normalize_zone(zone).err()) {
+            return Err(Failure::usage("--time-zone", invalid.problem));
         }
         let mut options = Options {
             kind: self.kind.clone(),
@@ -104,10 +104,10 @@ impl Import {
             retry_delay: self.retry_delay,
             ..Options::default()
         };
-        for told in &self.node_groups {
-            match told.split_once('=') {
+        for argument in &self.node_groups {
+            match argument.split_once('=') {
                 Some((number, group)) => drop(options.node_groups.insert(number.into(), group.into())),
-                None => options.node_group = Some(told.clone()),
+                None => options.node_group = Some(argument.clone()),
             }
         }
         Ok(options)

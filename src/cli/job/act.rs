@@ -1,11 +1,11 @@
 //! `raftsman job cancel`, `terminate`, `retry` and `dismiss`. Each prints the exact outcome and maps it to an
 //! exit code.
 
-use super::super::Global;
+use super::super::GlobalOptions;
 use super::super::connect::jobs;
-pub(super) use super::super::connect::named;
-use super::super::failure::{Failure, Outcome};
-use super::super::json::{Record, job_state, run_state, shown, word};
+pub(super) use super::super::connect::new_idempotency;
+use super::super::failure::{CommandResult, Failure};
+use super::super::json::{Record, enum_name, job_state, run_state, to_json};
 use super::super::output::{Row, Shape, column};
 use super::target::{RunTarget, Target};
 use crate::client::{JobClient, JobRef};
@@ -90,17 +90,23 @@ async fn run_id(client: &JobClient, id: &str) -> Result<String, Failure> {
     run.map(|run| run.run_id).ok_or_else(|| Failure::Conflict(format!("job {id} has no run yet")))
 }
 
-fn print(global: &Global, answer: &impl Record, id: &str, outcome: &str, state: &str) -> Outcome {
+fn print(
+    global: &GlobalOptions,
+    response: &impl Record,
+    id: &str,
+    outcome: &str,
+    state: &str,
+) -> CommandResult {
     let row = Row {
         id: id.into(),
         cells: vec![id.into(), outcome.into(), state.into()],
-        json: shown(answer).with("id", id).with("outcome", outcome).with("state", state),
+        json: to_json(response).with("id", id).with("outcome", outcome).with("state", state),
     };
     Ok(global.output().print(Shape::One, &[column("ID"), column("OUTCOME"), column("STATE")], &[row])?)
 }
 
 impl Cancel {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let target = match self.target.job_ref() {
             JobRef::Id(id) => pb::cancel_request::Target::JobId(id),
@@ -108,21 +114,28 @@ impl Cancel {
                 pb::cancel_request::Target::Task(pb::TaskKey { node_group, task_id })
             }
         };
-        let request = pb::CancelRequest { target: Some(target), idempotency: named(), reason: self.reason };
-        let answer = client.call(request, async |via, request| jobs(via).cancel(request).await).await?;
-        let (outcome, ended) = (answer.outcome(), job_state(answer.finished_as()));
+        let request =
+            pb::CancelRequest { target: Some(target), idempotency: new_idempotency(), reason: self.reason };
+        let response = client.call(request, async |via, request| jobs(via).cancel(request).await).await?;
+        let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));
         if outcome != pb::CancelOutcome::NotFound {
-            print(global, &answer, &answer.job_id, word(outcome.as_str_name(), "CANCEL_OUTCOME_"), ended)?;
+            print(
+                global,
+                &response,
+                &response.job_id,
+                enum_name(outcome.as_str_name(), "CANCEL_OUTCOME_"),
+                final_state,
+            )?;
         }
-        cancelled(outcome, &answer.job_id, ended)
+        cancel_result(outcome, &response.job_id, final_state)
     }
 }
 
-fn cancelled(outcome: pb::CancelOutcome, job_id: &str, ended: &str) -> Outcome {
+fn cancel_result(outcome: pb::CancelOutcome, job_id: &str, final_state: &str) -> CommandResult {
     match outcome {
         pb::CancelOutcome::Cancelled | pb::CancelOutcome::CancelRequested => Ok(()),
         pb::CancelOutcome::AlreadyFinished => {
-            Err(Failure::Conflict(format!("job {job_id} already finished as {ended}; nothing changed")))
+            Err(Failure::Conflict(format!("job {job_id} already finished as {final_state}; nothing changed")))
         }
         pb::CancelOutcome::NotFound | pb::CancelOutcome::Unspecified => {
             Err(Failure::NotFound("job not found; search for it with `raftsman job list`".into()))
@@ -131,26 +144,31 @@ fn cancelled(outcome: pb::CancelOutcome, job_id: &str, ended: &str) -> Outcome {
 }
 
 impl Terminate {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let run_id = run_id(&client, &self.target.id(&client).await?).await?;
-        let request =
-            pb::TerminateRequest { run_id: run_id.clone(), reason: self.reason, idempotency: named() };
+        let request = pb::TerminateRequest {
+            run_id: run_id.clone(),
+            reason: self.reason,
+            idempotency: new_idempotency(),
+        };
         let call = async |via, request| jobs(via).terminate(request).await;
-        let answer = client.call(request, call).await?;
-        let outcome = answer.outcome();
-        print(global, &answer, &run_id, word(outcome.as_str_name(), "TERMINATE_OUTCOME_"), "")?;
-        terminated(outcome, &run_id)
+        let response = client.call(request, call).await?;
+        let outcome = response.outcome();
+        print(global, &response, &run_id, enum_name(outcome.as_str_name(), "TERMINATE_OUTCOME_"), "")?;
+        terminate_result(outcome, &run_id)
     }
 }
 
-fn terminated(outcome: pb::TerminateOutcome, run_id: &str) -> Outcome {
+fn terminate_result(outcome: pb::TerminateOutcome, run_id: &str) -> CommandResult {
     match outcome {
         pb::TerminateOutcome::Requested => Ok(()),
         pb::TerminateOutcome::NotExecuting => Err(Failure::Conflict(format!(
             "run {run_id} is not executing; use `raftsman job cancel` to cancel its job"
         ))),
-        pb::TerminateOutcome::AlreadyFinished => Err(Failure::Conflict(format!("run {run_id} already finished"))),
+        pb::TerminateOutcome::AlreadyFinished => {
+            Err(Failure::Conflict(format!("run {run_id} already finished")))
+        }
         pb::TerminateOutcome::NotFound | pb::TerminateOutcome::Unspecified => {
             Err(Failure::NotFound(format!("run {run_id} was not found; see `raftsman job runs`")))
         }
@@ -158,25 +176,28 @@ fn terminated(outcome: pb::TerminateOutcome, run_id: &str) -> Outcome {
 }
 
 impl Retry {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let id = self.target.id(&client).await?;
-        let mut request =
-            pb::RetryRequest { reason: self.reason, idempotency: named(), ..pb::RetryRequest::default() };
+        let mut request = pb::RetryRequest {
+            reason: self.reason,
+            idempotency: new_idempotency(),
+            ..pb::RetryRequest::default()
+        };
         if id.contains('/') {
             request.run_id.clone_from(&id);
         } else {
             request.last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(id.clone()));
         }
-        let answer = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
-        let (outcome, state) = (answer.outcome(), run_state(answer.state()));
-        let run = if answer.run_id.is_empty() { &id } else { &answer.run_id };
-        print(global, &answer, run, word(outcome.as_str_name(), "RETRY_OUTCOME_"), state)?;
-        retried(outcome, &id)
+        let response = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
+        let (outcome, state) = (response.outcome(), run_state(response.state()));
+        let run = if response.run_id.is_empty() { &id } else { &response.run_id };
+        print(global, &response, run, enum_name(outcome.as_str_name(), "RETRY_OUTCOME_"), state)?;
+        retry_result(outcome, &id)
     }
 }
 
-fn retried(outcome: pb::RetryOutcome, id: &str) -> Outcome {
+fn retry_result(outcome: pb::RetryOutcome, id: &str) -> CommandResult {
     match outcome {
         pb::RetryOutcome::Accepted => Ok(()),
         pb::RetryOutcome::NotDead if id.contains('/') => {
@@ -192,11 +213,14 @@ fn retried(outcome: pb::RetryOutcome, id: &str) -> Outcome {
 }
 
 impl Dismiss {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let id = self.target.id(&client).await?;
-        let mut request =
-            pb::DismissRunRequest { reason: self.reason, idempotency: named(), ..Default::default() };
+        let mut request = pb::DismissRunRequest {
+            reason: self.reason,
+            idempotency: new_idempotency(),
+            ..Default::default()
+        };
         if id.contains('/') {
             request.run_id.clone_from(&id);
         } else {
@@ -206,12 +230,12 @@ impl Dismiss {
             client.call(request, async |via, request| jobs(via).dismiss_run(request).await).await?;
         let outcome = response.outcome();
         let (run, state) = if response.run_id.is_empty() { (&id, "") } else { (&response.run_id, "DEAD") };
-        print(global, &response, run, word(outcome.as_str_name(), "DISMISS_OUTCOME_"), state)?;
-        dismissed(outcome, &id)
+        print(global, &response, run, enum_name(outcome.as_str_name(), "DISMISS_OUTCOME_"), state)?;
+        dismiss_result(outcome, &id)
     }
 }
 
-fn dismissed(outcome: pb::DismissOutcome, id: &str) -> Outcome {
+fn dismiss_result(outcome: pb::DismissOutcome, id: &str) -> CommandResult {
     use pb::DismissOutcome::{AlreadyDismissed, AlreadyRetried, Dismissed, NotDead, NotFound, Unspecified};
     match outcome {
         Dismissed | AlreadyDismissed | AlreadyRetried => Ok(()),
@@ -229,12 +253,12 @@ fn dismissed(outcome: pb::DismissOutcome, id: &str) -> Outcome {
 mod tests {
     use super::*;
 
-    fn code(outcome: Outcome) -> u8 {
+    fn code(outcome: CommandResult) -> u8 {
         outcome.map_or_else(|failure| failure.exit_code(), |()| 0)
     }
 
     #[test]
-    fn each_answer_has_its_exit_code() {
+    fn each_outcome_has_its_exit_code() {
         use pb::{CancelOutcome, RetryOutcome, TerminateOutcome};
         let cancels = [
             CancelOutcome::Cancelled,
@@ -242,15 +266,15 @@ mod tests {
             CancelOutcome::AlreadyFinished,
             CancelOutcome::NotFound,
         ];
-        assert_eq!(cancels.map(|outcome| code(cancelled(outcome, "42.0", "DEAD"))), [0, 0, 6, 3]);
+        assert_eq!(cancels.map(|outcome| code(cancel_result(outcome, "42.0", "DEAD"))), [0, 0, 6, 3]);
         let terminates = [
             TerminateOutcome::Requested,
             TerminateOutcome::NotExecuting,
             TerminateOutcome::AlreadyFinished,
             TerminateOutcome::NotFound,
         ];
-        assert_eq!(terminates.map(|outcome| code(terminated(outcome, "42.0/3"))), [0, 6, 6, 3]);
+        assert_eq!(terminates.map(|outcome| code(terminate_result(outcome, "42.0/3"))), [0, 6, 6, 3]);
         let retries = [RetryOutcome::Accepted, RetryOutcome::NotDead, RetryOutcome::NotFound];
-        assert_eq!(retries.map(|outcome| code(retried(outcome, "42.0/3"))), [0, 6, 3]);
+        assert_eq!(retries.map(|outcome| code(retry_result(outcome, "42.0/3"))), [0, 6, 3]);
     }
 }

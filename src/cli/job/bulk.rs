@@ -3,11 +3,11 @@
 use clap::ValueEnum;
 use serde_json::json;
 
-use super::super::Global;
+use super::super::GlobalOptions;
 use super::super::cluster::confirm;
-use super::super::connect::{named, selections};
-use super::super::failure::{Failure, Outcome};
-use super::super::output::{Row, Shape, column, say};
+use super::super::connect::{new_idempotency, selections};
+use super::super::failure::{CommandResult, Failure};
+use super::super::output::{Row, Shape, column, print_stderr};
 use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
 use super::show::Filter;
@@ -15,7 +15,7 @@ use crate::client::JobClient;
 use crate::wire::{Reason, pb};
 
 /// The number of ids per request. Progress is printed after each request.
-const STEP: usize = 1_000;
+const BATCH_SIZE: usize = 1_000;
 /// The outcomes of runs that a bulk action skips by design. They are listed but do not count as failures.
 const SKIPPED: [&str; 3] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "JOB_IS_LIVE"];
 
@@ -36,7 +36,7 @@ const SKIPPED: [&str; 3] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "JOB_IS_LIVE
 pub(super) struct Bulk {
     /// Action to apply to each job; see the `job` subcommand of the same name
     #[arg(value_enum, ignore_case = true)]
-    act: Act,
+    act: BulkAction,
     #[command(flatten)]
     filter: Filter,
     /// Select all jobs; required if no filter is given
@@ -54,7 +54,7 @@ pub(super) struct Bulk {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Act {
+enum BulkAction {
     Cancel,
     /// Stop running executions
     #[value(alias = "kill")]
@@ -69,63 +69,66 @@ enum Act {
     Delete,
 }
 
-impl From<Act> for pb::JobAct {
-    fn from(act: Act) -> pb::JobAct {
-        match act {
-            Act::Cancel => pb::JobAct::Cancel,
-            Act::Terminate => pb::JobAct::Terminate,
-            Act::Retry => pb::JobAct::Retry,
-            Act::Dismiss => pb::JobAct::Dismiss,
-            Act::Suspend => pb::JobAct::Suspend,
-            Act::Resume => pb::JobAct::Resume,
-            Act::Trigger => pb::JobAct::Trigger,
-            Act::Delete => pb::JobAct::Delete,
+impl From<BulkAction> for pb::JobAct {
+    fn from(action: BulkAction) -> pb::JobAct {
+        match action {
+            BulkAction::Cancel => pb::JobAct::Cancel,
+            BulkAction::Terminate => pb::JobAct::Terminate,
+            BulkAction::Retry => pb::JobAct::Retry,
+            BulkAction::Dismiss => pb::JobAct::Dismiss,
+            BulkAction::Suspend => pb::JobAct::Suspend,
+            BulkAction::Resume => pb::JobAct::Resume,
+            BulkAction::Trigger => pb::JobAct::Trigger,
+            BulkAction::Delete => pb::JobAct::Delete,
         }
     }
 }
 
-impl Act {
+impl BulkAction {
     fn name(self) -> String {
         self.to_possible_value().expect("every action has a name").get_name().to_owned()
     }
 }
 
 impl Bulk {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let (act, filter) = (self.act, self.filter()?);
-        let Targets { ids, spared } = Targets::of(&client, act.into(), filter).await?;
-        if !spared.is_empty() {
-            let (count, name) = (spared.len(), act.name());
-            say(format_args!(
+        let (action, filter) = (self.act, self.filter()?);
+        let Targets { ids, skipped } = Targets::of(&client, action.into(), filter).await?;
+        if !skipped.is_empty() {
+            let (count, name) = (skipped.len(), action.name());
+            print_stderr(format_args!(
                 "skipping {count} runs of active jobs: to {name} those jobs, select them without --queue; \
                  `raftsman job bulk dismiss` clears dead runs"
             ));
         }
         // Deleting a run id removes the whole job, so the user is shown job ids.
-        let shown = if act == Act::Delete { jobs_of(ids.clone()) } else { ids.clone() };
+        let shown = if action == BulkAction::Delete { jobs_of(ids.clone()) } else { ids.clone() };
         if self.dry_run {
-            let shown = if act == Act::Retry { retriable(&client, &ids).await? } else { shown };
+            let shown = if action == BulkAction::Retry { retriable(&client, &ids).await? } else { shown };
             let row =
                 |id: &String| Row { id: id.clone(), cells: vec![id.clone()], json: json!({ "id": id }) };
             let rows: Vec<Row> = shown.iter().map(row).collect();
-            let retried =
-                if act == Act::Retry { format!(", {} would be retried", shown.len()) } else { String::new() };
-            say(format_args!("{} match{retried}; dry run, nothing changed", ids.len()));
+            let retried = if action == BulkAction::Retry {
+                format!(", {} would be retried", shown.len())
+            } else {
+                String::new()
+            };
+            print_stderr(format_args!("{} match{retried}; dry run, nothing changed", ids.len()));
             return Ok(global.output().print(Shape::Many, &[column("ID")], &rows)?);
         }
         if ids.is_empty() {
-            say("nothing matches");
-            return Ok(global.output().print::<serde_json::Value>(Shape::Many, &REFUSED, &[])?);
+            print_stderr("nothing matches");
+            return Ok(global.output().print::<serde_json::Value>(Shape::Many, &REJECTED_COLUMNS, &[])?);
         }
         if !self.yes {
             let sample = sample(&client, &shown).await?;
-            confirm(&format!("{} all {} matches: {sample}", act.name(), ids.len()), false)?;
+            confirm(&format!("{} all {} matches: {sample}", action.name(), ids.len()), false)?;
         }
-        let refused = in_steps(&client, act, &ids, &self.reason).await?;
-        let rows: Vec<Row> = refused.iter().map(refused_row).collect();
-        global.output().print(Shape::Many, &REFUSED, &rows)?;
-        match refused.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
+        let rejected = apply_in_batches(&client, action, &ids, &self.reason).await?;
+        let rows: Vec<Row> = rejected.iter().map(rejected_row).collect();
+        global.output().print(Shape::Many, &REJECTED_COLUMNS, &rows)?;
+        match rejected.iter().filter(|one| !SKIPPED.contains(&one.outcome.as_str())).count() {
             0 => Ok(()),
             count => Err(Failure::Conflict(format!("{count} of {} were rejected", ids.len()))),
         }
@@ -135,59 +138,77 @@ impl Bulk {
     fn filter(&self) -> Result<pb::ListJobsRequest, Failure> {
         let mut filter = self.filter.clone().request()?;
         if filter == pb::ListJobsRequest::default() && !self.all {
-            return Err(Failure::usage("--all", "is required without a filter, because the action would apply to every job"));
+            return Err(Failure::usage(
+                "--all",
+                "is required without a filter, because the action would apply to every job",
+            ));
         }
-        if self.act == Act::Terminate {
+        if self.act == BulkAction::Terminate {
             match filter.queue() {
                 pb::Queue::Unspecified => filter.set_queue(pb::Queue::Executing),
                 pb::Queue::Executing => {}
-                _ => return Err(Failure::usage("--queue", "must be `executing`, because only executing runs can be terminated")),
+                _ => {
+                    return Err(Failure::usage(
+                        "--queue",
+                        "must be `executing`, because only executing runs can be terminated",
+                    ));
+                }
             }
         }
-        if self.act == Act::Dismiss {
+        if self.act == BulkAction::Dismiss {
             match filter.queue() {
                 pb::Queue::Unspecified => filter.set_queue(pb::Queue::Dead),
                 pb::Queue::Dead => {}
-                _ => return Err(Failure::usage("--queue", "must be `dead`, because only dead runs can be dismissed")),
+                _ => {
+                    return Err(Failure::usage(
+                        "--queue",
+                        "must be `dead`, because only dead runs can be dismissed",
+                    ));
+                }
             }
         }
         Ok(filter)
     }
 }
 
-async fn in_steps(
+async fn apply_in_batches(
     client: &JobClient,
-    act: Act,
+    action: BulkAction,
     ids: &[String],
     reason: &str,
 ) -> Result<Vec<pb::RefusedAct>, Failure> {
-    let (mut refused, mut asked) = (Vec::new(), 0);
-    for step in ids.chunks(STEP) {
+    let (mut rejected, mut processed) = (Vec::new(), 0);
+    for batch in ids.chunks(BATCH_SIZE) {
         let request = |ids| pb::ActOnJobsRequest {
-            act: pb::JobAct::from(act).into(),
+            act: pb::JobAct::from(action).into(),
             ids,
             reason: reason.to_owned(),
-            idempotency: named(),
+            idempotency: new_idempotency(),
         };
         let call = async |via, request| selections(via).act_on_jobs(request).await;
-        let response = match client.call(request(step.to_vec()), call).await {
+        let response = match client.call(request(batch.to_vec()), call).await {
             // Released JobTrackers delete by job id only.
-            Err(error) if act == Act::Delete && error.reason() == Some(Reason::InvalidArgument) => {
-                client.call(request(jobs_of(step.to_vec())), call).await
+            Err(error) if action == BulkAction::Delete && error.reason() == Some(Reason::InvalidArgument) => {
+                client.call(request(jobs_of(batch.to_vec())), call).await
             }
             response => response,
         };
-        refused.extend(response?.refused);
-        asked += step.len();
-        say(format_args!("{}: {asked} of {}, {} rejected", act.name(), ids.len(), refused.len()));
+        rejected.extend(response?.refused);
+        processed += batch.len();
+        print_stderr(format_args!(
+            "{}: {processed} of {}, {} rejected",
+            action.name(),
+            ids.len(),
+            rejected.len()
+        ));
     }
-    Ok(refused)
+    Ok(rejected)
 }
 
-const REFUSED: [super::Column; 3] = [column("ID"), column("OUTCOME"), column("MESSAGE")];
+const REJECTED_COLUMNS: [super::Column; 3] = [column("ID"), column("OUTCOME"), column("MESSAGE")];
 
-fn refused_row(refused: &pb::RefusedAct) -> Row {
-    let pb::RefusedAct { id, outcome, message } = refused;
+fn rejected_row(rejected: &pb::RefusedAct) -> Row {
+    let pb::RefusedAct { id, outcome, message } = rejected;
     Row {
         id: id.clone(),
         cells: vec![id.clone(), outcome.clone(), message.clone()],
@@ -202,25 +223,25 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct CommandLine {
         #[command(flatten)]
         bulk: Bulk,
     }
 
     fn filter(line: &str) -> Result<pb::ListJobsRequest, String> {
-        let line = Line::try_parse_from(std::iter::once("bulk").chain(line.split(' ')));
+        let line = CommandLine::try_parse_from(std::iter::once("bulk").chain(line.split(' ')));
         line.expect("the arguments parse").bulk.filter().map_err(|failure| failure.message())
     }
 
     #[test]
-    fn every_job_is_meant_only_where_that_is_said() {
+    fn empty_filter_requires_the_all_flag() {
         assert!(filter("delete").unwrap_err().contains("--all"));
         assert_eq!(filter("delete --all"), Ok(pb::ListJobsRequest::default()));
         assert_eq!(filter("delete -g trade").unwrap().node_group, "trade");
     }
 
     #[test]
-    fn what_is_stopped_executes() {
+    fn terminate_selects_only_executing_runs() {
         assert_eq!(filter("terminate -g trade").unwrap().queue(), pb::Queue::Executing);
         assert!(filter("terminate --queue dead").unwrap_err().contains("--queue"));
     }

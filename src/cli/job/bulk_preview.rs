@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::super::output::say;
+use super::super::output::print_stderr;
 use crate::client::{ClientError, JobClient};
 use crate::wire::{Reason, pb};
 
@@ -18,20 +18,20 @@ const PAGE_SIZE: i32 = 256;
 
 /// Why a bulk retry would not run an id again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Skip {
+enum SkipReason {
     Retried,
     Dismissed,
-    Live,
+    Active,
     NoDeadRun,
     NotFound,
 }
 
 /// The facts about a run that decide whether it can be retried.
 struct RunSummary {
-    is_live: bool,
+    is_active: bool,
     is_dead: bool,
     /// Set if the run itself records a retry or a dismissal.
-    resolved: Option<Skip>,
+    resolved: Option<SkipReason>,
     /// It is a manual run, and was not cancelled before it started.
     is_rerun: bool,
 }
@@ -46,13 +46,13 @@ pub(super) async fn retriable(client: &JobClient, ids: &[String]) -> Result<Vec<
         by_job.entry(id.split_once('/').map_or(id.as_str(), |(job, _)| job)).or_default().push(id);
     }
     let of_jobs = stream::iter(by_job).map(|(job, ids)| skips(client, job, ids));
-    let skipped: Vec<(&str, Skip)> = of_jobs.buffer_unordered(IN_FLIGHT_MAX).try_concat().await?;
-    let mut counts: BTreeMap<Skip, usize> = BTreeMap::new();
+    let skipped: Vec<(&str, SkipReason)> = of_jobs.buffer_unordered(IN_FLIGHT_MAX).try_concat().await?;
+    let mut counts: BTreeMap<SkipReason, usize> = BTreeMap::new();
     for (_, skip) in &skipped {
         *counts.entry(*skip).or_default() += 1;
     }
     for (skip, count) in counts {
-        say(format_args!("{count} would not be retried: {}", skip.description()));
+        print_stderr(format_args!("{count} would not be retried: {}", skip.description()));
     }
     let skipped: BTreeSet<&str> = skipped.into_iter().map(|(id, _)| id).collect();
     Ok(ids.iter().filter(|id| !skipped.contains(id.as_str())).cloned().collect())
@@ -63,7 +63,7 @@ async fn skips<'a>(
     client: &JobClient,
     job: &str,
     ids: Vec<&'a str>,
-) -> Result<Vec<(&'a str, Skip)>, ClientError> {
+) -> Result<Vec<(&'a str, SkipReason)>, ClientError> {
     let oldest = ids.iter().filter_map(|id| run_number(id)).min();
     let read = async {
         let history = history(client, job, oldest).await?;
@@ -74,18 +74,18 @@ async fn skips<'a>(
     };
     let (history, is_one_shot) = match read.await {
         Err(error) if error.reason() == Some(Reason::JobNotFound) => {
-            return Ok(ids.into_iter().map(|id| (id, Skip::NotFound)).collect());
+            return Ok(ids.into_iter().map(|id| (id, SkipReason::NotFound)).collect());
         }
         read => read?,
     };
     let last_dead = history.iter().rev().find(|(_, run)| run.is_dead).map(|(number, _)| *number);
-    let has_live_run = history.values().any(|run| run.is_live);
+    let has_active_run = history.values().any(|run| run.is_active);
     let skip = |id: &str| {
-        let Some(number) = run_number(id).or(last_dead) else { return Some(Skip::NoDeadRun) };
-        let Some(run) = history.get(&number) else { return Some(Skip::NotFound) };
+        let Some(number) = run_number(id).or(last_dead) else { return Some(SkipReason::NoDeadRun) };
+        let Some(run) = history.get(&number) else { return Some(SkipReason::NotFound) };
         let was_rerun = is_one_shot && history.get(&(number + 1)).is_some_and(|next| next.is_rerun);
-        let is_live = run.is_live || is_one_shot && has_live_run;
-        run.resolved.or(was_rerun.then_some(Skip::Retried)).or(is_live.then_some(Skip::Live))
+        let is_active = run.is_active || is_one_shot && has_active_run;
+        run.resolved.or(was_rerun.then_some(SkipReason::Retried)).or(is_active.then_some(SkipReason::Active))
     };
     Ok(ids.into_iter().filter_map(|id| Some((id, skip(id)?))).collect())
 }
@@ -114,25 +114,25 @@ fn run_number(id: &str) -> Option<u64> {
 
 impl RunSummary {
     fn of(run: &pb::Run) -> RunSummary {
-        let is_live = run.end_time.is_none();
-        let retried = (!run.retried_by.is_empty()).then_some(Skip::Retried);
+        let is_active = run.end_time.is_none();
+        let retried = (!run.retried_by.is_empty()).then_some(SkipReason::Retried);
         RunSummary {
-            is_live,
+            is_active,
             is_dead: run.state() == pb::RunState::Dead,
-            resolved: retried.or(run.dismissed.then_some(Skip::Dismissed)),
-            is_rerun: run.manual && (is_live || !run.attempts.is_empty()),
+            resolved: retried.or(run.dismissed.then_some(SkipReason::Dismissed)),
+            is_rerun: run.manual && (is_active || !run.attempts.is_empty()),
         }
     }
 }
 
-impl Skip {
+impl SkipReason {
     fn description(self) -> &'static str {
         match self {
-            Skip::Retried => "already retried",
-            Skip::Dismissed => "dismissed",
-            Skip::Live => "the run or its one-shot job is still active",
-            Skip::NoDeadRun => "the job has no dead run",
-            Skip::NotFound => "no longer exists",
+            SkipReason::Retried => "already retried",
+            SkipReason::Dismissed => "dismissed",
+            SkipReason::Active => "the run or its one-shot job is still active",
+            SkipReason::NoDeadRun => "the job has no dead run",
+            SkipReason::NotFound => "no longer exists",
         }
     }
 }

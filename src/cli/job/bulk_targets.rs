@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::connect::{jobs, selections};
 use super::super::failure::Failure;
-use super::super::output::say;
+use super::super::output::print_stderr;
 use crate::client::JobClient;
 use crate::wire::pb;
 
@@ -17,34 +17,37 @@ const SHOWN_MAX: usize = 10;
 #[derive(Debug, Default)]
 pub(super) struct Targets {
     pub(super) ids: Vec<String>,
-    pub(super) spared: Vec<String>,
+    pub(super) skipped: Vec<String>,
 }
 
 impl Targets {
     pub(super) async fn of(
         client: &JobClient,
-        act: pb::JobAct,
+        action: pb::JobAct,
         filter: pb::ListJobsRequest,
     ) -> Result<Targets, Failure> {
         let selected = select(client, filter.clone()).await?;
         if selected.more {
-            say(format_args!("only the first {} matches were selected; run the command again for the rest", selected.ids.len()));
+            print_stderr(format_args!(
+                "only the first {} matches were selected; run the command again for the rest",
+                selected.ids.len()
+            ));
         }
-        let (ids, spared) = match act {
+        let (ids, skipped) = match action {
             pb::JobAct::Terminate | pb::JobAct::Dismiss => (selected.ids, Vec::new()),
             pb::JobAct::Retry => (with_failed_runs(client, selected.ids, filter).await?, Vec::new()),
             pb::JobAct::Cancel | pb::JobAct::Delete => {
-                let live = live_jobs(client, &selected.ids, filter.queue()).await?;
-                let is_spared = |id: &String| id.contains('/') && live.contains(job_of(id));
-                let (spared, ids) = selected.ids.into_iter().partition(is_spared);
+                let active = active_jobs(client, &selected.ids, filter.queue()).await?;
+                let is_skipped = |id: &String| id.contains('/') && active.contains(job_of(id));
+                let (skipped, ids) = selected.ids.into_iter().partition(is_skipped);
                 // The server checks the run again when it deletes, since the job may have been retried meanwhile.
-                (if act == pb::JobAct::Delete { one_per_job(ids) } else { jobs_of(ids) }, spared)
+                (if action == pb::JobAct::Delete { one_per_job(ids) } else { jobs_of(ids) }, skipped)
             }
             pb::JobAct::Suspend | pb::JobAct::Resume | pb::JobAct::Trigger | pb::JobAct::Unspecified => {
                 (jobs_of(selected.ids), Vec::new())
             }
         };
-        Ok(Targets { ids, spared })
+        Ok(Targets { ids, skipped })
     }
 }
 
@@ -81,7 +84,7 @@ fn job_of(id: &str) -> &str {
 
 /// Returns the jobs that have more to run than the selected runs. For a queue of finished runs these are all
 /// active jobs, and otherwise the active periodic ones.
-async fn live_jobs(
+async fn active_jobs(
     client: &JobClient,
     ids: &[String],
     queue: pb::Queue,
@@ -93,15 +96,15 @@ async fn live_jobs(
         _ => &[pb::JobType::Cron, pb::JobType::Repeat],
     };
     let of_runs = jobs_of(ids.iter().filter(|id| id.contains('/')).cloned().collect());
-    let mut live = BTreeSet::new();
+    let mut active = BTreeSet::new();
     for job_ids in of_runs.chunks(FILTER_IDS_MAX) {
         for job_type in job_types {
             let (job_ids, states, job_type) = (job_ids.to_vec(), states.clone(), (*job_type).into());
             let filter = pb::ListJobsRequest { job_ids, states, job_type, ..Default::default() };
-            live.extend(select(client, filter).await?.ids);
+            active.extend(select(client, filter).await?.ids);
         }
     }
-    Ok(live)
+    Ok(active)
 }
 
 /// Replaces each job that `--state failed` selected by its last run, because a job id stands for its last dead run.
@@ -136,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_job_is_taken_once_however_many_of_its_runs_match() {
+    fn job_with_several_matching_runs_is_selected_once() {
         let ids = || ["42.0/1", "42.0/3", "43.0"].map(String::from).to_vec();
         assert_eq!(jobs_of(ids()), ["42.0", "43.0"]);
         assert_eq!(one_per_job(ids()), ["42.0/1", "43.0"]);

@@ -11,24 +11,24 @@ use crate::wire::{Reason, pb};
 
 /// The number of concurrent lookups. It is small because a long history is expensive to read and the leader
 /// has other work.
-const AT_A_TIME: usize = 8;
+const CONCURRENT_LOOKUPS: usize = 8;
 
 /// Fills in the missing counts. `rows_are_runs` means that a row's run can be any run of its job, not only
 /// the newest.
-pub(super) async fn count(
+pub(super) async fn fill_in(
     client: &JobClient,
     jobs: &mut [pb::StoredJob],
-    of_runs: bool,
+    rows_are_runs: bool,
 ) -> Result<(), Failure> {
-    for job in jobs.iter_mut().filter(|job| job.counts.is_none() && !of_runs) {
-        job.counts = by_the_row(job);
+    for job in jobs.iter_mut().filter(|job| job.counts.is_none() && !rows_are_runs) {
+        job.counts = counts_from_row(job);
     }
     let mut ids: Vec<String> =
         jobs.iter().filter(|job| job.counts.is_none()).map(|job| job.job_id.clone()).collect();
     ids.dedup();
     let mut found = BTreeMap::new();
-    for some in ids.chunks(AT_A_TIME) {
-        found.extend(try_join_all(some.iter().map(|id| ask(client, id))).await?);
+    for chunk in ids.chunks(CONCURRENT_LOOKUPS) {
+        found.extend(try_join_all(chunk.iter().map(|id| fetch_counts(client, id))).await?);
     }
     for job in jobs.iter_mut().filter(|job| job.counts.is_none()) {
         job.counts = found.get(&job.job_id).copied().flatten();
@@ -37,7 +37,7 @@ pub(super) async fn count(
 }
 
 /// Derives the counts from the row alone, which is possible for a one-time job that was never rerun manually.
-fn by_the_row(job: &pb::StoredJob) -> Option<pb::RunCounts> {
+fn counts_from_row(job: &pb::StoredJob) -> Option<pb::RunCounts> {
     let mut counts = pb::RunCounts::default();
     let Some(run) = &job.run else {
         return (!matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat)).then_some(counts);
@@ -56,7 +56,7 @@ fn by_the_row(job: &pb::StoredJob) -> Option<pb::RunCounts> {
     Some(counts)
 }
 
-async fn ask(client: &JobClient, id: &str) -> Result<(String, Option<pb::RunCounts>), ClientError> {
+async fn fetch_counts(client: &JobClient, id: &str) -> Result<(String, Option<pb::RunCounts>), ClientError> {
     match client.get(id).await {
         Ok(job) => Ok((id.to_owned(), job.counts)),
         // The job was purged after it was listed.

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use clap::ValueEnum;
 use prost::Message as _;
 
-use super::super::Global;
-use super::super::failure::{Failure, Outcome};
-use super::super::json::{self, Shown};
+use super::super::GlobalOptions;
+use super::super::failure::{CommandResult, Failure};
+use super::super::json::{self, JsonObject};
 use super::super::level::Level;
-use super::super::output::{Column, Format, Output, Row, Shape, column, say, wide};
+use super::super::output::{Column, Format, Output, Row, Shape, column, print_stderr, wide};
 use super::super::page::{page_size, wants_more};
-use super::super::span::{When, between};
+use super::super::span::{TimeBound, time_range};
 use super::NODE_GROUP_DEFAULT;
 use super::target::job_or_run_id;
 use crate::client::{JobClient, JobRef};
@@ -45,7 +45,7 @@ pub(super) struct Logs {
     node_group: Option<String>,
     /// Only lines of this type; repeatable
     #[arg(long = "type", value_enum, ignore_case = true, value_name = "TYPE")]
-    types: Vec<Type>,
+    types: Vec<LineType>,
     /// Only lines at this level or above
     #[arg(long, value_enum, ignore_case = true, default_value = "debug")]
     level: Level,
@@ -63,10 +63,10 @@ pub(super) struct Logs {
     tasktracker: Option<String>,
     /// Only lines at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
-    since: Option<When>,
+    since: Option<TimeBound>,
     /// Only lines before this time
     #[arg(long, value_name = "TIME", conflicts_with = "follow")]
-    until: Option<When>,
+    until: Option<TimeBound>,
     /// Sort the lines of all jobs by time, newest first
     #[arg(long, conflicts_with = "follow")]
     newest: bool,
@@ -79,7 +79,7 @@ pub(super) struct Logs {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Type {
+enum LineType {
     Receive,
     Sent,
     Finished,
@@ -99,25 +99,25 @@ enum Type {
     Resend,
 }
 
-impl From<Type> for pb::JobLogType {
-    fn from(line: Type) -> pb::JobLogType {
+impl From<LineType> for pb::JobLogType {
+    fn from(line: LineType) -> pb::JobLogType {
         match line {
-            Type::Receive => pb::JobLogType::Receive,
-            Type::Sent => pb::JobLogType::Sent,
-            Type::Finished => pb::JobLogType::Finished,
-            Type::FixedDead => pb::JobLogType::FixedDead,
-            Type::Biz => pb::JobLogType::Biz,
-            Type::Update => pb::JobLogType::Update,
-            Type::Cancel => pb::JobLogType::Cancel,
-            Type::Terminate => pb::JobLogType::Terminate,
-            Type::Dead => pb::JobLogType::Dead,
-            Type::Retry => pb::JobLogType::Retry,
-            Type::Skipped => pb::JobLogType::Skipped,
-            Type::Returned => pb::JobLogType::Returned,
-            Type::Suspend => pb::JobLogType::Suspend,
-            Type::Resume => pb::JobLogType::Resume,
-            Type::Trigger => pb::JobLogType::Trigger,
-            Type::Resend => pb::JobLogType::Resend,
+            LineType::Receive => pb::JobLogType::Receive,
+            LineType::Sent => pb::JobLogType::Sent,
+            LineType::Finished => pb::JobLogType::Finished,
+            LineType::FixedDead => pb::JobLogType::FixedDead,
+            LineType::Biz => pb::JobLogType::Biz,
+            LineType::Update => pb::JobLogType::Update,
+            LineType::Cancel => pb::JobLogType::Cancel,
+            LineType::Terminate => pb::JobLogType::Terminate,
+            LineType::Dead => pb::JobLogType::Dead,
+            LineType::Retry => pb::JobLogType::Retry,
+            LineType::Skipped => pb::JobLogType::Skipped,
+            LineType::Returned => pb::JobLogType::Returned,
+            LineType::Suspend => pb::JobLogType::Suspend,
+            LineType::Resume => pb::JobLogType::Resume,
+            LineType::Trigger => pb::JobLogType::Trigger,
+            LineType::Resend => pb::JobLogType::Resend,
         }
     }
 }
@@ -136,11 +136,11 @@ const COLUMNS: [Column; 10] = [
 ];
 
 impl Logs {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let filter = self.filter(&client).await?;
         let mut output = global.output();
-        let is_of_one = !filter.job_id.is_empty() || !filter.run_id.is_empty();
+        let is_single_job = !filter.job_id.is_empty() || !filter.run_id.is_empty();
         if !self.follow {
             let entries = self.search(&client, filter).await?;
             return Ok(output.print(Shape::Many, &COLUMNS, &rows(output.format, &entries))?);
@@ -148,25 +148,26 @@ impl Logs {
         let mut tail = client.tail_logs(filter.clone(), "");
         // Start the stream before the search, so that no line is lost between the stored lines and the new
         // ones. Its first message has the start time.
-        let begun = tail.next().await?;
+        let first_message = tail.next().await?;
         let mut shown = BTreeSet::new();
-        if is_of_one || self.since.is_some() {
-            let kept = self.search(&client, filter).await?;
-            let both = |entry: &&pb::JobLogEntry| json::timestamp(entry.time) >= json::timestamp(begun.time);
-            shown = kept.iter().filter(both).map(told).collect();
-            show(&mut output, &kept)?;
+        if is_single_job || self.since.is_some() {
+            let stored = self.search(&client, filter).await?;
+            let overlaps_stream =
+                |entry: &&pb::JobLogEntry| json::timestamp(entry.time) >= json::timestamp(first_message.time);
+            shown = stored.iter().filter(overlaps_stream).map(dedup_key).collect();
+            show(&mut output, &stored)?;
         }
         loop {
             let mut message = tail.next().await.map_err(Failure::from)?;
-            message.entries.retain(|entry| !shown.remove(&told(entry)));
+            message.entries.retain(|entry| !shown.remove(&dedup_key(entry)));
             if message.missed > 0 {
-                say(format_args!(
+                print_stderr(format_args!(
                     "missed {} lines (counted across all jobs) because this reader is too slow",
                     message.missed
                 ));
             }
             if message.gap {
-                say("missed some lines after reconnecting: the new JobTracker no longer has them");
+                print_stderr("missed some lines after reconnecting: the new JobTracker no longer has them");
             }
             show(&mut output, &message.entries)?;
         }
@@ -200,7 +201,7 @@ impl Logs {
     ) -> Result<Vec<pb::JobLogEntry>, Failure> {
         let mut request = pb::SearchLogsRequest {
             filter: Some(filter),
-            time: between(self.since, self.until)?,
+            time: time_range(self.since, self.until)?,
             newest_first: self.newest,
             page_size: page_size(self.limit, 0),
             ..Default::default()
@@ -218,27 +219,27 @@ impl Logs {
     }
 }
 
-fn rows(format: Format, entries: &[pb::JobLogEntry]) -> Vec<Row<Shown>> {
-    let is_for_people = matches!(format, Format::Table | Format::Wide);
-    let is_shown = |at: &usize| !(is_for_people && says_the_same_again(entries, *at));
+fn rows(format: Format, entries: &[pb::JobLogEntry]) -> Vec<Row<JsonObject>> {
+    let is_table = matches!(format, Format::Table | Format::Wide);
+    let is_shown = |at: &usize| !(is_table && is_redundant_finish(entries, *at));
     (0..entries.len()).filter(is_shown).map(|at| row(&entries[at])).collect()
 }
 
 /// Returns whether a line repeats its neighbor. When a runner's result ends a run, the log has two `Finished`
 /// lines: one for the execution and one for the run.
-fn says_the_same_again(entries: &[pb::JobLogEntry], at: usize) -> bool {
+fn is_redundant_finish(entries: &[pb::JobLogEntry], at: usize) -> bool {
     let is_end = |entry: &pb::JobLogEntry| entry.r#type() == pb::JobLogType::Finished;
     let entry = &entries[at];
-    let beside =
+    let neighbors =
         [at.checked_sub(1), at.checked_add(1)].into_iter().flatten().filter_map(|at| entries.get(at));
     let is_of_execution = |other: &pb::JobLogEntry| {
         is_end(other) && other.execution != 0 && (&other.run_id, other.time) == (&entry.run_id, entry.time)
     };
-    is_end(entry) && entry.execution == 0 && beside.into_iter().any(is_of_execution)
+    is_end(entry) && entry.execution == 0 && neighbors.into_iter().any(is_of_execution)
 }
 
 /// Prints a batch of lines. Only the first batch has column headers.
-fn show(output: &mut Output, entries: &[pb::JobLogEntry]) -> Outcome {
+fn show(output: &mut Output, entries: &[pb::JobLogEntry]) -> CommandResult {
     if !entries.is_empty() {
         output.print(Shape::Many, &COLUMNS, &rows(output.format, entries))?;
         output.headers = false;
@@ -247,28 +248,28 @@ fn show(output: &mut Output, entries: &[pb::JobLogEntry]) -> Outcome {
 }
 
 /// Returns a key that identifies a line, to detect lines that are both in the search and in the stream.
-fn told(entry: &pb::JobLogEntry) -> Vec<u8> {
+fn dedup_key(entry: &pb::JobLogEntry) -> Vec<u8> {
     entry.encode_to_vec()
 }
 
-fn row(entry: &pb::JobLogEntry) -> Row<Shown> {
+fn row(entry: &pb::JobLogEntry) -> Row<JsonObject> {
     let execution = if entry.execution == 0 { String::new() } else { entry.execution.to_string() };
-    let of = if entry.run_id.is_empty() { &entry.job_id } else { &entry.run_id };
+    let subject = if entry.run_id.is_empty() { &entry.job_id } else { &entry.run_id };
     Row {
-        id: of.clone(),
+        id: subject.clone(),
         cells: vec![
             json::time(entry.time),
-            json::word(entry.level().as_str_name(), "LOG_LEVEL_").into(),
-            json::word(entry.r#type().as_str_name(), "JOB_LOG_TYPE_").into(),
+            json::enum_name(entry.level().as_str_name(), "LOG_LEVEL_").into(),
+            json::enum_name(entry.r#type().as_str_name(), "JOB_LOG_TYPE_").into(),
             entry.task_id.clone(),
-            of.clone(),
+            subject.clone(),
             entry.text.clone(),
             entry.node_group.clone(),
             entry.tasktracker.clone(),
             execution,
             entry.success.to_string(),
         ],
-        json: json::shown(entry),
+        json: json::to_json(entry),
     }
 }
 
@@ -277,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_of_a_run_is_one_line_for_people_and_two_for_programs() {
+    fn finish_is_one_line_in_tables_and_two_in_json() {
         let line = |run: &str, execution, line: pb::JobLogType| pb::JobLogEntry {
             run_id: run.into(),
             execution,

@@ -15,9 +15,9 @@ mod wait;
 
 use clap::Subcommand;
 
-use super::Global;
-use super::failure::Outcome;
-use super::json::{self, Shown};
+use super::GlobalOptions;
+use super::failure::CommandResult;
+use super::json::{self, JsonObject};
 use super::output::{Column, Row, column, wide};
 use crate::wire::pb;
 
@@ -28,11 +28,11 @@ pub(super) const NODE_GROUP_DEFAULT: &str = "default";
 #[derive(Debug, clap::Args)]
 pub(super) struct JobCommand {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommands,
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum Subcommands {
     Submit(Box<submit::Submit>),
     Get(show::Get),
     List(show::List),
@@ -52,24 +52,24 @@ enum Verb {
 }
 
 impl JobCommand {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
-        match self.verb {
-            Verb::Submit(submit) => submit.run(global).await,
-            Verb::Get(get) => get.run(global).await,
-            Verb::List(list) => list.run(global).await,
-            Verb::Runs(runs) => runs.run(global).await,
-            Verb::Wait(wait) => wait.run(global).await,
-            Verb::Update(update) => update.run(global).await,
-            Verb::Cancel(cancel) => cancel.run(global).await,
-            Verb::Terminate(terminate) => terminate.run(global).await,
-            Verb::Retry(retry) => retry.run(global).await,
-            Verb::Dismiss(dismiss) => dismiss.run(global).await,
-            Verb::Suspend(suspend) => suspend.run(global).await,
-            Verb::Resume(resume) => resume.run(global).await,
-            Verb::Trigger(trigger) => trigger.run(global).await,
-            Verb::Delete(delete) => delete.run(global).await,
-            Verb::Bulk(bulk) => bulk.run(global).await,
-            Verb::Logs(logs) => logs.run(global).await,
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        match self.subcommand {
+            Subcommands::Submit(submit) => submit.run(global).await,
+            Subcommands::Get(get) => get.run(global).await,
+            Subcommands::List(list) => list.run(global).await,
+            Subcommands::Runs(runs) => runs.run(global).await,
+            Subcommands::Wait(wait) => wait.run(global).await,
+            Subcommands::Update(update) => update.run(global).await,
+            Subcommands::Cancel(cancel) => cancel.run(global).await,
+            Subcommands::Terminate(terminate) => terminate.run(global).await,
+            Subcommands::Retry(retry) => retry.run(global).await,
+            Subcommands::Dismiss(dismiss) => dismiss.run(global).await,
+            Subcommands::Suspend(suspend) => suspend.run(global).await,
+            Subcommands::Resume(resume) => resume.run(global).await,
+            Subcommands::Trigger(trigger) => trigger.run(global).await,
+            Subcommands::Delete(delete) => delete.run(global).await,
+            Subcommands::Bulk(bulk) => bulk.run(global).await,
+            Subcommands::Logs(logs) => logs.run(global).await,
         }
     }
 }
@@ -89,7 +89,7 @@ const JOB_COLUMNS: [Column; 12] = [
     wide("WAIT_REASON"),
 ];
 
-fn job_row(job: &pb::StoredJob) -> Row<Shown> {
+fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
     let spec = job.spec.clone().unwrap_or_default();
     let counts = job.counts.unwrap_or_default();
     let ended = counts.succeeded + counts.failed + counts.dead + counts.skipped + counts.cancelled;
@@ -110,7 +110,7 @@ fn job_row(job: &pb::StoredJob) -> Row<Shown> {
             ended.to_string(),
             job.why_waiting.clone(),
         ],
-        json: json::shown(job),
+        json: json::to_json(job),
     }
 }
 
@@ -130,12 +130,12 @@ const RUN_COLUMNS: [Column; 10] = [
 /// Results are truncated to this length in tables. `-o json` prints them in full.
 const CELL_CHARS_MAX: usize = 80;
 
-fn run_row(run: &pb::Run) -> Row<Shown> {
+fn run_row(run: &pb::Run) -> Row<JsonObject> {
     let state = json::run_state(run.state());
     let why = match () {
         () if !run.retried_by.is_empty() => format!("retried by {}", run.retried_by),
         () if run.dismissed => "dismissed".to_owned(),
-        () => json::word(run.skip_reason().as_str_name(), "SKIP_REASON_").to_owned(),
+        () => json::enum_name(run.skip_reason().as_str_name(), "SKIP_REASON_").to_owned(),
     };
     let last = run.attempts.last().map(|attempt| attempt.tasktracker.clone()).unwrap_or_default();
     Row {
@@ -152,7 +152,7 @@ fn run_row(run: &pb::Run) -> Row<Shown> {
             run.count.to_string(),
             run.error.clone(),
         ],
-        json: json::shown(run),
+        json: json::to_json(run),
     }
 }
 
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_result_is_cut_for_its_cell_and_a_final_line_break_is_not_told() {
+    fn long_result_is_truncated_and_trailing_newline_removed() {
         assert_eq!(shortened(b"hi\n"), "hi");
         let long = shortened("é".repeat(200).as_bytes());
         assert_eq!(long.chars().count(), CELL_CHARS_MAX + 1);

@@ -2,13 +2,13 @@
 
 use clap::ValueEnum;
 
-use super::super::Global;
-use super::super::failure::{Failure, Outcome};
+use super::super::GlobalOptions;
+use super::super::failure::{CommandResult, Failure};
 use super::super::group::warn_if_unknown;
-use super::super::json::{self, Shown};
+use super::super::json::{self, JsonObject};
 use super::super::output::{Column, Format, Row, Shape, column, wide, write_raw};
 use super::super::page::{Limit, page_size, wants_more};
-use super::super::span::{When, between};
+use super::super::span::{TimeBound, time_range};
 use super::target::{Target, job_id};
 use super::{JOB_COLUMNS, RUN_COLUMNS, counted, job_row, run_row};
 use crate::client::JobRef;
@@ -27,11 +27,11 @@ pub(super) struct Get {
     target: Target,
     /// Write only this field to stdout, as raw bytes
     #[arg(long, value_enum, ignore_case = true, value_name = "FIELD")]
-    raw: Option<Raw>,
+    raw: Option<RawField>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Raw {
+enum RawField {
     /// The job's payload
     Payload,
     /// The result of the job's last run
@@ -101,28 +101,28 @@ pub(super) struct Filter {
     tasktracker: Option<String>,
     /// Only jobs created at or after this time: 2031-04-05T06:07:08Z, or 15m for 15 minutes ago
     #[arg(long, value_name = "TIME")]
-    created_since: Option<When>,
+    created_since: Option<TimeBound>,
     /// Only jobs created before this time
     #[arg(long, value_name = "TIME")]
-    created_until: Option<When>,
+    created_until: Option<TimeBound>,
     /// Only jobs last updated at or after this time
     #[arg(long, value_name = "TIME")]
-    updated_since: Option<When>,
+    updated_since: Option<TimeBound>,
     /// Only jobs last updated before this time
     #[arg(long, value_name = "TIME")]
-    updated_until: Option<When>,
+    updated_until: Option<TimeBound>,
     /// Only jobs or runs due at or after this time
     #[arg(long, value_name = "TIME")]
-    due_since: Option<When>,
+    due_since: Option<TimeBound>,
     /// Only jobs or runs due before this time
     #[arg(long, value_name = "TIME")]
-    due_until: Option<When>,
+    due_until: Option<TimeBound>,
     /// Only jobs or runs that finished at or after this time
     #[arg(long, value_name = "TIME")]
-    ended_since: Option<When>,
+    ended_since: Option<TimeBound>,
     /// Only jobs or runs that finished before this time
     #[arg(long, value_name = "TIME")]
-    ended_until: Option<When>,
+    ended_until: Option<TimeBound>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -163,7 +163,7 @@ impl From<Queue> for pb::Queue {
 
 impl Queue {
     /// Returns whether the queue contains runs rather than jobs.
-    fn is_of_runs(self) -> bool {
+    fn contains_runs(self) -> bool {
         match self {
             Queue::Waiting | Queue::Ready | Queue::Executing | Queue::Finished | Queue::Dead => true,
             Queue::Cron | Queue::Repeat | Queue::Suspended => false,
@@ -242,12 +242,12 @@ impl From<JobType> for pb::JobType {
 }
 
 impl Get {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let job = client.get(self.target.job_ref()).await?;
         match self.raw {
-            Some(Raw::Payload) => return Ok(write_raw(&job.spec.unwrap_or_default().payload)?),
-            Some(Raw::Result) => return Ok(write_raw(&job.run.unwrap_or_default().result)?),
+            Some(RawField::Payload) => return Ok(write_raw(&job.spec.unwrap_or_default().payload)?),
+            Some(RawField::Result) => return Ok(write_raw(&job.run.unwrap_or_default().result)?),
             None => {}
         }
         Ok(global.output().print(Shape::One, &JOB_COLUMNS, &[job_row(&job)])?)
@@ -255,12 +255,13 @@ impl Get {
 }
 
 impl List {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let (shown, limit) = (self.limit.clone(), self.limit.wanted());
-        let of_runs = self.filter.queue.is_some_and(Queue::is_of_runs);
+        let (shown, limit) = (self.limit.clone(), self.limit.rows_to_request());
+        let rows_are_runs = self.filter.queue.is_some_and(Queue::contains_runs);
         // Only these formats show run counts, which can cost one request to the leader per job.
-        let is_counted = matches!(global.output, Format::Json | Format::Jsonl | Format::Wide) && !self.stale;
+        let needs_counts =
+            matches!(global.output, Format::Json | Format::Jsonl | Format::Wide) && !self.stale;
         // The lookup of node groups needs a leader, which --stale must not wait for.
         let group = self.filter.node_group.clone().filter(|_| !self.stale);
         let mut request = self.request(limit)?;
@@ -268,10 +269,12 @@ impl List {
         loop {
             let mut page = client.list_jobs(request.clone()).await?;
             let now = page.read.and_then(|read| read.time);
-            if is_counted {
-                counted::count(&client, &mut page.jobs, of_runs).await?;
+            if needs_counts {
+                counted::fill_in(&client, &mut page.jobs, rows_are_runs).await?;
             }
-            rows.extend(page.jobs.iter().map(|job| if of_runs { entry_row(job, now) } else { job_row(job) }));
+            rows.extend(
+                page.jobs.iter().map(|job| if rows_are_runs { entry_row(job, now) } else { job_row(job) }),
+            );
             if !wants_more(limit, rows.len(), &page.next_page_token) {
                 break;
             }
@@ -281,9 +284,9 @@ impl List {
         if let Some(group) = group.filter(|_| rows.is_empty()) {
             warn_if_unknown(&client, &group).await;
         }
-        shown.cut(&mut rows);
+        shown.truncate(&mut rows);
         let output = global.output();
-        match of_runs {
+        match rows_are_runs {
             true => Ok(output.print(Shape::Many, &ENTRY_COLUMNS, &rows)?),
             false => Ok(output.print(Shape::Many, &JOB_COLUMNS, &rows)?),
         }
@@ -305,9 +308,12 @@ impl Filter {
     /// state filter and has no order of its own.
     fn queue(&mut self) -> Result<pb::Queue, Failure> {
         match self.queue {
-            Some(Queue::Suspended) if self.states.iter().any(|state| *state != State::Suspended) => Err(
-                Failure::usage("--state", "conflicts with --queue suspended, which lists only suspended jobs"),
-            ),
+            Some(Queue::Suspended) if self.states.iter().any(|state| *state != State::Suspended) => {
+                Err(Failure::usage(
+                    "--state",
+                    "conflicts with --queue suspended, which lists only suspended jobs",
+                ))
+            }
             Some(Queue::Suspended) => {
                 self.states = vec![State::Suspended];
                 Ok(pb::Queue::Unspecified)
@@ -330,10 +336,10 @@ impl Filter {
             priority_min: self.priority_min,
             priority_max: self.priority_max,
             tasktracker: self.tasktracker.unwrap_or_default(),
-            create_time: between(self.created_since, self.created_until)?,
-            update_time: between(self.updated_since, self.updated_until)?,
-            due_time: between(self.due_since, self.due_until)?,
-            end_time: between(self.ended_since, self.ended_until)?,
+            create_time: time_range(self.created_since, self.created_until)?,
+            update_time: time_range(self.updated_since, self.updated_until)?,
+            due_time: time_range(self.due_since, self.due_until)?,
+            end_time: time_range(self.ended_since, self.ended_until)?,
             ..pb::ListJobsRequest::default()
         })
     }
@@ -357,7 +363,7 @@ const ENTRY_COLUMNS: [Column; 13] = [
 
 /// Builds a row for a queue of runs. An occurrence that has no run yet uses its job's id. `now` is the
 /// cluster time.
-fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Shown> {
+fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<JsonObject> {
     let spec = job.spec.clone().unwrap_or_default();
     let run = job.run.clone().unwrap_or_default();
     let attempt = run.attempts.last().cloned().unwrap_or_default();
@@ -382,12 +388,12 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Sh
             spec.priority.unwrap_or(crate::domain::PRIORITY_DEFAULT).to_string(),
             run.retries.to_string(),
         ],
-        json: json::shown(job),
+        json: json::to_json(job),
     }
 }
 
 impl Runs {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let target = match self.target.job_ref() {
             JobRef::Id(id) => pb::list_runs_request::Target::JobId(id),
@@ -396,7 +402,7 @@ impl Runs {
             }
         };
         // The oldest run comes first, and the last ones are wanted.
-        let limit = self.limit.wanted();
+        let limit = self.limit.rows_to_request();
         let page_size = page_size(0, 0);
         let mut request = pb::ListRunsRequest { target: Some(target), page_size, ..Default::default() };
         let mut runs = Vec::new();
@@ -412,7 +418,7 @@ impl Runs {
             request.page_token = page.next_page_token;
         }
         let mut rows: Vec<_> = runs.iter().rev().map(run_row).collect();
-        self.limit.cut(&mut rows);
+        self.limit.truncate(&mut rows);
         if !self.newest {
             rows.reverse();
         }

@@ -1,19 +1,19 @@
 //! `raftsman job suspend`, `resume`, `trigger` and `delete`. Each prints the exact outcome and maps it to an
 //! exit code.
 
-use super::super::Global;
+use super::super::GlobalOptions;
 use super::super::connect::jobs;
-use super::super::failure::{Failure, Outcome};
-use super::super::json::{Shown, job_state, shown, time, word};
+use super::super::failure::{CommandResult, Failure};
+use super::super::json::{JsonObject, enum_name, job_state, time, to_json};
 use super::super::output::{Row, Shape, column};
-use super::act::named;
+use super::act::new_idempotency;
 use super::target::Target;
 use crate::client::JobRef;
 use crate::wire::pb;
 
 /// The flags that these four commands share.
 #[derive(Debug, clap::Args)]
-struct Told {
+struct CommonFlags {
     /// Only act if the job is at this revision; see `raftsman job get`
     #[arg(long, value_name = "REVISION", default_value_t = 0, hide_default_value = true)]
     expected_revision: u64,
@@ -37,7 +37,7 @@ pub(super) struct Suspend {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
-    told: Told,
+    flags: CommonFlags,
 }
 
 /// Resume a suspended job, skipping occurrences that were due while it was suspended
@@ -53,7 +53,7 @@ pub(super) struct Resume {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
-    told: Told,
+    flags: CommonFlags,
 }
 
 /// Run a job now, even if it is suspended, without changing its schedule
@@ -70,7 +70,7 @@ pub(super) struct Trigger {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
-    told: Told,
+    flags: CommonFlags,
 }
 
 /// Delete a job and its history, cancelling any waiting runs
@@ -86,20 +86,20 @@ pub(super) struct Delete {
     #[command(flatten)]
     target: Target,
     #[command(flatten)]
-    told: Told,
+    flags: CommonFlags,
 }
 
 /// A response, printed as one row.
-struct Answer {
+struct OutcomeRow {
     job_id: String,
     outcome: &'static str,
     /// The name and value of the third column: a run, a state or a time.
     detail: (&'static str, String),
-    json: Shown,
+    json: JsonObject,
 }
 
-impl Answer {
-    fn print(self, global: &Global) -> Outcome {
+impl OutcomeRow {
+    fn print(self, global: &GlobalOptions) -> CommandResult {
         let (name, detail) = self.detail;
         let heading = if detail.is_empty() { "" } else { name };
         let json = self.json.with("id", self.job_id.as_str()).with("outcome", self.outcome);
@@ -113,7 +113,7 @@ impl Answer {
     }
 }
 
-fn unknown() -> Outcome {
+fn job_not_found() -> CommandResult {
     Err(Failure::NotFound("job not found; search for it with `raftsman job list`".into()))
 }
 
@@ -129,23 +129,25 @@ macro_rules! target {
 }
 
 impl Suspend {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let Told { expected_revision, reason } = self.told;
+        let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(suspend_request, self.target);
-        let request = pb::SuspendRequest { target, expected_revision, reason, idempotency: named() };
-        let answer = client.call(request, async |via, request| jobs(via).suspend(request).await).await?;
-        let (outcome, ended) = (answer.outcome(), job_state(answer.finished_as()));
+        let request =
+            pb::SuspendRequest { target, expected_revision, reason, idempotency: new_idempotency() };
+        let response = client.call(request, async |via, request| jobs(via).suspend(request).await).await?;
+        let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));
         if outcome != pb::SuspendOutcome::NotFound {
-            let outcome = word(outcome.as_str_name(), "SUSPEND_OUTCOME_");
-            let detail = ("state", ended.to_owned());
-            Answer { job_id: answer.job_id.clone(), outcome, detail, json: shown(&answer) }.print(global)?;
+            let outcome = enum_name(outcome.as_str_name(), "SUSPEND_OUTCOME_");
+            let detail = ("state", final_state.to_owned());
+            OutcomeRow { job_id: response.job_id.clone(), outcome, detail, json: to_json(&response) }
+                .print(global)?;
         }
-        suspended(outcome, &answer.job_id, ended)
+        suspend_result(outcome, &response.job_id, final_state)
     }
 }
 
-fn suspended(outcome: pb::SuspendOutcome, job_id: &str, ended: &str) -> Outcome {
+fn suspend_result(outcome: pb::SuspendOutcome, job_id: &str, final_state: &str) -> CommandResult {
     use pb::SuspendOutcome::{
         AlreadyFinished, AlreadySuspended, CancelRequested, Ended, NotFound, Suspended, Unspecified,
     };
@@ -153,30 +155,31 @@ fn suspended(outcome: pb::SuspendOutcome, job_id: &str, ended: &str) -> Outcome 
         Suspended | AlreadySuspended | Ended => Ok(()),
         CancelRequested => Err(Failure::Conflict(format!("job {job_id} was cancelled; nothing changed"))),
         AlreadyFinished => {
-            Err(Failure::Conflict(format!("job {job_id} already finished as {ended}; nothing changed")))
+            Err(Failure::Conflict(format!("job {job_id} already finished as {final_state}; nothing changed")))
         }
-        NotFound | Unspecified => unknown(),
+        NotFound | Unspecified => job_not_found(),
     }
 }
 
 impl Resume {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let Told { expected_revision, reason } = self.told;
+        let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(resume_request, self.target);
-        let request = pb::ResumeRequest { target, expected_revision, reason, idempotency: named() };
-        let answer = client.call(request, async |via, request| jobs(via).resume(request).await).await?;
-        let (outcome, ended) = (answer.outcome(), job_state(answer.finished_as()));
+        let request = pb::ResumeRequest { target, expected_revision, reason, idempotency: new_idempotency() };
+        let response = client.call(request, async |via, request| jobs(via).resume(request).await).await?;
+        let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));
         if outcome != pb::ResumeOutcome::NotFound {
-            let outcome = word(outcome.as_str_name(), "RESUME_OUTCOME_");
-            let detail = ("next_time", time(answer.next_time));
-            Answer { job_id: answer.job_id.clone(), outcome, detail, json: shown(&answer) }.print(global)?;
+            let outcome = enum_name(outcome.as_str_name(), "RESUME_OUTCOME_");
+            let detail = ("next_time", time(response.next_time));
+            OutcomeRow { job_id: response.job_id.clone(), outcome, detail, json: to_json(&response) }
+                .print(global)?;
         }
-        resumed(outcome, &answer.job_id, ended)
+        resume_result(outcome, &response.job_id, final_state)
     }
 }
 
-fn resumed(outcome: pb::ResumeOutcome, job_id: &str, ended: &str) -> Outcome {
+fn resume_result(outcome: pb::ResumeOutcome, job_id: &str, final_state: &str) -> CommandResult {
     use pb::ResumeOutcome::{
         AlreadyFinished, CancelRequested, Ended, NotFound, NotSuspended, Resumed, Unspecified,
     };
@@ -185,57 +188,62 @@ fn resumed(outcome: pb::ResumeOutcome, job_id: &str, ended: &str) -> Outcome {
         NotSuspended => Err(Failure::Conflict(format!("job {job_id} is not suspended; nothing changed"))),
         CancelRequested => Err(Failure::Conflict(format!("job {job_id} was cancelled; nothing changed"))),
         AlreadyFinished => {
-            Err(Failure::Conflict(format!("job {job_id} already finished as {ended}; nothing changed")))
+            Err(Failure::Conflict(format!("job {job_id} already finished as {final_state}; nothing changed")))
         }
-        NotFound | Unspecified => unknown(),
+        NotFound | Unspecified => job_not_found(),
     }
 }
 
 impl Trigger {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let Told { expected_revision, reason } = self.told;
+        let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(trigger_request, self.target);
-        let request = pb::TriggerRequest { target, expected_revision, reason, idempotency: named() };
-        let answer = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
-        let outcome = answer.outcome();
+        let request =
+            pb::TriggerRequest { target, expected_revision, reason, idempotency: new_idempotency() };
+        let response = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
+        let outcome = response.outcome();
         if outcome != pb::TriggerOutcome::NotFound {
-            let outcome = word(outcome.as_str_name(), "TRIGGER_OUTCOME_");
-            let detail = ("run", answer.run_id.clone());
-            Answer { job_id: answer.job_id.clone(), outcome, detail, json: shown(&answer) }.print(global)?;
+            let outcome = enum_name(outcome.as_str_name(), "TRIGGER_OUTCOME_");
+            let detail = ("run", response.run_id.clone());
+            OutcomeRow { job_id: response.job_id.clone(), outcome, detail, json: to_json(&response) }
+                .print(global)?;
         }
-        triggered(outcome, &answer.run_id)
+        trigger_result(outcome, &response.run_id)
     }
 }
 
-fn triggered(outcome: pb::TriggerOutcome, run_id: &str) -> Outcome {
+fn trigger_result(outcome: pb::TriggerOutcome, run_id: &str) -> CommandResult {
     use pb::TriggerOutcome::{AlreadyReady, AlreadyRunning, NotFound, Triggered, Unspecified};
     match outcome {
         Triggered => Ok(()),
         AlreadyReady => Err(Failure::Conflict(format!("run {run_id} is already ready; nothing changed"))),
-        AlreadyRunning => Err(Failure::Conflict(format!("run {run_id} is already executing; nothing changed"))),
-        NotFound | Unspecified => unknown(),
+        AlreadyRunning => {
+            Err(Failure::Conflict(format!("run {run_id} is already executing; nothing changed")))
+        }
+        NotFound | Unspecified => job_not_found(),
     }
 }
 
 impl Delete {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        let Told { expected_revision, reason } = self.told;
+        let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(delete_request, self.target);
-        let request = pb::DeleteRequest { target, expected_revision, reason, idempotency: named() };
-        let answer = client.call(request, async |via, request| jobs(via).delete(request).await).await?;
-        let outcome = answer.outcome();
+        let request = pb::DeleteRequest { target, expected_revision, reason, idempotency: new_idempotency() };
+        let response = client.call(request, async |via, request| jobs(via).delete(request).await).await?;
+        let outcome = response.outcome();
         if outcome != pb::DeleteOutcome::NotFound {
-            let outcome = word(outcome.as_str_name(), "DELETE_OUTCOME_");
-            let detail = ("run", answer.run_id.clone());
-            Answer { job_id: answer.job_id.clone(), outcome, detail, json: shown(&answer) }.print(global)?;
+            let outcome = enum_name(outcome.as_str_name(), "DELETE_OUTCOME_");
+            let detail = ("run", response.run_id.clone());
+            OutcomeRow { job_id: response.job_id.clone(), outcome, detail, json: to_json(&response) }
+                .print(global)?;
         }
-        deleted(outcome, &answer.run_id)
+        delete_result(outcome, &response.run_id)
     }
 }
 
-fn deleted(outcome: pb::DeleteOutcome, run_id: &str) -> Outcome {
+fn delete_result(outcome: pb::DeleteOutcome, run_id: &str) -> CommandResult {
     use pb::DeleteOutcome::{Deleted, Executing, NotFound, Unspecified};
     match outcome {
         Deleted => Ok(()),
@@ -243,7 +251,7 @@ fn deleted(outcome: pb::DeleteOutcome, run_id: &str) -> Outcome {
             "run {run_id} is executing; stop it first with `raftsman job cancel` or `raftsman \
              job terminate {run_id}`"
         ))),
-        NotFound | Unspecified => unknown(),
+        NotFound | Unspecified => job_not_found(),
     }
 }
 
@@ -251,23 +259,24 @@ fn deleted(outcome: pb::DeleteOutcome, run_id: &str) -> Outcome {
 mod tests {
     use super::*;
 
-    fn code(outcome: Outcome) -> u8 {
+    fn code(outcome: CommandResult) -> u8 {
         outcome.map_or_else(|failure| failure.exit_code(), |()| 0)
     }
 
     #[test]
-    fn each_answer_has_its_exit_code() {
+    fn each_outcome_has_its_exit_code() {
         let suspends = (1..=6).map(|n| pb::SuspendOutcome::try_from(n).expect("an outcome"));
-        let suspends: Vec<u8> = suspends.map(|outcome| code(suspended(outcome, "42.0", "DEAD"))).collect();
+        let suspends: Vec<u8> =
+            suspends.map(|outcome| code(suspend_result(outcome, "42.0", "DEAD"))).collect();
         assert_eq!(suspends, [0, 0, 0, 6, 6, 3]);
         let resumes = (1..=6).map(|n| pb::ResumeOutcome::try_from(n).expect("an outcome"));
-        let resumes: Vec<u8> = resumes.map(|outcome| code(resumed(outcome, "42.0", "DEAD"))).collect();
+        let resumes: Vec<u8> = resumes.map(|outcome| code(resume_result(outcome, "42.0", "DEAD"))).collect();
         assert_eq!(resumes, [0, 6, 0, 6, 6, 3]);
         let triggers = (1..=4).map(|n| pb::TriggerOutcome::try_from(n).expect("an outcome"));
-        let triggers: Vec<u8> = triggers.map(|outcome| code(triggered(outcome, "42.0/1"))).collect();
+        let triggers: Vec<u8> = triggers.map(|outcome| code(trigger_result(outcome, "42.0/1"))).collect();
         assert_eq!(triggers, [0, 6, 6, 3]);
         let deletes = (1..=3).map(|n| pb::DeleteOutcome::try_from(n).expect("an outcome"));
-        let deletes: Vec<u8> = deletes.map(|outcome| code(deleted(outcome, "42.0/1"))).collect();
+        let deletes: Vec<u8> = deletes.map(|outcome| code(delete_result(outcome, "42.0/1"))).collect();
         assert_eq!(deletes, [0, 6, 3]);
     }
 }

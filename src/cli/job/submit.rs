@@ -7,15 +7,15 @@ use bytes::Bytes;
 use clap::ValueEnum;
 use serde_json::json;
 
-use super::super::Global;
-use super::super::connect::{fresh_name, jobs};
+use super::super::GlobalOptions;
+use super::super::connect::{jobs, random_request_id};
 use super::super::cron::{Dst, ZONE_DEFAULT, explain};
-use super::super::failure::{Failure, Outcome};
-use super::super::json::word;
-use super::super::output::{Row, Shape, column, say};
+use super::super::failure::{CommandResult, Failure};
+use super::super::json::enum_name;
+use super::super::output::{Row, Shape, column, print_stderr};
 use super::super::span::TypedTime;
 use super::NODE_GROUP_DEFAULT;
-use super::wait::End;
+use super::wait::Waiter;
 use crate::client::SubmitOutcome;
 use crate::domain::{DstRule, Millis, limits};
 use crate::wire::{duration, pb, timestamp};
@@ -168,15 +168,16 @@ pub(super) enum Misfire {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Backoff {
     Fixed(Millis),
-    Doubling(Millis, Millis),
+    Exponential(Millis, Millis),
 }
 
 /// Parses `NAME=@FILE`, or `NAME` to read an environment variable. A literal value is rejected because it
 /// would be visible in the process list.
 pub(super) fn secret_param(text: &str) -> Result<(String, String), String> {
     let Some((name, from)) = text.split_once('=') else {
-        let value = std::env::var(text)
-            .map_err(|_| "no environment variable has this name; use NAME=@FILE to read the value from a file".to_owned())?;
+        let value = std::env::var(text).map_err(|_| {
+            "no environment variable has this name; use NAME=@FILE to read the value from a file".to_owned()
+        })?;
         return Ok((text.into(), value));
     };
     let path = from
@@ -207,40 +208,40 @@ pub(super) fn misfire(text: &str) -> Result<Misfire, String> {
 
 pub(super) fn backoff(text: &str) -> Result<Backoff, String> {
     match text.split_once("..") {
-        Some((initial, max)) => Ok(Backoff::Doubling(initial.parse()?, max.parse()?)),
+        Some((initial, max)) => Ok(Backoff::Exponential(initial.parse()?, max.parse()?)),
         None => text.parse().map(Backoff::Fixed),
     }
 }
 
 impl Submit {
-    pub(super) async fn run(mut self, global: &Global) -> Outcome {
+    pub(super) async fn run(mut self, global: &GlobalOptions) -> CommandResult {
         let payload = self.take_payload()?;
-        let end = self.wait.then_some(End { global, timeout: self.wait_timeout, raw: self.raw });
+        let waiter = self.wait.then_some(Waiter { global, timeout: self.wait_timeout, raw: self.raw });
         if let Some(directory) = self.fail_store.take() {
-            return submit_or_save(global, self.into_job(payload)?, &directory, end).await;
+            return submit_or_save(global, self.into_job(payload)?, &directory, waiter).await;
         }
         let request_id = self.request_id.take();
         // A retry with the same request id must be identical, so the task id defaults to the request id
         // instead of a random value.
         self.task_id = self.task_id.take().or_else(|| request_id.clone());
-        let request_id = request_id.unwrap_or_else(fresh_name);
+        let request_id = request_id.unwrap_or_else(random_request_id);
         let job = self.into_job(payload)?;
         let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
 
         let client = global.connect.client().await?;
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
-        let answer = client.call(request, async |via, request| jobs(via).submit(request).await).await?;
-        let committed = answer.committed.unwrap_or_default();
-        let result = answer.results.into_iter().next().unwrap_or_default();
-        if let Some(refusal) = result.refusal {
-            return Err(refused(refusal));
+        let response = client.call(request, async |via, request| jobs(via).submit(request).await).await?;
+        let committed = response.committed.unwrap_or_default();
+        let result = response.results.into_iter().next().unwrap_or_default();
+        if let Some(rejection) = result.refusal {
+            return Err(parse_error(rejection));
         }
-        let outcome = word(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
+        let outcome = enum_name(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
         explain_schedule(schedule.as_ref(), outcome);
-        if let Some(end) = end {
-            say(format!("job {} {}, waiting", result.job_id, outcome.to_lowercase()));
-            return end.of(&client, &result.job_id).await;
+        if let Some(waiter) = waiter {
+            print_stderr(format!("job {} {}, waiting", result.job_id, outcome.to_lowercase()));
+            return waiter.wait_for(&client, &result.job_id).await;
         }
         let submitted = Submitted {
             job_id: &result.job_id,
@@ -280,7 +281,7 @@ impl Submit {
         let is_json = !payload.is_empty() && serde_json::from_slice::<serde_json::Value>(&payload).is_ok();
         let guessed = if is_json { "application/json" } else { "" };
         Ok(pb::Job {
-            task_id: self.task_id.clone().unwrap_or_else(fresh_name),
+            task_id: self.task_id.clone().unwrap_or_else(random_request_id),
             node_group: self.node_group.clone(),
             kind: self.kind.clone(),
             content_type: self.content_type.clone().unwrap_or_else(|| guessed.into()),
@@ -325,7 +326,7 @@ impl Submit {
     fn retry(&self) -> pb::RetryPolicy {
         let backoff = match self.backoff {
             Backoff::Fixed(delay) => pb::retry_policy::Backoff::Fixed(duration(delay)),
-            Backoff::Doubling(initial, max) => {
+            Backoff::Exponential(initial, max) => {
                 pb::retry_policy::Backoff::Exponential(pb::ExponentialBackoff {
                     initial: Some(duration(initial)),
                     max: Some(duration(max)),
@@ -378,10 +379,10 @@ struct Submitted<'a> {
 }
 
 impl Submitted<'_> {
-    fn print(&self, global: &Global) -> Outcome {
+    fn print(&self, global: &GlobalOptions) -> CommandResult {
         let Submitted { job_id, task_id, outcome, revision, unchanged, log_index, replayed } = *self;
         if unchanged {
-            say(format_args!("job {job_id} already has this specification; nothing changed"));
+            print_stderr(format_args!("job {job_id} already has this specification; nothing changed"));
         }
         let columns = [column("JOB"), column("TASK_ID"), column("OUTCOME"), column("REVISION")];
         let row = Row {
@@ -398,9 +399,14 @@ impl Submitted<'_> {
 
 /// Submits through a FailStore: the job is sent after any previously saved jobs, and is saved if no
 /// JobTracker responds.
-async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Option<End<'_>>) -> Outcome {
+async fn submit_or_save(
+    global: &GlobalOptions,
+    job: pb::Job,
+    directory: &Path,
+    waiter: Option<Waiter<'_>>,
+) -> CommandResult {
     let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
-    let client = global.connect.saving_client(directory)?;
+    let client = global.connect.client_with_fail_store(directory)?;
     let job = client.submit_job(job).await?;
     let outcome = match job.outcome() {
         SubmitOutcome::Accepted => "ACCEPTED",
@@ -410,9 +416,9 @@ async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Op
     };
     explain_schedule(schedule.as_ref(), outcome);
     let saved = job.outcome() == SubmitOutcome::SavedLocally;
-    if let Some(end) = end.filter(|_| !saved) {
-        say(format!("job {} {}, waiting", job.id(), outcome.to_lowercase()));
-        return end.of(&client, job.id()).await;
+    if let Some(waiter) = waiter.filter(|_| !saved) {
+        print_stderr(format!("job {} {}, waiting", job.id(), outcome.to_lowercase()));
+        return waiter.wait_for(&client, job.id()).await;
     }
     let (revision, log_index, replayed) = (job.revision(), job.log_index(), job.replayed());
     Submitted {
@@ -429,7 +435,7 @@ async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Op
         return Ok(());
     }
     let shown = directory.display();
-    say(format!(
+    print_stderr(format!(
         "the cluster is unreachable or busy, so the job was saved in {shown}; the next submit \
          with this FailStore, or `raftsman fail-store replay {shown}`, will send it"
     ));
@@ -437,14 +443,16 @@ async fn submit_or_save(global: &Global, job: pb::Job, directory: &Path, end: Op
 }
 
 /// Converts the rejection of the batch's only job into the command's failure.
-fn refused(refusal: pb::Refusal) -> Failure {
+fn parse_error(rejection: pb::Refusal) -> Failure {
     use crate::client::ClientError;
     use crate::domain::FieldError;
-    use crate::wire::{Fault, Reason};
-    let reason = Reason::from_wire(&refusal.reason).unwrap_or(Reason::Internal);
-    let violations = refusal.violations.into_iter().map(|wrong| FieldError::new(wrong.field, wrong.problem));
-    let fault = Fault { violations: violations.collect(), ..Fault::not_applied(reason, refusal.message) };
-    ClientError::Refused(fault).into()
+    use crate::wire::{Reason, RpcError};
+    let reason = Reason::from_wire(&rejection.reason).unwrap_or(Reason::Internal);
+    let violations =
+        rejection.violations.into_iter().map(|violation| FieldError::new(violation.field, violation.problem));
+    let rpc_error =
+        RpcError { violations: violations.collect(), ..RpcError::not_applied(reason, rejection.message) };
+    ClientError::Refused(rpc_error).into()
 }
 
 #[cfg(test)]
@@ -455,32 +463,33 @@ mod tests {
     use crate::domain::Timestamp;
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         submit: Submit,
     }
 
     fn job(line: &[&str]) -> pb::Job {
         let line = ["submit"].iter().chain(line);
-        let mut submit = Line::try_parse_from(line).unwrap_or_else(|error| panic!("{error}")).submit;
+        let mut submit = TestCli::try_parse_from(line).unwrap_or_else(|error| panic!("{error}")).submit;
         let payload = submit.take_payload().expect("the payload can be read");
         submit.into_job(payload).expect("the times can be read")
     }
 
-    fn refused(line: &[&str]) -> String {
+    fn parse_error(line: &[&str]) -> String {
         let line = ["submit"].iter().chain(line);
-        let error = Line::try_parse_from(line).err().expect("the command line is invalid").to_string();
+        let error = TestCli::try_parse_from(line).err().expect("the command line is invalid").to_string();
         error.lines().next().unwrap_or_default().to_owned()
     }
 
     #[test]
-    fn what_is_not_said_has_the_defaults_of_the_domain() {
+    fn omitted_flags_use_the_domain_defaults() {
         let received = Timestamp::from_millis(1_000);
-        let said = crate::wire::parse_job(job(&["echo", "--task-id", "t"]), received).expect("the job is valid");
+        let spec =
+            crate::wire::parse_job(job(&["echo", "--task-id", "t"]), received).expect("the job is valid");
         let group = crate::domain::NodeGroup::new(NODE_GROUP_DEFAULT).unwrap();
         let (task, kind) =
             (crate::domain::TaskId::new("t").unwrap(), crate::domain::Kind::new("echo").unwrap());
-        assert_eq!(said, crate::domain::JobSpec::new(group, task, kind));
+        assert_eq!(spec, crate::domain::JobSpec::new(group, task, kind));
     }
 
     #[test]
@@ -594,7 +603,7 @@ mod tests {
     }
 
     #[test]
-    fn each_schedule_has_its_flag_and_only_one_is_taken() {
+    fn schedule_flags_are_mutually_exclusive() {
         use pb::job::Schedule;
         assert!(matches!(job(&["k", "--in", "5s"]).schedule, Some(Schedule::TriggerDelay(_))));
         assert!(matches!(
@@ -602,19 +611,19 @@ mod tests {
             Some(Schedule::TriggerTime(_))
         ));
         assert!(matches!(job(&["k", "--every", "1s", "--count", "3"]).schedule, Some(Schedule::Repeat(_))));
-        let both = refused(&["k", "--every", "1s", "--in", "5s"]);
+        let both = parse_error(&["k", "--every", "1s", "--in", "5s"]);
         assert!(both.contains("cannot be used with"), "{both}");
         assert!(
-            refused(&["k", "--tz", "UTC"]).contains("required arguments"),
+            parse_error(&["k", "--tz", "UTC"]).contains("required arguments"),
             "{}",
-            refused(&["k", "--tz", "UTC"])
+            parse_error(&["k", "--tz", "UTC"])
         );
-        let count = refused(&["k", "--count", "3"]);
+        let count = parse_error(&["k", "--count", "3"]);
         assert!(count.contains("required arguments"), "{count}");
     }
 
     #[test]
-    fn a_payload_comes_from_a_file_and_json_is_told_by_looking() {
+    fn payload_is_read_from_a_file_and_json_is_detected() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), b"[1, 2]").unwrap();
         let path = file.path().to_str().unwrap();
@@ -625,7 +634,7 @@ mod tests {
         );
         assert_eq!(job(&["k", "--payload", "df -h"]).content_type, "");
         std::fs::write(file.path(), vec![0; limits::PAYLOAD_BYTES_MAX + 1]).unwrap();
-        let mut large = Line::try_parse_from(["submit", "k", "--payload-file", path]).unwrap().submit;
+        let mut large = TestCli::try_parse_from(["submit", "k", "--payload-file", path]).unwrap().submit;
         let failure = large.take_payload().expect_err("the payload is too large");
         assert!(
             failure.message().contains("--payload-file: is larger than 1048576 bytes"),
@@ -635,7 +644,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_refused_with_what_would_be_right() {
+    fn invalid_values_are_rejected_with_the_expected_format() {
         let lines: [&[&str]; 5] = [
             &["k", "--param", "novalue"],
             &["k", "--misfire", "sometimes"],
@@ -643,12 +652,12 @@ mod tests {
             &["k", "--at", "tomorrow"],
             &["k", "--on-conflict", "merge"],
         ];
-        let told: Vec<String> = lines.iter().map(|line| refused(line)).collect();
+        let errors: Vec<String> = lines.iter().map(|line| parse_error(line)).collect();
         expect_test::expect![[r#"
             error: invalid value 'novalue' for '--param <NAME=VALUE>': expected NAME=VALUE
             error: invalid value 'sometimes' for '--misfire <POLICY>': expected run-once-late, skip or catch-up=N
             error: invalid value 'soon' for '--backoff <DURATION[..DURATION]>': "soon" is not a span such as 250ms, 10s, 5m, 2h or 7d
             error: invalid value 'tomorrow' for '--at <TIME>': "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the local time zone
-            error: invalid value 'merge' for '--on-conflict <ON_CONFLICT>'"#]].assert_eq(&told.join("\n"));
+            error: invalid value 'merge' for '--on-conflict <ON_CONFLICT>'"#]].assert_eq(&errors.join("\n"));
     }
 }

@@ -16,7 +16,7 @@ pub(super) struct Target {
     #[arg(value_name = "JOB", value_parser = job_id)]
     job: Option<String>,
     #[command(flatten)]
-    task: Task,
+    task: TaskSelector,
 }
 
 /// Selects a job or one of its runs.
@@ -28,13 +28,13 @@ pub(super) struct RunTarget {
     #[arg(value_name = "JOB|RUN", value_parser = job_or_run_id)]
     job: Option<String>,
     #[command(flatten)]
-    task: Task,
+    task: TaskSelector,
 }
 
 /// Selects a job by its task id, which is unique within a node group.
 #[derive(Clone, Debug, clap::Args)]
 #[group(skip)]
-struct Task {
+struct TaskSelector {
     /// Select the job by its task id instead of its job id
     #[arg(long, value_name = "TASK_ID", allow_negative_numbers = true)]
     task_id: Option<String>,
@@ -47,7 +47,7 @@ fn one_of(names: [&'static str; 2]) -> ArgGroup {
     ArgGroup::new("which").required(true).args(names)
 }
 
-impl Task {
+impl TaskSelector {
     fn job_ref(&self, id: Option<&String>) -> JobRef {
         match (id, &self.task_id) {
             (Some(id), _) => JobRef::Id(id.clone()),
@@ -98,30 +98,30 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         target: Target,
     }
 
     fn target(line: &str) -> Result<JobRef, String> {
-        let parsed = Line::try_parse_from(std::iter::once("get").chain(line.split(' ')));
+        let parsed = TestCli::try_parse_from(std::iter::once("get").chain(line.split(' ')));
         parsed.map(|line| line.target.job_ref()).map_err(|error| error.to_string())
     }
 
     #[test]
-    fn a_job_goes_by_its_id_or_by_its_name_in_its_group() {
+    fn job_is_selected_by_id_or_by_task_id_and_group() {
         assert_eq!(target("42.0"), Ok(JobRef::Id("42.0".into())));
         assert_eq!(target("--task-id ship-1"), Ok(JobRef::task("default", "ship-1")));
         assert_eq!(target("--task-id ship-1 -g trade"), Ok(JobRef::task("trade", "ship-1")));
-        for (wrong, told) in [
+        for (line, expected) in [
             ("nightly", "use --task-id"),
             ("42.0/3", "its job is 42.0"),
             ("42.0 --task-id ship-1", "cannot be used with"),
             ("42.0 -g trade", "cannot be used with"),
             ("-g trade", "<JOB|--task-id <TASK_ID>>"),
         ] {
-            let problem = target(wrong).expect_err(wrong);
-            assert!(problem.contains(told), "{wrong}: {problem}");
+            let problem = target(line).expect_err(line);
+            assert!(problem.contains(expected), "{line}: {problem}");
         }
     }
 }

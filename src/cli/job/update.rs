@@ -1,11 +1,11 @@
 //! `raftsman job update`: changes an active job. The change applies to every run that has not been dispatched
 //! yet.
 
-use super::super::Global;
-use super::super::connect::{jobs, named};
+use super::super::GlobalOptions;
+use super::super::connect::{jobs, new_idempotency};
 use super::super::cron::{Dst, explain};
-use super::super::failure::{Failure, Outcome};
-use super::super::json::{job_state, shown, word};
+use super::super::failure::{CommandResult, Failure};
+use super::super::json::{enum_name, job_state, to_json};
 use super::super::output::{Row, Shape, column};
 use super::super::span::TypedTime;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
@@ -114,11 +114,11 @@ pub(super) struct Update {
     #[arg(long, value_name = "DURATION[..DURATION]", value_parser = backoff)]
     backoff: Option<Backoff>,
     /// Stop an execution that runs longer than this; `none` removes the limit
-    #[arg(long, value_name = "DURATION|none", value_parser = span_or_none)]
-    timeout: Option<Span>,
+    #[arg(long, value_name = "DURATION|none", value_parser = duration_or_none)]
+    timeout: Option<OptionalDuration>,
     /// Skip a run that has not started this long after it was due; `none` removes the deadline
-    #[arg(long, value_name = "DURATION|none", value_parser = span_or_none)]
-    start_deadline: Option<Span>,
+    #[arg(long, value_name = "DURATION|none", value_parser = duration_or_none)]
+    start_deadline: Option<OptionalDuration>,
     /// Deliver each run's result to a JobClient in this node group; see `raftsman feedback`
     #[arg(long, value_name = "GROUP")]
     feedback: Option<String>,
@@ -129,20 +129,20 @@ pub(super) struct Update {
 
 /// A duration, or `none` to remove one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Span {
+enum OptionalDuration {
     None,
-    Of(Millis),
+    Set(Millis),
 }
 
-fn span_or_none(text: &str) -> Result<Span, String> {
-    if text == "none" { Ok(Span::None) } else { text.parse().map(Span::Of) }
+fn duration_or_none(text: &str) -> Result<OptionalDuration, String> {
+    if text == "none" { Ok(OptionalDuration::None) } else { text.parse().map(OptionalDuration::Set) }
 }
 
-impl Span {
+impl OptionalDuration {
     fn to_wire(self) -> Option<prost_types::Duration> {
         match self {
-            Span::None => None,
-            Span::Of(span) => Some(duration(span)),
+            OptionalDuration::None => None,
+            OptionalDuration::Set(value) => Some(duration(value)),
         }
     }
 }
@@ -186,7 +186,7 @@ impl Changes {
 }
 
 impl Update {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let target = match self.target.job_ref() {
             JobRef::Id(id) => pb::update_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -206,21 +206,21 @@ impl Update {
             update_mask: Some(prost_types::FieldMask { paths: changes.paths }),
             expected_revision,
             reason,
-            idempotency: named(),
+            idempotency: new_idempotency(),
         };
-        let answer = client.call(request, async |via, request| jobs(via).update(request).await).await?;
-        let outcome = word(answer.outcome().as_str_name(), "UPDATE_OUTCOME_");
-        if !answer.job_id.is_empty() {
-            let cells = vec![answer.job_id.clone(), outcome.into(), answer.revision.to_string()];
-            let json = shown(&answer).with("finished_as", job_state(answer.finished_as()));
+        let response = client.call(request, async |via, request| jobs(via).update(request).await).await?;
+        let outcome = enum_name(response.outcome().as_str_name(), "UPDATE_OUTCOME_");
+        if !response.job_id.is_empty() {
+            let cells = vec![response.job_id.clone(), outcome.into(), response.revision.to_string()];
+            let json = to_json(&response).with("finished_as", job_state(response.finished_as()));
             let columns = [column("JOB"), column("OUTCOME"), column("REVISION")];
-            let row = Row { id: answer.job_id.clone(), cells, json };
+            let row = Row { id: response.job_id.clone(), cells, json };
             global.output().print(Shape::One, &columns, &[row])?;
         }
-        updated(&answer)?;
+        update_result(&response)?;
         // The job keeps its zone unless --tz is given, so the stored schedule is read back. The update stands if that fails.
         if changes_cron
-            && let Ok(job) = client.get(answer.job_id.as_str()).await
+            && let Ok(job) = client.get(response.job_id.as_str()).await
             && let Some(pb::job::Schedule::Cron(cron)) = job.spec.and_then(|spec| spec.schedule)
         {
             explain(&cron.expression, &cron.time_zone);
@@ -275,10 +275,11 @@ impl Update {
         changes.set("retry.fixed", self.backoff, |job, it| {
             job.retry.get_or_insert_default().backoff = Some(it.into());
         });
-        changes.set("run_timeout", self.timeout, |job, span| job.run_timeout = span.to_wire());
-        changes.set("start_deadline", self.start_deadline, |job, span| job.start_deadline = span.to_wire());
-        let hears = (self.no_feedback || self.feedback.is_some()).then_some(self.feedback.is_some());
-        changes.set("need_feedback", hears, |job, hears| job.need_feedback = hears);
+        changes.set("run_timeout", self.timeout, |job, value| job.run_timeout = value.to_wire());
+        changes.set("start_deadline", self.start_deadline, |job, value| job.start_deadline = value.to_wire());
+        let needs_feedback = (self.no_feedback || self.feedback.is_some()).then_some(self.feedback.is_some());
+        changes
+            .set("need_feedback", needs_feedback, |job, needs_feedback| job.need_feedback = needs_feedback);
         changes.set("submit_node_group", self.feedback, |job, group| job.submit_node_group = group);
         Ok(changes)
     }
@@ -288,7 +289,7 @@ impl From<Backoff> for pb::retry_policy::Backoff {
     fn from(backoff: Backoff) -> pb::retry_policy::Backoff {
         match backoff {
             Backoff::Fixed(delay) => pb::retry_policy::Backoff::Fixed(duration(delay)),
-            Backoff::Doubling(initial, max) => {
+            Backoff::Exponential(initial, max) => {
                 let (initial, max) = (Some(duration(initial)), Some(duration(max)));
                 pb::retry_policy::Backoff::Exponential(pb::ExponentialBackoff {
                     initial,
@@ -300,20 +301,20 @@ impl From<Backoff> for pb::retry_policy::Backoff {
     }
 }
 
-fn updated(answer: &pb::UpdateResponse) -> Outcome {
-    let job = &answer.job_id;
-    match answer.outcome() {
+fn update_result(response: &pb::UpdateResponse) -> CommandResult {
+    let job = &response.job_id;
+    match response.outcome() {
         pb::UpdateOutcome::Updated => Ok(()),
         pb::UpdateOutcome::RevisionConflict => {
-            Err(Failure::Conflict(format!("job {job} is at revision {}; nothing changed", answer.revision)))
+            Err(Failure::Conflict(format!("job {job} is at revision {}; nothing changed", response.revision)))
         }
         pb::UpdateOutcome::AlreadyFinished => Err(Failure::Conflict(format!(
             "job {job} already finished as {}; nothing changed",
-            job_state(answer.finished_as())
+            job_state(response.finished_as())
         ))),
         pb::UpdateOutcome::KeyTaken => Err(Failure::Conflict(format!(
             "active job {} already has this task id in the target node group; nothing changed",
-            answer.holder_job_id
+            response.holder_job_id
         ))),
         pb::UpdateOutcome::NotFound | pb::UpdateOutcome::Unspecified => {
             Err(Failure::NotFound("job not found; search for it with `raftsman job list`".into()))
@@ -328,14 +329,14 @@ mod tests {
     use super::*;
 
     #[derive(Parser)]
-    struct Line {
+    struct TestCli {
         #[command(flatten)]
         update: Update,
     }
 
     fn changes(line: &str) -> Changes {
         let words = std::iter::once("update").chain(line.split(' '));
-        Line::try_parse_from(words)
+        TestCli::try_parse_from(words)
             .unwrap_or_else(|error| panic!("{error}"))
             .update
             .changes()
@@ -343,25 +344,28 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_given_is_named() {
-        let told = changes("42.0 --tz Asia/Shanghai --cron @daily --timeout none --clear-params --retries 3");
+    fn update_mask_lists_only_the_given_fields() {
+        let parsed =
+            changes("42.0 --tz Asia/Shanghai --cron @daily --timeout none --clear-params --retries 3");
         let paths = ["params", "cron.expression", "cron.time_zone", "retry.retries_max", "run_timeout"];
-        assert_eq!(told.paths, paths);
-        let Some(pb::job::Schedule::Cron(cron)) = told.job.schedule else { panic!("expected a cron schedule") };
+        assert_eq!(parsed.paths, paths);
+        let Some(pb::job::Schedule::Cron(cron)) = parsed.job.schedule else {
+            panic!("expected a cron schedule")
+        };
         assert_eq!((cron.expression.as_str(), cron.time_zone.as_str()), ("@daily", "Asia/Shanghai"));
-        assert!(told.job.params.is_empty() && told.job.run_timeout.is_none());
-        let told = changes("42.0 --feedback shop");
-        assert_eq!(told.paths, ["need_feedback", "submit_node_group"]);
-        assert_eq!((told.job.need_feedback, told.job.submit_node_group.as_str()), (true, "shop"));
+        assert!(parsed.job.params.is_empty() && parsed.job.run_timeout.is_none());
+        let parsed = changes("42.0 --feedback shop");
+        assert_eq!(parsed.paths, ["need_feedback", "submit_node_group"]);
+        assert_eq!((parsed.job.need_feedback, parsed.job.submit_node_group.as_str()), (true, "shop"));
         assert_eq!(changes("42.0 --no-feedback").paths, ["need_feedback"]);
     }
 
     #[test]
-    fn each_answer_has_its_exit_code() {
+    fn each_outcome_has_its_exit_code() {
         use pb::UpdateOutcome::{AlreadyFinished, KeyTaken, NotFound, RevisionConflict, Updated};
         let code = |outcome: pb::UpdateOutcome| {
-            let answer = pb::UpdateResponse { outcome: outcome.into(), ..Default::default() };
-            updated(&answer).map_or_else(|failure| failure.exit_code(), |()| 0)
+            let response = pb::UpdateResponse { outcome: outcome.into(), ..Default::default() };
+            update_result(&response).map_or_else(|failure| failure.exit_code(), |()| 0)
         };
         let outcomes = [Updated, RevisionConflict, AlreadyFinished, KeyTaken, NotFound];
         assert_eq!(outcomes.map(code), [0, 6, 6, 6, 3]);

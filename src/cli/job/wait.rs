@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::super::Global;
-use super::super::failure::{Failure, Outcome};
-use super::super::json::{self, Shown};
-use super::super::output::{Row, Shape, column, say, wide, write_raw};
+use super::super::GlobalOptions;
+use super::super::failure::{CommandResult, Failure};
+use super::super::json::{self, JsonObject};
+use super::super::output::{Row, Shape, column, print_stderr, wide, write_raw};
 use super::shortened;
 use super::target::RunTarget;
 use crate::client::{ClientError, JobClient};
@@ -32,50 +32,54 @@ pub(super) struct Wait {
 }
 
 impl Wait {
-    pub(super) async fn run(self, global: &Global) -> Outcome {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let id = self.target.id(&client).await?;
-        End { global, timeout: self.timeout, raw: self.raw }.of(&client, &id).await
+        Waiter { global, timeout: self.timeout, raw: self.raw }.wait_for(&client, &id).await
     }
 }
 
 /// After this long, the command prints why the job is still waiting.
-const WHY_AFTER: Duration = Duration::from_secs(3);
+const WAIT_REASON_DELAY: Duration = Duration::from_secs(3);
 
 /// Waits for a job or run to finish and prints its result.
-pub(super) struct End<'a> {
-    pub(super) global: &'a Global,
+pub(super) struct Waiter<'a> {
+    pub(super) global: &'a GlobalOptions,
     pub(super) timeout: Option<Millis>,
     /// Whether to print only the raw bytes of the result.
     pub(super) raw: bool,
 }
 
-impl End<'_> {
+impl Waiter<'_> {
     /// Waits for `id` to finish, prints its final state, and fails unless it succeeded.
-    pub(super) async fn of(self, client: &JobClient, id: &str) -> Outcome {
+    pub(super) async fn wait_for(self, client: &JobClient, id: &str) -> CommandResult {
         let why = async {
-            tokio::time::sleep(WHY_AFTER).await;
-            say_why(client, id).await;
+            tokio::time::sleep(WAIT_REASON_DELAY).await;
+            print_wait_reason(client, id).await;
             std::future::pending().await
         };
         let ended = tokio::select! {
             ended = client.wait(id, self.timeout.map(Into::into)) => ended,
             never = why => never,
             _ = tokio::signal::ctrl_c() => {
-                say(format_args!("{}", self.goes_on(id, "is no longer being waited for")));
+                print_stderr(format_args!("{}", self.resume_hint(id, "is no longer being waited for")));
                 return Err(Failure::Interrupted);
             }
         };
         if matches!(&ended, Err(error) if error.reason() == Some(Reason::DeadlineExceeded)) {
-            say_why(client, id).await;
+            print_wait_reason(client, id).await;
         }
-        let ended = ended.map_err(|error| self.not_seen(id, error))?;
+        let ended = ended.map_err(|error| self.wait_failure(id, error))?;
         let succeeded = succeeded(id, &ended);
         if self.raw {
             let run = ended.run.unwrap_or_default();
             write_raw(&run.result)?;
             if !succeeded {
-                say(format_args!("{id} finished as {}: {}", json::run_state(run.state()), run.error));
+                print_stderr(format_args!(
+                    "{id} finished as {}: {}",
+                    json::run_state(run.state()),
+                    run.error
+                ));
             }
         } else {
             let columns =
@@ -87,35 +91,38 @@ impl End<'_> {
 
     /// Explains that only the wait failed. A user who mistook this for a failed submission would submit the
     /// job twice.
-    fn not_seen(&self, id: &str, error: ClientError) -> Failure {
-        let (ClientError::Refused(fault) | ClientError::NotDone(fault) | ClientError::Unknown(fault)) =
-            &error
+    fn wait_failure(&self, id: &str, error: ClientError) -> Failure {
+        let (ClientError::Refused(rpc_error)
+        | ClientError::NotDone(rpc_error)
+        | ClientError::Unknown(rpc_error)) = &error
         else {
             return error.into();
         };
-        let why = match (fault.reason, self.timeout) {
+        let why = match (rpc_error.reason, self.timeout) {
             (Reason::DeadlineExceeded, Some(timeout)) => format!("did not finish within {timeout}"),
             (reason, _) if reason.exit_code() == 4 => {
-                format!("could not be queried: {} [{reason}]", fault.message)
+                format!("could not be queried: {} [{reason}]", rpc_error.message)
             }
             _ => return error.into(),
         };
-        Failure::GoesOn(self.goes_on(id, &why))
+        Failure::StillPending(self.resume_hint(id, &why))
     }
 
-    fn goes_on(&self, id: &str, why: &str) -> String {
-        let command = self.global.next(format_args!("job wait {id}"));
-        format!("{id} {why}\n  The job is still submitted. Do not submit it again; wait for it with \
-         `{command}`")
+    fn resume_hint(&self, id: &str, why: &str) -> String {
+        let command = self.global.suggested_command(format_args!("job wait {id}"));
+        format!(
+            "{id} {why}\n  The job is still submitted. Do not submit it again; wait for it with \
+         `{command}`"
+        )
     }
 }
 
 /// Prints why the job is waiting. Prints nothing if it is executing or the lookup fails.
-async fn say_why(client: &JobClient, id: &str) {
+async fn print_wait_reason(client: &JobClient, id: &str) {
     let job = id.split('/').next().unwrap_or(id);
     let why = client.get(job).await.map(|job| job.why_waiting).unwrap_or_default();
     if !why.is_empty() {
-        say(format_args!("{id} is waiting: {why}"));
+        print_stderr(format_args!("{id} is waiting: {why}"));
     }
 }
 
@@ -126,7 +133,7 @@ fn succeeded(id: &str, ended: &pb::WaitResponse) -> bool {
     }
 }
 
-fn row(id: &str, ended: &pb::WaitResponse) -> Row<Shown> {
+fn row(id: &str, ended: &pb::WaitResponse) -> Row<JsonObject> {
     let run = ended.run.clone().unwrap_or_default();
     let (state, job_id) = match id.split_once('/') {
         Some((job_id, _)) => (json::run_state(run.state()), job_id),
@@ -141,11 +148,11 @@ fn row(id: &str, ended: &pb::WaitResponse) -> Row<Shown> {
             run.error.clone(),
             run.attempts.len().to_string(),
         ],
-        json: json::shown(ended)
+        json: json::to_json(ended)
             .with("id", id)
             .with("job_id", job_id)
             .with("state", state)
-            .with("run", json::shown(&run)),
+            .with("run", json::to_json(&run)),
     }
 }
 
@@ -154,10 +161,10 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::wire::Fault;
+    use crate::wire::RpcError;
 
     #[test]
-    fn a_run_is_judged_by_its_own_fate_and_a_job_by_its_state() {
+    fn run_succeeds_by_its_own_state_and_job_by_the_job_state() {
         let run = pb::Run { state: pb::RunState::Succeeded.into(), ..Default::default() };
         let ended =
             pb::WaitResponse { state: pb::JobState::Waiting.into(), run: Some(run), ..Default::default() };
@@ -170,17 +177,18 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_that_fails_says_that_the_job_goes_on_and_how_to_wait_for_it() {
+    fn failed_wait_explains_how_to_resume_waiting() {
         let line = ["raftsman", "--addr", "n1:5870", "job", "list"];
-        let global = super::super::super::Cli::try_parse_from(line).expect("the command line is valid").global;
-        let end = End { global: &global, timeout: Some(Millis::from_secs(1)), raw: false };
-        let told = |reason| {
+        let global =
+            super::super::super::Cli::try_parse_from(line).expect("the command line is valid").global;
+        let waiter = Waiter { global: &global, timeout: Some(Millis::from_secs(1)), raw: false };
+        let report = |reason| {
             let failure =
-                end.not_seen("42.0", ClientError::NotDone(Fault::not_applied(reason, "no leader")));
+                waiter.wait_failure("42.0", ClientError::NotDone(RpcError::not_applied(reason, "no leader")));
             (failure.exit_code(), failure.message())
         };
         let (codes, texts): (Vec<u8>, Vec<String>) =
-            [Reason::DeadlineExceeded, Reason::NoLeader, Reason::JobNotFound].map(told).into_iter().unzip();
+            [Reason::DeadlineExceeded, Reason::NoLeader, Reason::JobNotFound].map(report).into_iter().unzip();
         assert_eq!(codes, [4, 4, 3]);
         expect_test::expect![[r#"
             error: 42.0 did not finish within 1s

@@ -5,83 +5,85 @@ use std::collections::BTreeMap;
 
 use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
 
-use super::Shown;
+use super::JsonObject;
 use crate::wire::json::{BASE64, Json, Object, base64};
 
 /// One difference from the HTTP API. Field names are the protobuf names unless noted.
 #[derive(Clone, Copy, Debug)]
-enum Was {
+enum CompatRule {
     /// These enum values are printed in lower case.
-    Lower(&'static [&'static str]),
+    Lowercase(&'static [&'static str]),
     /// These string fields are printed even when empty.
-    Texts(&'static [&'static str]),
+    KeepEmpty(&'static [&'static str]),
     /// If the field is absent, this JSON value is printed.
-    Told(&'static str, &'static str),
+    IfAbsent(&'static str, &'static str),
     /// Zeros and empty lists mean "unknown" and are omitted.
-    Known,
+    OmitZeros,
     /// The first field is printed only if the second is present.
-    With(&'static str, &'static str),
+    OnlyWith(&'static str, &'static str),
     /// These bytes are printed as a string, even if they contain JSON.
-    Text(&'static str),
+    BytesAsText(&'static str),
     /// The field is printed under the second name, because its own name has another meaning.
     Renamed(&'static str, &'static str),
     /// The field is also printed under the second name.
-    Also(&'static str, &'static str),
+    Aliased(&'static str, &'static str),
     /// The second field, nested in the first, is also printed at the top level.
     Lifted(&'static str, &'static str),
     /// All fields nested in this one are also printed at the top level, unless their names are taken.
-    Spread(&'static str),
+    Flattened(&'static str),
 }
 
-use Was::{Also, Known, Lifted, Lower, Renamed, Spread, Text, Texts, Told, With};
+use CompatRule::{
+    Aliased, BytesAsText, Flattened, IfAbsent, KeepEmpty, Lifted, Lowercase, OmitZeros, OnlyWith, Renamed,
+};
 
 /// The rules for each message. They are applied in order.
-const RELEASED: &[(&str, &[Was])] = &[
-    ("Alarm", &[Lower(&["severity"]), Texts(&["id", "severity", "subject", "text", "unit"])]),
-    ("AlarmTarget", &[Texts(&["kind"])]),
+const COMPAT_RULES: &[(&str, &[CompatRule])] = &[
+    ("Alarm", &[Lowercase(&["severity"]), KeepEmpty(&["id", "severity", "subject", "text", "unit"])]),
+    ("AlarmTarget", &[KeepEmpty(&["kind"])]),
     (
         "ClusterNode",
         &[
-            Lower(&["health", "role"]),
-            Texts(&["client_address", "health", "name", "node_id", "peer_address", "role"]),
+            Lowercase(&["health", "role"]),
+            KeepEmpty(&["client_address", "health", "name", "node_id", "peer_address", "role"]),
         ],
     ),
-    ("CronSchedule", &[Texts(&["dst", "time_zone"])]),
-    ("Feedback", &[Text("result"), Told("execution", r#""0""#)]),
-    ("GroupStats", &[Told("cron_lateness", "null"), Told("run", "null"), Told("wait", "null")]),
-    ("Hold", &[Also("since_time", "since"), Texts(&["by", "reason", "since"])]),
+    ("CronSchedule", &[KeepEmpty(&["dst", "time_zone"])]),
+    ("Feedback", &[BytesAsText("result"), IfAbsent("execution", r#""0""#)]),
+    ("GroupStats", &[IfAbsent("cron_lateness", "null"), IfAbsent("run", "null"), IfAbsent("wait", "null")]),
+    ("Hold", &[Aliased("since_time", "since"), KeepEmpty(&["by", "reason", "since"])]),
     (
         "Job",
         &[
             Lifted("retry", "retries_max"),
-            Told("priority", "100"),
-            Told("rely_on_previous_cycle", "true"),
-            Told("retries_max", "0"),
+            IfAbsent("priority", "100"),
+            IfAbsent("rely_on_previous_cycle", "true"),
+            IfAbsent("retries_max", "0"),
         ],
     ),
-    ("JobLogEntry", &[Texts(&["text"])]),
-    ("JobTrackerAddress", &[Texts(&["client_address", "name", "node_id"])]),
+    ("JobLogEntry", &[KeepEmpty(&["text"])]),
+    ("JobTrackerAddress", &[KeepEmpty(&["client_address", "name", "node_id"])]),
     ("Limit", &[Renamed("value", "raw_value")]),
-    ("Node", &[Lower(&["type"])]),
-    ("NodeEvent", &[Lower(&["type"])]),
-    ("NodeGroup", &[Also("name", "node_group"), Spread("counts"), Told("paused", "null")]),
-    ("ProcessInfo", &[Known, With("machine_cpu_busy", "machine_load")]),
-    ("RepeatSchedule", &[Told("count", "-1")]),
-    ("Run", &[Texts(&["run_id", "state"])]),
-    ("Series", &[Texts(&["unit"])]),
-    ("Silence", &[Texts(&["by"])]),
-    ("StoredFeedback", &[Renamed("state", "feedback_state"), Spread("feedback")]),
+    ("Node", &[Lowercase(&["type"])]),
+    ("NodeEvent", &[Lowercase(&["type"])]),
+    ("NodeGroup", &[Aliased("name", "node_group"), Flattened("counts"), IfAbsent("paused", "null")]),
+    ("ProcessInfo", &[OmitZeros, OnlyWith("machine_cpu_busy", "machine_load")]),
+    ("RepeatSchedule", &[IfAbsent("count", "-1")]),
+    ("Run", &[KeepEmpty(&["run_id", "state"])]),
+    ("Series", &[KeepEmpty(&["unit"])]),
+    ("Silence", &[KeepEmpty(&["by"])]),
+    ("StoredFeedback", &[Renamed("state", "feedback_state"), Flattened("feedback")]),
     (
         "StoredJob",
         &[
-            Lower(&["job_type"]),
-            Told("counts", r#"{"cancelled":0,"dead":0,"failed":0,"skipped":0,"succeeded":0}"#),
+            Lowercase(&["job_type"]),
+            IfAbsent("counts", r#"{"cancelled":0,"dead":0,"failed":0,"skipped":0,"succeeded":0}"#),
         ],
     ),
 ];
 
 /// Applies the compatibility rules to a message that `wire::json` has serialized.
-pub(super) fn as_released(message: &DynamicMessage, written: Object) -> Shown {
+pub(super) fn as_released(message: &DynamicMessage, written: Object) -> JsonObject {
     let inner = |(name, json): (String, Json)| {
         let json = match message.get_field_by_name(&name) {
             Some(value) => inner_as_released(&value, json),
@@ -89,10 +91,10 @@ pub(super) fn as_released(message: &DynamicMessage, written: Object) -> Shown {
         };
         (name, json)
     };
-    let mut shown = Shown(written.0.into_iter().map(inner).collect());
+    let mut shown = JsonObject(written.0.into_iter().map(inner).collect());
     let of = message.descriptor();
-    let all = RELEASED.iter().filter(|(name, _)| *name == of.name()).flat_map(|(_, all)| *all);
-    all.for_each(|was| was.apply(message, &mut shown));
+    let all = COMPAT_RULES.iter().filter(|(name, _)| *name == of.name()).flat_map(|(_, all)| *all);
+    all.for_each(|compat| compat.apply(message, &mut shown));
     shown
 }
 
@@ -107,45 +109,46 @@ fn inner_as_released(value: &Value, json: Json) -> Json {
     }
 }
 
-impl Was {
-    fn apply(self, message: &DynamicMessage, shown: &mut Shown) {
+impl CompatRule {
+    fn apply(self, message: &DynamicMessage, shown: &mut JsonObject) {
         let members = &mut shown.0;
         match self {
-            Lower(names) => {
+            Lowercase(names) => {
                 for name in names {
                     if let Some(Json::Plain(serde_json::Value::String(word))) = members.get_mut(*name) {
                         *word = word.to_lowercase();
                     }
                 }
             }
-            Texts(names) => {
+            KeepEmpty(names) => {
                 for name in names {
                     members.entry((*name).into()).or_insert_with(|| "".into());
                 }
             }
-            Told(name, json) => {
-                let json = || serde_json::from_str::<serde_json::Value>(json).expect("a test parses every default");
+            IfAbsent(name, json) => {
+                let json =
+                    || serde_json::from_str::<serde_json::Value>(json).expect("a test parses every default");
                 members.entry(name.into()).or_insert_with(|| json().into());
             }
-            Known => members.retain(|_, json| !is_nothing(json)),
-            With(name, other) => {
+            OmitZeros => members.retain(|_, json| !is_zero_or_empty(json)),
+            OnlyWith(name, other) => {
                 if !members.contains_key(other) {
                     members.remove(name);
                 }
             }
-            Text(name) => {
+            BytesAsText(name) => {
                 if let Some(Value::Bytes(given)) = message.get_field_by_name(name).as_deref() {
                     as_text(name, given, members);
                 }
             }
-            Renamed(name, was) => {
+            Renamed(name, compat) => {
                 if let Some(json) = members.remove(name) {
-                    members.insert(was.into(), json);
+                    members.insert(compat.into(), json);
                 }
             }
-            Also(name, was) => {
+            Aliased(name, compat) => {
                 if let Some(json) = members.get(name).cloned() {
-                    members.insert(was.into(), json);
+                    members.insert(compat.into(), json);
                 }
             }
             Lifted(from, name) => {
@@ -156,7 +159,7 @@ impl Was {
                     members.insert(name.into(), json);
                 }
             }
-            Spread(name) => {
+            Flattened(name) => {
                 if let Some(Json::Object(inner)) = members.get(name).cloned() {
                     for (name, json) in inner.0 {
                         members.entry(name).or_insert(json);
@@ -167,7 +170,7 @@ impl Was {
     }
 }
 
-fn is_nothing(json: &Json) -> bool {
+fn is_zero_or_empty(json: &Json) -> bool {
     match json {
         Json::Plain(serde_json::Value::Number(number)) => number.as_u64() == Some(0),
         Json::List(all) => all.is_empty(),

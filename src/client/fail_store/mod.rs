@@ -28,15 +28,15 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::ClientError;
-use super::batches::{Answer, Submitted};
-use super::counters::Tally;
+use super::batches::{BatchItem, CommitResult};
+use super::counters::AtomicCounters;
 use crate::domain::{Clock, SystemClock, Timestamp};
 use crate::link::FailStoreError;
 use crate::planted::{self as planting, Bug};
-use crate::wire::{Fault, Reason, pb};
-use record::{Dead, Kept};
+use crate::wire::{Reason, RpcError, pb};
+use record::{DeadSubmission, SavedSubmission};
 pub(super) use replay::replay;
-use shelf::{Shelf, ShelfError};
+use shelf::{Spool, SpoolError};
 
 /// How long a submit is retried before it is saved. It is longer than an election.
 const SAVE_AFTER_DEFAULT: Duration = Duration::from_secs(3);
@@ -44,7 +44,7 @@ const SAVE_AFTER_DEFAULT: Duration = Duration::from_secs(3);
 const JOBS_MAX_DEFAULT: usize = 100_000;
 const BYTES_MAX_DEFAULT: usize = 64 << 20;
 
-type Handler = Box<dyn Fn(&DeadLetter) + Send + Sync>;
+type DeadLetterHandler = Box<dyn Fn(&DeadLetter) + Send + Sync>;
 
 /// The directory and limits of a JobClient's FailStore. Only one JobClient can use a directory at a time.
 #[must_use = "pass the options to JobClientBuilder::fail_store"]
@@ -53,7 +53,7 @@ pub struct FailStoreOptions {
     jobs_max: usize,
     bytes_max: usize,
     pub(super) save_after: Duration,
-    on_dead_letter: Option<Handler>,
+    on_dead_letter: Option<DeadLetterHandler>,
 }
 
 impl fmt::Debug for FailStoreOptions {
@@ -88,8 +88,8 @@ impl FailStoreOptions {
 
     /// Sets how long a submit is retried before it is saved. Default: 3 s. While the cluster is known to be
     /// unavailable, submits are saved immediately.
-    pub fn save_after(mut self, patience: Duration) -> FailStoreOptions {
-        self.save_after = patience;
+    pub fn save_after(mut self, timeout: Duration) -> FailStoreOptions {
+        self.save_after = timeout;
         self
     }
 
@@ -161,9 +161,19 @@ impl SavedJob {
         format!("{}.{}", self.submission, self.index)
     }
 
-    fn all_of(submission: u64, kept: Kept, tried: bool) -> impl Iterator<Item = SavedJob> {
-        let saved_at = Timestamp::from_millis(kept.saved_at);
-        (0..).zip(kept.jobs).map(move |(index, job)| SavedJob { submission, index, job, saved_at, tried })
+    fn from_record(
+        submission: u64,
+        submission_record: SavedSubmission,
+        tried: bool,
+    ) -> impl Iterator<Item = SavedJob> {
+        let saved_at = Timestamp::from_millis(submission_record.saved_at);
+        (0..).zip(submission_record.jobs).map(move |(index, job)| SavedJob {
+            submission,
+            index,
+            job,
+            saved_at,
+            tried,
+        })
     }
 }
 
@@ -173,7 +183,7 @@ impl DeadLetter {
         format!("{}.{}", self.submission, self.index)
     }
 
-    fn all_of(submission: u64, dead: &Dead) -> impl Iterator<Item = DeadLetter> {
+    fn from_record(submission: u64, dead: &DeadSubmission) -> impl Iterator<Item = DeadLetter> {
         let (saved_at, died_at) =
             (Timestamp::from_millis(dead.saved_at), Timestamp::from_millis(dead.died_at));
         dead.jobs.iter().map(move |one| DeadLetter {
@@ -203,36 +213,36 @@ impl FailStoreContents {
     ///
     /// # Errors
     /// If the directory has no FailStore or cannot be read.
-    pub fn look(directory: &Path) -> Result<FailStoreContents, FailStoreError> {
-        let (waiting, dead_letters) = shelf::look(directory)?;
+    pub fn read(directory: &Path) -> Result<FailStoreContents, FailStoreError> {
+        let (waiting, dead_letters) = shelf::read_contents(directory)?;
         Ok(FailStoreContents { waiting, dead_letters })
     }
 }
 
 /// Receives the result of a saved job. The value is `None` until the job has been sent.
-pub(super) type Fate = watch::Receiver<Option<Submitted>>;
+pub(super) type PendingResult = watch::Receiver<Option<CommitResult>>;
 
 /// A shared handle to the FailStore, which stays open until the last clone is dropped.
 #[derive(Clone, Debug)]
-pub(super) struct Keeper(Arc<Shared>);
+pub(super) struct FailStoreHandle(Arc<Shared>);
 
 struct Shared {
-    books: Mutex<Books>,
+    state: Mutex<StoreState>,
     stats: watch::Sender<FailStoreStats>,
     /// The last attempt could not reach the cluster, so new submits are saved without an attempt.
-    away: AtomicBool,
+    cluster_unavailable: AtomicBool,
     /// The held node groups. `Some` only while no job of any other group is waiting.
     only_held: Mutex<Option<BTreeSet<String>>>,
     save_after: Duration,
-    on_dead_letter: Option<Handler>,
-    tally: Arc<Tally>,
+    on_dead_letter: Option<DeadLetterHandler>,
+    counters: Arc<AtomicCounters>,
 }
 
 #[derive(Debug)]
-struct Books {
-    shelf: Shelf,
+struct StoreState {
+    spool: Spool,
     /// The result channel of each job that this process saved, by submission number and index.
-    fates: BTreeMap<(u64, usize), watch::Sender<Option<Submitted>>>,
+    result_senders: BTreeMap<(u64, usize), watch::Sender<Option<CommitResult>>>,
 }
 
 impl fmt::Debug for Shared {
@@ -241,22 +251,33 @@ impl fmt::Debug for Shared {
     }
 }
 
-impl Keeper {
+impl FailStoreHandle {
     /// Opens the FailStore. This blocks on disk I/O.
     ///
     /// # Errors
     /// If the directory cannot be used or another process is using it.
-    pub(super) fn open(options: FailStoreOptions, tally: Arc<Tally>) -> Result<Keeper, FailStoreError> {
+    pub(super) fn open(
+        options: FailStoreOptions,
+        counters: Arc<AtomicCounters>,
+    ) -> Result<FailStoreHandle, FailStoreError> {
         let FailStoreOptions { mut directory, jobs_max, bytes_max, save_after, on_dead_letter } = options;
         if planting::is(Bug::FailStoreOfEachStart) {
             directory = directory.join(format!("{:016x}", fastrand::u64(..)));
         }
-        let shelf = Shelf::open(&directory, jobs_max, bytes_max)?;
-        let stats = watch::Sender::new(shelf.stats());
-        let books = Mutex::new(Books { shelf, fates: BTreeMap::new() });
-        let away = AtomicBool::new(false);
+        let spool = Spool::open(&directory, jobs_max, bytes_max)?;
+        let stats = watch::Sender::new(spool.stats());
+        let state = Mutex::new(StoreState { spool, result_senders: BTreeMap::new() });
+        let cluster_unavailable = AtomicBool::new(false);
         let only_held = Mutex::new(None);
-        Ok(Keeper(Arc::new(Shared { books, stats, away, only_held, save_after, on_dead_letter, tally })))
+        Ok(FailStoreHandle(Arc::new(Shared {
+            state,
+            stats,
+            cluster_unavailable,
+            only_held,
+            save_after,
+            on_dead_letter,
+            counters,
+        })))
     }
 
     pub(super) fn stats(&self) -> FailStoreStats {
@@ -277,7 +298,7 @@ impl Keeper {
             only_held.as_ref().map(|held| jobs.iter().all(|job| !held.contains(&job.node_group)))
         };
         let mut decision = decide(&self.stats());
-        if decision.is_none() && !self.0.away.load(Ordering::Relaxed) {
+        if decision.is_none() && !self.0.cluster_unavailable.load(Ordering::Relaxed) {
             let mut stats = self.0.stats.subscribe();
             let decided = stats.wait_for(|stats| {
                 decision = decide(stats);
@@ -301,81 +322,86 @@ impl Keeper {
     /// # Errors
     /// If the FailStore is full or the disk fails. The message includes `cause`, the error that made saving
     /// necessary.
-    pub(super) async fn keep(
+    pub(super) async fn save(
         &self,
         jobs: Vec<pb::Job>,
         tried: Option<pb::Idempotency>,
-        cause: Option<Fault>,
-    ) -> Result<Vec<Answer>, ClientError> {
-        let certain = tried.is_none();
+        cause: Option<RpcError>,
+    ) -> Result<Vec<BatchItem>, ClientError> {
+        let never_applied = tried.is_none();
         let count = jobs.len();
-        let saved = self.on_books(move |books| {
-            let places = books.shelf.keep(jobs, tried, SystemClock.wall())?;
-            Ok(places
+        let saved = self.with_state(move |state| {
+            let positions = state.spool.save(jobs, tried, SystemClock.wall())?;
+            Ok(positions
                 .into_iter()
-                .map(|(number, index)| Answer::Saved(books.promise(number, index)))
+                .map(|(number, index)| BatchItem::Saved(state.subscribe(number, index)))
                 .collect())
         });
-        let saved: Result<Vec<Answer>, ShelfError> = saved.await;
+        let saved: Result<Vec<BatchItem>, SpoolError> = saved.await;
         match &saved {
             Ok(_) => {
                 if cause.as_ref().is_some_and(|cause| cause.reason != Reason::Busy) {
-                    self.0.away.store(true, Ordering::Relaxed);
+                    self.0.cluster_unavailable.store(true, Ordering::Relaxed);
                 }
-                Tally::add(&self.0.tally.fail_store, count);
+                AtomicCounters::add(&self.0.counters.fail_store, count);
             }
-            Err(error) => tracing::error!(%error, jobs = count, "failed to save a submission in the FailStore"),
+            Err(error) => {
+                tracing::error!(%error, jobs = count, "failed to save a submission in the FailStore")
+            }
         }
-        saved.map_err(|error| not_kept(&error, cause, certain))
+        saved.map_err(|error| save_error(&error, cause, never_applied))
     }
 
     pub(super) async fn dead_letters(&self) -> Result<Vec<DeadLetter>, FailStoreError> {
-        self.on_books(|books| books.shelf.dead_letters()).await
+        self.with_state(|state| state.spool.dead_letters()).await
     }
 
     /// Deletes a dead letter, and returns whether it existed.
     pub(super) async fn discard(&self, letter: DeadLetter) -> Result<bool, FailStoreError> {
-        self.on_books(move |books| books.shelf.discard(&letter)).await
+        self.with_state(move |state| state.spool.discard(&letter)).await
     }
 
     /// Queues a dead letter as a new submission behind the waiting jobs, and returns whether it existed.
     pub(super) async fn resend(&self, letter: DeadLetter) -> Result<bool, ClientError> {
-        let resent = self.on_books(move |books| books.shelf.resend(&letter, SystemClock.wall())).await;
-        resent.map_err(|error| not_kept(&error, None, true))
+        let resent = self.with_state(move |state| state.spool.resend(&letter, SystemClock.wall())).await;
+        resent.map_err(|error| save_error(&error, None, true))
     }
 
     /// Runs `work` on a blocking thread, so that disk I/O does not stall the runtime, and then publishes the
     /// new statistics.
-    async fn on_books<T: Send + 'static>(&self, work: impl FnOnce(&mut Books) -> T + Send + 'static) -> T {
+    async fn with_state<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut StoreState) -> T + Send + 'static,
+    ) -> T {
         let shared = Arc::clone(&self.0);
         let done = tokio::task::spawn_blocking(move || {
-            let mut books = shared.books.lock();
-            let done = work(&mut books);
-            *shared.only_held.lock() = books.shelf.only_held().cloned();
-            shared.stats.send_replace(books.shelf.stats());
+            let mut state = shared.state.lock();
+            let done = work(&mut state);
+            *shared.only_held.lock() = state.spool.only_held().cloned();
+            shared.stats.send_replace(state.spool.stats());
             done
         });
         done.await.expect("FailStore work neither panics nor is cancelled")
     }
 }
 
-impl Books {
-    fn promise(&mut self, submission: u64, index: usize) -> Fate {
+impl StoreState {
+    fn subscribe(&mut self, submission: u64, index: usize) -> PendingResult {
         let sender = watch::Sender::new(None);
-        let fate = sender.subscribe();
-        self.fates.insert((submission, index), sender);
-        fate
+        let receiver = sender.subscribe();
+        self.result_senders.insert((submission, index), sender);
+        receiver
     }
 }
 
-fn not_kept(error: &ShelfError, cause: Option<Fault>, certain: bool) -> ClientError {
+fn save_error(error: &SpoolError, cause: Option<RpcError>, never_applied: bool) -> ClientError {
     let why = cause.map(|cause| format!("{cause}, and ")).unwrap_or_default();
     let message = format!("{why}{error}");
     match error {
-        ShelfError::Full { .. } if certain => {
-            ClientError::NotDone(Fault::not_applied(Reason::FailStoreFull, message))
+        SpoolError::Full { .. } if never_applied => {
+            ClientError::NotDone(RpcError::not_applied(Reason::FailStoreFull, message))
         }
-        ShelfError::Full { .. } => ClientError::Unknown(Fault::unknown(Reason::FailStoreFull, message)),
-        ShelfError::Store(_) => ClientError::Unknown(Fault::unknown(Reason::OutcomeUnknown, message)),
+        SpoolError::Full { .. } => ClientError::Unknown(RpcError::unknown(Reason::FailStoreFull, message)),
+        SpoolError::Store(_) => ClientError::Unknown(RpcError::unknown(Reason::OutcomeUnknown, message)),
     }
 }

@@ -4,36 +4,33 @@ use std::panic::catch_unwind;
 
 use super::{shelf, tests};
 use crate::client::listen;
-use crate::planted::{ALL, Bug, Lane, plant_here};
+use crate::planted::{ALL, Bug, Suite, plant_in_thread};
 
 /// Returns the test that must fail when `bug` is planted.
-fn test_of(bug: Bug) -> Option<fn()> {
+fn test_for(bug: Bug) -> Option<fn()> {
     match bug {
-        Bug::FailStoreByTaskId => Some(shelf::tests::two_submissions_with_one_task_id_are_two),
-        Bug::FailStoreOfEachStart => {
-            Some(tests::a_restarted_client_has_the_same_identity_and_sends_what_the_earlier_one_saved)
-        }
-        Bug::ReplayUnderANewKey => {
-            Some(tests::a_submit_that_was_done_without_an_answer_and_then_saved_is_done_once)
-        }
-        Bug::FailedHandlerIsAcknowledged => Some(listen::tests::a_handler_that_failed_is_not_acknowledged),
+        Bug::FailStoreByTaskId => Some(shelf::tests::submissions_with_the_same_task_id_are_all_saved),
+        Bug::FailStoreOfEachStart => Some(tests::restarted_client_keeps_its_identity_and_sends_saved_jobs),
+        Bug::ReplayUnderANewKey => Some(tests::saved_submit_with_a_lost_response_is_applied_once),
+        Bug::FailedHandlerIsAcknowledged => Some(listen::tests::failed_handler_is_not_acknowledged),
         _ => None,
     }
 }
 
 #[test]
 fn each_bug_of_the_sdk_is_caught() {
-    let of_the_sdk = ALL.iter().filter(|planting| planting.lane == Lane::Sdk);
-    let mut looked = 0;
-    for planting in of_the_sdk {
-        let test = test_of(planting.bug).unwrap_or_else(|| panic!("no test is assigned to {}", planting.name));
+    let sdk_bugs = ALL.iter().filter(|planting| planting.suite == Suite::Sdk);
+    let mut checked = 0;
+    for planting in sdk_bugs {
+        let test =
+            test_for(planting.bug).unwrap_or_else(|| panic!("no test is assigned to {}", planting.name));
         test();
-        plant_here(Some(planting.bug));
+        plant_in_thread(Some(planting.bug));
         let caught = catch_unwind(test);
-        plant_here(None);
+        plant_in_thread(None);
         assert!(caught.is_err(), "{} was not detected", planting.name);
-        println!("{:<30} promise {} {:<4} caught", planting.name, planting.promise, planting.lts);
-        looked += 1;
+        println!("{:<30} promise {} {:<4} caught", planting.name, planting.guarantee, planting.lts);
+        checked += 1;
     }
-    assert!(looked >= 4, "only {looked} planted bugs were checked");
+    assert!(checked >= 4, "only {checked} planted bugs were checked");
 }

@@ -9,11 +9,11 @@ use prost::Message;
 use crate::wire::pb;
 
 /// The bit that marks a dead letter. The other bits are the submission's record number.
-const DEAD: u64 = 1 << 63;
+const DEAD_BIT: u64 = 1 << 63;
 
 /// A saved submission: jobs of one call that the cluster has not confirmed.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Kept {
+pub(super) struct SavedSubmission {
     #[prost(message, repeated, tag = "1")]
     pub(super) jobs: Vec<pb::Job>,
     /// Milliseconds since the epoch, by the client's clock.
@@ -27,14 +27,14 @@ pub(super) struct Kept {
 
 /// Marks the end of a batch: all submissions before this record are sent as one request under this key.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Mark {
+pub(super) struct BatchMark {
     #[prost(message, optional, tag = "1")]
     pub(super) key: Option<pb::Idempotency>,
 }
 
 /// The dead letters of one submission.
 #[derive(Clone, PartialEq, Message)]
-pub(super) struct Dead {
+pub(super) struct DeadSubmission {
     #[prost(message, repeated, tag = "1")]
     pub(super) jobs: Vec<DeadJob>,
     #[prost(uint64, tag = "2")]
@@ -62,33 +62,35 @@ pub(super) struct DeadJob {
 
 /// A decoded record number: the record's type and its submission number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Place {
-    Kept(u64),
+pub(super) enum RecordKey {
+    Submission(u64),
     Mark(u64),
     Dead(u64),
 }
 
-impl Place {
-    pub(super) fn of(number: u64) -> Place {
-        match (number & DEAD != 0, number % 2) {
-            (true, _) => Place::Dead((number & !DEAD) / 2),
-            (false, 0) => Place::Kept(number / 2),
-            (false, _) => Place::Mark(number / 2),
+impl RecordKey {
+    pub(super) fn decode(number: u64) -> RecordKey {
+        match (number & DEAD_BIT != 0, number % 2) {
+            (true, _) => RecordKey::Dead((number & !DEAD_BIT) / 2),
+            (false, 0) => RecordKey::Submission(number / 2),
+            (false, _) => RecordKey::Mark(number / 2),
         }
     }
 
     pub(super) const fn number(self) -> u64 {
         match self {
-            Place::Kept(submission) => submission * 2,
-            Place::Mark(submission) => submission * 2 + 1,
-            Place::Dead(submission) => DEAD | (submission * 2),
+            RecordKey::Submission(submission) => submission * 2,
+            RecordKey::Mark(submission) => submission * 2 + 1,
+            RecordKey::Dead(submission) => DEAD_BIT | (submission * 2),
         }
     }
 
     /// Returns the number of the submission that the record belongs to.
     pub(super) const fn submission(self) -> u64 {
         match self {
-            Place::Kept(submission) | Place::Mark(submission) | Place::Dead(submission) => submission,
+            RecordKey::Submission(submission) | RecordKey::Mark(submission) | RecordKey::Dead(submission) => {
+                submission
+            }
         }
     }
 }
@@ -98,22 +100,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_keep_the_order_and_tell_what_they_mean() {
-        let in_order = [Place::Kept(0), Place::Kept(1), Place::Mark(1), Place::Kept(2), Place::Dead(0)];
+    fn record_numbers_preserve_order_and_round_trip() {
+        let in_order = [
+            RecordKey::Submission(0),
+            RecordKey::Submission(1),
+            RecordKey::Mark(1),
+            RecordKey::Submission(2),
+            RecordKey::Dead(0),
+        ];
         assert!(in_order.windows(2).all(|two| two[0].number() < two[1].number()));
-        for place in in_order {
-            assert_eq!(Place::of(place.number()), place);
+        for key in in_order {
+            assert_eq!(RecordKey::decode(key.number()), key);
         }
     }
 
     #[test]
-    fn what_was_written_by_this_version_stays_readable() {
+    fn record_encoding_is_stable() {
         let key = pb::Idempotency { client_id: "7.0".into(), sequence: 3, request_id: String::new() };
         let job = pb::Job { task_id: "t".into(), kind: "k".into(), ..Default::default() };
-        let kept = Kept { jobs: vec![job.clone()], saved_at: 5, tried: Some(key.clone()) };
+        let saved = SavedSubmission { jobs: vec![job.clone()], saved_at: 5, tried: Some(key.clone()) };
         let dead =
             DeadJob { index: 1, job: Some(job), reason: "R".into(), message: "m".into(), maybe_done: true };
-        let dead = Dead { jobs: vec![dead], saved_at: 5, died_at: 6 };
+        let dead = DeadSubmission { jobs: vec![dead], saved_at: 5, died_at: 6 };
         let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
         expect_test::expect![[r#"
             kept 0a060a01741a016b10051a070a03372e301003
@@ -121,8 +129,8 @@ mod tests {
             dead 0a12080112060a01741a016b1a015222016d280110051806"#]]
         .assert_eq(&format!(
             "kept {}\nmark {}\ndead {}",
-            hex(kept.encode_to_vec()),
-            hex(Mark { key: Some(key) }.encode_to_vec()),
+            hex(saved.encode_to_vec()),
+            hex(BatchMark { key: Some(key) }.encode_to_vec()),
             hex(dead.encode_to_vec())
         ));
     }

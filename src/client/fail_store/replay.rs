@@ -7,33 +7,33 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::shelf::Head;
-use super::{DeadLetter, Keeper};
+use super::shelf::PendingBatch;
+use super::{DeadLetter, FailStoreHandle};
 use crate::client::ClientError;
-use crate::client::batches::{Submitted, each_answer};
-use crate::client::caller::{Caller, Whom};
-use crate::client::counters::Tally;
-use crate::client::handle::refusal;
+use crate::client::batches::{CommitResult, split_response};
+use crate::client::caller::{RetryingCaller, Route};
+use crate::client::counters::AtomicCounters;
+use crate::client::handle::rejection_error;
 use crate::client::sequences::Sequences;
 use crate::domain::{Clock, SystemClock};
 use crate::link::FailStoreError;
 use crate::planted::{self, Bug};
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
 /// The delay after a failed attempt, unless the cluster specifies one.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The maximum delay, even if the cluster specifies a longer one.
-const PAUSE_MAX: Duration = Duration::from_secs(30);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// The reason why the next request has to be retried later.
 #[derive(Debug, thiserror::Error)]
-enum Later {
+enum ReplayDelay {
     #[error("{0}")]
-    Cluster(Fault),
+    Cluster(RpcError),
     /// Only the node groups of the request have to wait.
     #[error("{0}")]
-    Busy(Fault),
+    Busy(RpcError),
     #[error("every waiting job belongs to a busy node group")]
     AllHeld,
     #[error("{0}")]
@@ -41,8 +41,12 @@ enum Later {
 }
 
 /// Sends saved jobs until the client is dropped.
-pub(in crate::client) async fn replay(keeper: Keeper, caller: Arc<Caller>, sequences: Arc<Sequences>) {
-    let mut stats = keeper.0.stats.subscribe();
+pub(in crate::client) async fn replay(
+    fail_store: FailStoreHandle,
+    caller: Arc<RetryingCaller>,
+    sequences: Arc<Sequences>,
+) {
+    let mut stats = fail_store.0.stats.subscribe();
     // When the held node groups are tried again.
     let mut release_at: Option<Instant> = None;
     // The loop never ends by itself, because `fail_store` owns the sender.
@@ -50,113 +54,131 @@ pub(in crate::client) async fn replay(keeper: Keeper, caller: Arc<Caller>, seque
         // Wait for any connection. The call itself finds the leader.
         caller.link.target().await;
         if release_at.take_if(|at| *at <= Instant::now()).is_some() {
-            keeper.on_books(|books| books.shelf.release()).await;
+            fail_store.with_state(|state| state.spool.release()).await;
         }
-        match keeper.send_next(&caller, &sequences).await {
-            Ok(()) => keeper.0.away.store(false, Ordering::Relaxed),
-            Err(Later::Busy(fault)) => {
-                keeper.0.away.store(false, Ordering::Relaxed);
-                tracing::info!(why = %fault, "saved jobs of a busy node group are held; other groups continue");
-                release_at.get_or_insert(Instant::now() + fault.retry_after.unwrap_or(PAUSE).min(PAUSE_MAX));
+        match fail_store.send_next(&caller, &sequences).await {
+            Ok(()) => fail_store.0.cluster_unavailable.store(false, Ordering::Relaxed),
+            Err(ReplayDelay::Busy(rpc_error)) => {
+                fail_store.0.cluster_unavailable.store(false, Ordering::Relaxed);
+                tracing::info!(why = %rpc_error, "saved jobs of a busy node group are held; other groups continue");
+                release_at.get_or_insert(
+                    Instant::now() + rpc_error.retry_after.unwrap_or(RETRY_DELAY).min(RETRY_DELAY_MAX),
+                );
             }
-            Err(Later::AllHeld) => {
-                let saved_more = stats.wait_for(|_| keeper.0.only_held.lock().is_none());
+            Err(ReplayDelay::AllHeld) => {
+                let saved_more = stats.wait_for(|_| fail_store.0.only_held.lock().is_none());
                 let _ =
                     tokio::time::timeout_at(*release_at.get_or_insert_with(Instant::now), saved_more).await;
             }
-            Err(later) => {
-                keeper.0.away.store(true, Ordering::Relaxed);
-                tracing::info!(why = %later, "failed to send saved jobs from the FailStore; retrying");
-                let named = if let Later::Cluster(fault) = &later { fault.retry_after } else { None };
-                caller.pause(named.unwrap_or(PAUSE).min(PAUSE_MAX)).await;
+            Err(delay) => {
+                fail_store.0.cluster_unavailable.store(true, Ordering::Relaxed);
+                tracing::info!(why = %delay, "failed to send saved jobs from the FailStore; retrying");
+                let retry_after =
+                    if let ReplayDelay::Cluster(rpc_error) = &delay { rpc_error.retry_after } else { None };
+                caller.pause(retry_after.unwrap_or(RETRY_DELAY).min(RETRY_DELAY_MAX)).await;
             }
         }
     }
 }
 
-impl Keeper {
-    async fn send_next(&self, caller: &Caller, sequences: &Sequences) -> Result<(), Later> {
-        let Some(head) = self.on_books(|books| books.shelf.next_request()).await? else {
-            return Err(Later::AllHeld);
+impl FailStoreHandle {
+    async fn send_next(&self, caller: &RetryingCaller, sequences: &Sequences) -> Result<(), ReplayDelay> {
+        let Some(batch) = self.with_state(|state| state.spool.next_request()).await? else {
+            return Err(ReplayDelay::AllHeld);
         };
         let fresh = planted::is(Bug::ReplayUnderANewKey);
-        let (head, key) = match head.key.clone().filter(|_| !fresh) {
-            Some(key) => (head, key),
+        let (batch, key) = match batch.key.clone().filter(|_| !fresh) {
+            Some(key) => (batch, key),
             None => {
-                let ticket = sequences.take(caller, caller.deadline()).await.map_err(later)?;
-                self.mark(head, ticket.idempotency()).await?
+                let ticket = sequences.take(caller, caller.deadline()).await.map_err(cluster_delay)?;
+                self.mark(batch, ticket.idempotency()).await?
             }
         };
         let call = |via| {
-            let request = pb::SubmitRequest { jobs: head.jobs.clone(), idempotency: Some(key.clone()) };
+            let request = pb::SubmitRequest { jobs: batch.jobs.clone(), idempotency: Some(key.clone()) };
             async move { JobServiceClient::new(via).submit(request).await }
         };
-        let response = caller.call_until(Whom::Leader, caller.deadline(), Some(Reason::Busy), call).await;
-        match response.and_then(|response| each_answer(response, head.jobs.len())) {
-            Ok(answers) => self.settle(head, answers.into_iter().map(Ok).collect(), false).await,
+        let response = caller.call_until(Route::Leader, caller.deadline(), Some(Reason::Busy), call).await;
+        match response.and_then(|response| split_response(response, batch.jobs.len())) {
+            Ok(results) => self.settle(batch, results.into_iter().map(Ok).collect(), false).await,
             // The client session has expired and nothing was applied under this key, so the batch can use a
             // new session.
-            Err(ClientError::Refused(fault)) if fault.reason == Reason::ClientUnknown && head.certain => {
-                sequences.forget(&key.client_id).await;
-                self.on_books(move |books| books.shelf.drop_key(&head)).await?;
-                Err(Later::Cluster(fault))
+            Err(ClientError::Refused(rpc_error))
+                if rpc_error.reason == Reason::ClientUnknown && batch.never_applied =>
+            {
+                sequences.discard_session(&key.client_id).await;
+                self.with_state(move |state| state.spool.drop_key(&batch)).await?;
+                Err(ReplayDelay::Cluster(rpc_error))
             }
             // The session has expired, so the outcome of the earlier attempt can no longer be determined.
-            Err(ClientError::Refused(fault)) if fault.reason == Reason::ClientUnknown => {
-                self.settle_all(head, fault, true).await
+            Err(ClientError::Refused(rpc_error)) if rpc_error.reason == Reason::ClientUnknown => {
+                self.settle_all(batch, rpc_error, true).await
             }
-            Err(ClientError::Refused(fault)) => self.settle_all(head, fault, false).await,
-            Err(ClientError::Unknown(fault)) if !fault.reason.is_retryable() => {
-                self.settle_all(head, fault, true).await
+            Err(ClientError::Refused(rpc_error)) => self.settle_all(batch, rpc_error, false).await,
+            Err(ClientError::Unknown(rpc_error)) if !rpc_error.reason.is_retryable() => {
+                self.settle_all(batch, rpc_error, true).await
             }
-            Err(ClientError::NotDone(fault)) if fault.reason == Reason::Busy => {
-                self.on_books(move |books| books.shelf.hold(&head)).await?;
-                Err(Later::Busy(fault))
+            Err(ClientError::NotDone(rpc_error)) if rpc_error.reason == Reason::Busy => {
+                self.with_state(move |state| state.spool.hold(&batch)).await?;
+                Err(ReplayDelay::Busy(rpc_error))
             }
             Err(error) => {
                 if error.is_unknown() {
-                    self.on_books(|books| books.shelf.left()).await;
+                    self.with_state(|state| state.spool.set_outcome_unknown()).await;
                 }
-                Err(later(error))
+                Err(cluster_delay(error))
             }
         }
     }
 
     async fn mark(
         &self,
-        mut head: Head,
+        mut batch: PendingBatch,
         key: pb::Idempotency,
-    ) -> Result<(Head, pb::Idempotency), FailStoreError> {
-        self.on_books(move |books| {
-            books.shelf.mark(&mut head, key.clone())?;
-            Ok((head, key))
+    ) -> Result<(PendingBatch, pb::Idempotency), FailStoreError> {
+        self.with_state(move |state| {
+            state.spool.mark(&mut batch, key.clone())?;
+            Ok((batch, key))
         })
         .await
     }
 
-    async fn settle_all(&self, head: Head, fault: Fault, maybe_done: bool) -> Result<(), Later> {
+    async fn settle_all(
+        &self,
+        batch: PendingBatch,
+        rpc_error: RpcError,
+        maybe_done: bool,
+    ) -> Result<(), ReplayDelay> {
         let error = match maybe_done {
-            true => ClientError::Unknown(fault),
-            false => ClientError::Refused(fault),
+            true => ClientError::Unknown(rpc_error),
+            false => ClientError::Refused(rpc_error),
         };
-        let answers = vec![Err(error); head.jobs.len()];
-        self.settle(head, answers, maybe_done).await
+        let results = vec![Err(error); batch.jobs.len()];
+        self.settle(batch, results, maybe_done).await
     }
 
     /// Records the results of a batch on disk, then notifies the callers that await them.
-    async fn settle(&self, head: Head, answers: Vec<Submitted>, maybe_done: bool) -> Result<(), Later> {
-        let refused: BTreeMap<usize, Fault> =
-            answers.iter().enumerate().filter_map(|(at, answer)| Some((at, why_dead(answer)?))).collect();
-        let taken = answers.len() - refused.len();
-        let tally = Arc::clone(&self.0.tally);
+    async fn settle(
+        &self,
+        batch: PendingBatch,
+        results: Vec<CommitResult>,
+        maybe_done: bool,
+    ) -> Result<(), ReplayDelay> {
+        let rejected: BTreeMap<usize, RpcError> = results
+            .iter()
+            .enumerate()
+            .filter_map(|(at, job_result)| Some((at, dead_letter_cause(job_result)?)))
+            .collect();
+        let accepted = results.len() - rejected.len();
+        let counters = Arc::clone(&self.0.counters);
         let letters: Vec<DeadLetter> = self
-            .on_books(move |books| {
-                let letters = books.shelf.settle(&head, &refused, maybe_done, SystemClock.wall())?;
+            .with_state(move |state| {
+                let letters = state.spool.settle(&batch, &rejected, maybe_done, SystemClock.wall())?;
                 // Count the jobs before a caller can observe that the FailStore is drained.
-                Tally::add(&tally.submit_fail_store, taken);
-                for (place, answer) in head.places().zip(answers) {
-                    if let Some(fate) = books.fates.remove(&place) {
-                        fate.send_replace(Some(answer));
+                AtomicCounters::add(&counters.submit_fail_store, accepted);
+                for (position, job_result) in batch.positions().zip(results) {
+                    if let Some(sender) = state.result_senders.remove(&position) {
+                        sender.send_replace(Some(job_result));
                     }
                 }
                 Ok::<_, FailStoreError>(letters)
@@ -174,22 +196,26 @@ impl Keeper {
 }
 
 /// Returns the error that makes a sent job a dead letter, or `None` if the cluster has the job.
-fn why_dead(answer: &Submitted) -> Option<Fault> {
-    match answer {
+fn dead_letter_cause(job_result: &CommitResult) -> Option<RpcError> {
+    match job_result {
         Ok((result, _)) if result.outcome() == pb::SubmitOutcome::Refused => {
-            Some(refusal(result.refusal.clone().unwrap_or_default()))
+            Some(rejection_error(result.refusal.clone().unwrap_or_default()))
         }
         Ok(_) => None,
-        Err(ClientError::Refused(fault) | ClientError::NotDone(fault) | ClientError::Unknown(fault)) => {
-            Some(fault.clone())
-        }
-        Err(other) => Some(Fault::unknown(Reason::Internal, other.to_string())),
+        Err(
+            ClientError::Refused(rpc_error)
+            | ClientError::NotDone(rpc_error)
+            | ClientError::Unknown(rpc_error),
+        ) => Some(rpc_error.clone()),
+        Err(other) => Some(RpcError::unknown(Reason::Internal, other.to_string())),
     }
 }
 
-fn later(error: ClientError) -> Later {
-    Later::Cluster(match error {
-        ClientError::Refused(fault) | ClientError::NotDone(fault) | ClientError::Unknown(fault) => fault,
-        other => Fault::unknown(Reason::Internal, other.to_string()),
+fn cluster_delay(error: ClientError) -> ReplayDelay {
+    ReplayDelay::Cluster(match error {
+        ClientError::Refused(rpc_error)
+        | ClientError::NotDone(rpc_error)
+        | ClientError::Unknown(rpc_error) => rpc_error,
+        other => RpcError::unknown(Reason::Internal, other.to_string()),
     })
 }

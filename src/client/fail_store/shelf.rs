@@ -10,20 +10,20 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use prost::Message;
 
-use super::record::{Dead, DeadJob, Kept, Mark, Place};
+use super::record::{BatchMark, DeadJob, DeadSubmission, RecordKey, SavedSubmission};
 use super::{DeadLetter, FailStoreStats};
 use crate::client::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX};
 use crate::domain::Timestamp;
 use crate::link::{FailStore, FailStoreError};
 use crate::planted::{self, Bug};
-use crate::wire::{Fault, cut, pb};
+use crate::wire::{RpcError, pb, truncate_utf8};
 
 /// The maximum length of a dead letter's error message.
 const MESSAGE_BYTES_MAX: usize = 256;
 
 /// The reason why a submission could not be saved.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ShelfError {
+pub(super) enum SpoolError {
     #[error(
         "the FailStore is full: it holds {jobs} jobs with {bytes} bytes, and the limits are \
          {jobs_max} jobs and {bytes_max} bytes"
@@ -34,7 +34,7 @@ pub(super) enum ShelfError {
 }
 
 #[derive(Debug)]
-pub(super) struct Shelf {
+pub(super) struct Spool {
     path: PathBuf,
     store: FailStore,
     jobs_max: usize,
@@ -46,13 +46,13 @@ pub(super) struct Shelf {
     /// The last submission of the marked batch, if there is one.
     marked: Option<u64>,
     /// This process wrote the mark, and no attempt under its key can have been applied.
-    certain: bool,
-    held: Held,
+    never_applied: bool,
+    held: HeldGroups,
 }
 
 /// The node groups that got BUSY. While there are any, the submissions of other groups are sent one at a time.
 #[derive(Debug, Default)]
-struct Held {
+struct HeldGroups {
     is_active: bool,
     groups: BTreeSet<String>,
     /// Every waiting submission below this number has a job of a held group.
@@ -61,33 +61,33 @@ struct Held {
 
 /// The next request to send.
 #[derive(Clone, Debug)]
-pub(super) struct Head {
+pub(super) struct PendingBatch {
     /// The number, save time and job count of each submission in the batch.
     submissions: Vec<(u64, u64, usize)>,
     pub(super) jobs: Vec<pb::Job>,
     /// The idempotency key. `None` until one is assigned for the first attempt.
     pub(super) key: Option<pb::Idempotency>,
     /// No earlier attempt can have been applied.
-    pub(super) certain: bool,
+    pub(super) never_applied: bool,
     /// The number of the batch's last record.
-    through: u64,
+    last_record: u64,
     /// It is one submission that overtakes held ones, and its key is stored in its own record.
     overtakes: bool,
 }
 
-impl Head {
+impl PendingBatch {
     /// Returns the submission number and index of each job.
-    pub(super) fn places(&self) -> impl Iterator<Item = (u64, usize)> {
+    pub(super) fn positions(&self) -> impl Iterator<Item = (u64, usize)> {
         self.submissions.iter().flat_map(|(number, _, jobs)| (0..*jobs).map(|index| (*number, index)))
     }
 }
 
-impl Shelf {
-    pub(super) fn open(directory: &Path, jobs_max: usize, bytes_max: usize) -> Result<Shelf, FailStoreError> {
+impl Spool {
+    pub(super) fn open(directory: &Path, jobs_max: usize, bytes_max: usize) -> Result<Spool, FailStoreError> {
         // The spool enforces the limits itself, because a saved job must be able to become a dead letter when
         // the store is full.
         let store = FailStore::open(directory, usize::MAX)?;
-        let mut shelf = Shelf {
+        let mut spool = Spool {
             path: directory.to_owned(),
             store,
             jobs_max,
@@ -96,32 +96,39 @@ impl Shelf {
             waiting_jobs: 0,
             dead_letters: 0,
             marked: None,
-            certain: false,
-            held: Held::default(),
+            never_applied: false,
+            held: HeldGroups::default(),
         };
-        for (number, record) in shelf.store.live() {
-            let place = Place::of(number);
-            shelf.next = shelf.next.max(place.submission() + 1);
-            match place {
-                Place::Kept(_) => shelf.waiting_jobs += read::<Kept>(directory, number, record)?.jobs.len(),
-                Place::Mark(last) => shelf.marked = Some(last),
-                Place::Dead(_) => shelf.dead_letters += read::<Dead>(directory, number, record)?.jobs.len(),
+        for (number, record) in spool.store.live() {
+            let record_key = RecordKey::decode(number);
+            spool.next = spool.next.max(record_key.submission() + 1);
+            match record_key {
+                RecordKey::Submission(_) => {
+                    spool.waiting_jobs += read::<SavedSubmission>(directory, number, record)?.jobs.len()
+                }
+                RecordKey::Mark(last) => spool.marked = Some(last),
+                RecordKey::Dead(_) => {
+                    spool.dead_letters += read::<DeadSubmission>(directory, number, record)?.jobs.len()
+                }
             }
         }
-        Ok(shelf)
+        Ok(spool)
     }
 
     pub(super) fn stats(&self) -> FailStoreStats {
-        let first =
-            self.store.live().next().filter(|(number, _)| matches!(Place::of(*number), Place::Kept(_)));
-        let oldest = first.and_then(|(_, record)| Kept::decode(record.clone()).ok());
+        let first = self
+            .store
+            .live()
+            .next()
+            .filter(|(number, _)| matches!(RecordKey::decode(*number), RecordKey::Submission(_)));
+        let oldest = first.and_then(|(_, record)| SavedSubmission::decode(record.clone()).ok());
         FailStoreStats {
             waiting_jobs: self.waiting_jobs,
             dead_letters: self.dead_letters,
             bytes: self.store.bytes(),
             jobs_max: self.jobs_max,
             bytes_max: self.bytes_max,
-            oldest_saved_at: oldest.map(|kept| Timestamp::from_millis(kept.saved_at)),
+            oldest_saved_at: oldest.map(|saved| Timestamp::from_millis(saved.saved_at)),
         }
     }
 
@@ -133,59 +140,61 @@ impl Shelf {
     ///
     /// # Errors
     /// If the store is full, nothing is saved. After a disk error, the jobs may or may not be saved.
-    pub(super) fn keep(
+    pub(super) fn save(
         &mut self,
         jobs: Vec<pb::Job>,
         tried: Option<pb::Idempotency>,
         now: Timestamp,
-    ) -> Result<Vec<(u64, usize)>, ShelfError> {
-        let first = numbered(self.next, &jobs);
+    ) -> Result<Vec<(u64, usize)>, SpoolError> {
+        let first = submission_number(self.next, &jobs);
         let parts = jobs.chunk_by(|one, next| tried.is_some() || one.node_group == next.node_group);
-        let (mut records, mut places) = (Vec::<(u64, Bytes)>::new(), Vec::new());
+        let (mut records, mut positions) = (Vec::<(u64, Bytes)>::new(), Vec::new());
         for (number, part) in (first..).zip(parts) {
-            let kept = Kept { jobs: part.to_vec(), saved_at: now.as_millis(), tried: tried.clone() };
-            records.push((Place::Kept(number).number(), kept.encode_to_vec().into()));
-            places.extend((0..part.len()).map(|index| (number, index)));
+            let saved =
+                SavedSubmission { jobs: part.to_vec(), saved_at: now.as_millis(), tried: tried.clone() };
+            records.push((RecordKey::Submission(number).number(), saved.encode_to_vec().into()));
+            positions.extend((0..part.len()).map(|index| (number, index)));
         }
         let added: usize = records.iter().map(|(_, record)| record.len()).sum();
         let (jobs, bytes) = (self.waiting_jobs + self.dead_letters, self.store.bytes());
-        if jobs + places.len() > self.jobs_max || bytes + added > self.bytes_max {
+        if jobs + positions.len() > self.jobs_max || bytes + added > self.bytes_max {
             let (jobs_max, bytes_max) = (self.jobs_max, self.bytes_max);
-            return Err(ShelfError::Full { jobs, bytes, jobs_max, bytes_max });
+            return Err(SpoolError::Full { jobs, bytes, jobs_max, bytes_max });
         }
         let numbers: Vec<u64> = records.iter().map(|(number, _)| *number).collect();
         if let Err(error) = self.store.put(records).and_then(|()| self.store.sync()) {
             // The caller gets an error, so the jobs should not be sent. This removal can fail too, which is
             // why the error reports an unknown outcome.
-            let _ = self.store.forget(numbers);
+            let _ = self.store.remove(numbers);
             return Err(error.into());
         }
         self.next = self.next.max(first + numbers.len() as u64);
-        self.waiting_jobs += places.len();
-        Ok(places)
+        self.waiting_jobs += positions.len();
+        Ok(positions)
     }
 
     /// The next request: the oldest submissions or, while node groups are held, the oldest one of any other group.
-    pub(super) fn next_request(&mut self) -> Result<Option<Head>, FailStoreError> {
+    pub(super) fn next_request(&mut self) -> Result<Option<PendingBatch>, FailStoreError> {
         if !self.held.is_active {
-            return self.head();
+            return self.oldest_batch();
         }
-        for (number, record) in self.store.live_from(Place::Kept(self.held.scanned).number()) {
-            let submission = match Place::of(number) {
-                Place::Kept(submission) => submission,
-                Place::Mark(_) => continue,
-                Place::Dead(_) => break,
+        for (number, record) in self.store.live_from(RecordKey::Submission(self.held.scanned).number()) {
+            let submission = match RecordKey::decode(number) {
+                RecordKey::Submission(submission) => submission,
+                RecordKey::Mark(_) => continue,
+                RecordKey::Dead(_) => break,
             };
-            let Kept { jobs, saved_at, tried } = read(&self.path, number, record)?;
+            let SavedSubmission { jobs, saved_at, tried } = read(&self.path, number, record)?;
             let is_marked = self.marked.is_some_and(|last| submission <= last);
             if !is_marked && jobs.iter().all(|job| !self.held.groups.contains(&job.node_group)) {
-                let (submissions, certain) = (vec![(submission, saved_at, jobs.len())], tried.is_none());
-                return Ok(Some(Head {
+                let (submissions, never_applied) =
+                    (vec![(submission, saved_at, jobs.len())], tried.is_none());
+                return Ok(Some(PendingBatch {
                     submissions,
                     jobs,
                     key: tried,
-                    certain,
-                    through: number,
+                    never_applied,
+                    last_record: number,
                     overtakes: true,
                 }));
             }
@@ -199,19 +208,19 @@ impl Shelf {
 
     /// Handles BUSY for `batch`: its node group is held until [`Spool::release`]. If the batch has several
     /// groups, each is first retried on its own.
-    pub(super) fn hold(&mut self, head: &Head) -> Result<(), FailStoreError> {
+    pub(super) fn hold(&mut self, batch: &PendingBatch) -> Result<(), FailStoreError> {
         self.held.is_active = true;
-        if head.submissions.len() == 1
-            || head.jobs.windows(2).all(|two| two[0].node_group == two[1].node_group)
+        if batch.submissions.len() == 1
+            || batch.jobs.windows(2).all(|two| two[0].node_group == two[1].node_group)
         {
-            self.held.groups.extend(head.jobs.iter().map(|job| job.node_group.clone()));
+            self.held.groups.extend(batch.jobs.iter().map(|job| job.node_group.clone()));
         }
         // The key would leave the session's window while other groups are sent.
-        if head.certain { self.drop_key(head) } else { Ok(()) }
+        if batch.never_applied { self.drop_key(batch) } else { Ok(()) }
     }
 
     pub(super) fn release(&mut self) {
-        self.held = Held::default();
+        self.held = HeldGroups::default();
     }
 
     /// The held node groups, if no submission of another group waits.
@@ -220,70 +229,78 @@ impl Shelf {
     }
 
     /// Removes the key of `batch`. No attempt under that key may have been applied.
-    pub(super) fn drop_key(&mut self, head: &Head) -> Result<(), FailStoreError> {
-        if head.overtakes { self.put_key(head, None) } else { self.unmark() }
+    pub(super) fn drop_key(&mut self, batch: &PendingBatch) -> Result<(), FailStoreError> {
+        if batch.overtakes { self.put_key(batch, None) } else { self.unmark() }
     }
 
     /// Rewrites the record of a batch that overtakes held submissions.
-    fn put_key(&mut self, head: &Head, tried: Option<pb::Idempotency>) -> Result<(), FailStoreError> {
-        let saved_at = head.submissions.first().map_or(0, |(_, saved_at, _)| *saved_at);
-        let kept = Kept { jobs: head.jobs.clone(), saved_at, tried };
-        self.store.put(vec![(head.through, kept.encode_to_vec().into())])?;
+    fn put_key(
+        &mut self,
+        batch: &PendingBatch,
+        tried: Option<pb::Idempotency>,
+    ) -> Result<(), FailStoreError> {
+        let saved_at = batch.submissions.first().map_or(0, |(_, saved_at, _)| *saved_at);
+        let saved = SavedSubmission { jobs: batch.jobs.clone(), saved_at, tried };
+        self.store.put(vec![(batch.last_record, saved.encode_to_vec().into())])?;
         self.store.sync()
     }
 
     /// Returns the oldest batch. A batch that already has a key is returned unchanged. Other submissions are
     /// combined in order, up to the batch limits.
-    pub(super) fn head(&self) -> Result<Option<Head>, FailStoreError> {
-        let mut head = Head {
+    pub(super) fn oldest_batch(&self) -> Result<Option<PendingBatch>, FailStoreError> {
+        let mut batch = PendingBatch {
             submissions: Vec::new(),
             jobs: Vec::new(),
             key: None,
-            certain: true,
-            through: 0,
+            never_applied: true,
+            last_record: 0,
             overtakes: false,
         };
         let mut bytes = 0;
         for (number, record) in self.store.live() {
-            let Place::Kept(submission) = Place::of(number) else {
-                if let (Place::Mark(_), Some(_)) = (Place::of(number), self.marked) {
-                    head.key = read::<Mark>(&self.path, number, record)?.key;
-                    (head.certain, head.through) = (self.certain, number);
+            let RecordKey::Submission(submission) = RecordKey::decode(number) else {
+                if let (RecordKey::Mark(_), Some(_)) = (RecordKey::decode(number), self.marked) {
+                    batch.key = read::<BatchMark>(&self.path, number, record)?.key;
+                    (batch.never_applied, batch.last_record) = (self.never_applied, number);
                 }
                 break;
             };
-            let kept = read::<Kept>(&self.path, number, record)?;
-            let full =
-                head.jobs.len() + kept.jobs.len() > BATCH_JOBS_MAX || bytes + record.len() > BATCH_BYTES_MAX;
-            let ends = kept.tried.is_some() || full;
-            if self.marked.is_none() && ends && !head.jobs.is_empty() {
+            let saved = read::<SavedSubmission>(&self.path, number, record)?;
+            let full = batch.jobs.len() + saved.jobs.len() > BATCH_JOBS_MAX
+                || bytes + record.len() > BATCH_BYTES_MAX;
+            let ends = saved.tried.is_some() || full;
+            if self.marked.is_none() && ends && !batch.jobs.is_empty() {
                 break;
             }
             bytes += record.len();
-            head.through = number;
-            head.submissions.push((submission, kept.saved_at, kept.jobs.len()));
-            head.jobs.extend(kept.jobs);
-            if let Some(key) = kept.tried {
-                (head.key, head.certain) = (Some(key), false);
+            batch.last_record = number;
+            batch.submissions.push((submission, saved.saved_at, saved.jobs.len()));
+            batch.jobs.extend(saved.jobs);
+            if let Some(key) = saved.tried {
+                (batch.key, batch.never_applied) = (Some(key), false);
                 break;
             }
         }
-        Ok((!head.jobs.is_empty()).then_some(head))
+        Ok((!batch.jobs.is_empty()).then_some(batch))
     }
 
     /// Durably assigns `key` to `batch`. The batch may be sent once this returns.
-    pub(super) fn mark(&mut self, head: &mut Head, key: pb::Idempotency) -> Result<(), FailStoreError> {
-        if head.overtakes {
-            self.put_key(head, Some(key.clone()))?;
-            head.key = Some(key);
+    pub(super) fn mark(
+        &mut self,
+        batch: &mut PendingBatch,
+        key: pb::Idempotency,
+    ) -> Result<(), FailStoreError> {
+        if batch.overtakes {
+            self.put_key(batch, Some(key.clone()))?;
+            batch.key = Some(key);
             return Ok(());
         }
-        let Some((last, ..)) = head.submissions.last().copied() else { return Ok(()) };
-        let place = Place::Mark(last).number();
-        self.store.put(vec![(place, Mark { key: Some(key.clone()) }.encode_to_vec().into())])?;
+        let Some((last, ..)) = batch.submissions.last().copied() else { return Ok(()) };
+        let record_key = RecordKey::Mark(last).number();
+        self.store.put(vec![(record_key, BatchMark { key: Some(key.clone()) }.encode_to_vec().into())])?;
         self.store.sync()?;
-        (self.marked, self.certain) = (Some(last), true);
-        (head.key, head.certain, head.through) = (Some(key), true, place);
+        (self.marked, self.never_applied) = (Some(last), true);
+        (batch.key, batch.never_applied, batch.last_record) = (Some(key), true, record_key);
         Ok(())
     }
 
@@ -291,33 +308,33 @@ impl Shelf {
     /// applied.
     pub(super) fn unmark(&mut self) -> Result<(), FailStoreError> {
         let Some(last) = self.marked.take() else { return Ok(()) };
-        self.store.forget([Place::Mark(last).number()])
+        self.store.remove([RecordKey::Mark(last).number()])
     }
 
     /// Records that the current batch was sent and that its outcome is unknown.
-    pub(super) fn left(&mut self) {
-        self.certain = false;
+    pub(super) fn set_outcome_unknown(&mut self) {
+        self.never_applied = false;
     }
 
     /// Completes `batch`: the jobs in `rejected` become dead letters, and its submissions are removed.
     pub(super) fn settle(
         &mut self,
-        head: &Head,
-        refused: &BTreeMap<usize, Fault>,
+        batch: &PendingBatch,
+        rejected: &BTreeMap<usize, RpcError>,
         maybe_done: bool,
         now: Timestamp,
     ) -> Result<Vec<DeadLetter>, FailStoreError> {
         let (mut records, mut letters) = (Vec::new(), Vec::new());
         let mut at = 0;
-        for (submission, saved_at, count) in &head.submissions {
+        for (submission, saved_at, count) in &batch.submissions {
             let jobs: Vec<DeadJob> = (0..*count)
-                .filter_map(|index| dead_job(head, at + index, index, refused, maybe_done))
+                .filter_map(|index| dead_job(batch, at + index, index, rejected, maybe_done))
                 .collect();
             at += count;
             if !jobs.is_empty() {
-                let dead = Dead { jobs, saved_at: *saved_at, died_at: now.as_millis() };
-                letters.extend(DeadLetter::all_of(*submission, &dead));
-                records.push((Place::Dead(*submission).number(), dead.encode_to_vec().into()));
+                let dead = DeadSubmission { jobs, saved_at: *saved_at, died_at: now.as_millis() };
+                letters.extend(DeadLetter::from_record(*submission, &dead));
+                records.push((RecordKey::Dead(*submission).number(), dead.encode_to_vec().into()));
             }
         }
         // Write the dead letters first. After a crash between the two steps, the submission is resent and
@@ -325,71 +342,71 @@ impl Shelf {
         if !records.is_empty() {
             self.store.put(records)?;
         }
-        match head.overtakes {
-            true => self.store.forget([head.through])?,
-            false => self.store.forget_through(head.through)?,
+        match batch.overtakes {
+            true => self.store.remove([batch.last_record])?,
+            false => self.store.remove_through(batch.last_record)?,
         }
         self.store.sync()?;
-        self.waiting_jobs -= head.jobs.len();
+        self.waiting_jobs -= batch.jobs.len();
         self.dead_letters += letters.len();
-        if !head.overtakes {
-            (self.marked, self.certain) = (None, false);
+        if !batch.overtakes {
+            (self.marked, self.never_applied) = (None, false);
         }
         Ok(letters)
     }
 
     pub(super) fn dead_letters(&self) -> Result<Vec<DeadLetter>, FailStoreError> {
-        let records = self.store.live_from(Place::Dead(0).number());
+        let records = self.store.live_from(RecordKey::Dead(0).number());
         letters(&self.path, records)
     }
 
     /// Queues a dead letter as a new submission, and returns whether it existed.
-    pub(super) fn resend(&mut self, letter: &DeadLetter, now: Timestamp) -> Result<bool, ShelfError> {
+    pub(super) fn resend(&mut self, letter: &DeadLetter, now: Timestamp) -> Result<bool, SpoolError> {
         if !self.dead_letters()?.contains(letter) {
             return Ok(false);
         }
-        self.keep(vec![letter.job.clone()], None, now)?;
+        self.save(vec![letter.job.clone()], None, now)?;
         Ok(self.discard(letter)?)
     }
 
     /// Deletes a dead letter, and returns whether it existed.
     pub(super) fn discard(&mut self, letter: &DeadLetter) -> Result<bool, FailStoreError> {
-        let place = Place::Dead(letter.submission).number();
-        let Some(record) = self.store.get(place).cloned() else { return Ok(false) };
-        let mut dead = read::<Dead>(&self.path, place, &record)?;
+        let record_key = RecordKey::Dead(letter.submission).number();
+        let Some(record) = self.store.get(record_key).cloned() else { return Ok(false) };
+        let mut dead = read::<DeadSubmission>(&self.path, record_key, &record)?;
         let before = dead.jobs.len();
         dead.jobs.retain(|job| job.index != letter.index);
-        let gone = before - dead.jobs.len();
+        let removed = before - dead.jobs.len();
         match dead.jobs.is_empty() {
-            true => self.store.forget([place])?,
-            false => self.store.put(vec![(place, dead.encode_to_vec().into())])?,
+            true => self.store.remove([record_key])?,
+            false => self.store.put(vec![(record_key, dead.encode_to_vec().into())])?,
         }
         self.store.sync()?;
-        self.dead_letters -= gone;
-        Ok(gone > 0)
+        self.dead_letters -= removed;
+        Ok(removed > 0)
     }
 }
 
 fn dead_job(
-    head: &Head,
+    batch: &PendingBatch,
     at: usize,
     index: usize,
-    refused: &BTreeMap<usize, Fault>,
+    rejected: &BTreeMap<usize, RpcError>,
     maybe_done: bool,
 ) -> Option<DeadJob> {
-    let fault = refused.get(&at)?;
+    let rpc_error = rejected.get(&at)?;
     Some(DeadJob {
         index: u32::try_from(index).expect("a submission has at most 10,000 jobs"),
-        job: Some(head.jobs[at].clone()),
-        reason: fault.reason.as_str().into(),
-        message: cut(fault.message.clone(), MESSAGE_BYTES_MAX),
+        job: Some(batch.jobs[at].clone()),
+        reason: rpc_error.reason.as_str().into(),
+        message: truncate_utf8(rpc_error.message.clone(), MESSAGE_BYTES_MAX),
         maybe_done,
     })
 }
 
 /// Returns the number of a new submission. It must not be derived from the content, because two submissions
 /// can have the same task id.
-fn numbered(next: u64, jobs: &[pb::Job]) -> u64 {
+fn submission_number(next: u64, jobs: &[pb::Job]) -> u64 {
     if planted::is(Bug::FailStoreByTaskId) {
         let task_id = jobs.first().map(|job| job.task_id.as_bytes()).unwrap_or_default();
         return u64::from(crc32fast::hash(task_id));
@@ -398,23 +415,25 @@ fn numbered(next: u64, jobs: &[pb::Job]) -> u64 {
 }
 
 /// Reads the waiting jobs and dead letters in `directory` without locking or modifying the store.
-pub(super) fn look(directory: &Path) -> Result<(Vec<super::SavedJob>, Vec<DeadLetter>), FailStoreError> {
-    let records = FailStore::look(directory)?;
+pub(super) fn read_contents(
+    directory: &Path,
+) -> Result<(Vec<super::SavedJob>, Vec<DeadLetter>), FailStoreError> {
+    let records = FailStore::read_records(directory)?;
     let mut waiting = Vec::new();
-    let marked = records.keys().any(|number| matches!(Place::of(*number), Place::Mark(_)));
+    let marked = records.keys().any(|number| matches!(RecordKey::decode(*number), RecordKey::Mark(_)));
     let mut before_mark = marked;
     for (number, record) in &records {
-        match Place::of(*number) {
-            Place::Kept(submission) => {
-                let kept = read::<Kept>(directory, *number, record)?;
-                let tried = before_mark || kept.tried.is_some();
-                waiting.extend(super::SavedJob::all_of(submission, kept, tried));
+        match RecordKey::decode(*number) {
+            RecordKey::Submission(submission) => {
+                let saved = read::<SavedSubmission>(directory, *number, record)?;
+                let tried = before_mark || saved.tried.is_some();
+                waiting.extend(super::SavedJob::from_record(submission, saved, tried));
             }
-            Place::Mark(_) => before_mark = false,
-            Place::Dead(_) => break,
+            RecordKey::Mark(_) => before_mark = false,
+            RecordKey::Dead(_) => break,
         }
     }
-    let dead = records.range(Place::Dead(0).number()..).map(|(number, record)| (*number, record));
+    let dead = records.range(RecordKey::Dead(0).number()..).map(|(number, record)| (*number, record));
     Ok((waiting, letters(directory, dead)?))
 }
 
@@ -424,8 +443,8 @@ fn letters<'a>(
 ) -> Result<Vec<DeadLetter>, FailStoreError> {
     let mut letters = Vec::new();
     for (number, record) in records {
-        let dead = read::<Dead>(directory, number, record)?;
-        letters.extend(DeadLetter::all_of(Place::of(number).submission(), &dead));
+        let dead = read::<DeadSubmission>(directory, number, record)?;
+        letters.extend(DeadLetter::from_record(RecordKey::decode(number).submission(), &dead));
     }
     Ok(letters)
 }

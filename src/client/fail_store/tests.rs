@@ -6,29 +6,33 @@ use std::process::{Command, Stdio};
 use tokio::net::TcpSocket;
 
 use super::*;
-use crate::client::tests::{FakeJobs, FakeNode, Whim};
+use crate::client::tests::{FakeJobs, FakeNode, InjectedFault};
 use crate::client::{ClientCounters, JobClient, JobHandle, SubmitOutcome};
 
 /// A short `save_after`, so that a stalled submit is saved quickly.
-const SOON: Duration = Duration::from_millis(20);
+const SAVE_AFTER: Duration = Duration::from_millis(20);
 
 async fn leader() -> (FakeNode, FakeJobs) {
     let jobs = FakeJobs::default();
     let node = FakeNode::start(&jobs).await;
-    node.leadership.says(node.server.address, 1);
+    node.leadership.announce(node.server.address, 1);
     (node, jobs)
 }
 
 fn client_of(node: &FakeNode, options: FailStoreOptions) -> JobClient {
     let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
-    client.fail_store(options.save_after(SOON)).patience(Duration::from_secs(2)).open().expect("the client opens")
+    client
+        .fail_store(options.save_after(SAVE_AFTER))
+        .request_timeout(Duration::from_secs(2))
+        .open()
+        .expect("the client opens")
 }
 
 /// Opens a new client, retrying until the previous client's tasks have released the directory.
 async fn reopened(node: &FakeNode, directory: &Path) -> JobClient {
     loop {
         let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
-        match client.fail_store(FailStoreOptions::at(directory).save_after(SOON)).open() {
+        match client.fail_store(FailStoreOptions::at(directory).save_after(SAVE_AFTER)).open() {
             Ok(client) => return client,
             Err(ClientError::FailStore(error)) if matches!(*error, FailStoreError::InUse(_)) => {
                 tokio::task::yield_now().await;
@@ -46,20 +50,20 @@ fn task_ids(jobs: &FakeJobs) -> Vec<String> {
     jobs.0.lock().jobs.iter().map(|job| job.task_id.clone()).collect()
 }
 
-async fn has_letters(client: &JobClient, count: usize) {
-    let keeper = client.0.batches.keeper.as_ref().expect("the client has a FailStore");
-    let mut stats = keeper.0.stats.subscribe();
+async fn wait_for_dead_letters(client: &JobClient, count: usize) {
+    let fail_store = client.0.batches.fail_store.as_ref().expect("the client has a FailStore");
+    let mut stats = fail_store.0.stats.subscribe();
     stats.wait_for(|stats| stats.dead_letters == count).await.expect("the store is open");
 }
 
 #[tokio::test]
-async fn what_nobody_answers_for_is_saved_and_sent_in_order_when_somebody_does() {
+async fn jobs_saved_during_an_outage_are_sent_in_order() {
     let directory = tempfile::tempdir().unwrap();
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind("127.0.0.1:0".parse().expect("an address")).expect("a free port");
     let address = socket.local_addr().expect("the socket is bound");
     let client = JobClient::builder().addresses(address.to_string()).node_group("trade");
-    let options = FailStoreOptions::at(directory.path()).save_after(SOON);
+    let options = FailStoreOptions::at(directory.path()).save_after(SAVE_AFTER);
     let client = client.fail_store(options).connect().await.expect("connect does not wait for a JobTracker");
     let mut saved = Vec::new();
     for n in 0..30 {
@@ -73,7 +77,7 @@ async fn what_nobody_answers_for_is_saved_and_sent_in_order_when_somebody_does()
     assert!(stats.oldest_saved_at.is_some());
     let jobs = FakeJobs::default();
     let node = FakeNode::on(socket, &jobs).await;
-    node.leadership.says(address, 1);
+    node.leadership.announce(address, 1);
     client.fail_store_drained().await;
     let sent = saved[7].sent().await.expect("the job is sent");
     assert_eq!((sent.id(), sent.outcome()), ("8.0", SubmitOutcome::Accepted));
@@ -88,12 +92,12 @@ async fn what_nobody_answers_for_is_saved_and_sent_in_order_when_somebody_does()
 }
 
 #[tokio::test]
-pub(super) async fn a_submit_that_was_done_without_an_answer_and_then_saved_is_done_once() {
+pub(super) async fn saved_submit_with_a_lost_response_is_applied_once() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
     submit(&client, "first").await;
-    jobs.0.lock().whims.push_back(Whim::Hang);
+    jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let saved = submit(&client, "hung").await;
     assert_eq!(saved.outcome(), SubmitOutcome::SavedLocally);
     let sent = saved.sent().await.expect("the job is sent");
@@ -102,19 +106,19 @@ pub(super) async fn a_submit_that_was_done_without_an_answer_and_then_saved_is_d
 }
 
 #[tokio::test]
-pub(super) async fn a_restarted_client_has_the_same_identity_and_sends_what_the_earlier_one_saved() {
+pub(super) async fn restarted_client_keeps_its_identity_and_sends_saved_jobs() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
     submit(&client, "before").await;
     // The submit is applied but its response is lost, and then the cluster loses its leader.
-    jobs.0.lock().whims.push_back(Whim::Hang);
+    jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let hung = client.submit_raw("k", "1").task_id("hung");
     let hung = tokio::spawn(hung.into_future());
     while jobs.0.lock().submits < 2 {
         tokio::task::yield_now().await;
     }
-    jobs.0.lock().away = true;
+    jobs.0.lock().leaderless = true;
     assert_eq!(hung.await.unwrap().unwrap().outcome(), SubmitOutcome::SavedLocally);
     for n in 0..10 {
         submit(&client, &format!("t{n}")).await;
@@ -123,7 +127,7 @@ pub(super) async fn a_restarted_client_has_the_same_identity_and_sends_what_the_
     let client = reopened(&node, directory.path()).await;
     assert_eq!(client.fail_store_stats().unwrap().waiting_jobs, 11);
     submit(&client, "after").await;
-    jobs.0.lock().away = false;
+    jobs.0.lock().leaderless = false;
     client.fail_store_drained().await;
     let order: Vec<String> =
         ["before".into(), "hung".into()].into_iter().chain((0..10).map(|n| format!("t{n}"))).collect();
@@ -133,23 +137,23 @@ pub(super) async fn a_restarted_client_has_the_same_identity_and_sends_what_the_
 }
 
 #[tokio::test]
-async fn what_the_cluster_refuses_later_is_told_kept_and_can_be_sent_again() {
+async fn job_rejected_on_replay_becomes_a_dead_letter_and_can_be_resent() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
-    let told = Arc::new(Mutex::new(Vec::new()));
-    let ids = Arc::clone(&told);
+    let reported = Arc::new(Mutex::new(Vec::new()));
+    let ids = Arc::clone(&reported);
     let options = FailStoreOptions::at(directory.path())
         .on_dead_letter(move |letter| ids.lock().push((letter.id(), letter.reason.clone())));
     let client = client_of(&node, options);
-    jobs.0.lock().away = true;
+    jobs.0.lock().leaderless = true;
     submit(&client, "good").await;
     let bad = client.submit_raw("bad", "1").task_id("bad").await.expect("the job is saved");
     submit(&client, "good too").await;
-    jobs.0.lock().away = false;
-    let refused = bad.sent().await.expect_err("the job is rejected");
-    assert_eq!(refused.reason(), Some(Reason::InvalidArgument), "{refused}");
+    jobs.0.lock().leaderless = false;
+    let rejected = bad.sent().await.expect_err("the job is rejected");
+    assert_eq!(rejected.reason(), Some(Reason::InvalidArgument), "{rejected}");
     client.fail_store_drained().await;
-    has_letters(&client, 1).await;
+    wait_for_dead_letters(&client, 1).await;
     assert_eq!(task_ids(&jobs), ["good", "good too"]);
     let letters = client.dead_letters().await.unwrap();
     assert_eq!((letters[0].job.task_id.as_str(), letters[0].maybe_done), ("bad", false));
@@ -159,71 +163,78 @@ async fn what_the_cluster_refuses_later_is_told_kept_and_can_be_sent_again() {
     assert_eq!(letters[0].id(), "3.0", "the resent job was rejected again");
     assert!(client.discard(&letters[0]).await.unwrap() && client.dead_letters().await.unwrap().is_empty());
     assert_eq!(
-        *told.lock(),
+        *reported.lock(),
         [("1.0", "INVALID_ARGUMENT"), ("3.0", "INVALID_ARGUMENT")].map(|(id, r)| (id.into(), r.to_owned()))
     );
 }
 
 #[tokio::test]
-async fn what_waited_longer_than_the_cluster_remembers_is_not_sent_again() {
+async fn attempted_job_is_not_resent_after_its_session_expires() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
-    jobs.0.lock().whims.push_back(Whim::Hang);
+    jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let hung = client.submit_raw("k", "1").task_id("hung");
     let hung = tokio::spawn(hung.into_future());
     while jobs.0.lock().submits < 1 {
         tokio::task::yield_now().await;
     }
-    jobs.0.lock().away = true;
+    jobs.0.lock().leaderless = true;
     let hung = hung.await.unwrap().unwrap();
     let never_tried = submit(&client, "never tried").await;
     // Simulate a week passing, so that every existing session expires.
     {
         let mut cluster = jobs.0.lock();
-        (cluster.expired, cluster.away) = (cluster.clients, false);
+        (cluster.expired, cluster.leaderless) = (cluster.clients, false);
     }
     let unknown = hung.sent().await.expect_err("the outcome is unknown");
     assert!(unknown.is_unknown() && unknown.reason() == Some(Reason::ClientUnknown), "{unknown}");
-    assert_eq!(never_tried.sent().await.expect("an unattempted job is sent").outcome(), SubmitOutcome::Accepted);
+    assert_eq!(
+        never_tried.sent().await.expect("an unattempted job is sent").outcome(),
+        SubmitOutcome::Accepted
+    );
     assert_eq!(task_ids(&jobs), ["hung", "never tried"], "each job is applied once");
     let letters = client.dead_letters().await.unwrap();
     assert_eq!((letters.len(), letters[0].job.task_id.as_str(), letters[0].maybe_done), (1, "hung", true));
 }
 
 #[tokio::test]
-async fn a_full_store_refuses_what_comes_and_keeps_what_it_has() {
+async fn full_store_rejects_new_jobs_and_keeps_saved_ones() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, FailStoreOptions::at(directory.path()).jobs_max(2));
-    jobs.0.lock().away = true;
+    jobs.0.lock().leaderless = true;
     submit(&client, "a").await;
     submit(&client, "b").await;
     let full = client.submit_raw("k", "1").await.expect_err("the FailStore is full");
-    assert!(matches!(&full, ClientError::NotDone(fault) if fault.reason == Reason::FailStoreFull), "{full}");
+    assert!(
+        matches!(&full, ClientError::NotDone(rpc_error) if rpc_error.reason == Reason::FailStoreFull),
+        "{full}"
+    );
     assert!(full.to_string().contains("2 jobs with"), "{full}");
-    jobs.0.lock().away = false;
+    jobs.0.lock().leaderless = false;
     client.fail_store_drained().await;
     assert_eq!(task_ids(&jobs), ["a", "b"]);
     assert_eq!(client.counters().submit_failed, 1);
 }
 
 #[tokio::test]
-async fn a_second_live_client_of_a_directory_is_refused() {
+async fn second_client_on_a_directory_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let (node, _jobs) = leader().await;
     let _client = client_of(&node, directory.path().into());
-    let second = JobClient::builder().fail_store(directory.path()).open().expect_err("the directory is locked");
+    let second =
+        JobClient::builder().fail_store(directory.path()).open().expect_err("the directory is locked");
     assert!(second.to_string().contains("is in use by another process"), "{second}");
 }
 
 #[tokio::test]
-async fn what_a_cluster_refuses_at_once_is_not_saved() {
+async fn immediately_rejected_job_is_not_saved() {
     let directory = tempfile::tempdir().unwrap();
     let (node, _jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
-    let refused = client.submit_raw("bad", "1").await.expect_err("the job is rejected");
-    assert_eq!(refused.reason(), Some(Reason::InvalidArgument));
+    let rejected = client.submit_raw("bad", "1").await.expect_err("the job is rejected");
+    assert_eq!(rejected.reason(), Some(Reason::InvalidArgument));
     assert_eq!(client.fail_store_stats().unwrap().waiting_jobs, 0);
     let counters = ClientCounters { submit_failed: 1, ..Default::default() };
     assert_eq!(client.counters(), counters);
@@ -237,7 +248,7 @@ const CHILD_DIRECTORY: &str = "RAFTSMAN_TEST_FAIL_STORE";
 #[ignore = "run as a child process by another test"]
 async fn submits_until_it_is_killed() {
     let Ok(directory) = std::env::var(CHILD_DIRECTORY) else { return };
-    let options = FailStoreOptions::at(directory).save_after(SOON);
+    let options = FailStoreOptions::at(directory).save_after(SAVE_AFTER);
     // Nothing listens on the discard port.
     let client = JobClient::builder().addresses("127.0.0.1:9").node_group("trade").fail_store(options);
     let client = client.open().expect("the client opens");
@@ -249,10 +260,10 @@ async fn submits_until_it_is_killed() {
 }
 
 #[tokio::test]
-async fn what_was_answered_as_saved_survives_a_kill() {
+async fn saved_jobs_survive_a_kill() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
-    let mut answered = 0;
+    let mut confirmed = 0;
     for round in 0..3_u64 {
         let mut child = Command::new(std::env::current_exe().expect("the test binary has a path"))
             .args(["--exact", "client::fail_store::tests::submits_until_it_is_killed"])
@@ -263,13 +274,13 @@ async fn what_was_answered_as_saved_survives_a_kill() {
             .expect("the child starts");
         let lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();
         let saved = lines.map_while(Result::ok).filter(|line| line.starts_with("saved"));
-        answered += saved.take(5 + 4 * usize::try_from(round).unwrap()).count();
+        confirmed += saved.take(5 + 4 * usize::try_from(round).unwrap()).count();
         child.kill().expect("the child is running");
         child.wait().expect("the child exits");
     }
-    assert_eq!(answered, 5 + 9 + 13);
-    let waiting = FailStoreContents::look(directory.path()).unwrap().waiting;
-    assert!(waiting.len() >= answered, "{} of {answered}", waiting.len());
+    assert_eq!(confirmed, 5 + 9 + 13);
+    let waiting = FailStoreContents::read(directory.path()).unwrap().waiting;
+    assert!(waiting.len() >= confirmed, "{} of {confirmed}", waiting.len());
     let client = reopened(&node, directory.path()).await;
     client.fail_store_drained().await;
     let sent = task_ids(&jobs);
@@ -283,18 +294,23 @@ async fn what_was_answered_as_saved_survives_a_kill() {
 async fn a_full_node_group_holds_up_only_its_own_jobs() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
-    jobs.0.lock().away = true;
+    jobs.0.lock().leaderless = true;
     jobs.0.lock().full_group = Some("full".into());
     let client = client_of(&node, FailStoreOptions::at(directory.path()));
     let submit = async |client: &JobClient, group: &str, task_id: &str| {
-        client.submit_raw("k", "1").node_group(group).task_id(task_id).await.expect("the job is accepted or saved")
+        client
+            .submit_raw("k", "1")
+            .node_group(group)
+            .task_id(task_id)
+            .await
+            .expect("the job is accepted or saved")
     };
     // The first two jobs are submitted in one batch.
     let job = |group: &str, task_id: &str| client.submit_raw("k", "1").node_group(group).task_id(task_id);
     assert!(client.submit_all([job("full", "f1"), job("free", "a")]).await.iter().all(Result::is_ok));
     submit(&client, "full", "f2").await;
     let last = submit(&client, "free", "b").await;
-    jobs.0.lock().away = false;
+    jobs.0.lock().leaderless = false;
     last.sent().await.expect("the job overtakes the full group");
     assert_eq!(task_ids(&jobs), ["a", "b"]);
 

@@ -4,11 +4,12 @@ use axum::http::{HeaderName, HeaderValue};
 
 use super::*;
 
-const OTHERS_PAGE: &str = "user-agent: Mozilla/5.0 (X11; Linux x86_64)\naccept-language: en-US,en;q=0.9\n";
+const BROWSER_HEADERS: &str =
+    "user-agent: Mozilla/5.0 (X11; Linux x86_64)\naccept-language: en-US,en;q=0.9\n";
 
 /// Checks a request against a server whose names are n1 and jobs.example.org.
-fn judge(method: &str, head: &str) -> Result<Rights, Refused> {
-    let hosts = Hosts::new(["n1:5870"], ["jobs.example.org"], "listen.hosts");
+fn check(method: &str, head: &str) -> Result<OriginAccess, OriginError> {
+    let hosts = AllowedHosts::new(["n1:5870"], ["jobs.example.org"], "listen.hosts");
     let line = |line: &str| {
         let (name, value) = line.split_once(':').expect("name: value");
         (
@@ -17,19 +18,19 @@ fn judge(method: &str, head: &str) -> Result<Rights, Refused> {
         )
     };
     let headers: HeaderMap = head.lines().map(line).collect();
-    rights(&method.parse().expect("a method"), &Uri::from_static("/-/job_add_cmd"), &headers, &hosts)
+    check_origin(&method.parse().expect("a method"), &Uri::from_static("/-/job_add_cmd"), &headers, &hosts)
 }
 
-fn browser(method: &str, head: &str) -> Result<Rights, Refused> {
-    judge(method, &format!("{OTHERS_PAGE}{head}"))
+fn browser(method: &str, head: &str) -> Result<OriginAccess, OriginError> {
+    check(method, &format!("{BROWSER_HEADERS}{head}"))
 }
 
-fn is_foreign(judged: &Result<Rights, Refused>) -> bool {
-    matches!(judged, Err(Refused::Foreign(_)))
+fn is_cross_origin(result: &Result<OriginAccess, OriginError>) -> bool {
+    matches!(result, Err(OriginError::CrossOrigin(_)))
 }
 
 #[test]
-fn a_page_of_another_origin_is_refused_whatever_it_tries() {
+fn cross_origin_requests_are_rejected() {
     for (method, head) in [
         ("GET", "sec-fetch-site: same-site\nsec-fetch-mode: no-cors\nsec-fetch-dest: image"),
         ("GET", "sec-fetch-site: cross-site\nsec-fetch-mode: no-cors\nsec-fetch-dest: empty"),
@@ -47,29 +48,29 @@ fn a_page_of_another_origin_is_refused_whatever_it_tries() {
         ),
         ("POST", "content-type: text/plain;charset=UTF-8"),
     ] {
-        let judged = browser(method, &format!("host: 127.0.0.1:5870\n{head}"));
-        assert!(is_foreign(&judged), "{method} {head}: {judged:?}");
+        let result = browser(method, &format!("host: 127.0.0.1:5870\n{head}"));
+        assert!(is_cross_origin(&result), "{method} {head}: {result:?}");
     }
 }
 
 #[test]
-fn a_name_that_was_pointed_here_is_refused_though_it_is_the_same_origin() {
+fn dns_rebinding_is_rejected_despite_same_origin() {
     for (method, head) in [
         ("GET", ""),
         ("GET", "accept-language:"),
         ("POST", "origin: http://evil.example:5870\ncontent-type: application/grpc"),
         ("GET", "sec-fetch-site: same-origin"),
     ] {
-        let judged = browser(method, &format!("host: evil.example:5870\n{head}"));
-        let Err(Refused::Host { name, .. }) = judged else { panic!("{method} {head}: {judged:?}") };
+        let result = browser(method, &format!("host: evil.example:5870\n{head}"));
+        let Err(OriginError::Host { name, .. }) = result else { panic!("{method} {head}: {result:?}") };
         assert_eq!(name, "evil.example:5870");
     }
     let nowhere = browser("GET", "sec-fetch-site: same-origin");
-    assert!(matches!(nowhere, Err(Refused::Host { .. })), "{nowhere:?}");
+    assert!(matches!(nowhere, Err(OriginError::Host { .. })), "{nowhere:?}");
 }
 
 #[test]
-fn a_page_of_this_place_and_what_a_person_types_may_do_anything() {
+fn same_origin_and_typed_urls_have_full_access() {
     for (method, head) in [
         ("GET", "host: localhost:5870\nsec-fetch-site: none\nsec-fetch-mode: navigate"),
         ("GET", "host: n1:5870\nsec-fetch-site: same-origin"),
@@ -79,20 +80,23 @@ fn a_page_of_this_place_and_what_a_person_types_may_do_anything() {
         // A proxy that rewrites `Host` to its upstream address.
         ("POST", "host: 127.0.0.1:5870\norigin: https://jobs.example.org\nsec-fetch-site: same-origin"),
     ] {
-        assert_eq!(browser(method, head), Ok(Rights::Change), "{method} {head}");
+        assert_eq!(browser(method, head), Ok(OriginAccess::ReadWrite), "{method} {head}");
     }
 }
 
 #[test]
-fn who_may_have_been_led_here_may_look() {
+fn possibly_cross_site_navigation_is_read_only() {
     let link = "sec-fetch-site: cross-site\nsec-fetch-mode: navigate\nsec-fetch-dest: document";
-    assert_eq!(browser("GET", &format!("host: 127.0.0.1:5870\n{link}")), Ok(Rights::Look));
+    assert_eq!(browser("GET", &format!("host: 127.0.0.1:5870\n{link}")), Ok(OriginAccess::ReadOnly));
     // Over plain HTTP, a visit is indistinguishable from an image embedded in another site.
-    assert_eq!(browser("GET", "host: 192.0.2.2:5870\nupgrade-insecure-requests: 1"), Ok(Rights::Look));
+    assert_eq!(
+        browser("GET", "host: 192.0.2.2:5870\nupgrade-insecure-requests: 1"),
+        Ok(OriginAccess::ReadOnly)
+    );
 }
 
 #[test]
-fn what_is_no_browser_may_do_anything_by_any_name() {
+fn non_browser_clients_have_full_access_under_any_name() {
     for head in [
         "host: n7.prod.example.org:5870\nuser-agent: curl/8.5.0\naccept: */*",
         "host: n7.prod.example.org\nuser-agent: Java/1.8.0_402\naccept: text/html, image/gif, *; q=.2, */*; q=.2",
@@ -101,7 +105,7 @@ fn what_is_no_browser_may_do_anything_by_any_name() {
         "content-type: application/grpc\nte: trailers\nuser-agent: grpc-java-netty/1.60.0",
         "host: anything at all",
     ] {
-        assert_eq!(judge("POST", head), Ok(Rights::Change), "{head}");
-        assert_eq!(judge("GET", head), Ok(Rights::Change), "{head}");
+        assert_eq!(check("POST", head), Ok(OriginAccess::ReadWrite), "{head}");
+        assert_eq!(check("GET", head), Ok(OriginAccess::ReadWrite), "{head}");
     }
 }

@@ -2,87 +2,91 @@
 
 use std::collections::BTreeSet;
 
-use super::{FileError, Part, Record, Shape};
+use super::{FileError, Record, TableData, TableSchema};
 
 /// The number of rows searched for the header. Titles, blank lines and an export date may precede it.
 const TITLE_ROWS_MAX: usize = 20;
 
 struct Columns {
     names: Vec<String>,
-    shape: &'static Shape,
+    schema: &'static TableSchema,
 }
 
 /// The position and column names of a header row.
-pub(super) struct Found {
-    above: usize,
+pub(super) struct Header {
+    rows_above: usize,
     columns: Columns,
 }
 
-impl Found {
+impl Header {
     /// Builds the table from the rows below the header. `rows` starts at the top of the file.
-    pub(super) fn part<C: AsRef<str>>(
+    pub(super) fn into_table<C: AsRef<str>>(
         self,
         name: Option<String>,
         rows: impl Iterator<Item = Vec<C>>,
-    ) -> Part {
-        let below = rows.skip(self.above + 1).zip(1..);
+    ) -> TableData {
+        let below = rows.skip(self.rows_above + 1).zip(1..);
         let rows = below.filter_map(|(cells, row)| self.columns.record(row, &cells)).collect();
         let columns: BTreeSet<String> =
             self.columns.names.into_iter().filter(|name| !name.is_empty()).collect();
-        let above = (self.above > 0).then(|| format!("the header is in row {}", self.above + 1));
-        Part { name, rows, columns, assumed: above.into_iter().collect(), ..Part::default() }
+        let above = (self.rows_above > 0).then(|| format!("the header is in row {}", self.rows_above + 1));
+        TableData { name, rows, columns, assumed: above.into_iter().collect(), ..TableData::default() }
     }
 }
 
 /// Returns whether `names` contains the key columns of one of the scheduler's tables.
-pub(super) fn names_columns(names: &[String], shape: &Shape) -> bool {
-    let has_all = |naming: &&[&str]| naming.iter().all(|needed| names.iter().any(|name| name == needed));
-    shape.naming.iter().any(has_all)
+pub(super) fn is_header(names: &[String], schema: &TableSchema) -> bool {
+    let has_all =
+        |key_columns: &&[&str]| key_columns.iter().all(|needed| names.iter().any(|name| name == needed));
+    schema.header_columns.iter().any(has_all)
 }
 
 /// Builds a table from known columns and from rows, each with the corruption that its reader found.
-pub(super) fn part_of(
+pub(super) fn build_table(
     name: String,
     names: Vec<String>,
     rows: Vec<(Vec<String>, Option<String>)>,
-    shape: &'static Shape,
-) -> Part {
-    let columns = Columns { names, shape };
+    schema: &'static TableSchema,
+) -> TableData {
+    let columns = Columns { names, schema };
     let record = |((cells, damage), row): ((Vec<String>, Option<String>), usize)| {
         let record = columns.record(row, &cells)?;
-        Some(Record { damage: damage.or(record.damage), ..record })
+        Some(Record { corruption: damage.or(record.corruption), ..record })
     };
     let rows = rows.into_iter().zip(1..).filter_map(record).collect();
-    Part { name: Some(name), rows, columns: columns.names.into_iter().collect(), ..Part::default() }
+    TableData { name: Some(name), rows, columns: columns.names.into_iter().collect(), ..TableData::default() }
 }
 
 /// Searches the first rows for the header.
 ///
 /// # Errors
 /// Names the column that is missing from the most likely header row.
-pub(super) fn find<R, C>(rows: impl IntoIterator<Item = R>, shape: &'static Shape) -> Result<Found, FileError>
+pub(super) fn find_header<R, C>(
+    rows: impl IntoIterator<Item = R>,
+    schema: &'static TableSchema,
+) -> Result<Header, FileError>
 where
     R: IntoIterator<Item = C>,
     C: AsRef<str>,
 {
-    let mut missing = shape.first();
-    for (above, row) in rows.into_iter().take(TITLE_ROWS_MAX).enumerate() {
-        let names: Vec<String> = row.into_iter().map(|name| snake(name.as_ref())).collect();
-        if names_columns(&names, shape) {
-            return Ok(Found { above, columns: Columns { names, shape } });
+    let mut missing = schema.first_key_column();
+    for (rows_above, row) in rows.into_iter().take(TITLE_ROWS_MAX).enumerate() {
+        let names: Vec<String> = row.into_iter().map(|name| snake_case(name.as_ref())).collect();
+        if is_header(&names, schema) {
+            return Ok(Header { rows_above, columns: Columns { names, schema } });
         }
-        for naming in shape.naming {
-            let lacks = naming.iter().find(|needed| !names.iter().any(|name| name == *needed));
-            missing = lacks.copied().filter(|lacks| *lacks != naming[0]).unwrap_or(missing);
+        for key_columns in schema.header_columns {
+            let lacking = key_columns.iter().find(|needed| !names.iter().any(|name| name == *needed));
+            missing = lacking.copied().filter(|lacking| *lacking != key_columns[0]).unwrap_or(missing);
         }
     }
-    Err(shape.no_column(missing))
+    Err(schema.no_column(missing))
 }
 
 impl Columns {
     /// Builds a record. Returns `None` for an empty row or a table border such as `+----+`.
     fn record<C: AsRef<str>>(&self, row: usize, cells: &[C]) -> Option<Record> {
-        let texts = || cells.iter().map(|cell| bare(cell.as_ref().trim()));
+        let texts = || cells.iter().map(|cell| without_formula_quotes(cell.as_ref().trim()));
         if texts().all(|text| text.chars().all(|c| "-+:=".contains(c))) {
             return None;
         }
@@ -90,16 +94,16 @@ impl Columns {
             .names
             .iter()
             .zip(texts())
-            .filter(|(name, text)| !name.is_empty() && !self.shape.is_null(name, text));
+            .filter(|(name, text)| !name.is_empty() && !self.schema.is_null(name, text));
         let texts: Vec<&str> = texts().collect();
         Some(Record {
             row,
             texts: named.map(|(name, text)| (name.clone(), text.to_owned())).collect(),
-            damage: self.damage(&texts),
+            corruption: self.corruption(&texts),
         })
     }
 
-    fn damage(&self, cells: &[&str]) -> Option<String> {
+    fn corruption(&self, cells: &[&str]) -> Option<String> {
         // Extra cells count even if they are empty: the values have shifted, and the last columns were empty.
         let (has, wanted) = (cells.len(), self.names.len());
         if has > wanted {
@@ -108,16 +112,16 @@ impl Columns {
                  separator, such as MON,FRI, was not quoted"
             ));
         }
-        let telling = |name: &&String| self.shape.telling.contains(&name.as_str());
-        let ends_before = self.names.iter().skip(cells.len()).find(telling);
+        let is_essential = |name: &&String| self.schema.essential_columns.contains(&name.as_str());
+        let ends_before = self.names.iter().skip(cells.len()).find(is_essential);
         if let Some(column) = ends_before {
             return Some(format!("the row ends before its {column}"));
         }
-        self.names.iter().zip(cells).find_map(|(name, cell)| self.shape.damaged(name, cell))
+        self.names.iter().zip(cells).find_map(|(name, cell)| self.schema.cell_corruption(name, cell))
     }
 }
 
-impl Shape {
+impl TableSchema {
     /// Returns whether a cell is NULL in any notation that databases and their tools use. An empty cell
     /// counts as NULL in every imported column. In identifier columns, words such as `null` are ordinary
     /// values, because a job may have that name.
@@ -126,16 +130,16 @@ impl Shape {
             let word = text.trim_matches(['(', ')', '[', ']', '<', '>']);
             word.eq_ignore_ascii_case("null") || word == "None" || word == "nil"
         };
-        matches!(text, "" | "\\N" | "NULL") || !self.names.contains(&column) && is_word()
+        matches!(text, "" | "\\N" | "NULL") || !self.identifier_columns.contains(&column) && is_word()
     }
 
-    fn damaged(&self, column: &str, text: &str) -> Option<String> {
-        if text.contains(char::REPLACEMENT_CHARACTER) && self.known.contains(&column) {
+    fn cell_corruption(&self, column: &str, text: &str) -> Option<String> {
+        if text.contains(char::REPLACEMENT_CHARACTER) && self.known_columns.contains(&column) {
             return Some(format!("{column} has a character that cannot be decoded: {text:?}"));
         }
-        let shortened = match shortened(text) {
-            Some(_) if self.names.contains(&column) => true,
-            Some(lost) => lost && self.telling.contains(&column),
+        let shortened = match has_lost_digits(text) {
+            Some(_) if self.identifier_columns.contains(&column) => true,
+            Some(lost) => lost && self.essential_columns.contains(&column),
             None => false,
         };
         if shortened {
@@ -143,7 +147,8 @@ impl Shape {
                 "{column} is {text}: a spreadsheet truncated a long number; export the table again"
             ));
         }
-        let lost = self.names.contains(&column) && text.len() > 1 && text.bytes().all(|c| c == b'?');
+        let lost =
+            self.identifier_columns.contains(&column) && text.len() > 1 && text.bytes().all(|c| c == b'?');
         lost.then(|| {
             format!(
                 "{column} is {text}: its characters were lost; export with \
@@ -167,7 +172,7 @@ pub(super) fn time_in_seconds(record: &Record) -> Option<String> {
 
 /// Returns whether a number in scientific notation, such as `2.02011E+16` or `2,02011E+16`, has lost digits.
 /// Returns `None` for any other text.
-fn shortened(text: &str) -> Option<bool> {
+fn has_lost_digits(text: &str) -> Option<bool> {
     let (number, power) = text.split_once("E+")?;
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit());
     let (whole, fraction) = number.split_once(['.', ',']).unwrap_or((number, "0"));
@@ -176,28 +181,28 @@ fn shortened(text: &str) -> Option<bool> {
 }
 
 /// Removes the `="..."` wrapper that stops spreadsheets from converting text to a number.
-fn bare(text: &str) -> &str {
+fn without_formula_quotes(text: &str) -> &str {
     text.strip_prefix("=\"").and_then(|text| text.strip_suffix('"')).unwrap_or(text)
 }
 
 /// Converts a column name to snake case: `taskTrackerNodeGroup`, `TASK_TRACKER_NODE_GROUP` and
 /// `Task tracker node group` all become `task_tracker_node_group`.
-pub fn snake(name: &str) -> String {
+pub fn snake_case(name: &str) -> String {
     let name = name.trim().trim_matches(['`', '"', '\'', '[', ']']).trim();
     let name = name.rsplit('.').next().unwrap_or(name).trim_matches('`');
-    let shouted = !name.chars().any(|c| c.is_ascii_lowercase());
-    let mut snake = String::with_capacity(name.len() + 4);
+    let is_uppercase = !name.chars().any(|c| c.is_ascii_lowercase());
+    let mut snake_case = String::with_capacity(name.len() + 4);
     for c in name.chars() {
-        let parts = c == ' ' || c == '-' || c == '_';
-        if (parts || c.is_ascii_uppercase() && !shouted)
-            && !snake.ends_with('_')
-            && (parts || !snake.is_empty())
+        let is_separator = c == ' ' || c == '-' || c == '_';
+        if (is_separator || c.is_ascii_uppercase() && !is_uppercase)
+            && !snake_case.ends_with('_')
+            && (is_separator || !snake_case.is_empty())
         {
-            snake.push('_');
+            snake_case.push('_');
         }
-        if !parts {
-            snake.push(c.to_ascii_lowercase());
+        if !is_separator {
+            snake_case.push(c.to_ascii_lowercase());
         }
     }
-    snake
+    snake_case
 }

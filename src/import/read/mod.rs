@@ -3,7 +3,7 @@
 //! The format is detected from the content. Magic bytes identify gzip and workbooks (`sheet`). `text` detects
 //! the character encoding. The first characters distinguish JSON (`json`), SQL (`sql`) and delimited text
 //! (`separated`), and the column names locate the header row and the separator. Every guess is reported in
-//! [`Part::assumed`]. A row with a value that is certainly corrupt is rejected (`columns`), never repaired by
+//! [`TableData::assumed`]. A row with a value that is certainly corrupt is rejected (`columns`), never repaired by
 //! guessing.
 //!
 //! A row maps column names to strings, and omits NULL and missing values. Column names may be in MySQL, Java
@@ -21,43 +21,43 @@ use std::io::Read as _;
 
 use serde_json::{Map, Value};
 
-pub use self::columns::snake;
-use super::Tables;
+pub use self::columns::snake_case;
+use super::SourceTable;
 
 /// The maximum number of rows in one file, ten times LTS's own page size of 100,000 jobs.
 const ROWS_MAX: usize = 1_000_000;
 /// A file with at least this many columns counts as a full export rather than a manual selection, so a
 /// missing column is an error. Job tables have twenty or more.
-const COLUMNS_OF_AN_EXPORT: usize = 12;
+const FULL_EXPORT_COLUMNS_MIN: usize = 12;
 /// The maximum size of a decompressed file, which is read into memory as a whole.
 pub const BYTES_MAX: u64 = 1 << 30;
 
 /// The columns of a scheduler's tables, used to find rows and to detect corruption.
 #[derive(Debug)]
-pub struct Shape {
+pub struct TableSchema {
     /// The name of the scheduler.
-    pub of: &'static str,
+    pub scheduler: &'static str,
     /// All known columns.
-    pub known: &'static [&'static str],
+    pub known_columns: &'static [&'static str],
     /// A row that contains every column of one of these sets is a header. The first column of each set is
     /// unique to its table.
-    pub naming: &'static [&'static [&'static str]],
+    pub header_columns: &'static [&'static [&'static str]],
     /// Columns that hold names and ids. They are never NULL, and are corrupted by tools that treat them as
     /// numbers.
-    pub names: &'static [&'static str],
+    pub identifier_columns: &'static [&'static str],
     /// A row that ends before one of these columns is corrupt.
-    pub telling: &'static [&'static str],
+    pub essential_columns: &'static [&'static str],
     /// A JSON object with any of these keys is a row.
-    pub of_a_row: &'static [&'static str],
+    pub row_keys: &'static [&'static str],
 }
 
-impl Shape {
-    fn first(&self) -> &'static str {
-        self.naming[0][0]
+impl TableSchema {
+    fn first_key_column(&self) -> &'static str {
+        self.header_columns[0][0]
     }
 
     fn no_column(&self, missing: &'static str) -> FileError {
-        FileError::NoColumn(missing, self.of)
+        FileError::NoColumn(missing, self.scheduler)
     }
 }
 
@@ -69,12 +69,12 @@ pub struct Record {
     row: usize,
     texts: BTreeMap<String, String>,
     /// A description of the corruption found in this row, if any.
-    damage: Option<String>,
+    corruption: Option<String>,
 }
 
 /// The rows of one table. Most files contain one table; a database export contains several.
 #[derive(Clone, Debug, Default)]
-pub struct Part {
+pub struct TableData {
     /// The table's name in the file, such as a JSON key or a sheet name.
     pub name: Option<String>,
     pub rows: Vec<Record>,
@@ -82,14 +82,14 @@ pub struct Part {
     pub assumed: Vec<String>,
     columns: BTreeSet<String>,
     /// Whether the format omits NULL values, as JSON does.
-    leaves_out: bool,
+    omits_nulls: bool,
     /// The length of the whole list, if the file is one page of an API response.
     listed_total: Option<usize>,
 }
 
 /// How a delimited file escapes quotes and separators.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Dialect {
+pub enum QuoteStyle {
     /// RFC 4180: a quote inside a quoted field is doubled. Database tools and spreadsheets write this.
     #[default]
     Doubled,
@@ -99,8 +99,8 @@ pub enum Dialect {
 
 /// Overrides for properties of a file that cannot always be detected.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct How {
-    pub dialect: Dialect,
+pub struct ReadOptions {
+    pub dialect: QuoteStyle,
     pub encoding: Option<Encoding>,
 }
 
@@ -112,7 +112,9 @@ impl std::str::FromStr for Encoding {
     type Err = String;
     fn from_str(name: &str) -> Result<Encoding, String> {
         let known = encoding_rs::Encoding::for_label(name.as_bytes()).map(Encoding);
-        known.ok_or_else(|| "unknown character encoding; expected a name such as utf-8, gbk, big5 or windows-1252".into())
+        known.ok_or_else(|| {
+            "unknown character encoding; expected a name such as utf-8, gbk, big5 or windows-1252".into()
+        })
     }
 }
 
@@ -120,13 +122,13 @@ impl std::str::FromStr for Encoding {
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
     #[error("cannot be decompressed: {0}")]
-    Packed(std::io::Error),
+    Decompress(std::io::Error),
     #[error("is larger than {BYTES_MAX} bytes when decompressed; split it into smaller files")]
     TooLarge,
     #[error("cannot be read as a workbook: {0}; if it is an archive of other files, extract them first")]
     Workbook(#[from] calamine::Error),
     #[error("is {0}; export the table as CSV, tab-separated text or JSON")]
-    OtherForm(&'static str),
+    UnsupportedFormat(&'static str),
     #[error("is not JSON: {0}")]
     Json(#[from] serde_json::Error),
     #[error("line {line} is not a JSON object: {problem}")]
@@ -165,65 +167,72 @@ impl Record {
     }
 
     /// Describes the corruption found in this row. A corrupt row must not be imported.
-    pub fn damage(&self) -> Option<&str> {
-        self.damage.as_deref()
+    pub fn corruption(&self) -> Option<&str> {
+        self.corruption.as_deref()
     }
 
     /// Converts a JSON object to a row.
-    pub fn of_json(object: Map<String, Value>, shape: &Shape) -> Record {
-        json::record(0, object, shape)
+    pub fn from_json(object: Map<String, Value>, schema: &TableSchema) -> Record {
+        json::record(0, object, schema)
     }
 
     #[cfg(test)]
-    pub(crate) fn at(self, row: usize) -> Record {
+    pub(crate) fn with_row_number(self, row: usize) -> Record {
         Record { row, ..self }
     }
 
     #[cfg(test)]
-    pub(crate) fn of<'a>(columns: impl IntoIterator<Item = (&'a str, &'a str)>) -> Record {
+    pub(crate) fn from_pairs<'a>(columns: impl IntoIterator<Item = (&'a str, &'a str)>) -> Record {
         let texts = columns.into_iter().map(|(name, text)| (name.into(), text.into())).collect();
         Record { texts, ..Record::default() }
     }
 }
 
-impl Part {
+impl TableData {
     /// Returns the total number of rows in the source, if the file states it.
     pub fn listed_total(&self) -> Option<usize> {
         self.listed_total
     }
 
     /// Identifies the table from its columns.
-    pub fn table<T: Tables>(&self) -> Option<T> {
-        T::of_columns(|name| self.columns.contains(name))
+    pub fn table<T: SourceTable>(&self) -> Option<T> {
+        T::from_columns(|name| self.columns.contains(name))
     }
 
     /// Rejects an export of `table` that lacks a required column, because its rows would silently become
     /// different jobs. A manual selection of a few columns is accepted, and the missing columns are listed in
-    /// [`Part::assumed`].
+    /// [`TableData::assumed`].
     ///
     /// # Errors
     /// [`FileError::MissingColumn`], with any unknown columns that might be the missing one under another
     /// name.
-    pub fn check_columns<T: Tables>(&mut self, table: &T) -> Result<(), FileError> {
-        let is_strange = |name: &&str| !T::SHAPE.known.contains(name);
-        let strangers: Vec<&str> = self.columns.iter().map(String::as_str).filter(is_strange).collect();
+    pub fn check_columns<T: SourceTable>(&mut self, table: &T) -> Result<(), FileError> {
+        let is_unknown = |name: &&str| !T::SCHEMA.known_columns.contains(name);
+        let unknown: Vec<&str> = self.columns.iter().map(String::as_str).filter(is_unknown).collect();
         // A column that appears in no row of a JSON file may simply be NULL in every row.
-        let is_export = self.columns.len() >= COLUMNS_OF_AN_EXPORT && !self.leaves_out;
+        let is_export = self.columns.len() >= FULL_EXPORT_COLUMNS_MIN && !self.omits_nulls;
         let has = |column: &str| self.columns.contains(column);
-        let missing =
-            table.needs().iter().copied().filter(|needed| !has(needed) && !table.predates(needed, has));
+        let missing = table
+            .required_columns()
+            .iter()
+            .copied()
+            .filter(|needed| !has(needed) && !table.predates(needed, has));
         let missing: Vec<&'static str> = missing.collect();
-        match (missing.first(), &strangers[..]) {
+        match (missing.first(), &unknown[..]) {
             (None, _) => {}
             (Some(_), _) if self.rows.is_empty() => {}
             (Some(first), [_, ..]) => {
                 return Err(FileError::MissingColumn(
                     first,
-                    format!("; unknown columns: {} (not used by {})", strangers.join(", "), T::SHAPE.of),
+                    format!(
+                        "; unknown columns: {} (not used by {})",
+                        unknown.join(", "),
+                        T::SCHEMA.scheduler
+                    ),
                 ));
             }
             (Some(first), []) if is_export => return Err(FileError::MissingColumn(first, String::new())),
-            (Some(_), []) if self.leaves_out => {}
+            (Some(_), []) if self.omits_nulls => {}
             (Some(_), []) => self.assumed.push(format!("without {}", missing.join(", "))),
         }
         Ok(())
@@ -234,17 +243,17 @@ impl Part {
 ///
 /// # Errors
 /// Fails if the format is unsupported or no known columns are found.
-pub fn read<T: Tables>(bytes: &[u8], how: How) -> Result<Vec<Part>, FileError> {
-    if is_packed(bytes) {
-        return read::<T>(&unpacked(bytes)?, how);
+pub fn read<T: SourceTable>(bytes: &[u8], options: ReadOptions) -> Result<Vec<TableData>, FileError> {
+    if is_gzip(bytes) {
+        return read::<T>(&decompress(bytes)?, options);
     }
-    let mut parts = match other_form(bytes) {
-        Some(form) => return Err(FileError::OtherForm(form)),
-        None if sheet::is_workbook(bytes) => sheet::read(bytes, T::SHAPE)?,
-        None => read_text::<T>(&characters(bytes, how), how.dialect)?,
+    let mut parts = match unsupported_format(bytes) {
+        Some(form) => return Err(FileError::UnsupportedFormat(form)),
+        None if sheet::is_workbook(bytes) => sheet::read(bytes, T::SCHEMA)?,
+        None => read_text::<T>(&decode(bytes, options), options.dialect)?,
     };
     for row in parts.iter_mut().flat_map(|part| &mut part.rows) {
-        row.damage = row.damage.take().or_else(|| columns::time_in_seconds(row));
+        row.corruption = row.corruption.take().or_else(|| columns::time_in_seconds(row));
     }
     let rows: usize = parts.iter().map(|part| part.rows.len()).sum();
     if rows > ROWS_MAX { Err(FileError::TooManyRows) } else { Ok(parts) }
@@ -254,32 +263,35 @@ pub fn read<T: Tables>(bytes: &[u8], how: How) -> Result<Vec<Part>, FileError> {
 ///
 /// # Errors
 /// Fails if the file cannot be decompressed or is not text.
-pub fn read_characters(bytes: &[u8]) -> Result<String, FileError> {
-    if is_packed(bytes) {
-        return read_characters(&unpacked(bytes)?);
+pub fn read_to_string(bytes: &[u8]) -> Result<String, FileError> {
+    if is_gzip(bytes) {
+        return read_to_string(&decompress(bytes)?);
     }
-    match other_form(bytes) {
-        Some(form) => Err(FileError::OtherForm(form)),
-        None => Ok(characters(bytes, How::default()).text.trim_start_matches('\u{feff}').to_owned()),
+    match unsupported_format(bytes) {
+        Some(form) => Err(FileError::UnsupportedFormat(form)),
+        None => Ok(decode(bytes, ReadOptions::default()).text.trim_start_matches('\u{feff}').to_owned()),
     }
 }
 
-fn characters(bytes: &[u8], how: How) -> text::Text<'_> {
-    text::read(bytes, how.encoding.map(|encoding| encoding.0))
+fn decode(bytes: &[u8], options: ReadOptions) -> text::DecodedText<'_> {
+    text::read(bytes, options.encoding.map(|encoding| encoding.0))
 }
 
-fn is_packed(bytes: &[u8]) -> bool {
+fn is_gzip(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x1f, 0x8b])
 }
 
-fn read_text<T: Tables>(text: &text::Text<'_>, dialect: Dialect) -> Result<Vec<Part>, FileError> {
+fn read_text<T: SourceTable>(
+    text: &text::DecodedText<'_>,
+    dialect: QuoteStyle,
+) -> Result<Vec<TableData>, FileError> {
     let content = text::with_line_feeds(&text.text);
     let data = text::without_tool_warnings(&content);
     let mut parts = match data.trim_start().chars().next() {
-        None => vec![Part::default()],
-        Some(_) if sql::is_dump(data, T::SHAPE) => sql::read::<T>(&content, dialect)?,
-        Some('[' | '{') => json::read(data, T::SHAPE)?,
-        Some(_) => vec![separated::read(data, dialect, T::SHAPE)?],
+        None => vec![TableData::default()],
+        Some(_) if sql::is_dump(data, T::SCHEMA) => sql::read::<T>(&content, dialect)?,
+        Some('[' | '{') => json::read(data, T::SCHEMA)?,
+        Some(_) => vec![separated::read(data, dialect, T::SCHEMA)?],
     };
     for part in &mut parts {
         part.assumed.extend(text.assumed.iter().cloned());
@@ -287,16 +299,16 @@ fn read_text<T: Tables>(text: &text::Text<'_>, dialect: Dialect) -> Result<Vec<P
     Ok(parts)
 }
 
-fn unpacked(bytes: &[u8]) -> Result<Vec<u8>, FileError> {
-    let mut unpacked = Vec::new();
-    let unpacker = flate2::read::MultiGzDecoder::new(bytes);
-    unpacker.take(BYTES_MAX + 1).read_to_end(&mut unpacked).map_err(FileError::Packed)?;
-    if unpacked.len() as u64 > BYTES_MAX { Err(FileError::TooLarge) } else { Ok(unpacked) }
+fn decompress(bytes: &[u8]) -> Result<Vec<u8>, FileError> {
+    let mut output = Vec::new();
+    let decoder = flate2::read::MultiGzDecoder::new(bytes);
+    decoder.take(BYTES_MAX + 1).read_to_end(&mut output).map_err(FileError::Decompress)?;
+    if output.len() as u64 > BYTES_MAX { Err(FileError::TooLarge) } else { Ok(output) }
 }
 
 /// Recognizes common formats that cannot be imported, and describes them for the error message.
-fn other_form(bytes: &[u8]) -> Option<&'static str> {
-    let packed: [(&[u8], &str); 6] = [
+fn unsupported_format(bytes: &[u8]) -> Option<&'static str> {
+    let signatures: [(&[u8], &str); 6] = [
         (b"PGDMP", "in pg_dump's custom format, which `pg_restore -f dump.sql` converts to SQL"),
         (b"SQLite format 3", "an SQLite database"),
         (b"BZh", "compressed with bzip2"),
@@ -304,7 +316,7 @@ fn other_form(bytes: &[u8]) -> Option<&'static str> {
         (b"\x28\xb5\x2f\xfd", "compressed with zstd"),
         (b"7z\xbc\xaf", "compressed with 7-Zip"),
     ];
-    if let Some((_, form)) = packed.iter().find(|(magic, _)| bytes.starts_with(magic)) {
+    if let Some((_, form)) = signatures.iter().find(|(magic, _)| bytes.starts_with(magic)) {
         return Some(form);
     }
     let head = String::from_utf8_lossy(&bytes[..bytes.len().min(2000)]);

@@ -3,8 +3,8 @@
 
 use std::io::Read as _;
 
-use super::columns::{Found, find};
-use super::{Dialect, FileError, Part, Shape};
+use super::columns::{Header, find_header};
+use super::{FileError, QuoteStyle, TableData, TableSchema};
 
 /// The supported separators and their names, most common first.
 const SEPARATORS: [(u8, &str); 4] = [(b',', "commas"), (b'\t', "tabs"), (b';', "semicolons"), (b'|', "bars")];
@@ -14,23 +14,23 @@ const END_MARK: &str = "\n\u{4}";
 
 /// The separator and quoting rules of a delimited file.
 #[derive(Clone, Copy)]
-struct Form {
+struct DelimitedFormat {
     separator: u8,
     /// Whether the file comes from `mysql --batch`, which uses backslash escapes instead of quotes.
     is_batch: bool,
-    dialect: Dialect,
+    dialect: QuoteStyle,
 }
 
-impl Form {
-    fn of(separator: u8, text: &str, told: Dialect) -> Form {
+impl DelimitedFormat {
+    fn detect(separator: u8, text: &str, requested: QuoteStyle) -> DelimitedFormat {
         // Detect the quoting style from how embedded JSON objects start: with a doubled quote, an escaped
         // quote, or unquoted.
         let (doubled, escaped) = (text.contains("\"{\"\""), text.contains("\"{\\\""));
         let bare = text.contains("\t{\"");
         let quoted =
             text.lines().next().is_some_and(|names| names.contains('"')) || (doubled || escaped) && !bare;
-        let dialect = if escaped && !doubled { Dialect::Backslash } else { told };
-        Form { separator, is_batch: separator == b'\t' && !quoted, dialect }
+        let dialect = if escaped && !doubled { QuoteStyle::Backslash } else { requested };
+        DelimitedFormat { separator, is_batch: separator == b'\t' && !quoted, dialect }
     }
 
     fn records(self, text: &str) -> impl Iterator<Item = csv::Result<csv::StringRecord>> {
@@ -42,7 +42,7 @@ impl Form {
         builder.terminator(csv::Terminator::Any(b'\n'));
         if self.is_batch {
             builder.quoting(false);
-        } else if self.dialect == Dialect::Backslash {
+        } else if self.dialect == QuoteStyle::Backslash {
             builder.escape(Some(b'\\')).double_quote(false);
         }
         let records = builder.from_reader(text.as_bytes().chain(END_MARK.as_bytes())).into_records();
@@ -62,48 +62,62 @@ impl Form {
     }
 }
 
-pub(super) fn read(text: &str, dialect: Dialect, shape: &'static Shape) -> Result<Part, FileError> {
+pub(super) fn read(
+    text: &str,
+    dialect: QuoteStyle,
+    schema: &'static TableSchema,
+) -> Result<TableData, FileError> {
     let (hint, text) = without_hint(text);
     let hinted = SEPARATORS.into_iter().filter(|(separator, _)| Some(*separator) == hint);
-    let mut lacks = shape.no_column(shape.first());
+    let mut best_error = schema.no_column(schema.first_key_column());
     for (separator, name) in hinted.chain(SEPARATORS) {
-        let form = Form::of(separator, text, dialect);
-        match find_names(form, text, shape) {
-            Ok(found) => return table(form, name, found, text, dialect),
+        let format = DelimitedFormat::detect(separator, text, dialect);
+        match find_header_row(format, text, schema) {
+            Ok(header) => return table(format, name, header, text, dialect),
             // A separator that finds at least one key column gives the most useful error.
-            Err(FileError::NoColumn(missing, of)) if missing != shape.first() => {
-                lacks = FileError::NoColumn(missing, of);
+            Err(FileError::NoColumn(missing, of)) if missing != schema.first_key_column() => {
+                best_error = FileError::NoColumn(missing, of);
             }
             Err(_) => {}
         }
     }
-    Err(lacks)
+    Err(best_error)
 }
 
-fn find_names(form: Form, text: &str, shape: &'static Shape) -> Result<Found, FileError> {
-    let rows: Vec<csv::StringRecord> = form.records(text).map_while(Result::ok).take(32).collect();
-    find(rows.iter().map(csv::StringRecord::iter), shape)
+fn find_header_row(
+    format: DelimitedFormat,
+    text: &str,
+    schema: &'static TableSchema,
+) -> Result<Header, FileError> {
+    let rows: Vec<csv::StringRecord> = format.records(text).map_while(Result::ok).take(32).collect();
+    find_header(rows.iter().map(csv::StringRecord::iter), schema)
 }
 
-fn table(mut form: Form, name: &str, found: Found, text: &str, told: Dialect) -> Result<Part, FileError> {
-    let mut rows = form.rows(text)?;
-    if form.is_batch
-        && let Ok(quoted) = (Form { is_batch: false, ..form }).rows(text)
+fn table(
+    mut format: DelimitedFormat,
+    name: &str,
+    header: Header,
+    text: &str,
+    requested: QuoteStyle,
+) -> Result<TableData, FileError> {
+    let mut rows = format.rows(text)?;
+    if format.is_batch
+        && let Ok(quoted) = (DelimitedFormat { is_batch: false, ..format }).rows(text)
         && is_quoted(&rows, &quoted)
     {
-        (form.is_batch, rows) = (false, quoted);
+        (format.is_batch, rows) = (false, quoted);
     }
-    let has_escapes = form.is_batch && (told == Dialect::Backslash || has_only_escapes(text));
+    let has_escapes = format.is_batch && (requested == QuoteStyle::Backslash || has_only_escapes(text));
     let cell = |cell: &str| if has_escapes { unescaped(cell) } else { cell.to_owned() };
     let cells = |row: csv::StringRecord| row.iter().map(cell).collect::<Vec<_>>();
-    let mut part = found.part(None, rows.into_iter().map(cells));
-    if form.is_batch && !has_escapes {
+    let mut part = header.into_table(None, rows.into_iter().map(cells));
+    if format.is_batch && !has_escapes {
         part.assumed.push("with backslashes as ordinary characters".into());
     }
-    if ![b',', b'\t'].contains(&form.separator) {
+    if ![b',', b'\t'].contains(&format.separator) {
         part.assumed.push(format!("separated by {name}"));
     }
-    if form.dialect != told && !form.is_batch {
+    if format.dialect != requested && !format.is_batch {
         part.assumed.push("with backslashes before quotes".into());
     }
     Ok(part)

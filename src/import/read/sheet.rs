@@ -4,36 +4,36 @@ use std::io::Cursor;
 
 use calamine::{Data, Reader as _};
 
-use super::columns::find;
-use super::{FileError, Part, Shape};
+use super::columns::find_header;
+use super::{FileError, TableData, TableSchema};
 
 /// Spreadsheets keep 15 significant digits, so numbers of this size or larger have lost digits.
-const SHORTENED_FROM: f64 = 1e15;
+const TRUNCATED_FROM: f64 = 1e15;
 
 /// Detects a workbook by its magic bytes: ZIP (xlsx, xlsb, ods) or the older xls format.
 pub(super) fn is_workbook(bytes: &[u8]) -> bool {
     bytes.starts_with(b"PK\x03\x04") || bytes.starts_with(&[0xd0, 0xcf, 0x11, 0xe0])
 }
 
-pub(super) fn read(bytes: &[u8], shape: &'static Shape) -> Result<Vec<Part>, FileError> {
-    let mut book = calamine::open_workbook_auto_from_rs(Cursor::new(bytes))?;
-    let (mut parts, mut refused) = (Vec::new(), None);
-    for name in book.sheet_names() {
-        let range = book.worksheet_range(&name)?;
+pub(super) fn read(bytes: &[u8], schema: &'static TableSchema) -> Result<Vec<TableData>, FileError> {
+    let mut workbook = calamine::open_workbook_auto_from_rs(Cursor::new(bytes))?;
+    let (mut parts, mut last_error) = (Vec::new(), None);
+    for name in workbook.sheet_names() {
+        let range = workbook.worksheet_range(&name)?;
         if range.is_empty() {
             continue;
         }
         let rows = || range.rows().map(|row| row.iter().map(text).collect::<Vec<_>>());
-        match find(rows(), shape) {
-            Ok(found) => {
-                let mut part = found.part(Some(name.clone()), rows());
+        match find_header(rows(), schema) {
+            Ok(header) => {
+                let mut part = header.into_table(Some(name.clone()), rows());
                 part.assumed.push(format!("sheet {name}"));
                 parts.push(part);
             }
-            Err(error) => refused = Some(error),
+            Err(error) => last_error = Some(error),
         }
     }
-    match refused {
+    match last_error {
         Some(error) if parts.is_empty() => Err(error),
         _ => Ok(parts),
     }
@@ -45,7 +45,7 @@ fn text(cell: &Data) -> String {
     match cell {
         Data::Empty => String::new(),
         Data::Bool(is) => u8::from(*is).to_string(),
-        Data::Float(number) if number.abs() >= SHORTENED_FROM => format!("{number:E}").replace('E', "E+"),
+        Data::Float(number) if number.abs() >= TRUNCATED_FROM => format!("{number:E}").replace('E', "E+"),
         other => other.to_string(),
     }
 }

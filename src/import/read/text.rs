@@ -5,36 +5,36 @@ use std::borrow::Cow;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 /// The decoded text of a file, and the assumption made about its encoding.
-pub(super) struct Text<'a> {
+pub(super) struct DecodedText<'a> {
     pub(super) text: Cow<'a, str>,
     pub(super) assumed: Vec<String>,
 }
 
 /// The number of leading bytes examined to detect UTF-16 without a byte order mark, where every other byte of
 /// ASCII text is zero.
-const LOOKED_AT: usize = 200;
+const SNIFF_BYTES: usize = 200;
 
 /// A file counts as UTF-8 only if it has more than this many valid non-ASCII characters per invalid one.
-const GOOD_FOR_ONE_BAD: usize = 4;
+const VALID_PER_INVALID_MIN: usize = 4;
 
 /// Decodes `bytes` using the byte order mark, then the `requested` encoding, then detection. An invalid byte
 /// becomes U+FFFD, which causes its row to be rejected.
-pub(super) fn read<'a>(bytes: &'a [u8], told: Option<&'static Encoding>) -> Text<'a> {
+pub(super) fn read<'a>(bytes: &'a [u8], requested: Option<&'static Encoding>) -> DecodedText<'a> {
     if Encoding::for_bom(bytes).is_none()
-        && told.is_none()
+        && requested.is_none()
         && let Ok(text) = std::str::from_utf8(bytes)
-        && !bytes[..bytes.len().min(LOOKED_AT)].contains(&0)
+        && !bytes[..bytes.len().min(SNIFF_BYTES)].contains(&0)
     {
-        return Text { text: text.into(), assumed: Vec::new() };
+        return DecodedText { text: text.into(), assumed: Vec::new() };
     }
-    let found = told.unwrap_or_else(|| look(bytes));
+    let found = requested.unwrap_or_else(|| detect_encoding(bytes));
     let (text, used, _) = found.decode(bytes);
     let assumed = match used {
         used if used == UTF_8 => Vec::new(),
-        used if Some(used) == told || Encoding::for_bom(bytes).is_some() => vec![used.name().into()],
+        used if Some(used) == requested || Encoding::for_bom(bytes).is_some() => vec![used.name().into()],
         used => vec![format!("{} (guessed; --encoding overrides this)", used.name())],
     };
-    Text { text, assumed }
+    DecodedText { text, assumed }
 }
 
 /// Converts line endings to LF if the first line ends with a lone CR, as old Mac programs write it.
@@ -54,8 +54,8 @@ pub(super) fn without_tool_warnings(mut text: &str) -> &str {
     text
 }
 
-fn look(bytes: &[u8]) -> &'static Encoding {
-    let head = &bytes[..bytes.len().min(LOOKED_AT)];
+fn detect_encoding(bytes: &[u8]) -> &'static Encoding {
+    let head = &bytes[..bytes.len().min(SNIFF_BYTES)];
     let zeros = |from: usize| head.iter().skip(from).step_by(2).filter(|byte| **byte == 0).count();
     let most = head.len() / 4;
     match (zeros(0), zeros(1)) {
@@ -74,7 +74,7 @@ fn look(bytes: &[u8]) -> &'static Encoding {
 /// Tolerates a few invalid sequences, because text that was truncated inside a character is still UTF-8.
 fn is_mostly_utf8(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
-    let strange = text.chars().filter(|c| !c.is_ascii());
-    let (bad, good): (Vec<char>, Vec<char>) = strange.partition(|c| *c == char::REPLACEMENT_CHARACTER);
-    bad.is_empty() || good.len() > GOOD_FOR_ONE_BAD * bad.len()
+    let non_ascii = text.chars().filter(|c| !c.is_ascii());
+    let (bad, good): (Vec<char>, Vec<char>) = non_ascii.partition(|c| *c == char::REPLACEMENT_CHARACTER);
+    bad.is_empty() || good.len() > VALID_PER_INVALID_MIN * bad.len()
 }

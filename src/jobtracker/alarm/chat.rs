@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::ChatRobot;
 use super::webhook::hmac;
 use crate::domain::Timestamp;
-use crate::wire::cut;
+use crate::wire::truncate_utf8;
 
 /// WeCom's limit, which is the lowest of the three.
 const TEXT_BYTES_MAX: usize = 2048;
@@ -23,7 +23,7 @@ pub(super) fn message(
     now: Timestamp,
     text: String,
 ) -> (Url, Value) {
-    let text = cut(text, TEXT_BYTES_MAX);
+    let text = truncate_utf8(text, TEXT_BYTES_MAX);
     let signed_at = |time: u64, secret: &[u8]| [format!("{time}\n").as_bytes(), secret].concat();
     match robot {
         ChatRobot::DingTalk => {
@@ -48,12 +48,15 @@ pub(super) fn message(
 }
 
 /// Returns the error that the bot's response body reports, if any.
-pub(super) fn refusal(answer: &[u8]) -> Option<String> {
-    let answer: Value = serde_json::from_slice(answer).ok()?;
-    let code = ["errcode", "code", "StatusCode"].iter().find_map(|name| answer[name].as_i64());
+pub(super) fn rejection(response: &[u8]) -> Option<String> {
+    let response: Value = serde_json::from_slice(response).ok()?;
+    let code = ["errcode", "code", "StatusCode"].iter().find_map(|name| response[name].as_i64());
     let code = code.filter(|code| *code != 0)?;
-    let why = ["errmsg", "msg", "StatusMessage"].iter().find_map(|name| answer[name].as_str());
-    Some(format!("the chat bot rejected the message with code {code}: {}", why.unwrap_or("no reason given")))
+    let reason = ["errmsg", "msg", "StatusMessage"].iter().find_map(|name| response[name].as_str());
+    Some(format!(
+        "the chat bot rejected the message with code {code}: {}",
+        reason.unwrap_or("no reason given")
+    ))
 }
 
 #[cfg(test)]
@@ -64,7 +67,7 @@ mod tests {
     fn each_robot_gets_its_own_shape_and_signature() {
         let now = Timestamp::from_millis(1_700_000_000_123);
         let robots = [ChatRobot::DingTalk, ChatRobot::Feishu, ChatRobot::WeCom];
-        let told = robots.map(|robot| {
+        let messages = robots.map(|robot| {
             let url = Url::parse("https://chat.example/send?key=k").expect("the URL is valid");
             let (url, body) = message(robot, url, Some(b"SECs3cret"), now, "ops: 坏了".into());
             format!("{url}\n{body}\n")
@@ -78,17 +81,20 @@ mod tests {
             {"content":{"text":"ops: 坏了"},"msg_type":"text","sign":"alUfqyuFDHbrKlhMyFlRCl7HxLHZOXXfAHdpT6H/Nck=","timestamp":"1700000000"}
             https://chat.example/send?key=k
             {"msgtype":"text","text":{"content":"ops: 坏了"}}
-        "#]].assert_eq(&told.concat());
+        "#]].assert_eq(&messages.concat());
     }
 
     #[test]
-    fn a_refusal_with_status_200_is_one() {
-        let refusal = |answer: &str| refusal(answer.as_bytes());
+    fn error_code_with_status_200_is_a_rejection() {
+        let refusal = |response: &str| rejection(response.as_bytes());
         assert_eq!(refusal(r#"{"errcode":0,"errmsg":"ok"}"#), None);
         assert_eq!(refusal(r#"{"code":0,"msg":"success","data":{}}"#), None);
         assert_eq!(refusal("ok"), None);
         let wrong = refusal(r#"{"errcode":310000,"errmsg":"sign not match"}"#);
-        assert_eq!(wrong.as_deref(), Some("the chat bot rejected the message with code 310000: sign not match"));
+        assert_eq!(
+            wrong.as_deref(),
+            Some("the chat bot rejected the message with code 310000: sign not match")
+        );
         assert!(refusal(r#"{"code":19021,"msg":"sign match fail"}"#).is_some());
     }
 }

@@ -15,8 +15,8 @@ use crate::machine::command::{AlarmChange, AlarmState};
 use crate::machine::limits::ALARM_CHANGES_MAX;
 
 /// Identifies an alarm by its rule and subject.
-pub(super) type Place = (AlarmRule, AlarmSubject);
-pub(super) type Rows = BTreeMap<Place, AlarmRow>;
+pub(super) type AlarmKey = (AlarmRule, AlarmSubject);
+pub(super) type AlarmRows = BTreeMap<AlarmKey, AlarmRow>;
 
 /// How often the row of an alarm that stays raised is refreshed.
 const REFRESH_AFTER: Millis = Millis::from_secs(60);
@@ -26,100 +26,107 @@ const REFRESH_AFTER: Millis = Millis::from_secs(60);
 pub(super) struct Finding {
     pub(super) rule: AlarmRule,
     pub(super) subject: AlarmSubject,
-    pub(super) level: Level,
+    pub(super) level: FindingLevel,
     pub(super) reading: AlarmReading,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Level {
+pub(super) enum FindingLevel {
     /// The value has reached the threshold.
-    Bad,
+    Breached,
     /// The value is below the threshold, but not far enough for a raised alarm to recover.
     Near,
 }
 
 /// Tracks how long each alarm condition has been true or false.
 #[derive(Debug)]
-pub(super) struct Evaluation {
+pub(super) struct Evaluator {
     /// When this node started observing.
-    began: Instant,
-    bad: BTreeMap<Place, Instant>,
-    good: BTreeMap<Place, Instant>,
+    started: Instant,
+    breached_since: BTreeMap<AlarmKey, Instant>,
+    clear_since: BTreeMap<AlarmKey, Instant>,
 }
 
 /// The current time on the monotonic clock and in cluster time.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Present {
+pub(super) struct EvaluationTime {
     pub(super) monotonic: Instant,
     pub(super) time: Timestamp,
 }
 
-impl Evaluation {
-    pub(super) fn new(began: Instant) -> Evaluation {
-        Evaluation { began, bad: BTreeMap::new(), good: BTreeMap::new() }
+impl Evaluator {
+    pub(super) fn new(started: Instant) -> Evaluator {
+        Evaluator { started, breached_since: BTreeMap::new(), clear_since: BTreeMap::new() }
     }
 
     /// Discards the timers after a change of leader. Another leader may have evaluated the rules, so only the
     /// rows are reliable.
-    pub(super) fn forget(&mut self) {
-        self.bad.clear();
-        self.good.clear();
+    pub(super) fn reset(&mut self) {
+        self.breached_since.clear();
+        self.clear_since.clear();
     }
 
     /// Returns the changes that are due. A change that is not applied is returned again by the next step.
     pub(super) fn step(
         &mut self,
-        now: Present,
+        now: EvaluationTime,
         options: &AlarmOptions,
         found: Vec<Finding>,
-        known: &Rows,
+        known: &AlarmRows,
     ) -> Vec<AlarmChange> {
-        let found: BTreeMap<Place, Finding> =
-            found.into_iter().map(|one| ((one.rule, one.subject.clone()), one)).collect();
-        self.bad.retain(|place, _| found.get(place).is_some_and(|one| one.level == Level::Bad));
-        self.good.retain(|place, _| !found.contains_key(place) && known.contains_key(place));
-        let places: BTreeSet<Place> = found.keys().cloned().collect();
+        let found: BTreeMap<AlarmKey, Finding> =
+            found.into_iter().map(|finding| ((finding.rule, finding.subject.clone()), finding)).collect();
+        self.breached_since
+            .retain(|key, _| found.get(key).is_some_and(|finding| finding.level == FindingLevel::Breached));
+        self.clear_since.retain(|key, _| !found.contains_key(key) && known.contains_key(key));
+        let keys: BTreeSet<AlarmKey> = found.keys().cloned().collect();
         let mut changes = Vec::new();
-        for (place, one) in found {
-            changes.extend(self.holds(now, options, place, one, known));
+        for (key, finding) in found {
+            changes.extend(self.raise_if_due(now, options, key, finding, known));
         }
-        let stands = |(place, row): &(&Place, &AlarmRow)| row.is_raised() && !places.contains(*place);
-        for (place, _) in known.iter().filter(stands) {
-            changes.extend(self.is_over(now, options, place));
+        let is_raised_without_finding =
+            |(key, row): &(&AlarmKey, &AlarmRow)| row.is_raised() && !keys.contains(*key);
+        for (key, _) in known.iter().filter(is_raised_without_finding) {
+            changes.extend(self.recover_if_due(now, options, key));
         }
         changes.truncate(ALARM_CHANGES_MAX);
         changes
     }
 
-    fn holds(
+    fn raise_if_due(
         &mut self,
-        now: Present,
+        now: EvaluationTime,
         options: &AlarmOptions,
-        place: Place,
+        key: AlarmKey,
         found: Finding,
-        known: &Rows,
+        known: &AlarmRows,
     ) -> Option<AlarmChange> {
-        let raised = known.get(&place).filter(|row| row.is_raised());
+        let raised = known.get(&key).filter(|row| row.is_raised());
         let due = match (raised, found.level) {
             (Some(row), _) => now.time.since(row.seen) >= REFRESH_AFTER,
-            (None, Level::Near) => false,
-            (None, Level::Bad) => {
-                let since = *self.bad.entry(place.clone()).or_insert(now.monotonic);
-                now.monotonic.saturating_duration_since(since) >= options.hold(place.0)
+            (None, FindingLevel::Near) => false,
+            (None, FindingLevel::Breached) => {
+                let since = *self.breached_since.entry(key.clone()).or_insert(now.monotonic);
+                now.monotonic.saturating_duration_since(since) >= options.raise_delay(key.0)
             }
         };
-        let (rule, subject) = place;
+        let (rule, subject) = key;
         due.then_some(AlarmChange { rule, subject, to: AlarmState::Raised(found.reading) })
     }
 
-    fn is_over(&mut self, now: Present, options: &AlarmOptions, place: &Place) -> Option<AlarmChange> {
-        let watched = now.monotonic.saturating_duration_since(self.began);
-        if options.is_on(place.0) && watched < options.window(place.0) {
+    fn recover_if_due(
+        &mut self,
+        now: EvaluationTime,
+        options: &AlarmOptions,
+        key: &AlarmKey,
+    ) -> Option<AlarmChange> {
+        let watched = now.monotonic.saturating_duration_since(self.started);
+        if options.is_enabled(key.0) && watched < options.window(key.0) {
             return None;
         }
-        let since = *self.good.entry(place.clone()).or_insert(now.monotonic);
+        let since = *self.clear_since.entry(key.clone()).or_insert(now.monotonic);
         let over = now.monotonic.saturating_duration_since(since) >= options.recover_after;
-        let (rule, subject) = place.clone();
+        let (rule, subject) = key.clone();
         over.then_some(AlarmChange { rule, subject, to: AlarmState::Recovered })
     }
 }

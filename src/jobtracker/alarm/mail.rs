@@ -16,14 +16,14 @@ use crate::process::host;
 /// # Errors
 /// Fails unless the server confirms that it accepted the email.
 pub(super) async fn send(options: &MailOptions, subject: String, text: String) -> anyhow::Result<()> {
-    let message = write(options, subject, text)?;
+    let message = build_message(options, subject, text)?;
     transport(options)?.send(message).await?;
     Ok(())
 }
 
 /// Builds the email with the headers that large providers expect. They reject an email without a message id,
 /// and guess the encoding of one without a charset.
-fn write(options: &MailOptions, subject: String, text: String) -> anyhow::Result<Message> {
+fn build_message(options: &MailOptions, subject: String, text: String) -> anyhow::Result<Message> {
     let from = mailbox(&options.from)?;
     let id = format!("<{:016x}{:016x}@{}>", fastrand::u64(..), fastrand::u64(..), domain(&from.email));
     // This header suppresses out-of-office replies (RFC 3834).
@@ -86,7 +86,7 @@ mod tests {
 
     use super::*;
 
-    fn written(subject: &str, text: &str) -> String {
+    fn formatted_mail(subject: &str, text: &str) -> String {
         let options = MailOptions {
             host: "127.0.0.1".into(),
             port: 25,
@@ -98,18 +98,19 @@ mod tests {
             batch: Duration::ZERO,
             timeout: Duration::ZERO,
         };
-        let mail = write(&options, subject.into(), text.into()).expect("the email is valid").formatted();
+        let mail =
+            build_message(&options, subject.into(), text.into()).expect("the email is valid").formatted();
         String::from_utf8(mail).expect("the email is ASCII")
     }
 
     #[test]
-    fn a_mail_has_an_id_and_says_how_its_letters_are_written() {
-        let mail = written("[raftsman] test", "This is a test.\n");
+    fn mail_has_message_id_and_charset() {
+        let mail = formatted_mail("[raftsman] test", "This is a test.\n");
         let (headers, text) = mail.split_once("\r\n\r\n").expect("headers and text");
         let of = |name: &str| headers.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
         let id = of("Message-ID: ");
         assert!(id.starts_with('<') && id.ends_with("@example.com>") && id.len() == 46, "{id:?}");
-        assert!(!written("", "").contains(id), "message ids must be unique");
+        assert!(!formatted_mail("", "").contains(id), "message ids must be unique");
         assert_eq!((of("MIME-Version: "), of("Auto-Submitted: ")), ("1.0", "auto-generated"));
         assert_eq!(of("Content-Type: "), "text/plain; charset=utf-8");
         assert_eq!(of("Content-Transfer-Encoding: "), "7bit");
@@ -118,15 +119,15 @@ mod tests {
     }
 
     #[test]
-    fn chinese_arrives() {
-        let mail = written("[raftsman] WARNING backlog_age 订单", "订单: 3 runs are ready");
+    fn chinese_text_is_encoded() {
+        let mail = formatted_mail("[raftsman] WARNING backlog_age 订单", "订单: 3 runs are ready");
         assert!(mail.is_ascii(), "{mail}");
         assert!(mail.contains("Subject: [raftsman] WARNING backlog_age =?utf-8?b?6K6i5Y2V?="), "{mail}");
         assert!(mail.contains("=E8=AE=A2=E5=8D=95: 3 runs are ready"), "{mail}");
     }
 
     #[test]
-    fn a_server_is_greeted_by_a_name_with_a_domain() {
+    fn smtp_greeting_has_a_domain() {
         let from: Address = "raftsman@example.com".parse().expect("the address is valid");
         assert_eq!(greeting(&from, "n1.example.org".into()), "n1.example.org");
         assert_eq!(greeting(&from, "n1".into()), "example.com");

@@ -30,39 +30,39 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::JobTracker;
-use super::leader::Lane;
+use super::leader::AdmissionQueue;
 use crate::domain::{AlarmId, Timestamp};
 use crate::machine::alarm::AlarmRow;
 use crate::machine::command::{AlarmChange, AlarmState, SetAlarms};
 use crate::machine::{BaseError, Command};
 #[cfg(feature = "server")]
 use crate::process::Probe;
-use evaluate::{Evaluation, Present, Rows};
+use evaluate::{AlarmRows, EvaluationTime, Evaluator};
 #[cfg(feature = "server")]
 pub(super) use mail::is_address;
-use numbers::Numbers;
+use numbers::ClusterReadings;
 pub use options::{
     AlarmOptions, ChatRobot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
     default_severity,
 };
-use rules::{Lately, Local};
+use rules::{LocalReadings, RecentRuns};
 #[cfg(feature = "server")]
 pub use targets::TestError;
 pub use view::{AlarmView, SilenceView, TargetView};
-use window::Window;
+use window::SlidingWindow;
 
 /// How long the leader waits for alarm changes to commit. After a timeout, the next evaluation produces them
 /// again.
-const WRITE_WITHIN: Duration = Duration::from_secs(2);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Beyond this number of local alarms, the oldest recovered ones are dropped.
-const LOCAL_KEPT: usize = 64;
+const LOCAL_ALARMS_MAX: usize = 64;
 
 /// A node's in-memory alarm state.
 #[derive(Debug)]
 pub(super) struct Alarms {
-    local: Mutex<Rows>,
+    local: Mutex<AlarmRows>,
     /// Changes whenever a target may have a notification to send.
-    news: watch::Sender<u64>,
+    changed: watch::Sender<u64>,
     #[cfg(feature = "server")]
     targets: Vec<std::sync::Arc<targets::Target>>,
 }
@@ -73,14 +73,14 @@ impl Alarms {
         let _ = options;
         Alarms {
             local: Mutex::default(),
-            news: watch::Sender::new(0),
+            changed: watch::Sender::new(0),
             #[cfg(feature = "server")]
-            targets: targets::of(options),
+            targets: targets::from_options(options),
         }
     }
 
-    fn tell(&self) {
-        self.news.send_modify(|count| *count += 1);
+    fn wake_targets(&self) {
+        self.changed.send_modify(|count| *count += 1);
     }
 }
 
@@ -93,16 +93,16 @@ pub(super) fn start(tracker: &JobTracker) {
 
 async fn watch(tracker: JobTracker) {
     let options = tracker.options().alarms.clone();
-    let mut beat = tokio::time::interval(options.evaluate_every);
-    beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut watching = Watching::new(&tracker, options);
+    let mut ticker = tokio::time::interval(options.evaluate_every);
+    ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut monitor = AlarmMonitor::new(&tracker, options);
     loop {
         tokio::select! {
-            _ = beat.tick() => {}
+            _ = ticker.tick() => {}
             () = tracker.stopping().cancelled() => return,
         }
-        watching.judge_this_node(&tracker);
-        if let Err(error) = watching.judge_the_cluster(&tracker).await {
+        monitor.evaluate_local_rules(&tracker);
+        if let Err(error) = monitor.evaluate_cluster_rules(&tracker).await {
             // A disk failure here also fails the next log entry, which stops the node.
             tracing::warn!(%error, "failed to evaluate alarm rules");
         }
@@ -110,11 +110,11 @@ async fn watch(tracker: JobTracker) {
 }
 
 /// The state that a node carries from one evaluation to the next.
-struct Watching {
+struct AlarmMonitor {
     options: AlarmOptions,
-    cluster: Evaluation,
-    here: Evaluation,
-    window: Window,
+    cluster: Evaluator,
+    node: Evaluator,
+    window: SlidingWindow,
     /// The term in which this node led at the last evaluation, or `None` if it was not the leader.
     term: Option<u64>,
     leaderless_since: Option<Instant>,
@@ -122,14 +122,14 @@ struct Watching {
     probe: Probe,
 }
 
-impl Watching {
-    fn new(tracker: &JobTracker, options: AlarmOptions) -> Watching {
+impl AlarmMonitor {
+    fn new(tracker: &JobTracker, options: AlarmOptions) -> AlarmMonitor {
         let now = tracker.clock().monotonic();
         let thresholds = &options.thresholds;
-        Watching {
-            cluster: Evaluation::new(now),
-            here: Evaluation::new(now),
-            window: Window::new(thresholds.failure_window.max(thresholds.dead_run_window)),
+        AlarmMonitor {
+            cluster: Evaluator::new(now),
+            node: Evaluator::new(now),
+            window: SlidingWindow::new(thresholds.failure_window.max(thresholds.dead_run_window)),
             term: None,
             leaderless_since: None,
             #[cfg(feature = "server")]
@@ -138,33 +138,33 @@ impl Watching {
         }
     }
 
-    fn present(tracker: &JobTracker) -> Present {
-        Present { monotonic: tracker.clock().monotonic(), time: tracker.now() }
+    fn now(tracker: &JobTracker) -> EvaluationTime {
+        EvaluationTime { monotonic: tracker.clock().monotonic(), time: tracker.now() }
     }
 
     /// Evaluates the local rules. Their alarms are not replicated, which would be impossible without a
     /// leader.
-    fn judge_this_node(&mut self, tracker: &JobTracker) {
-        let mut now = Watching::present(tracker);
+    fn evaluate_local_rules(&mut self, tracker: &JobTracker) {
+        let mut now = AlarmMonitor::now(tracker);
         if now.time == Timestamp::default() {
             // The node belongs to no cluster, or has had no contact with a majority since it started.
             now.time = tracker.clock().wall();
         }
-        let local = self.local(tracker, now.monotonic);
-        let found = rules::of_this_node(&local, &self.options);
+        let local = self.local_readings(tracker, now.monotonic);
+        let found = rules::evaluate_node(&local, &self.options);
         let alarms = tracker.alarms();
         let mut rows = alarms.local.lock();
-        let changes = self.here.step(now, &self.options, found, &rows);
+        let changes = self.node.step(now, &self.options, found, &rows);
         if changes.is_empty() {
             return;
         }
         changes.iter().for_each(|change| log(change, rows.get(&(change.rule, change.subject.clone()))));
-        changes.into_iter().for_each(|change| change_here(&mut rows, change, now));
+        changes.into_iter().for_each(|change| apply_local_change(&mut rows, change, now));
         drop(rows);
-        alarms.tell();
+        alarms.wake_targets();
     }
 
-    fn local(&mut self, tracker: &JobTracker, now: Instant) -> Local {
+    fn local_readings(&mut self, tracker: &JobTracker, now: Instant) -> LocalReadings {
         let metrics = tracker.raft().metrics();
         // A single voter is its own majority and receives no responses from peers.
         let needs_others = metrics.voters.len() > 1;
@@ -173,11 +173,11 @@ impl Watching {
         // This happens when the last other running node transferred leadership to it.
         let leads_for = || now.saturating_duration_since(leadership.since);
         let cut_off = (needs_others && metrics.leader == Some(metrics.id))
-            .then(|| metrics.quorum_silence.unwrap_or_else(leads_for));
+            .then(|| metrics.time_since_quorum_ack.unwrap_or_else(leads_for));
         let in_a_cluster = tracker.raft().identity().cluster().is_some();
         let leaderless = leadership.leader.is_none();
         self.leaderless_since = (in_a_cluster && leaderless).then(|| self.leaderless_since.unwrap_or(now));
-        let disk = match tracker.look_at_disk() {
+        let disk = match tracker.check_disk() {
             Ok(free_percent) => Some((free_percent, tracker.options().disk_free_min_percent)),
             Err(error) => {
                 tracing::warn!(%error, "failed to read free disk space");
@@ -186,7 +186,7 @@ impl Watching {
         };
         #[cfg(feature = "server")]
         let (files, memory) = {
-            let info = self.probe.look();
+            let info = self.probe.sample();
             let files = (info.open_files, info.open_files_max);
             (Some(files), Some((info.memory_bytes, info.machine.memory_bytes)))
         };
@@ -195,29 +195,29 @@ impl Watching {
         let (files, memory) = (None, None);
         let leaderless = self.leaderless_since.map(|since| now.saturating_duration_since(since)).or(cut_off);
         let open_ports = tracker.options().open_ports();
-        Local { node: tracker.name().to_owned(), leaderless, disk, files, memory, open_ports }
+        LocalReadings { node: tracker.name().to_owned(), leaderless, disk, files, memory, open_ports }
     }
 
-    async fn judge_the_cluster(&mut self, tracker: &JobTracker) -> Result<(), BaseError> {
-        let now = Watching::present(tracker);
+    async fn evaluate_cluster_rules(&mut self, tracker: &JobTracker) -> Result<(), BaseError> {
+        let now = AlarmMonitor::now(tracker);
         let finished = tracker.read_rows(|_| (), |rows, ()| numbers::finished(rows)).await?;
         self.window.sample(now.monotonic, finished);
         let term = tracker.leader().map(|leader| leader.term);
         if term != self.term {
-            self.cluster.forget();
+            self.cluster.reset();
             self.term = term;
         }
         if term.is_none() {
             return Ok(());
         }
-        let known = tracker.look(|machine| view::rows(machine.tables()))?;
-        let numbers = Numbers::read(tracker).await?;
+        let known = tracker.with_state(|machine| view::rows(machine.tables()))?;
+        let readings = ClusterReadings::read(tracker).await?;
         let thresholds = &self.options.thresholds;
-        let lately = Lately {
+        let recent = RecentRuns {
             failures: self.window.within(thresholds.failure_window),
-            deaths: self.window.within(thresholds.dead_run_window),
+            dead_runs: self.window.within(thresholds.dead_run_window),
         };
-        let found = rules::of_the_cluster(&numbers, &lately, &self.options);
+        let found = rules::evaluate_cluster(&readings, &recent, &self.options);
         let changes = self.cluster.step(now, &self.options, found, &known);
         if changes.is_empty() {
             return Ok(());
@@ -225,8 +225,8 @@ impl Watching {
         changes.iter().for_each(|change| log(change, known.get(&(change.rule, change.subject.clone()))));
         let command = Command::SetAlarms(SetAlarms { changes });
         // If the command fails, the next evaluation produces the changes again.
-        if tracker.command(Lane::Drain, command, WRITE_WITHIN).await.is_ok() {
-            tracker.alarms().tell();
+        if tracker.command(AdmissionQueue::Completion, command, COMMIT_TIMEOUT).await.is_ok() {
+            tracker.alarms().wake_targets();
         }
         Ok(())
     }
@@ -234,9 +234,9 @@ impl Watching {
 
 /// Logs an alarm that is raised or recovers. The refresh of a raised alarm is not logged.
 fn log(change: &AlarmChange, known: Option<&AlarmRow>) {
-    let stands = known.is_some_and(AlarmRow::is_raised);
+    let was_raised = known.is_some_and(AlarmRow::is_raised);
     match &change.to {
-        AlarmState::Raised(_) if stands => {}
+        AlarmState::Raised(_) if was_raised => {}
         AlarmState::Raised(reading) => tracing::warn!(
             rule = %change.rule, subject = %change.subject, severity = %reading.severity, "alarm: {}", reading.text
         ),
@@ -246,9 +246,9 @@ fn log(change: &AlarmChange, known: Option<&AlarmRow>) {
     }
 }
 
-fn change_here(rows: &mut Rows, change: AlarmChange, now: Present) {
-    let place = (change.rule, change.subject);
-    let known = rows.get(&place);
+fn apply_local_change(rows: &mut AlarmRows, change: AlarmChange, now: EvaluationTime) {
+    let key = (change.rule, change.subject);
+    let known = rows.get(&key);
     let row = match change.to {
         AlarmState::Raised(reading) => {
             let id = AlarmId::from_u64(now.time.as_millis());
@@ -256,9 +256,9 @@ fn change_here(rows: &mut Rows, change: AlarmChange, now: Present) {
         }
         AlarmState::Recovered => known.and_then(|row| row.recover(now.time, false)),
     };
-    rows.extend(row.map(|row| (place, row)));
-    while rows.len() > LOCAL_KEPT {
-        let over = rows.iter().filter_map(|(place, row)| Some((row.recovered?, place.clone())));
+    rows.extend(row.map(|row| (key, row)));
+    while rows.len() > LOCAL_ALARMS_MAX {
+        let over = rows.iter().filter_map(|(key, row)| Some((row.recovered?, key.clone())));
         let Some((_, oldest)) = over.min() else { return };
         rows.remove(&oldest);
     }

@@ -7,21 +7,21 @@ use serde::Serialize;
 
 use super::AlarmView;
 use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject};
-use crate::machine::alarm::{AlarmNews, Owed};
+use crate::machine::alarm::{AlarmTransition, PendingNotification};
 
 /// The maximum number of alarms that an email lists individually.
 const MAIL_LINES_MAX: usize = 100;
 
 /// A pending notification about one alarm.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Notice {
+pub(super) struct Notification {
     pub(super) alarm: AlarmView,
-    pub(super) owed: Owed,
+    pub(super) pending: PendingNotification,
 }
 
 /// The node that sends a notification.
 #[derive(Clone, Debug)]
-pub(super) struct Teller {
+pub(super) struct NotificationSource {
     /// The cluster's id; empty if the node belongs to none yet.
     pub(super) cluster: String,
     pub(super) node: String,
@@ -29,7 +29,7 @@ pub(super) struct Teller {
 
 /// The JSON body of a webhook. Fields may be added but never changed.
 #[derive(Debug, Serialize)]
-pub(super) struct Body {
+pub(super) struct WebhookBody {
     version: u32,
     /// Stays the same when a notification is retried.
     event_id: String,
@@ -55,32 +55,32 @@ pub(super) struct Body {
 
 /// A notification as a webhook body and as plain text for a chat bot.
 #[derive(Debug)]
-pub(super) struct News {
-    pub(super) body: Body,
+pub(super) struct WebhookMessage {
+    pub(super) body: WebhookBody,
     pub(super) text: String,
 }
 
-impl Teller {
-    pub(super) fn news(&self, notice: &Notice) -> News {
-        let (title, text) = self.mail(std::slice::from_ref(notice));
-        News { body: self.body(notice), text: format!("{title}\n{text}") }
+impl NotificationSource {
+    pub(super) fn webhook_message(&self, notification: &Notification) -> WebhookMessage {
+        let (title, text) = self.mail(std::slice::from_ref(notification));
+        WebhookMessage { body: self.body(notification), text: format!("{title}\n{text}") }
     }
 
-    pub(super) fn test_news(&self) -> News {
+    pub(super) fn test_webhook_message(&self) -> WebhookMessage {
         let (title, text) = self.test_mail();
-        News { body: self.test_body(), text: format!("{title}\n{text}") }
+        WebhookMessage { body: self.test_body(), text: format!("{title}\n{text}") }
     }
 
-    pub(super) fn body(&self, notice: &Notice) -> Body {
-        let AlarmView { rule, subject, local, row, .. } = &notice.alarm;
-        let state = state(notice.owed.news);
+    pub(super) fn body(&self, notification: &Notification) -> WebhookBody {
+        let AlarmView { rule, subject, local, row, .. } = &notification.alarm;
+        let state = state(notification.pending.transition);
         let dedup_key = self.dedup_key(*rule, subject, *local);
-        Body {
+        WebhookBody {
             version: 1,
-            event_id: format!("{dedup_key}/{}/{state}/{}", row.id, notice.owed.times),
+            event_id: format!("{dedup_key}/{}/{state}/{}", row.id, notification.pending.times),
             dedup_key,
             state,
-            repeated: notice.owed.times,
+            repeated: notification.pending.times,
             rule: rule.as_str(),
             subject: subject.to_string(),
             severity: row.reading.severity.as_str(),
@@ -97,9 +97,9 @@ impl Teller {
     }
 
     /// Returns the body that `raftsman alarm test` sends.
-    pub(super) fn test_body(&self) -> Body {
+    pub(super) fn test_body(&self) -> WebhookBody {
         let id = fastrand::u64(..);
-        Body {
+        WebhookBody {
             version: 1,
             event_id: format!("{}/test/{id:016x}", self.cluster),
             dedup_key: format!("{}/test", self.cluster),
@@ -108,7 +108,7 @@ impl Teller {
             rule: "test",
             subject: "test".into(),
             severity: AlarmSeverity::Warning.as_str(),
-            text: TEST.into(),
+            text: TEST_TEXT.into(),
             value: 0,
             threshold: 0,
             unit: "",
@@ -123,68 +123,70 @@ impl Teller {
     fn dedup_key(&self, rule: AlarmRule, subject: &AlarmSubject, local: bool) -> String {
         let cluster = &self.cluster;
         // Local alarms of two nodes are distinct, even if they have the same rule and subject.
-        let whose = if local { format!("@{}", self.node) } else { String::new() };
-        format!("{cluster}/{rule}/{subject}{whose}")
+        let node_suffix = if local { format!("@{}", self.node) } else { String::new() };
+        format!("{cluster}/{rule}/{subject}{node_suffix}")
     }
 
     /// Returns the subject and the text of one email that covers all `notices`.
-    pub(super) fn mail(&self, notices: &[Notice]) -> (String, String) {
+    pub(super) fn mail(&self, notifications: &[Notification]) -> (String, String) {
         let mut text = String::new();
-        for notice in notices.iter().take(MAIL_LINES_MAX) {
-            line(&mut text, notice);
+        for notification in notifications.iter().take(MAIL_LINES_MAX) {
+            write_alarm(&mut text, notification);
         }
-        if notices.len() > MAIL_LINES_MAX {
-            let more = notices.len() - MAIL_LINES_MAX;
+        if notifications.len() > MAIL_LINES_MAX {
+            let more = notifications.len() - MAIL_LINES_MAX;
             writeln!(text, "and {more} more: raftsman alarm list").expect("writing to a String cannot fail");
         }
         write!(text, "\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster)
             .expect("writing to a String cannot fail");
-        (title(notices), text)
+        (title(notifications), text)
     }
 
     pub(super) fn test_mail(&self) -> (String, String) {
         (
             "[raftsman] test".into(),
-            format!("{TEST}\n\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster),
+            format!("{TEST_TEXT}\n\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster),
         )
     }
 }
 
-const TEST: &str = "This is a test notification. Alarms can reach this target.";
+const TEST_TEXT: &str = "This is a test notification. Alarms can reach this target.";
 
-fn state(news: AlarmNews) -> &'static str {
-    match news {
-        AlarmNews::Raised => "raised",
-        AlarmNews::Recovered => "recovered",
+fn state(event: AlarmTransition) -> &'static str {
+    match event {
+        AlarmTransition::Raised => "raised",
+        AlarmTransition::Recovered => "recovered",
     }
 }
 
 /// Returns the email subject, which names the most severe alarm.
-fn title(notices: &[Notice]) -> String {
-    let worst = |notice: &&Notice| {
-        let raised = notice.owed.news == AlarmNews::Raised;
-        (raised, raised.then_some(notice.alarm.row.reading.severity))
+fn title(notifications: &[Notification]) -> String {
+    let worst = |notification: &&Notification| {
+        let raised = notification.pending.transition == AlarmTransition::Raised;
+        (raised, raised.then_some(notification.alarm.row.reading.severity))
     };
-    let Some(worst) = notices.iter().rev().max_by_key(worst) else { return "[raftsman] no alarm".into() };
-    let more = match notices.len() {
+    let Some(worst) = notifications.iter().rev().max_by_key(worst) else {
+        return "[raftsman] no alarm".into();
+    };
+    let more = match notifications.len() {
         1 => String::new(),
         all => format!(" and {} more", all - 1),
     };
-    format!("[raftsman] {} {} {}{more}", word(worst), worst.alarm.rule, worst.alarm.subject)
+    format!("[raftsman] {} {} {}{more}", status_label(worst), worst.alarm.rule, worst.alarm.subject)
 }
 
-fn word(notice: &Notice) -> &'static str {
-    match (notice.owed.news, notice.alarm.row.reading.severity) {
-        (AlarmNews::Recovered, _) => "RECOVERED",
-        (AlarmNews::Raised, AlarmSeverity::Critical) => "CRITICAL",
-        (AlarmNews::Raised, AlarmSeverity::Warning) => "WARNING",
+fn status_label(notification: &Notification) -> &'static str {
+    match (notification.pending.transition, notification.alarm.row.reading.severity) {
+        (AlarmTransition::Recovered, _) => "RECOVERED",
+        (AlarmTransition::Raised, AlarmSeverity::Critical) => "CRITICAL",
+        (AlarmTransition::Raised, AlarmSeverity::Warning) => "WARNING",
     }
 }
 
-fn line(text: &mut String, notice: &Notice) {
-    let AlarmView { rule, subject, row, .. } = &notice.alarm;
+fn write_alarm(text: &mut String, notification: &Notification) {
+    let AlarmView { rule, subject, row, .. } = &notification.alarm;
     let over = row.recovered.map_or(String::new(), |at| format!(", recovered {at}"));
-    writeln!(text, "{} {rule} {subject}: {}", word(notice), row.reading.text)
+    writeln!(text, "{} {rule} {subject}: {}", status_label(notification), row.reading.text)
         .expect("writing to a String cannot fail");
     writeln!(text, "    raised {}{over}", row.raised).expect("writing to a String cannot fail");
 }

@@ -9,8 +9,8 @@ use super::tokens::{self, ExpiringToken};
 use crate::domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::machine::command::OfflineReason;
-use crate::machine::row::{LiveState, Row, TrackerRow, TrackerState};
-use crate::machine::{BaseError, Indexes, Key, Machine, ReadyGroup, Rows};
+use crate::machine::row::{ActiveState, Row, TrackerRow, TrackerState};
+use crate::machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
 
 /// How many ready runs of a group are examined to find the oldest. There is one candidate per kind and
 /// priority.
@@ -18,7 +18,7 @@ const CANDIDATES_MAX: usize = 64;
 
 /// The cluster as its leader sees it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Numbers {
+pub(super) struct ClusterReadings {
     pub(super) now: Timestamp,
     /// Groups that have ready runs.
     pub(super) groups: BTreeMap<NodeGroup, Backlog>,
@@ -32,7 +32,7 @@ pub(super) struct Numbers {
     /// The offset of each JobTracker's clock from the majority in milliseconds, by name.
     pub(super) skews: Vec<(String, i64)>,
     /// How long cluster time remains paused until the wall clocks catch up with it.
-    pub(super) stands_for: Option<Millis>,
+    pub(super) time_paused_for: Option<Millis>,
     pub(super) tokens: Vec<ExpiringToken>,
 }
 
@@ -48,38 +48,41 @@ pub(super) struct Backlog {
 
 /// The counts of a group's finished runs, by final state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Finished {
+pub(super) struct FinishedCounts {
     pub(super) succeeded: u64,
     pub(super) failed: u64,
     pub(super) dead: u64,
 }
 
-impl Numbers {
-    pub(super) async fn read(tracker: &JobTracker) -> Result<Numbers, BaseError> {
-        let heads = |machine: &Machine| ready(machine.tables().indexes());
-        let read = |rows: &Rows<'_>, ready| -> Result<Numbers, BaseError> {
-            let mut numbers =
-                Numbers { groups: backlogs(rows, ready)?, feedback: feedback(rows)?, ..Numbers::default() };
+impl ClusterReadings {
+    pub(super) async fn read(tracker: &JobTracker) -> Result<ClusterReadings, BaseError> {
+        let heads = |machine: &StateMachine| ready(machine.tables().indexes());
+        let read = |rows: &Rows<'_>, ready| -> Result<ClusterReadings, BaseError> {
+            let mut readings = ClusterReadings {
+                groups: backlogs(rows, ready)?,
+                feedback: feedback(rows)?,
+                ..ClusterReadings::default()
+            };
             for row in rows.scan(Bound::Included(&Key::first_tracker()), &Key::first_group()) {
                 if let (key, Row::Tracker(row)) = row? {
-                    numbers.add_tracker(key, &row);
+                    readings.add_tracker(key, &row);
                 }
             }
-            Ok(numbers)
+            Ok(readings)
         };
-        let mut numbers = tracker.read_rows(heads, read).await?;
-        numbers.now = tracker.now();
-        numbers.stands_for = tracker.time_stands_for();
-        numbers.tokens = tracker.look(tokens::expiring);
-        numbers.add_jobtrackers(tracker);
-        Ok(numbers)
+        let mut readings = tracker.read_rows(heads, read).await?;
+        readings.now = tracker.now();
+        readings.time_paused_for = tracker.time_paused_for();
+        readings.tokens = tracker.with_state(tokens::expiring);
+        readings.add_jobtrackers(tracker);
+        Ok(readings)
     }
 
     fn add_tracker(&mut self, key: Key, row: &TrackerRow) {
-        let Key::Tracker(group, who) = key else { return };
+        let Key::Tracker(group, identity) = key else { return };
         match row.state {
             TrackerState::Online => *self.online.entry(group).or_default() += 1,
-            TrackerState::Offline(OfflineReason::Silent) => self.silent.push((group, who, row.since)),
+            TrackerState::Offline(OfflineReason::Silent) => self.silent.push((group, identity, row.since)),
             TrackerState::Offline(_) => {}
         }
     }
@@ -92,7 +95,7 @@ impl Numbers {
         // A member that has never responded to this leader counts as silent since the start of the term.
         let leads_since = tracker.leadership().borrow().since;
         let leads_for = tracker.clock().monotonic().saturating_duration_since(leads_since);
-        let silence = |id| metrics.silence.get(&id).copied().unwrap_or(leads_for);
+        let silence = |id| metrics.time_since_ack.get(&id).copied().unwrap_or(leads_for);
         let others = names.keys().copied().filter(|id| *id != metrics.id);
         self.silences = others.filter_map(|id| Some((name(id)?, silence(id)))).collect();
         let skews = tracker.raft().clock_skews();
@@ -103,7 +106,7 @@ impl Numbers {
 /// Returns each group's backlog according to the index, with the candidates for its oldest run.
 fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
     let of_group = |(group, ready): (&NodeGroup, &ReadyGroup)| {
-        let late = ready.first_instant().map(|(due, run)| (run, due));
+        let late = ready.first_occurrence().map(|(due, run)| (run, due));
         let backlog = Backlog { count: ready.len(), oldest: None, late };
         (group.clone(), backlog, ready.first_due().take(CANDIDATES_MAX).collect())
     };
@@ -117,8 +120,8 @@ fn backlogs(
     let mut backlogs = BTreeMap::new();
     for (group, mut backlog, first_due) in ready {
         for run in first_due {
-            if let Some(live) = rows.live_run(run)?
-                && let LiveState::Ready { since } = live.state
+            if let Some(live) = rows.active_run(run)?
+                && let ActiveState::Ready { since } = live.state
             {
                 backlog.oldest = Some(backlog.oldest.map_or(since, |oldest| oldest.min(since)));
             }
@@ -129,18 +132,18 @@ fn backlogs(
 }
 
 fn feedback(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, (u64, u64)>, BaseError> {
-    let most = rows.meta().limits.feedback_max;
+    let limit = rows.meta().limits.feedback_max;
     let groups = rows.feedback_groups()?;
-    Ok(groups.into_iter().map(|(group, row)| (group, (row.pending.max(row.dead), most))).collect())
+    Ok(groups.into_iter().map(|(group, row)| (group, (row.pending.max(row.dead), limit))).collect())
 }
 
 /// Returns each group's counts of finished runs since the cluster was created.
-pub(super) fn finished(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, Finished>, BaseError> {
+pub(super) fn finished(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, FinishedCounts>, BaseError> {
     let (from, to) = (Key::first_group(), Key::first_client());
     let mut groups = BTreeMap::new();
     for row in rows.scan(Bound::Included(&from), &to) {
         if let (Key::Group(group), Row::Group(row)) = row? {
-            let finished = Finished { succeeded: row.succeeded, failed: row.failed, dead: row.dead };
+            let finished = FinishedCounts { succeeded: row.succeeded, failed: row.failed, dead: row.dead };
             groups.insert(group, finished);
         }
     }

@@ -183,7 +183,7 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
 }
 
 impl AlarmOptions {
-    pub fn is_on(&self, rule: AlarmRule) -> bool {
+    pub fn is_enabled(&self, rule: AlarmRule) -> bool {
         !self.off.contains(&rule)
     }
 
@@ -192,7 +192,7 @@ impl AlarmOptions {
     }
 
     /// Returns whether `target` receives notifications for `rule`.
-    pub fn hears(&self, target: &AlarmTarget, rule: AlarmRule) -> bool {
+    pub fn is_routed_to(&self, target: &AlarmTarget, rule: AlarmRule) -> bool {
         self.routes.get(&rule).is_none_or(|targets| targets.contains(target))
     }
 
@@ -203,7 +203,7 @@ impl AlarmOptions {
     }
 
     /// Returns how long a rule's condition must be true before its alarm is raised.
-    pub(super) fn hold(&self, rule: AlarmRule) -> Duration {
+    pub(super) fn raise_delay(&self, rule: AlarmRule) -> Duration {
         match rule {
             AlarmRule::NoTaskTracker => self.thresholds.no_tasktracker_after,
             AlarmRule::BacklogCount => self.thresholds.backlog_count_after,

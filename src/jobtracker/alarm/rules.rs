@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::evaluate::{Finding, Level};
-use super::numbers::{Backlog, Finished, Numbers};
+use super::evaluate::{Finding, FindingLevel};
+use super::numbers::{Backlog, ClusterReadings, FinishedCounts};
 use super::options::AlarmOptions;
 use crate::domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
 use crate::machine::alarm::AlarmReading;
@@ -22,14 +22,14 @@ const TOKEN_EXPIRED_FOR_MAX: Millis = Millis::from_secs(24 * 3600);
 
 /// The runs that finished within the windows of the `failure_ratio` and `dead_run` rules.
 #[derive(Debug, Default)]
-pub(super) struct Lately {
-    pub(super) failures: BTreeMap<NodeGroup, Finished>,
-    pub(super) deaths: BTreeMap<NodeGroup, Finished>,
+pub(super) struct RecentRuns {
+    pub(super) failures: BTreeMap<NodeGroup, FinishedCounts>,
+    pub(super) dead_runs: BTreeMap<NodeGroup, FinishedCounts>,
 }
 
 /// The readings that a node takes of itself.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Local {
+pub(super) struct LocalReadings {
     pub(super) node: String,
     /// How long the node has been without a leader or, if it is the leader, without a majority. `None` if it
     /// belongs to no cluster.
@@ -53,18 +53,31 @@ struct Findings<'a> {
 
 impl Findings<'_> {
     /// Adds a finding if `value` has reached `threshold` or is close to it.
-    fn above(&mut self, rule: AlarmRule, subject: &str, (value, threshold): (i64, i64), text: String) {
+    fn check_threshold(
+        &mut self,
+        rule: AlarmRule,
+        subject: &str,
+        (value, threshold): (i64, i64),
+        text: String,
+    ) {
         let level = match () {
-            () if value >= threshold => Level::Bad,
-            () if value >= threshold.saturating_mul(NEAR_PERCENT) / 100 => Level::Near,
+            () if value >= threshold => FindingLevel::Breached,
+            () if value >= threshold.saturating_mul(NEAR_PERCENT) / 100 => FindingLevel::Near,
             () => return,
         };
         self.add(rule, subject, level, (value, threshold), text);
     }
 
-    fn add(&mut self, rule: AlarmRule, subject: &str, level: Level, numbers: (i64, i64), text: String) {
+    fn add(
+        &mut self,
+        rule: AlarmRule,
+        subject: &str,
+        level: FindingLevel,
+        numbers: (i64, i64),
+        text: String,
+    ) {
         let Ok(subject) = AlarmSubject::new(subject) else { return };
-        if self.options.is_on(rule) {
+        if self.options.is_enabled(rule) {
             let severity = self.options.severity(rule);
             let (value, threshold) = numbers;
             let reading = AlarmReading { severity, value, threshold, text };
@@ -74,13 +87,17 @@ impl Findings<'_> {
 }
 
 /// Evaluates the cluster-wide rules, which only the leader does.
-pub(super) fn of_the_cluster(numbers: &Numbers, lately: &Lately, options: &AlarmOptions) -> Vec<Finding> {
+pub(super) fn evaluate_cluster(
+    numbers: &ClusterReadings,
+    recent: &RecentRuns,
+    options: &AlarmOptions,
+) -> Vec<Finding> {
     let mut findings = Findings { options, found: Vec::new() };
     for (group, backlog) in &numbers.groups {
         backlog_rules(&mut findings, numbers, group, backlog);
     }
-    failures(&mut findings, &lately.failures);
-    deaths(&mut findings, &lately.deaths);
+    failures(&mut findings, &recent.failures);
+    dead_runs(&mut findings, &recent.dead_runs);
     tasktrackers(&mut findings, numbers);
     jobtrackers(&mut findings, numbers);
     feedback(&mut findings, numbers);
@@ -88,89 +105,104 @@ pub(super) fn of_the_cluster(numbers: &Numbers, lately: &Lately, options: &Alarm
     findings.found
 }
 
-fn backlog_rules(findings: &mut Findings<'_>, numbers: &Numbers, group: &NodeGroup, backlog: &Backlog) {
+fn backlog_rules(
+    findings: &mut Findings<'_>,
+    numbers: &ClusterReadings,
+    group: &NodeGroup,
+    backlog: &Backlog,
+) {
     let limits = &findings.options.thresholds;
     let (age_max, count_max) = (limits.backlog_age_max, limits.backlog_count_max);
     let (late_max, name) = (limits.cron_lateness_max, group.as_str());
     let count = integer(backlog.count as u64);
     if numbers.online.get(group).copied().unwrap_or_default() == 0 {
-        let text = format!("node group {name} has {count} ready runs and no TaskTracker online; start or reconnect one");
-        findings.add(AlarmRule::NoTaskTracker, name, Level::Bad, (count, 1), text);
+        let text = format!(
+            "node group {name} has {count} ready runs and no TaskTracker online; start or reconnect one"
+        );
+        findings.add(AlarmRule::NoTaskTracker, name, FindingLevel::Breached, (count, 1), text);
     }
-    let text = format!("node group {name} has {count} ready runs (threshold: {count_max}); add TaskTrackers or \
-     raise their concurrency");
-    findings.above(AlarmRule::BacklogCount, name, (count, integer(count_max)), text);
+    let text = format!(
+        "node group {name} has {count} ready runs (threshold: {count_max}); add TaskTrackers or \
+     raise their concurrency"
+    );
+    findings.check_threshold(AlarmRule::BacklogCount, name, (count, integer(count_max)), text);
     if let Some(oldest) = backlog.oldest {
         let age = numbers.now.since(oldest);
         let text = format!(
             "the oldest of {count} ready runs in node group {name} has waited {} (threshold: {}); \
              check that the group is not paused and has free TaskTrackers for the job's kind",
-            shown(age),
-            shown(age_max)
+            format_duration(age),
+            format_duration(age_max)
         );
-        findings.above(AlarmRule::BacklogAge, name, (ms(age), ms(age_max)), text);
+        findings.check_threshold(AlarmRule::BacklogAge, name, (ms(age), ms(age_max)), text);
     }
     if let Some((run, due)) = backlog.late {
         let late = numbers.now.since(due);
         let text = format!(
             "run {run} in node group {name} was due {} ago and has not started (threshold: {}); \
              check that the group is not paused and has free TaskTrackers",
-            shown(late),
-            shown(late_max)
+            format_duration(late),
+            format_duration(late_max)
         );
-        findings.above(AlarmRule::CronLateness, name, (ms(late), ms(late_max)), text);
+        findings.check_threshold(AlarmRule::CronLateness, name, (ms(late), ms(late_max)), text);
     }
 }
 
-fn failures(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, Finished>) {
+fn failures(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, FinishedCounts>) {
     let limits = &findings.options.thresholds;
-    let (percent, least) = (limits.failure_percent, limits.failure_min_finished);
+    let (percent, minimum) = (limits.failure_percent, limits.failure_min_finished);
     for (group, finished) in groups {
         let bad = finished.failed.saturating_add(finished.dead);
         let all = bad.saturating_add(finished.succeeded);
-        if all < least.max(1) {
+        if all < minimum.max(1) {
             continue;
         }
-        let is = (u128::from(bad) * 100 / u128::from(all)) as u64;
-        let text = format!("{bad} of {all} recently finished runs in node group {group} failed ({is}%, threshold: \
-         {percent}%); check the job logs");
-        let numbers = (integer(is), integer(percent));
-        findings.above(AlarmRule::FailureRatio, group.as_str(), numbers, text);
+        let value = (u128::from(bad) * 100 / u128::from(all)) as u64;
+        let text = format!(
+            "{bad} of {all} recently finished runs in node group {group} failed ({value}%, threshold: \
+         {percent}%); check the job logs"
+        );
+        let numbers = (integer(value), integer(percent));
+        findings.check_threshold(AlarmRule::FailureRatio, group.as_str(), numbers, text);
     }
 }
 
-fn deaths(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, Finished>) {
+fn dead_runs(findings: &mut Findings<'_>, groups: &BTreeMap<NodeGroup, FinishedCounts>) {
     for (group, finished) in groups.iter().filter(|(_, finished)| finished.dead > 0) {
         let text = match finished.dead {
-            1 => format!("1 run in node group {group} is dead (no retries or reclaims left); check its job log"),
-            dead => format!("{dead} runs in node group {group} are dead (no retries or reclaims left); check \
-             their job logs"),
+            1 => format!(
+                "1 run in node group {group} is dead (no retries or reclaims left); check its job log"
+            ),
+            dead => format!(
+                "{dead} runs in node group {group} are dead (no retries or reclaims left); check \
+             their job logs"
+            ),
         };
         let numbers = (integer(finished.dead), 1);
-        findings.add(AlarmRule::DeadRun, group.as_str(), Level::Bad, numbers, text);
+        findings.add(AlarmRule::DeadRun, group.as_str(), FindingLevel::Breached, numbers, text);
     }
 }
 
-fn tasktrackers(findings: &mut Findings<'_>, numbers: &Numbers) {
+fn tasktrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
     let limits = &findings.options.thresholds;
     let (after, missed_for) = (limits.tasktracker_offline_after, limits.tasktracker_missed_for);
-    for (group, who, since) in &numbers.silent {
-        let away = numbers.now.since(*since);
-        if away >= after && away < missed_for {
+    for (group, identity, since) in &numbers.silent {
+        let offline_for = numbers.now.since(*since);
+        if offline_for >= after && offline_for < missed_for {
             let text = format!(
-                "TaskTracker {who} in node group {group} has been offline for {} (threshold: {}); \
+                "TaskTracker {identity} in node group {group} has been offline for {} (threshold: {}); \
                  check its process and network",
-                shown(away),
-                shown(after)
+                format_duration(offline_for),
+                format_duration(after)
             );
-            let subject = format!("{group}/{who}");
-            let numbers = (ms(away), ms(after));
-            findings.add(AlarmRule::TaskTrackerOffline, &subject, Level::Bad, numbers, text);
+            let subject = format!("{group}/{identity}");
+            let numbers = (ms(offline_for), ms(after));
+            findings.add(AlarmRule::TaskTrackerOffline, &subject, FindingLevel::Breached, numbers, text);
         }
     }
 }
 
-fn jobtrackers(findings: &mut Findings<'_>, numbers: &Numbers) {
+fn jobtrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
     let limits = &findings.options.thresholds;
     let (down, skew_max) = (limits.jobtracker_down_after, limits.clock_skew_max);
     for (name, silence) in &numbers.silences {
@@ -179,10 +211,16 @@ fn jobtrackers(findings: &mut Findings<'_>, numbers: &Numbers) {
             let text = format!(
                 "JobTracker {name} has not responded to the leader for {} (threshold: {}); \
                  check its process and network",
-                shown(silence),
-                shown(down)
+                format_duration(silence),
+                format_duration(down)
             );
-            findings.add(AlarmRule::JobTrackerDown, name, Level::Bad, (ms(silence), ms(down)), text);
+            findings.add(
+                AlarmRule::JobTrackerDown,
+                name,
+                FindingLevel::Breached,
+                (ms(silence), ms(down)),
+                text,
+            );
         }
     }
     for (name, skew) in &numbers.skews {
@@ -191,34 +229,47 @@ fn jobtrackers(findings: &mut Findings<'_>, numbers: &Numbers) {
              check time synchronization (NTP) on its host",
             ms(skew_max)
         );
-        let is = skew.unsigned_abs();
+        let value = skew.unsigned_abs();
         // A skew that equals the limit is still acceptable.
-        findings.above(AlarmRule::ClockSkew, name, (integer(is), ms(skew_max).saturating_add(1)), text);
+        findings.check_threshold(
+            AlarmRule::ClockSkew,
+            name,
+            (integer(value), ms(skew_max).saturating_add(1)),
+            text,
+        );
     }
-    if let Some(ahead) = numbers.stands_for {
+    if let Some(ahead) = numbers.time_paused_for {
         let text = format!(
             "cluster time is {} ahead of the clocks, because a majority of them was set ahead \
              earlier; scheduled runs are delayed until the clocks reach {}; use `raftsman job \
              trigger` to run a job now",
-            shown(ahead),
+            format_duration(ahead),
             numbers.now
         );
-        findings.add(AlarmRule::ClockSkew, CLUSTER_TIME, Level::Bad, (ms(ahead), ms(skew_max)), text);
+        findings.add(
+            AlarmRule::ClockSkew,
+            CLUSTER_TIME,
+            FindingLevel::Breached,
+            (ms(ahead), ms(skew_max)),
+            text,
+        );
     }
 }
 
-fn feedback(findings: &mut Findings<'_>, numbers: &Numbers) {
+fn feedback(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
     let threshold = integer(findings.options.thresholds.feedback_percent);
-    for (group, (kept, most)) in numbers.feedback.iter().filter(|(_, (kept, _))| *kept > 0) {
-        let percent = u128::from(*kept) * 100 / u128::from((*most).max(1));
+    for (group, (stored, limit)) in numbers.feedback.iter().filter(|(_, (stored, _))| *stored > 0) {
+        let percent = u128::from(*stored) * 100 / u128::from((*limit).max(1));
         let percent = i64::try_from(percent).unwrap_or(i64::MAX);
-        let text = format!("JobClient group {group} has {kept} undelivered feedback items, {percent}% of the \
-         limit of {most} (threshold: {threshold}%); check its JobClients and dead letters");
-        findings.above(AlarmRule::FeedbackBacklog, group.as_str(), (percent, threshold), text);
+        let text = format!(
+            "JobClient group {group} has {stored} undelivered feedback items, {percent}% of the \
+         limit of {limit} (threshold: {threshold}%); check its JobClients and dead letters"
+        );
+        findings.check_threshold(AlarmRule::FeedbackBacklog, group.as_str(), (percent, threshold), text);
     }
 }
 
-fn tokens(findings: &mut Findings<'_>, numbers: &Numbers) {
+fn tokens(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
     let within = findings.options.thresholds.token_expiry_within;
     for token in &numbers.tokens {
         let (left, ago) = (token.expires.since(numbers.now), numbers.now.since(token.expires));
@@ -226,16 +277,22 @@ fn tokens(findings: &mut Findings<'_>, numbers: &Numbers) {
             continue;
         }
         let when = match left.is_zero() {
-            true => format!("expired {} ago", shown(ago)),
-            false => format!("expires in {}", shown(left)),
+            true => format!("expired {} ago", format_duration(ago)),
+            false => format!("expires in {}", format_duration(left)),
         };
         let text = format!("token {} ({}) {when}; replace it, then revoke it", token.id, token.name);
-        findings.add(AlarmRule::TokenExpiry, token.id.as_str(), Level::Bad, (ms(left), ms(within)), text);
+        findings.add(
+            AlarmRule::TokenExpiry,
+            token.id.as_str(),
+            FindingLevel::Breached,
+            (ms(left), ms(within)),
+            text,
+        );
     }
 }
 
 /// Evaluates the rules that each node checks for itself.
-pub(super) fn of_this_node(local: &Local, options: &AlarmOptions) -> Vec<Finding> {
+pub(super) fn evaluate_node(local: &LocalReadings, options: &AlarmOptions) -> Vec<Finding> {
     let mut findings = Findings { options, found: Vec::new() };
     let (limits, node) = (&options.thresholds, local.node.as_str());
     if let Some(leaderless) = local.leaderless.map(Millis::from)
@@ -244,43 +301,51 @@ pub(super) fn of_this_node(local: &Local, options: &AlarmOptions) -> Vec<Finding
         let text = format!(
             "JobTracker {node} has had no leader with a majority for {} (threshold: {}); \
              check that a majority of the JobTrackers is running and reachable",
-            shown(leaderless),
-            shown(limits.no_leader_after)
+            format_duration(leaderless),
+            format_duration(limits.no_leader_after)
         );
         let numbers = (ms(leaderless), ms(limits.no_leader_after));
-        findings.add(AlarmRule::NoLeader, node, Level::Bad, numbers, text);
+        findings.add(AlarmRule::NoLeader, node, FindingLevel::Breached, numbers, text);
     }
-    if let Some((free, least)) = local.disk
-        && free < least
+    if let Some((free, minimum)) = local.disk
+        && free < minimum
     {
-        let text = format!("JobTracker {node} has {free}% free disk space (minimum: {least}%), so submissions are \
-         rejected; free up space or enlarge the disk");
-        findings.add(AlarmRule::DiskLow, node, Level::Bad, (integer(free), integer(least)), text);
+        let text = format!(
+            "JobTracker {node} has {free}% free disk space (minimum: {minimum}%), so submissions are \
+         rejected; free up space or enlarge the disk"
+        );
+        findings.add(
+            AlarmRule::DiskLow,
+            node,
+            FindingLevel::Breached,
+            (integer(free), integer(minimum)),
+            text,
+        );
     }
-    if let Some((open, most)) = local.files.filter(|(_, most)| *most > 0) {
-        let percent = integer((u128::from(open) * 100 / u128::from(most)) as u64);
+    if let Some((open, limit)) = local.files.filter(|(_, limit)| *limit > 0) {
+        let percent = integer((u128::from(open) * 100 / u128::from(limit)) as u64);
         let threshold = integer(limits.open_files_percent);
         let text = format!(
             "JobTracker {node} has {open} of {most} files and connections open \
              ({percent}%, threshold: {threshold}%); raise its open file limit (`ulimit -n`)"
         );
-        findings.above(AlarmRule::OpenFiles, node, (percent, threshold), text);
+        findings.check_threshold(AlarmRule::OpenFiles, node, (percent, threshold), text);
     }
-    if let Some((taken, machine)) = local.memory {
-        let most = if limits.memory_max == 0 { machine / 4 * 3 } else { limits.memory_max };
+    if let Some((used, host_memory)) = local.memory {
+        let limit = if limits.memory_max == 0 { host_memory / 4 * 3 } else { limits.memory_max };
         let text = format!(
             "JobTracker {node} uses {} MiB of memory (threshold: {} MiB); reduce the backlog or add memory",
-            taken >> 20,
-            most >> 20
+            used >> 20,
+            limit >> 20
         );
-        if most > 0 {
-            findings.above(AlarmRule::Memory, node, (integer(taken), integer(most)), text);
+        if limit > 0 {
+            findings.check_threshold(AlarmRule::Memory, node, (integer(used), integer(limit)), text);
         }
     }
     if !local.open_ports.is_empty() {
         let text = format!("JobTracker {node}: {}", local.open_ports.join("; "));
         let numbers = (integer(local.open_ports.len() as u64), 1);
-        findings.add(AlarmRule::OpenPorts, node, Level::Bad, numbers, text);
+        findings.add(AlarmRule::OpenPorts, node, FindingLevel::Breached, numbers, text);
     }
     findings.found
 }
@@ -289,15 +354,15 @@ fn integer(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-fn ms(span: Millis) -> i64 {
-    integer(span.get())
+fn ms(duration: Millis) -> i64 {
+    integer(duration.get())
 }
 
 /// Formats a duration for an alarm text, rounded down to a single unit.
-fn shown(span: Millis) -> String {
-    let seconds = span.get() / 1000;
+fn format_duration(duration: Millis) -> String {
+    let seconds = duration.get() / 1000;
     match seconds {
-        0 => format!("{} ms", span.get()),
+        0 => format!("{} ms", duration.get()),
         1..=119 => format!("{seconds} s"),
         120..=7199 => format!("{} min", seconds / 60),
         _ => format!("{} h", seconds / 3600),

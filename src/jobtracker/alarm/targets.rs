@@ -7,41 +7,41 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::notice::{Notice, Teller};
+use super::notice::{Notification, NotificationSource};
 use super::options::{AlarmOptions, mail_target};
 use super::{MailOptions, TargetView, WebhookOptions, mail, webhook};
 use crate::domain::{AlarmTarget, Timestamp};
 use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::Lane;
-use crate::machine::command::{AlarmTold, AlarmsTold};
+use crate::jobtracker::leader::AdmissionQueue;
+use crate::machine::command::{AlarmDelivery, AlarmsNotified};
 use crate::machine::limits::ALARM_CHANGES_MAX;
 use crate::machine::{BaseError, Command};
 
 /// How often a target checks for work without being woken, because a silence may have expired or a reminder
 /// may be due.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The first and the maximum retry delay after a failure.
-const RETRY_FIRST: Duration = Duration::from_secs(1);
-const RETRY_LAST: Duration = Duration::from_secs(300);
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 /// The timeout for recording a delivery. If it expires, the notification may be sent again.
-const WRITE_WITHIN: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A destination for notifications: a webhook or the email recipients.
 #[derive(Debug)]
 pub(super) struct Target {
     name: AlarmTarget,
-    way: Way,
-    state: Mutex<State>,
+    transport: Transport,
+    state: Mutex<DeliveryStats>,
 }
 
 #[derive(Debug)]
-enum Way {
+enum Transport {
     Webhook(WebhookOptions, Duration),
     Mail(MailOptions),
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct DeliveryStats {
     sent: u64,
     failed: u64,
     error: Option<String>,
@@ -56,13 +56,12 @@ pub enum TestError {
     Failed(anyhow::Error),
 }
 
-pub(super) fn of(options: &AlarmOptions) -> Vec<Arc<Target>> {
-    let target = |name, way| Arc::new(Target { name, way, state: Mutex::default() });
-    let webhooks = options
-        .webhooks
-        .iter()
-        .map(|webhook| target(webhook.name.clone(), Way::Webhook(webhook.clone(), options.webhook_timeout)));
-    let mail = options.mail.iter().map(|mail| target(mail_target(), Way::Mail(mail.clone())));
+pub(super) fn from_options(options: &AlarmOptions) -> Vec<Arc<Target>> {
+    let target = |name, transport| Arc::new(Target { name, transport, state: Mutex::default() });
+    let webhooks = options.webhooks.iter().map(|webhook| {
+        target(webhook.name.clone(), Transport::Webhook(webhook.clone(), options.webhook_timeout))
+    });
+    let mail = options.mail.iter().map(|mail| target(mail_target(), Transport::Mail(mail.clone())));
     webhooks.chain(mail).collect()
 }
 
@@ -73,67 +72,67 @@ pub(super) fn start(tracker: &JobTracker) {
 }
 
 async fn run(tracker: JobTracker, target: Arc<Target>) {
-    let mut news = tracker.alarms().news.subscribe();
+    let mut changed = tracker.alarms().changed.subscribe();
     let mut failures = 0_u32;
     loop {
-        let told = target.tell(&tracker).await;
-        let pause = match told {
+        let delivered = target.send_pending(&tracker).await;
+        let delay = match delivered {
             Ok(()) => {
                 failures = 0;
-                LOOK_EVERY
+                POLL_INTERVAL
             }
             Err(error) => {
-                target.failed(&format!("{error:#}"));
+                target.record_failure(&format!("{error:#}"));
                 failures = failures.saturating_add(1);
-                pause(failures)
+                retry_delay(failures)
             }
         };
         // New alarms do not cut a failing target's backoff short. Otherwise an alarm storm would flood a
         // target that is already overloaded.
         let woken = async {
             match failures {
-                0 => drop(news.changed().await),
+                0 => drop(changed.changed().await),
                 _ => std::future::pending().await,
             }
         };
         tokio::select! {
             () = tracker.stopping().cancelled() => return,
             () = woken => {}
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(delay) => {}
         }
     }
 }
 
-fn pause(failures: u32) -> Duration {
-    RETRY_LAST.min(RETRY_FIRST.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))))
+fn retry_delay(failures: u32) -> Duration {
+    RETRY_DELAY_MAX.min(RETRY_DELAY_MIN.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))))
 }
 
 impl Target {
     /// Sends all pending notifications.
-    async fn tell(&self, tracker: &JobTracker) -> anyhow::Result<()> {
-        let mut owed = self.owed(tracker)?;
-        if owed.is_empty() {
+    async fn send_pending(&self, tracker: &JobTracker) -> anyhow::Result<()> {
+        let mut pending = self.pending(tracker)?;
+        if pending.is_empty() {
             self.state.lock().error = None;
             return Ok(());
         }
-        match &self.way {
-            Way::Webhook(webhook, within) => {
-                for notice in owed {
-                    webhook::post(webhook, *within, teller(tracker).news(&notice)).await?;
-                    self.sent(tracker, vec![notice]).await?;
+        match &self.transport {
+            Transport::Webhook(webhook, timeout) => {
+                for notice in pending {
+                    webhook::post(webhook, *timeout, source(tracker).webhook_message(&notice)).await?;
+                    self.record_delivery(tracker, vec![notice]).await?;
                 }
             }
-            Way::Mail(options) => {
+            Transport::Mail(options) => {
                 // An outage raises many alarms within seconds, so wait and send them in one email.
                 tokio::select! {
                     () = tracker.stopping().cancelled() => return Ok(()),
                     () = tokio::time::sleep(options.batch) => {}
                 }
-                owed = self.owed(tracker)?;
-                if !owed.is_empty() {
-                    let (subject, text) = teller(tracker).mail(&owed);
+                pending = self.pending(tracker)?;
+                if !pending.is_empty() {
+                    let (subject, text) = source(tracker).mail(&pending);
                     mail::send(options, subject, text).await?;
-                    self.sent(tracker, owed).await?;
+                    self.record_delivery(tracker, pending).await?;
                 }
             }
         }
@@ -142,59 +141,62 @@ impl Target {
 
     /// Returns this target's pending notifications. The leader sends cluster alarms, and each node sends its
     /// local alarms.
-    fn owed(&self, tracker: &JobTracker) -> Result<Vec<Notice>, BaseError> {
+    fn pending(&self, tracker: &JobTracker) -> Result<Vec<Notification>, BaseError> {
         let (now, options) = (tracker.now(), &tracker.options().alarms);
-        let (mut alarms, silences) = tracker.look(|machine| JobTracker::alarms_of(machine.tables(), now))?;
+        let (mut alarms, silences) =
+            tracker.with_state(|machine| JobTracker::alarms_of(machine.tables(), now))?;
         if tracker.leader().is_none() {
             alarms.clear();
         }
         alarms.extend(tracker.local_alarms(&silences));
-        let hears = |alarm: &super::AlarmView| {
-            alarm.silenced_until.is_none() && options.hears(&self.name, alarm.rule)
+        let is_wanted = |alarm: &super::AlarmView| {
+            alarm.silenced_until.is_none() && options.is_routed_to(&self.name, alarm.rule)
         };
-        let owed = alarms.into_iter().filter(hears).filter_map(|alarm| {
-            let owed = alarm.row.owes(&self.name, now, options.repeat_every)?;
-            Some(Notice { alarm, owed })
+        let pending = alarms.into_iter().filter(is_wanted).filter_map(|alarm| {
+            let pending = alarm.row.pending_notification(&self.name, now, options.repeat_every)?;
+            Some(Notification { alarm, pending })
         });
-        Ok(owed.take(ALARM_CHANGES_MAX).collect())
+        Ok(pending.take(ALARM_CHANGES_MAX).collect())
     }
 
     /// Records that the notifications were delivered. Until the record is committed, they may be sent again.
-    async fn sent(&self, tracker: &JobTracker, notices: Vec<Notice>) -> anyhow::Result<()> {
+    async fn record_delivery(&self, tracker: &JobTracker, notices: Vec<Notification>) -> anyhow::Result<()> {
         {
             let mut state = self.state.lock();
             state.sent += notices.len() as u64;
             state.error = None;
         }
-        let (local, replicated): (Vec<Notice>, Vec<Notice>) =
+        let (local, replicated): (Vec<Notification>, Vec<Notification>) =
             notices.into_iter().partition(|notice| notice.alarm.local);
-        self.remember_here(tracker, &local);
-        let told = |Notice { alarm, owed }: Notice| AlarmTold {
+        self.record_local_delivery(tracker, &local);
+        let delivered = |Notification { alarm, pending }: Notification| AlarmDelivery {
             rule: alarm.rule,
             subject: alarm.subject,
             id: alarm.row.id,
             target: self.name.clone(),
-            news: owed.news,
+            transition: pending.transition,
         };
-        let told: Vec<AlarmTold> = replicated.into_iter().map(told).collect();
-        if !told.is_empty() {
-            let command = Command::AlarmsTold(AlarmsTold { told });
-            tracker.command(Lane::Drain, command, WRITE_WITHIN).await?;
+        let delivered: Vec<AlarmDelivery> = replicated.into_iter().map(delivered).collect();
+        if !delivered.is_empty() {
+            let command = Command::AlarmsNotified(AlarmsNotified { deliveries: delivered });
+            tracker.command(AdmissionQueue::Completion, command, COMMIT_TIMEOUT).await?;
         }
         Ok(())
     }
 
-    fn remember_here(&self, tracker: &JobTracker, told: &[Notice]) {
+    fn record_local_delivery(&self, tracker: &JobTracker, delivered: &[Notification]) {
         let now: Timestamp = tracker.now();
         let mut rows = tracker.alarms().local.lock();
-        for Notice { alarm, owed } in told {
-            let place = (alarm.rule, alarm.subject.clone());
-            let row = rows.get(&place).and_then(|row| row.tell(alarm.row.id, &self.name, owed.news, now));
-            rows.extend(row.map(|row| (place, row)));
+        for Notification { alarm, pending } in delivered {
+            let key = (alarm.rule, alarm.subject.clone());
+            let row = rows
+                .get(&key)
+                .and_then(|row| row.record_notification(alarm.row.id, &self.name, pending.transition, now));
+            rows.extend(row.map(|row| (key, row)));
         }
     }
 
-    fn failed(&self, error: &str) {
+    fn record_failure(&self, error: &str) {
         let mut state = self.state.lock();
         state.failed += 1;
         // Log each distinct error once instead of on every attempt.
@@ -206,19 +208,21 @@ impl Target {
 
     pub(super) fn view(&self) -> TargetView {
         let state = self.state.lock();
-        let kind = match self.way {
-            Way::Webhook(..) => "webhook",
-            Way::Mail(_) => "mail",
+        let kind = match self.transport {
+            Transport::Webhook(..) => "webhook",
+            Transport::Mail(_) => "mail",
         };
         let (sent, failed) = (state.sent, state.failed);
         TargetView { name: self.name.clone(), kind, sent, failed, error: state.error.clone() }
     }
 
     async fn test(&self, tracker: &JobTracker) -> anyhow::Result<()> {
-        let teller = teller(tracker);
-        match &self.way {
-            Way::Webhook(webhook, within) => webhook::post(webhook, *within, teller.test_news()).await,
-            Way::Mail(options) => {
+        let teller = source(tracker);
+        match &self.transport {
+            Transport::Webhook(webhook, timeout) => {
+                webhook::post(webhook, *timeout, teller.test_webhook_message()).await
+            }
+            Transport::Mail(options) => {
                 let (subject, text) = teller.test_mail();
                 mail::send(options, subject, text).await
             }
@@ -226,9 +230,9 @@ impl Target {
     }
 }
 
-fn teller(tracker: &JobTracker) -> Teller {
+fn source(tracker: &JobTracker) -> NotificationSource {
     let cluster = tracker.raft().identity().cluster().unwrap_or_default();
-    Teller { cluster, node: tracker.name().to_owned() }
+    NotificationSource { cluster, node: tracker.name().to_owned() }
 }
 
 impl JobTracker {
@@ -254,8 +258,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pauses_grow_and_have_an_end() {
-        assert_eq!([1, 2, 3].map(pause), [1, 2, 4].map(Duration::from_secs));
-        assert_eq!(pause(u32::MAX), RETRY_LAST);
+    fn retry_delay_doubles_up_to_the_maximum() {
+        assert_eq!([1, 2, 3].map(retry_delay), [1, 2, 4].map(Duration::from_secs));
+        assert_eq!(retry_delay(u32::MAX), RETRY_DELAY_MAX);
     }
 }

@@ -1,7 +1,7 @@
 //! Finds the tokens that are about to expire, for the alarm `token_expiry`.
 
 use crate::domain::{Identity, Timestamp, TokenId};
-use crate::machine::{Machine, level};
+use crate::machine::{StateMachine, level};
 
 /// A token that has been used and has an expiry time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +13,7 @@ pub(super) struct ExpiringToken {
 
 /// Returns the used tokens that have an expiry time. The list is empty until the upgrade is finished, because
 /// older nodes cannot read this alarm in the log.
-pub(super) fn expiring(machine: &Machine) -> Vec<ExpiringToken> {
+pub(super) fn expiring(machine: &StateMachine) -> Vec<ExpiringToken> {
     if machine.feature_level() < level::EXTENSIONS {
         return Vec::new();
     }

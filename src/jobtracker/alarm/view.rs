@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use super::evaluate::Rows;
+use super::evaluate::AlarmRows;
 use crate::domain::{AlarmRule, AlarmSubject, AlarmTarget, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::machine::alarm::{AlarmRow, SilenceRow};
@@ -42,9 +42,9 @@ pub struct TargetView {
     pub error: Option<String>,
 }
 
-pub(super) fn rows(tables: &machine::Rows<'_>) -> Result<Rows, BaseError> {
+pub(super) fn rows(tables: &machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
     let (from, to) = Key::alarms();
-    let mut rows = Rows::new();
+    let mut rows = AlarmRows::new();
     for row in tables.scan(Bound::Included(&from), &to) {
         if let (Key::Alarm(rule, subject), Row::Alarm(row)) = row? {
             rows.insert((rule, subject), *row);
@@ -74,7 +74,7 @@ fn silenced_until(silences: &[SilenceView], rule: AlarmRule, subject: &AlarmSubj
     silences.iter().filter(covers).map(|silence| silence.row.until).max()
 }
 
-fn views(rows: Rows, local: bool, silences: &[SilenceView]) -> impl Iterator<Item = AlarmView> {
+fn views(rows: AlarmRows, local: bool, silences: &[SilenceView]) -> impl Iterator<Item = AlarmView> {
     rows.into_iter().map(move |((rule, subject), row)| {
         let silenced_until = silenced_until(silences, rule, &subject);
         AlarmView { rule, subject, local, row, silenced_until }
@@ -106,12 +106,12 @@ impl JobTracker {
         let mut all = self.alarms().local.lock().clone();
         if self.leader().is_some() {
             // A disk failure here also fails the next log entry, which stops the node.
-            all.extend(self.look(|machine| rows(machine.tables())).unwrap_or_default());
+            all.extend(self.with_state(|machine| rows(machine.tables())).unwrap_or_default());
         }
         let raised = |rule: AlarmRule| {
-            let is =
-                |(place, row): &(&(AlarmRule, AlarmSubject), &AlarmRow)| place.0 == rule && row.is_raised();
-            (rule, all.iter().filter(is).count())
+            let is_raised =
+                |(key, row): &(&(AlarmRule, AlarmSubject), &AlarmRow)| key.0 == rule && row.is_raised();
+            (rule, all.iter().filter(is_raised).count())
         };
         AlarmRule::ALL.iter().copied().map(raised).collect()
     }

@@ -10,38 +10,42 @@ use reqwest::Url;
 use reqwest::header::CONTENT_TYPE;
 use sha2::Sha256;
 
-use super::notice::News;
+use super::notice::WebhookMessage;
 use super::{WebhookOptions, chat};
 use crate::domain::{Clock as _, SystemClock};
-use crate::http_client::{Proxies, Trust, client};
+use crate::http_client::{ProxyPolicy, Trust, client};
 
 /// The header that holds `sha256=` followed by the hexadecimal HMAC of the body.
-const SIGNATURE: &str = "x-raftsman-signature";
+const SIGNATURE_HEADER: &str = "x-raftsman-signature";
 
 /// Posts one notification.
 ///
 /// # Errors
 /// Fails unless the receiver confirms that it accepted the notification.
-pub(super) async fn post(options: &WebhookOptions, within: Duration, news: News) -> anyhow::Result<()> {
+pub(super) async fn post(
+    options: &WebhookOptions,
+    timeout: Duration,
+    message: WebhookMessage,
+) -> anyhow::Result<()> {
     let url: Url = options.url.parse().context("invalid webhook URL")?;
-    let client = client(&url, &Trust::System, Proxies::Never)?.timeout(within).build()?;
+    let client = client(&url, &Trust::System, ProxyPolicy::Never)?.timeout(timeout).build()?;
     let secret = options.secret_file.as_deref().map(secret).transpose()?;
     let request = if let Some(robot) = options.robot {
-        let (url, body) = chat::message(robot, url, secret.as_deref(), SystemClock.wall(), news.text);
+        let (url, body) = chat::message(robot, url, secret.as_deref(), SystemClock.wall(), message.text);
         client.post(url).body(body.to_string())
     } else {
-        let body = serde_json::to_vec(&news.body).context("cannot serialize the webhook body")?;
+        let body = serde_json::to_vec(&message.body).context("cannot serialize the webhook body")?;
         let signature = secret.map(|secret| signature(&secret, &body));
         let request = client.post(url).body(body);
-        signature.into_iter().fold(request, |request, signature| request.header(SIGNATURE, signature))
+        signature.into_iter().fold(request, |request, signature| request.header(SIGNATURE_HEADER, signature))
     };
     // The URL may contain a token, so it is removed from errors.
-    let answer = request.header(CONTENT_TYPE, "application/json").send().await;
-    let answer = answer.map_err(|error| anyhow!(error.without_url()))?;
-    let status = answer.status();
+    let response = request.header(CONTENT_TYPE, "application/json").send().await;
+    let response = response.map_err(|error| anyhow!(error.without_url()))?;
+    let status = response.status();
     if status.is_success() && options.robot.is_some() {
-        let said = answer.bytes().await.map_err(|error| anyhow!(error.without_url()))?;
-        return chat::refusal(&said).map_or(Ok(()), |why| Err(anyhow!(why)));
+        let response_body = response.bytes().await.map_err(|error| anyhow!(error.without_url()))?;
+        return chat::rejection(&response_body).map_or(Ok(()), |why| Err(anyhow!(why)));
     }
     if status.is_success() {
         return Ok(());
@@ -51,8 +55,8 @@ pub(super) async fn post(options: &WebhookOptions, within: Duration, news: News)
 }
 
 fn secret(file: &Path) -> anyhow::Result<Vec<u8>> {
-    let secret =
-        std::fs::read(file).with_context(|| format!("cannot read the webhook secret file {}", file.display()))?;
+    let secret = std::fs::read(file)
+        .with_context(|| format!("cannot read the webhook secret file {}", file.display()))?;
     let secret = secret.trim_ascii();
     anyhow::ensure!(!secret.is_empty(), "the webhook secret file {} is empty", file.display());
     Ok(secret.to_vec())
@@ -83,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_is_what_the_file_holds_without_the_end_of_its_line() {
+    fn secret_file_is_trimmed_and_must_not_be_empty() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("secret");
         let problem = secret(&file).unwrap_err().to_string();

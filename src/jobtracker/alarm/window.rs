@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use super::numbers::Finished;
+use super::numbers::FinishedCounts;
 use crate::domain::NodeGroup;
 
 /// The approximate number of samples that cover the longest window.
@@ -12,26 +12,26 @@ const SAMPLES_MAX: u32 = 60;
 
 /// Periodic samples of the counters of all node groups.
 #[derive(Debug)]
-pub(super) struct Window {
+pub(super) struct SlidingWindow {
     longest: Duration,
-    samples: VecDeque<(Instant, BTreeMap<NodeGroup, Finished>)>,
+    samples: VecDeque<(Instant, BTreeMap<NodeGroup, FinishedCounts>)>,
 }
 
-impl Window {
-    pub(super) fn new(longest: Duration) -> Window {
-        Window { longest, samples: VecDeque::new() }
+impl SlidingWindow {
+    pub(super) fn new(longest: Duration) -> SlidingWindow {
+        SlidingWindow { longest, samples: VecDeque::new() }
     }
 
     /// Adds a sample, and drops samples that are too old or too close together.
-    pub(super) fn sample(&mut self, now: Instant, groups: BTreeMap<NodeGroup, Finished>) {
+    pub(super) fn sample(&mut self, now: Instant, groups: BTreeMap<NodeGroup, FinishedCounts>) {
         let age = |at: Instant| now.saturating_duration_since(at);
         while self.samples.len() > 1 && age(self.samples[1].0) >= self.longest {
             self.samples.pop_front();
         }
-        let least = self.longest / SAMPLES_MAX;
+        let min_spacing = self.longest / SAMPLES_MAX;
         let newest = self.samples.iter().rev().map(|(at, _)| *at);
         if let Some((last, before)) = newest.clone().zip(newest.skip(1)).next()
-            && last.saturating_duration_since(before) < least
+            && last.saturating_duration_since(before) < min_spacing
         {
             self.samples.pop_back();
         }
@@ -40,13 +40,13 @@ impl Window {
 
     /// Returns how many runs finished in each group during the last `duration`, or since the first sample if
     /// that is more recent.
-    pub(super) fn within(&self, span: Duration) -> BTreeMap<NodeGroup, Finished> {
+    pub(super) fn within(&self, duration: Duration) -> BTreeMap<NodeGroup, FinishedCounts> {
         let Some((now, newest)) = self.samples.back() else { return BTreeMap::new() };
-        let old = self.samples.iter().rev().find(|(at, _)| now.saturating_duration_since(*at) >= span);
+        let old = self.samples.iter().rev().find(|(at, _)| now.saturating_duration_since(*at) >= duration);
         let (_, oldest) = old.or_else(|| self.samples.front()).expect("there is at least one sample");
-        let since = |(group, now): (&NodeGroup, &Finished)| {
+        let since = |(group, now): (&NodeGroup, &FinishedCounts)| {
             let before = oldest.get(group).copied().unwrap_or_default();
-            let finished = Finished {
+            let finished = FinishedCounts {
                 succeeded: now.succeeded.saturating_sub(before.succeeded),
                 failed: now.failed.saturating_sub(before.failed),
                 dead: now.dead.saturating_sub(before.dead),
@@ -65,17 +65,17 @@ mod tests {
         NodeGroup::new("trade").unwrap()
     }
 
-    fn dead(count: u64) -> BTreeMap<NodeGroup, Finished> {
-        BTreeMap::from([(group(), Finished { dead: count, ..Finished::default() })])
+    fn dead(count: u64) -> BTreeMap<NodeGroup, FinishedCounts> {
+        BTreeMap::from([(group(), FinishedCounts { dead: count, ..FinishedCounts::default() })])
     }
 
     #[test]
-    fn only_what_finished_within_the_window_counts() {
+    fn only_runs_within_the_window_count() {
         #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary starting point")]
         let start = Instant::now();
-        let mut window = Window::new(Duration::from_secs(600));
+        let mut window = SlidingWindow::new(Duration::from_secs(600));
         let seconds = Duration::from_secs;
-        let count = |window: &Window, span| window.within(seconds(span))[&group()].dead;
+        let count = |window: &SlidingWindow, duration| window.within(seconds(duration))[&group()].dead;
         for (second, total) in (0..=1200).step_by(5).map(|second| (second, second / 100)) {
             window.sample(start + seconds(second), dead(total));
         }
@@ -85,10 +85,10 @@ mod tests {
     }
 
     #[test]
-    fn a_group_that_was_not_there_began_with_nothing() {
+    fn new_group_starts_from_zero() {
         #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary starting point")]
         let start = Instant::now();
-        let mut window = Window::new(Duration::from_secs(600));
+        let mut window = SlidingWindow::new(Duration::from_secs(600));
         assert!(window.within(Duration::from_secs(600)).is_empty());
         window.sample(start, BTreeMap::new());
         window.sample(start + Duration::from_secs(5), dead(3));

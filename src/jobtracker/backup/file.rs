@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::domain::Timestamp;
-use crate::machine::{BaseError, Inventory, RawRow, Tally};
+use crate::machine::{BaseError, Inventory, InventoryBuilder, RawRow};
 
 /// The format that this release writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 1;
@@ -37,31 +37,31 @@ mod kind {
 
 /// The reason why a snapshot file cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum FileError {
+pub enum SnapshotFileError {
     #[error("cannot read the file: {0}")]
     Io(#[from] io::Error),
     #[error("the file is empty")]
     Empty,
     #[error("the file is not a Raftsman snapshot")]
-    Foreign,
+    NotASnapshot,
     #[error(
         "the file has format {format}, but this release reads only up to format {FORMAT}; use \
          release {by} or newer"
     )]
     Newer { format: u32, by: String },
     #[error("the file is truncated after part {0}")]
-    Cut(u64),
+    Truncated(u64),
     #[error("part {part} is damaged: {problem}")]
     Damaged { part: u64, problem: String },
     #[error("the file checksum does not match, although each part is intact")]
-    Whole,
+    ChecksumMismatch,
     #[error("the file has trailing data after the last part")]
     Trailing,
 }
 
 /// The origin of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Head {
+pub struct SnapshotFileHeader {
     pub cluster_id: String,
     /// The name of the JobTracker that saved it.
     pub node: String,
@@ -77,7 +77,7 @@ pub struct Head {
 
 /// The last part of a snapshot file, which describes its content.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Content {
+pub struct SnapshotContent {
     /// The number of parts that hold rows.
     pub parts: u64,
     pub inventory: Inventory,
@@ -87,29 +87,33 @@ pub struct Content {
 
 /// A description of a snapshot file that was read completely and verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub struct SnapshotSummary {
     pub format: u32,
     /// The release that wrote it.
     pub release: String,
-    pub head: Head,
-    pub content: Content,
+    pub head: SnapshotFileHeader,
+    pub content: SnapshotContent,
 }
 
 /// Reads and verifies a whole snapshot file, without a server.
 ///
 /// # Errors
 /// Fails if the file is incomplete or corrupt.
-pub fn inspect(file: impl Read) -> Result<Summary, FileError> {
+pub fn inspect(file: impl Read) -> Result<SnapshotSummary, SnapshotFileError> {
     let mut reader = FileReader::open(file)?;
-    let mut tally = Tally::default();
+    let mut tally = InventoryBuilder::default();
     while let Some(rows) = reader.part()? {
-        for row in Rows(&rows) {
+        for row in PartRows(&rows) {
             let (key, row) = row.map_err(|problem| reader.damaged(problem))?;
             tally.add(key, row).map_err(|error| reader.damaged(error.to_string()))?;
         }
     }
     let summary = reader.summary();
-    if tally.inventory() == summary.content.inventory { Ok(summary) } else { Err(FileError::Whole) }
+    if tally.finish() == summary.content.inventory {
+        Ok(summary)
+    } else {
+        Err(SnapshotFileError::ChecksumMismatch)
+    }
 }
 
 /// Writes a snapshot row by row.
@@ -118,13 +122,13 @@ pub(super) struct FileWriter<W> {
     sha: Sha256,
     rows: Vec<u8>,
     parts: u64,
-    tally: Tally,
+    tally: InventoryBuilder,
 }
 
 impl<W: Write> FileWriter<W> {
-    pub(super) fn begin(out: W, head: &Head) -> io::Result<FileWriter<W>> {
+    pub(super) fn begin(out: W, head: &SnapshotFileHeader) -> io::Result<FileWriter<W>> {
         let (sha, rows) = (Sha256::new(), Vec::with_capacity(2 * PART_BYTES));
-        let mut writer = FileWriter { out, sha, rows, parts: 0, tally: Tally::default() };
+        let mut writer = FileWriter { out, sha, rows, parts: 0, tally: InventoryBuilder::default() };
         writer.bytes(format!("{MAGIC}{FORMAT} by {}\n", env!("CARGO_PKG_VERSION")).as_bytes())?;
         writer.part(kind::HEAD, &json(head))?;
         Ok(writer)
@@ -134,11 +138,11 @@ impl<W: Write> FileWriter<W> {
     pub(super) fn row(&mut self, key: &[u8], row: &[u8]) -> Result<(), BaseError> {
         self.tally.add(key, row)?;
         for part in [key, row] {
-            let length = u32::try_from(part.len()).map_err(|_| failed("a row is 4 GiB or larger"))?;
+            let length = u32::try_from(part.len()).map_err(|_| storage_error("a row is 4 GiB or larger"))?;
             self.rows.extend_from_slice(&length.to_be_bytes());
             self.rows.extend_from_slice(part);
         }
-        if self.rows.len() >= PART_BYTES { self.rows_part().map_err(failed) } else { Ok(()) }
+        if self.rows.len() >= PART_BYTES { self.rows_part().map_err(storage_error) } else { Ok(()) }
     }
 
     pub(super) fn end(mut self) -> io::Result<W> {
@@ -146,8 +150,8 @@ impl<W: Write> FileWriter<W> {
             self.rows_part()?;
         }
         let sha256 = hex(&self.sha.clone().finalize());
-        let inventory = std::mem::take(&mut self.tally).inventory();
-        self.part(kind::END, &json(&Content { parts: self.parts, inventory, sha256 }))?;
+        let inventory = std::mem::take(&mut self.tally).finish();
+        self.part(kind::END, &json(&SnapshotContent { parts: self.parts, inventory, sha256 }))?;
         self.out.flush()?;
         Ok(self.out)
     }
@@ -188,23 +192,23 @@ pub(super) struct FileReader<R> {
     sha: Sha256,
     format: u32,
     release: String,
-    head: Option<Head>,
-    content: Option<Content>,
+    head: Option<SnapshotFileHeader>,
+    content: Option<SnapshotContent>,
     parts: u64,
 }
 
 impl<R: Read> FileReader<R> {
     /// Reads the first line and the header part.
-    pub(super) fn open(input: R) -> Result<FileReader<R>, FileError> {
+    pub(super) fn open(input: R) -> Result<FileReader<R>, SnapshotFileError> {
         let mut input = BufReader::with_capacity(256 << 10, input);
         let mut line = Vec::new();
         input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
         if line.is_empty() {
-            return Err(FileError::Empty);
+            return Err(SnapshotFileError::Empty);
         }
-        let (format, release) = first_line(&line).ok_or(FileError::Foreign)?;
+        let (format, release) = first_line(&line).ok_or(SnapshotFileError::NotASnapshot)?;
         if format > FORMAT {
-            return Err(FileError::Newer { format, by: release });
+            return Err(SnapshotFileError::Newer { format, by: release });
         }
         let sha = Sha256::new_with_prefix(&line);
         let mut reader = FileReader { input, sha, format, release, head: None, content: None, parts: 0 };
@@ -215,12 +219,12 @@ impl<R: Read> FileReader<R> {
         Ok(reader)
     }
 
-    pub(super) fn head(&self) -> &Head {
+    pub(super) fn head(&self) -> &SnapshotFileHeader {
         self.head.as_ref().expect("`open` has read the header")
     }
 
     /// Returns the rows of the next part, or `None` once the last part has been read and the file verified.
-    pub(super) fn part(&mut self) -> Result<Option<Vec<u8>>, FileError> {
+    pub(super) fn part(&mut self) -> Result<Option<Vec<u8>>, SnapshotFileError> {
         let before = self.sha.clone();
         match self.next()? {
             (kind::ROWS, body) => {
@@ -232,12 +236,12 @@ impl<R: Read> FileReader<R> {
                 Ok(Some(rows))
             }
             (kind::END, body) => {
-                let content: Content = self.parsed(&body)?;
+                let content: SnapshotContent = self.parsed(&body)?;
                 if content.sha256 != hex(&before.finalize()) || content.parts != self.parts {
-                    return Err(FileError::Whole);
+                    return Err(SnapshotFileError::ChecksumMismatch);
                 }
                 if !self.input.fill_buf()?.is_empty() {
-                    return Err(FileError::Trailing);
+                    return Err(SnapshotFileError::Trailing);
                 }
                 self.content = Some(content);
                 Ok(None)
@@ -247,8 +251,8 @@ impl<R: Read> FileReader<R> {
     }
 
     /// Returns the summary. The last part must have been read.
-    pub(super) fn summary(self) -> Summary {
-        Summary {
+    pub(super) fn summary(self) -> SnapshotSummary {
+        SnapshotSummary {
             format: self.format,
             release: self.release,
             head: self.head.expect("`open` has read the header"),
@@ -256,22 +260,24 @@ impl<R: Read> FileReader<R> {
         }
     }
 
-    pub(super) fn damaged(&self, problem: impl Into<String>) -> FileError {
-        FileError::Damaged { part: self.parts, problem: problem.into() }
+    pub(super) fn damaged(&self, problem: impl Into<String>) -> SnapshotFileError {
+        SnapshotFileError::Damaged { part: self.parts, problem: problem.into() }
     }
 
-    fn next(&mut self) -> Result<(u8, Vec<u8>), FileError> {
+    fn next(&mut self) -> Result<(u8, Vec<u8>), SnapshotFileError> {
         let mut head = [0; 9];
-        self.exactly(&mut head)?;
+        self.read_exact(&mut head)?;
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]);
         if length > PART_BYTES_MAX {
-            return Err(self.damaged(format!("its declared length of {length} bytes exceeds the limit of {PART_BYTES_MAX}")));
+            return Err(self.damaged(format!(
+                "its declared length of {length} bytes exceeds the limit of {PART_BYTES_MAX}"
+            )));
         }
         // Let the buffer grow with the data that is read, because the declared length cannot be trusted.
         let mut body = Vec::new();
         self.input.by_ref().take(length.into()).read_to_end(&mut body)?;
         if body.len() < length as usize {
-            return Err(FileError::Cut(self.parts));
+            return Err(SnapshotFileError::Truncated(self.parts));
         }
         if part_head(head[0], length, &body) != head {
             return Err(self.damaged("checksum mismatch"));
@@ -281,29 +287,29 @@ impl<R: Read> FileReader<R> {
         Ok((head[0], body))
     }
 
-    fn exactly(&mut self, bytes: &mut [u8]) -> Result<(), FileError> {
+    fn read_exact(&mut self, bytes: &mut [u8]) -> Result<(), SnapshotFileError> {
         self.input.read_exact(bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => FileError::Cut(self.parts),
+            io::ErrorKind::UnexpectedEof => SnapshotFileError::Truncated(self.parts),
             _ => error.into(),
         })
     }
 
-    fn parsed<T: for<'a> Deserialize<'a>>(&self, body: &[u8]) -> Result<T, FileError> {
+    fn parsed<T: for<'a> Deserialize<'a>>(&self, body: &[u8]) -> Result<T, SnapshotFileError> {
         serde_json::from_slice(body).map_err(|error| self.damaged(error.to_string()))
     }
 }
 
 /// The rows of one part.
-pub(super) struct Rows<'a>(pub(super) &'a [u8]);
+pub(super) struct PartRows<'a>(pub(super) &'a [u8]);
 
-impl<'a> Iterator for Rows<'a> {
+impl<'a> Iterator for PartRows<'a> {
     type Item = Result<(&'a [u8], &'a [u8]), &'static str>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.0.is_empty() {
             return None;
         }
-        let row = self.piece().and_then(|key| Some((key, self.piece()?)));
+        let row = self.next_field().and_then(|key| Some((key, self.next_field()?)));
         if row.is_none() {
             self.0 = &[];
         }
@@ -311,8 +317,8 @@ impl<'a> Iterator for Rows<'a> {
     }
 }
 
-impl<'a> Rows<'a> {
-    fn piece(&mut self) -> Option<&'a [u8]> {
+impl<'a> PartRows<'a> {
+    fn next_field(&mut self) -> Option<&'a [u8]> {
         let (length, rest) = self.0.split_first_chunk::<4>()?;
         let (bytes, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
         self.0 = rest;
@@ -332,12 +338,12 @@ pub(super) fn all_rows<R: Read>(
             }
             let part = match reader.part() {
                 Ok(part) => part?,
-                Err(error) => return Some(Err(failed(error))),
+                Err(error) => return Some(Err(storage_error(error))),
             };
-            let rows = Rows(&part).map(|row| row.map(|(key, row)| (key.to_vec(), row.to_vec())));
+            let rows = PartRows(&part).map(|row| row.map(|(key, row)| (key.to_vec(), row.to_vec())));
             match rows.collect::<Result<Vec<RawRow>, _>>() {
                 Ok(rows) => left = rows.into_iter(),
-                Err(problem) => return Some(Err(failed(problem))),
+                Err(problem) => return Some(Err(storage_error(problem))),
             }
         }
     })
@@ -357,7 +363,7 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(super) fn failed(error: impl std::fmt::Display) -> BaseError {
+pub(super) fn storage_error(error: impl std::fmt::Display) -> BaseError {
     BaseError::Storage(error.to_string())
 }
 
@@ -365,8 +371,8 @@ pub(super) fn failed(error: impl std::fmt::Display) -> BaseError {
 mod tests {
     use super::*;
 
-    fn head() -> Head {
-        Head {
+    fn head() -> SnapshotFileHeader {
+        SnapshotFileHeader {
             cluster_id: "00aa".into(),
             node: "n1".into(),
             index: 42,
@@ -386,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_back() {
+    fn rows_round_trip() {
         let file = written(9, 300_000);
         let found = inspect(&file[..]).expect("the file is intact");
         assert_eq!((found.format, found.head, found.content.parts), (FORMAT, head(), 3));
@@ -394,11 +400,14 @@ mod tests {
         let rows = all_rows(FileReader::open(&file[..]).expect("the file is intact"));
         let rows: Vec<RawRow> = rows.collect::<Result<_, _>>().expect("the file is intact");
         assert!(rows.len() == 9 && rows[8] == (vec![3, 8], vec![8; 300_000]));
-        assert_eq!(inspect(&written(0, 0)[..]).expect("a snapshot without rows is valid").content.inventory.rows(), 0);
+        assert_eq!(
+            inspect(&written(0, 0)[..]).expect("a snapshot without rows is valid").content.inventory.rows(),
+            0
+        );
     }
 
     #[test]
-    fn every_byte_counts() {
+    fn any_bit_flip_or_truncation_is_detected() {
         let file = written(2, 300);
         for at in 0..file.len() {
             let mut damaged = file.clone();
@@ -409,19 +418,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_snapshot_is_refused_with_what_it_is() {
+    fn invalid_files_are_rejected_with_a_reason() {
         let whole = written(1, 300);
         let newer = b"raftsman snapshot 7 by 2.3.0\nsomething else".to_vec();
         let longer = [&whole[..], b"x"].concat();
-        let refused = |bytes: &[u8]| inspect(bytes).expect_err("the file is invalid").to_string();
+        let error_of = |bytes: &[u8]| inspect(bytes).expect_err("the file is invalid").to_string();
         let cut = &whole[..whole.len() - 1];
-        let told: Vec<String> = [b"", &b"PK\x03\x04"[..], &newer, cut, &longer].map(refused).into();
+        let errors: Vec<String> = [b"", &b"PK\x03\x04"[..], &newer, cut, &longer].map(error_of).into();
         expect_test::expect![[r#"
             the file is empty
             the file is not a Raftsman snapshot
             the file has format 7, but this release reads only up to format 1; use release 2.3.0 or newer
             the file is truncated after part 1
             the file has trailing data after the last part"#]]
-        .assert_eq(&told.join("\n"));
+        .assert_eq(&errors.join("\n"));
     }
 }

@@ -8,11 +8,11 @@ mod restore;
 mod save;
 mod stopped;
 
-pub use due::{Due, DueCounts, due};
-pub use file::{Content, FileError, Head, Summary, inspect};
-pub use recover::{Lost, RecoverError, Recovery};
+pub use due::{OverdueCounts, OverdueItem, scan_overdue};
+pub use file::{SnapshotContent, SnapshotFileError, SnapshotFileHeader, SnapshotSummary, inspect};
+pub use recover::{RecoverError, Recovery, RecoveryImpact};
 pub use restore::{RestoreError, Restored, restore};
 pub use save::{Chunks, SaveError};
-pub use stopped::{LookError, Stopped, look_at_stopped};
+pub use stopped::{DataDirCheckError, DataDirReport, check_data_dir};
 
-pub use crate::machine::{IdFloor, Inventory, Missed, QueueContent, TableContent, Was};
+pub use crate::machine::{IdFloor, Inventory, MissedPolicy, QueueContent, SnapshotState, TableContent};

@@ -10,22 +10,22 @@ use tokio::time::timeout;
 
 use crate::domain::Timestamp;
 use crate::machine::IdFloor;
-use crate::store::anew::{AnewError, KnownCluster, StoppedNode};
+use crate::store::anew::{BootstrapError, KnownCluster, StoppedNode};
 use crate::store::blocking;
 
 /// The timeout for connecting to another node.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The reason why a recovery did not take place.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     #[error(transparent)]
-    Disk(#[from] AnewError),
+    Disk(#[from] BootstrapError),
     #[error(
-        "{answer} other voters of cluster {cluster_id} are reachable ({names}) and form a \
+        "{reachable} other voters of cluster {cluster_id} are reachable ({names}) and form a \
          majority with this node, so no recovery is needed; start this node normally"
     )]
-    MajorityLives { answer: usize, cluster_id: String, names: String },
+    MajorityAvailable { reachable: usize, cluster_id: String, names: String },
 }
 
 /// A stopped node from which a new cluster can be started.
@@ -37,7 +37,7 @@ pub struct Recovery {
 
 /// The consequences of a recovery, for the operator to confirm.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lost {
+pub struct RecoveryImpact {
     /// The old cluster.
     pub cluster_id: String,
     /// The surviving node.
@@ -54,20 +54,20 @@ impl Recovery {
     ///
     /// # Errors
     /// Fails if the disk cannot be read or a majority is still available.
-    pub async fn of(dir: &Path) -> Result<Recovery, RecoverError> {
+    pub async fn prepare(dir: &Path) -> Result<Recovery, RecoverError> {
         let node = StoppedNode::open_or_salvage(dir).await?;
         let known = node.cluster()?;
         let others = known.voters.iter().filter(|(id, _)| **id != known.node_id);
-        let asked =
-            others.map(async |(_, other)| answers(&other.peer_addr).await.then(|| other.name.clone()));
-        let names: Vec<String> = join_all(asked).await.into_iter().flatten().collect();
+        let probes =
+            others.map(async |(_, other)| is_reachable(&other.peer_addr).await.then(|| other.name.clone()));
+        let names: Vec<String> = join_all(probes).await.into_iter().flatten().collect();
         // A damaged node does not count towards a majority.
         let alive = names.len() + usize::from(node.damage().is_none());
         if names.is_empty() || alive * 2 <= known.voters.len() {
             return Ok(Recovery { node, known });
         }
-        let (answer, names) = (names.len(), names.join(", "));
-        Err(RecoverError::MajorityLives { answer, cluster_id: known.cluster_id, names })
+        let (reachable, names) = (names.len(), names.join(", "));
+        Err(RecoverError::MajorityAvailable { reachable, cluster_id: known.cluster_id, names })
     }
 
     /// Describes the damage, if only a part of the node's files could be salvaged.
@@ -75,10 +75,10 @@ impl Recovery {
         self.node.damage()
     }
 
-    pub fn lost(&self) -> Lost {
+    pub fn impact(&self) -> RecoveryImpact {
         let name = |id| self.known.voters.get(&id).map(|node| node.name.clone()).unwrap_or_default();
         let others = self.known.voters.keys().filter(|id| **id != self.known.node_id);
-        Lost {
+        RecoveryImpact {
             cluster_id: self.known.cluster_id.clone(),
             node: name(self.known.node_id),
             others: others.map(|id| name(*id)).collect(),
@@ -92,14 +92,14 @@ impl Recovery {
     /// # Errors
     /// Fails on a disk error. The recovery can then be retried.
     pub async fn begin(self, floor: impl Into<IdFloor>) -> Result<String, RecoverError> {
-        Ok(self.node.begin_anew(floor.into()).await?.cluster_id)
+        Ok(self.node.bootstrap_new_cluster(floor.into()).await?.cluster_id)
     }
 }
 
 /// Returns whether `address` accepts TCP connections.
-async fn answers(address: &str) -> bool {
+async fn is_reachable(address: &str) -> bool {
     let address = address.to_owned();
     let found = blocking(move || address.to_socket_addrs().map(Vec::from_iter)).await;
     let Ok(Ok(addresses)) = found else { return false };
-    matches!(timeout(ANSWERS_WITHIN, TcpStream::connect(&addresses[..])).await, Ok(Ok(_)))
+    matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(&addresses[..])).await, Ok(Ok(_)))
 }

@@ -3,23 +3,25 @@
 use std::fs::File;
 use std::path::Path;
 
-use super::file::{FileError, FileReader, Summary, all_rows};
+use super::file::{FileReader, SnapshotFileError, SnapshotSummary, all_rows};
 use crate::jobtracker::NodeOptions;
 use crate::machine::level::NEWEST;
-use crate::machine::{IdFloor, Missed, Restore};
+use crate::machine::{IdFloor, MissedPolicy, Restore};
 use crate::store::Node;
-use crate::store::anew::{self, AnewError};
+use crate::store::anew::{self, BootstrapError};
 
 /// The reason why a restore failed. The data directory is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
     #[error("the snapshot cannot be used: {0}")]
-    File(#[from] FileError),
-    #[error("the snapshot has feature level {is}, but this release supports only up to {NEWEST}; use a \
-     newer release")]
-    Level { is: u32 },
+    File(#[from] SnapshotFileError),
+    #[error(
+        "the snapshot has feature level {level}, but this release supports only up to {NEWEST}; use a \
+     newer release"
+    )]
+    Level { level: u32 },
     #[error(transparent)]
-    Disk(#[from] AnewError),
+    Disk(#[from] BootstrapError),
 }
 
 /// The ids that a successful restore assigned.
@@ -37,23 +39,24 @@ pub struct Restored {
 /// Fails if the snapshot cannot be used, the directory is not empty, or a disk fails.
 pub async fn restore(
     file: &Path,
-    found: &Summary,
+    summary: &SnapshotSummary,
     options: &NodeOptions,
-    (floor, missed): (impl Into<IdFloor>, Missed),
+    (floor, missed): (impl Into<IdFloor>, MissedPolicy),
 ) -> Result<Restored, RestoreError> {
     let floor = floor.into();
-    if found.head.feature_level > NEWEST {
-        return Err(RestoreError::Level { is: found.head.feature_level });
+    if summary.head.feature_level > NEWEST {
+        return Err(RestoreError::Level { level: summary.head.feature_level });
     }
-    let reader = FileReader::open(File::open(file).map_err(FileError::from)?)?;
-    if *reader.head() != found.head {
-        return Err(FileError::Whole.into());
+    let reader = FileReader::open(File::open(file).map_err(SnapshotFileError::from)?)?;
+    if *reader.head() != summary.head {
+        return Err(SnapshotFileError::ChecksumMismatch.into());
     }
-    let rows = (Box::new(all_rows(reader)) as anew::RowsToRestore, found.content.inventory.clone());
+    let rows = (Box::new(all_rows(reader)) as anew::RowsToRestore, summary.content.inventory.clone());
     let mut work = Restore::new(floor.now, missed);
-    let begun = anew::restore(&options.data_dir, node(options), rows, (found.head.term, floor), |machine| {
-        work.go_on(machine)
-    });
+    let begun =
+        anew::restore(&options.data_dir, node(options), rows, (summary.head.term, floor), |machine| {
+            work.step(machine)
+        });
     let begun = begun.await?;
     Ok(Restored { cluster_id: begun.cluster_id, node_id: begun.node_id.to_string() })
 }
@@ -61,10 +64,11 @@ pub async fn restore(
 /// Builds the member record from the options. The node fills in any address that they leave open once it
 /// runs.
 fn node(options: &NodeOptions) -> Node {
-    let told = |advertised: &Option<String>, listens: &String| advertised.as_ref().unwrap_or(listens).clone();
+    let address =
+        |advertised: &Option<String>, listens: &String| advertised.as_ref().unwrap_or(listens).clone();
     Node {
         name: options.name.clone(),
-        peer_addr: told(&options.advertise_peer, &options.listen_peer),
-        client_addr: told(&options.advertise_client, &options.listen_client),
+        peer_addr: address(&options.advertise_peer, &options.listen_peer),
+        client_addr: address(&options.advertise_client, &options.listen_client),
     }
 }

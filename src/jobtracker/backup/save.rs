@@ -12,15 +12,15 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::super::JobTracker;
-use super::file::{FileWriter, Head};
+use super::file::{FileWriter, SnapshotFileHeader};
 use crate::machine::row::Row;
 use crate::machine::{Key, codec};
-use crate::store::{StateCopy, thread_giving_way};
+use crate::store::{StateCheckpoint, spawn_low_priority};
 
 /// The size of a chunk, and the number of chunks that may be queued for the reader.
 const CHUNK_BYTES: usize = 256 << 10;
 const CHUNKS_MAX: usize = 8;
-const READER_SILENT_MAX: Duration = Duration::from_secs(60);
+const READER_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Keys below this one hold Raft metadata, which is not part of the tables.
 const FIRST: &[u8] = &[2];
 const END: &[u8] = &[u8::MAX];
@@ -49,7 +49,7 @@ impl JobTracker {
         let copy = self.copy_state().await?.ok_or(SaveError::Busy)?;
         let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
         let (node, runtime) = (self.name().to_owned(), Handle::current());
-        thread_giving_way("snapshot", move || {
+        spawn_low_priority("snapshot", move || {
             let head = head(&copy, cluster_id, node);
             let out =
                 ChunkWriter { sender: sender.clone(), runtime: runtime.clone(), chunk: BytesMut::new() };
@@ -57,19 +57,19 @@ impl JobTracker {
                 tracing::info!(%error, "snapshot save aborted");
                 // If the reader has disconnected, it does not need the error.
                 let _ = runtime
-                    .block_on(async { timeout(READER_SILENT_MAX, sender.send(Err(error.into()))).await });
+                    .block_on(async { timeout(READER_STALL_TIMEOUT, sender.send(Err(error.into()))).await });
             }
         })?;
         Ok(chunks)
     }
 }
 
-fn head(copy: &StateCopy, cluster_id: String, node: String) -> io::Result<Head> {
+fn head(copy: &StateCheckpoint, cluster_id: String, node: String) -> io::Result<SnapshotFileHeader> {
     let meta = copy.rows().get(&Key::Meta.to_bytes()).map_err(io::Error::other)?;
     let meta = meta.map(|row| codec::decode_row(Bytes::from(row))).transpose().map_err(io::Error::other)?;
     let Some(Row::Meta(meta)) = meta else { return Err(io::Error::other("the tables have no meta row")) };
     let (term, index) = copy.position();
-    Ok(Head {
+    Ok(SnapshotFileHeader {
         cluster_id,
         node,
         index,
@@ -80,9 +80,9 @@ fn head(copy: &StateCopy, cluster_id: String, node: String) -> io::Result<Head> 
     })
 }
 
-fn write(copy: StateCopy, head: &Head, out: ChunkWriter) -> io::Result<()> {
+fn write(copy: StateCheckpoint, head: &SnapshotFileHeader, out: ChunkWriter) -> io::Result<()> {
     let mut file = FileWriter::begin(out, head)?;
-    copy.rows().each(FIRST, END, &mut |key, row| file.row(key, row)).map_err(io::Error::other)?;
+    copy.rows().for_each(FIRST, END, &mut |key, row| file.row(key, row)).map_err(io::Error::other)?;
     // Release the copy first, so that a reader that has received the whole file can start another save
     // immediately.
     drop(copy);
@@ -112,7 +112,7 @@ impl Write for ChunkWriter {
         }
         let sending = self.sender.send(Ok(self.chunk.split().freeze()));
         // The timeout must be created inside the runtime, which provides its timer.
-        match self.runtime.block_on(async { timeout(READER_SILENT_MAX, sending).await }) {
+        match self.runtime.block_on(async { timeout(READER_STALL_TIMEOUT, sending).await }) {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_)) => Err(io::Error::other("the reader disconnected")),
             Err(_) => Err(io::Error::other("the reader stalled for a minute")),

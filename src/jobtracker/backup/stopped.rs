@@ -4,25 +4,25 @@ use std::path::Path;
 
 use crate::domain::Timestamp;
 use crate::machine::BaseError;
-use crate::store::anew::{AnewError, StoppedNode};
+use crate::store::anew::{BootstrapError, StoppedNode};
 use crate::store::{DataDirError, DiskSpace};
 
 /// The reason why a data directory cannot be checked.
 #[derive(Debug, thiserror::Error)]
-pub enum LookError {
+pub enum DataDirCheckError {
     /// The path is not a data directory, or its node is still running.
     #[error(transparent)]
     Directory(DataDirError),
     /// The directory is damaged, so starting the node would require a repair or would fail.
     #[error("{0}")]
-    Damaged(AnewError),
+    Damaged(BootstrapError),
 }
 
-impl From<AnewError> for LookError {
-    fn from(error: AnewError) -> LookError {
+impl From<BootstrapError> for DataDirCheckError {
+    fn from(error: BootstrapError) -> DataDirCheckError {
         match error {
-            AnewError::DataDir(error) => LookError::Directory(error),
-            error => LookError::Damaged(error),
+            BootstrapError::DataDir(error) => DataDirCheckError::Directory(error),
+            error => DataDirCheckError::Damaged(error),
         }
     }
 }
@@ -30,7 +30,7 @@ impl From<AnewError> for LookError {
 /// A report on a data directory that could be opened. This implies a known format and a log without gaps or
 /// damaged entries.
 #[derive(Clone, Debug)]
-pub struct Stopped {
+pub struct DataDirReport {
     pub node_id: String,
     /// Empty if the node has not joined a cluster yet.
     pub cluster_id: String,
@@ -53,12 +53,12 @@ pub struct Stopped {
 ///
 /// # Errors
 /// Fails if the directory cannot be opened or read.
-pub async fn look_at_stopped(dir: &Path) -> Result<Stopped, LookError> {
+pub async fn check_data_dir(dir: &Path) -> Result<DataDirReport, DataDirCheckError> {
     let node = StoppedNode::open(dir)?;
-    let disk = node.data_dir().disk_space().map_err(AnewError::from)?;
-    let looked = node.look(|machine| {
+    let disk = node.data_dir().disk_space().map_err(BootstrapError::from)?;
+    let report = node.inspect(|machine| {
         let violations = machine.check()?;
-        Ok::<_, BaseError>(Stopped {
+        Ok::<_, BaseError>(DataDirReport {
             node_id: node.data_dir().node_id().to_string(),
             cluster_id: node.data_dir().cluster_id().unwrap_or_default(),
             feature_level: machine.feature_level(),
@@ -71,5 +71,5 @@ pub async fn look_at_stopped(dir: &Path) -> Result<Stopped, LookError> {
             disk,
         })
     });
-    Ok(looked.await?.map_err(AnewError::from)?)
+    Ok(report.await?.map_err(BootstrapError::from)?)
 }

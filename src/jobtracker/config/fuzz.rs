@@ -2,16 +2,16 @@
 //! that survive a round trip through TOML.
 
 use super::layers::from_text;
-use super::{Loaded, resolve};
+use super::{LoadedConfig, resolve};
 
 pub(crate) fn config(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let Some(loaded) = load(text) else { return };
-    let again = load(&written(&loaded)).expect("the effective settings form a valid file");
+    let again = load(&to_toml(&loaded)).expect("the effective settings form a valid file");
     assert_eq!(again.config, loaded.config, "{text:?}");
 }
 
-fn load(text: &str) -> Option<Loaded> {
+fn load(text: &str) -> Option<LoadedConfig> {
     match from_text("raftsman.toml", text).and_then(|file| resolve(vec![file])) {
         Ok(loaded) => Some(loaded),
         Err(error) => {
@@ -22,7 +22,7 @@ fn load(text: &str) -> Option<Loaded> {
 }
 
 /// Formats all settings as a TOML file.
-fn written(loaded: &Loaded) -> String {
-    let line = |setting: super::Effective| format!("{} = {}\n", setting.key, setting.value);
+fn to_toml(loaded: &LoadedConfig) -> String {
+    let line = |setting: super::EffectiveSetting| format!("{} = {}\n", setting.key, setting.value);
     loaded.effective().into_iter().map(line).collect()
 }

@@ -21,7 +21,7 @@ const DEPTH_MAX: usize = 4;
 /// The sources of a node's configuration, in increasing order of precedence. All of them override the
 /// defaults.
 #[derive(Clone, Debug, Default)]
-pub struct Layers {
+pub struct ConfigSources {
     /// The TOML file; it must exist.
     pub file: Option<PathBuf>,
     /// The environment of the process, or a substitute in tests.
@@ -42,40 +42,41 @@ pub struct Flag {
 
 /// A key and its value from one source.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Given {
+pub(super) struct SourceValue {
     pub(super) key: String,
     pub(super) value: Value,
 }
 
 /// Adapts the values of one source to the `config` crate.
 #[derive(Clone, Debug)]
-struct Layer(Vec<Given>);
+struct ConfigSource(Vec<SourceValue>);
 
-impl Source for Layer {
+impl Source for ConfigSource {
     fn clone_into_box(&self) -> Box<dyn Source + Send + Sync> {
         Box::new(self.clone())
     }
 
     fn collect(&self) -> Result<::config::Map<String, Value>, ::config::ConfigError> {
-        Ok(self.0.iter().map(|given| (given.key.clone(), given.value.clone())).collect())
+        Ok(self.0.iter().map(|source_value| (source_value.key.clone(), source_value.value.clone())).collect())
     }
 }
 
-impl Layers {
+impl ConfigSources {
     /// Returns the values of each source, in increasing order of precedence.
-    pub(super) fn given(&self) -> Result<Vec<Vec<Given>>, ConfigError> {
+    pub(super) fn read(&self) -> Result<Vec<Vec<SourceValue>>, ConfigError> {
         let file = self.file.as_deref().map(from_file).transpose()?.unwrap_or_default();
-        let flag = |flag: &Flag| given(flag.key.clone(), flag.value.clone(), format!("flag {}", flag.name));
+        let flag =
+            |flag: &Flag| source_value(flag.key.clone(), flag.value.clone(), format!("flag {}", flag.name));
         Ok(vec![file, from_environment(&self.environment), self.flags.iter().map(flag).collect()])
     }
 }
 
 /// Returns the value with the highest precedence for each key.
-pub(super) fn merge(layers: Vec<Vec<Given>>) -> Result<BTreeMap<String, Value>, ConfigError> {
-    let keys: Vec<String> = layers.iter().flatten().map(|given| given.key.clone()).collect();
-    let merged = layers
+pub(super) fn merge(sources: Vec<Vec<SourceValue>>) -> Result<BTreeMap<String, Value>, ConfigError> {
+    let keys: Vec<String> = sources.iter().flatten().map(|source_value| source_value.key.clone()).collect();
+    let merged = sources
         .into_iter()
-        .fold(::config::Config::builder(), |builder, layer| builder.add_source(Layer(layer)))
+        .fold(::config::Config::builder(), |builder, layer| builder.add_source(ConfigSource(layer)))
         .build()
         .map_err(|error| ConfigError::Merge(error.to_string()))?;
     let found = keys.into_iter().filter_map(|key| find(&merged.cache, &key).map(|value| (key, value)));
@@ -91,28 +92,28 @@ fn table(value: &Value) -> Option<&::config::Map<String, Value>> {
     if let ValueKind::Table(table) = &value.kind { Some(table) } else { None }
 }
 
-fn given(key: String, value: impl Into<ValueKind>, origin: String) -> Given {
-    Given { key, value: Value::new(Some(&origin), value) }
+fn source_value(key: String, value: impl Into<ValueKind>, origin: String) -> SourceValue {
+    SourceValue { key, value: Value::new(Some(&origin), value) }
 }
 
 /// Maps variables to keys: `RAFTSMAN_RAFT__HEARTBEAT` becomes `raft.heartbeat`.
-fn from_environment(environment: &BTreeMap<String, String>) -> Vec<Given> {
+fn from_environment(environment: &BTreeMap<String, String>) -> Vec<SourceValue> {
     let settings = environment.iter().filter_map(|(name, value)| {
         let rest = name.strip_prefix(PREFIX)?;
         let key = rest.contains("__").then(|| rest.to_lowercase().replace("__", "."))?;
-        Some(given(key, value.clone(), format!("environment {name}")))
+        Some(source_value(key, value.clone(), format!("environment {name}")))
     });
     settings.collect()
 }
 
-fn from_file(path: &Path) -> Result<Vec<Given>, ConfigError> {
+fn from_file(path: &Path) -> Result<Vec<SourceValue>, ConfigError> {
     let shown = path.display().to_string();
     let text = fs::read_to_string(path).map_err(|error| ConfigError::File { path: shown.clone(), error })?;
     from_text(&shown, &text)
 }
 
 /// Parses `text` as a configuration file. `path` is used for origins and errors.
-pub(super) fn from_text(path: &str, text: &str) -> Result<Vec<Given>, ConfigError> {
+pub(super) fn from_text(path: &str, text: &str) -> Result<Vec<SourceValue>, ConfigError> {
     let document = DeTable::parse(text)
         .map_err(|error| ConfigError::Toml { path: path.to_owned(), problem: error.to_string() })?;
     let mut found = Vec::new();
@@ -132,13 +133,16 @@ impl File<'_> {
     }
 }
 
-fn flatten(file: &File<'_>, above: &str, table: &DeTable<'_>, found: &mut Vec<Given>) {
+fn flatten(file: &File<'_>, prefix: &str, table: &DeTable<'_>, found: &mut Vec<SourceValue>) {
     for (name, value) in table {
-        let key =
-            if above.is_empty() { name.get_ref().to_string() } else { format!("{above}.{}", name.get_ref()) };
+        let key = if prefix.is_empty() {
+            name.get_ref().to_string()
+        } else {
+            format!("{prefix}.{}", name.get_ref())
+        };
         match value.get_ref() {
             DeValue::Table(inner) if key.split('.').count() < DEPTH_MAX => flatten(file, &key, inner, found),
-            leaf => found.push(given(key, kind(leaf), file.origin(name.span().start))),
+            leaf => found.push(source_value(key, kind(leaf), file.origin(name.span().start))),
         }
     }
 }

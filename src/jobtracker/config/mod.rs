@@ -22,13 +22,13 @@ use std::path::PathBuf;
 use ::config::Value;
 use xxhash_rust::xxh3::xxh3_64;
 
-use layers::Given;
-pub use layers::{Flag, Layers};
+use layers::SourceValue;
+pub use layers::{ConfigSources, Flag};
 pub use reference::default_file;
 use setting::Setting;
 pub use setting::{AuthMode, LogFormat, Size, SmtpSecurity};
 
-use super::leader::LaneBytes;
+use super::leader::QueueCapacities;
 use super::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 use crate::domain::{FieldError, Kind, Millis};
 use crate::machine::stats::MINUTE;
@@ -87,10 +87,10 @@ macro_rules! settings {
         impl Config {
             /// Applies the given values to the defaults. An invalid value is reported, and its setting keeps
             /// the default.
-            fn read(given: &BTreeMap<String, Value>, wrong: &mut Vec<FieldError>) -> Config {
+            fn read(read: &BTreeMap<String, Value>, wrong: &mut Vec<FieldError>) -> Config {
                 let mut config = Config::default();
                 $( $( read_one(
-                    given,
+                    read,
                     concat!(stringify!($section), ".", stringify!($name)),
                     &mut config.$section.$name,
                     wrong,
@@ -439,8 +439,8 @@ impl Config {
                 snapshot_timeout: raft.snapshot_timeout,
                 snapshot_entries: raft.snapshot_entries,
                 keep_entries: raft.keep_entries,
-                hand_over: raft.hand_over,
-                hand_over_step: raft.hand_over_step,
+                fast_failover: raft.hand_over,
+                fast_failover_step: raft.hand_over_step,
                 promote_lag_max: raft.promote_lag_max,
                 repair_timeout: raft.repair_timeout,
             },
@@ -450,8 +450,8 @@ impl Config {
                 flush_bytes: self.storage.flush_bytes.as_usize(),
             },
             stats_every: MINUTE.into(),
-            lanes: LaneBytes {
-                drain: self.limits.lane_drain_bytes.as_usize(),
+            queue_capacities: QueueCapacities {
+                completion: self.limits.lane_drain_bytes.as_usize(),
                 request: self.limits.lane_request_bytes.as_usize(),
                 log: self.limits.lane_log_bytes.as_usize(),
             },
@@ -465,7 +465,7 @@ impl Config {
             alarms: alarms::options(self),
             connections: ConnectionLimits {
                 max: usize::try_from(self.listen.connections_max).unwrap_or(usize::MAX),
-                head_within: self.listen.head_timeout.into(),
+                head_timeout: self.listen.head_timeout.into(),
             },
             body_timeout: self.listen.body_timeout.into(),
             trusted_proxies: self.listen.trusted_proxies.iter().flat_map(|proxy| proxy.parse()).collect(),
@@ -484,12 +484,12 @@ fn read_one<S: Setting>(
     given: &BTreeMap<String, Value>,
     key: &'static str,
     setting: &mut S,
-    wrong: &mut Vec<FieldError>,
+    invalid: &mut Vec<FieldError>,
 ) {
     match given.get(key).map(|value| S::read(&value.kind)) {
         None => {}
         Some(Ok(read)) => *setting = read,
-        Some(Err(problem)) => wrong.push(FieldError::new(key, problem)),
+        Some(Err(problem)) => invalid.push(FieldError::new(key, problem)),
     }
 }
 
@@ -503,7 +503,7 @@ pub enum ConfigError {
     #[error("cannot merge the configuration sources: {0}")]
     Merge(String),
     #[error("{}", Violation::list(.0))]
-    Wrong(Vec<Violation>),
+    Invalid(Vec<Violation>),
 }
 
 /// An invalid setting.
@@ -531,14 +531,14 @@ impl fmt::Display for Violation {
 
 /// A validated configuration, with the origin of each value.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     pub config: Config,
     origins: BTreeMap<String, String>,
 }
 
 /// One line of `config show --effective`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Effective {
+pub struct EffectiveSetting {
     pub key: &'static str,
     /// The value in TOML syntax.
     pub value: String,
@@ -548,12 +548,12 @@ pub struct Effective {
 
 const DEFAULT: &str = "default";
 
-impl Loaded {
+impl LoadedConfig {
     /// Returns every setting with its origin, in the order of the reference.
-    pub fn effective(&self) -> Vec<Effective> {
+    pub fn effective(&self) -> Vec<EffectiveSetting> {
         let origin = |key: &str| self.origins.get(key).cloned().unwrap_or_else(|| DEFAULT.into());
         let values = self.config.values().into_iter();
-        values.map(|(key, value)| Effective { key, value, origin: origin(key) }).collect()
+        values.map(|(key, value)| EffectiveSetting { key, value, origin: origin(key) }).collect()
     }
 }
 
@@ -561,18 +561,18 @@ impl Loaded {
 ///
 /// # Errors
 /// Fails if the file cannot be read or any setting is invalid. The error lists all invalid settings.
-pub fn load(layers: &Layers) -> Result<Loaded, ConfigError> {
-    resolve(layers.given()?)
+pub fn load(sources: &ConfigSources) -> Result<LoadedConfig, ConfigError> {
+    resolve(sources.read()?)
 }
 
-fn resolve(given: Vec<Vec<Given>>) -> Result<Loaded, ConfigError> {
-    let mut wrong = Vec::new();
+fn resolve(given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError> {
+    let mut invalid = Vec::new();
     for unknown in given.iter().flatten().filter(|given| !is_known(&given.key)) {
-        let problem = what_is_known(&unknown.key);
-        wrong.push(Violation { key: unknown.key.clone(), problem, origin: origin(&unknown.value) });
+        let problem = describe_unknown_key(&unknown.key);
+        invalid.push(Violation { key: unknown.key.clone(), problem, origin: origin(&unknown.value) });
     }
     let known =
-        given.into_iter().map(|layer| layer.into_iter().filter(|given| is_known(&given.key)).collect());
+        given.into_iter().map(|source| source.into_iter().filter(|given| is_known(&given.key)).collect());
     let merged = layers::merge(known.collect())?;
     let origins: BTreeMap<String, String> =
         merged.iter().map(|(key, value)| (key.clone(), origin(value))).collect();
@@ -582,12 +582,13 @@ fn resolve(given: Vec<Vec<Given>>) -> Result<Loaded, ConfigError> {
     let readable = unreadable.is_empty();
     // An unparsable value is replaced by its default, and constraint errors about that default would be
     // confusing.
-    let unrelated = if readable { relations::check(&config).err().unwrap_or_default() } else { Vec::new() };
-    wrong.extend(unreadable.into_iter().chain(unrelated).map(|wrong| {
-        let origin = origins.get(wrong.field.as_ref()).cloned().unwrap_or_else(|| DEFAULT.into());
-        Violation { key: wrong.field.into_owned(), problem: wrong.problem, origin }
+    let broken_constraints =
+        if readable { relations::check(&config).err().unwrap_or_default() } else { Vec::new() };
+    invalid.extend(unreadable.into_iter().chain(broken_constraints).map(|invalid| {
+        let origin = origins.get(invalid.field.as_ref()).cloned().unwrap_or_else(|| DEFAULT.into());
+        Violation { key: invalid.field.into_owned(), problem: invalid.problem, origin }
     }));
-    if wrong.is_empty() { Ok(Loaded { config, origins }) } else { Err(ConfigError::Wrong(wrong)) }
+    if invalid.is_empty() { Ok(LoadedConfig { config, origins }) } else { Err(ConfigError::Invalid(invalid)) }
 }
 
 fn origin(value: &Value) -> String {
@@ -603,7 +604,7 @@ fn is_known(key: &str) -> bool {
 
 /// Describes an unknown key. Lists the settings of its section, or all sections if the section is unknown
 /// too.
-fn what_is_known(key: &str) -> String {
+fn describe_unknown_key(key: &str) -> String {
     let section = key.split('.').next().unwrap_or_default();
     match SECTIONS.iter().find(|known| known.name == section) {
         Some(known) => {

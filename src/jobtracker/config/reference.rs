@@ -17,18 +17,18 @@ pub fn default_file() -> String {
     let mut values = defaults.iter();
     for section in SECTIONS {
         file.push('\n');
-        write_about(&mut file, section.about);
+        write_description(&mut file, section.about);
         writeln!(file, "[{}]", section.name).expect("writing to a String cannot fail");
         for setting in section.settings {
             let (_, value) = values.next().expect("every setting has a value");
-            write_about(&mut file, setting.about);
+            write_description(&mut file, setting.about);
             writeln!(file, "#{} = {value}", setting.name).expect("writing to a String cannot fail");
         }
     }
     file
 }
 
-fn write_about(file: &mut String, about: &[&str]) {
+fn write_description(file: &mut String, about: &[&str]) {
     for line in about {
         writeln!(file, "# {}", line.trim()).expect("writing to a String cannot fail");
     }
@@ -71,12 +71,13 @@ mod tests {
     use super::*;
     use crate::domain::{FieldError, Millis};
     use crate::jobtracker::config::setting::{Setting, Size};
-    use crate::jobtracker::config::{ConfigError, Flag, Layers, load};
+    use crate::jobtracker::config::{ConfigError, ConfigSources, Flag, load};
     use crate::machine::limits::{FIELDS, LimitField, LimitUnit, Limits};
 
     #[test]
-    fn the_page_in_docs_and_the_file_beside_it_are_fresh() {
-        expect_test::expect_file!["../../../docs/reference/configuration.md"].assert_eq(&(page(allowed) + &limits()));
+    fn generated_page_and_default_file_are_up_to_date() {
+        expect_test::expect_file!["../../../docs/reference/configuration.md"]
+            .assert_eq(&(page(allowed) + &limits()));
         expect_test::expect_file!["../../../raftsman.toml"].assert_eq(&default_file());
     }
 
@@ -92,27 +93,27 @@ mod tests {
         } else {
             return String::new();
         };
-        let refusal = |value: &str| {
+        let violation = |value: &str| {
             let flag = Flag { name: "--set".into(), key: key.into(), value: value.into() };
-            match load(&Layers { flags: vec![flag], ..Layers::default() }) {
-                Err(ConfigError::Wrong(wrong)) => wrong.into_iter().find(|wrong| wrong.key == key),
+            match load(&ConfigSources { flags: vec![flag], ..ConfigSources::default() }) {
+                Err(ConfigError::Invalid(wrong)) => wrong.into_iter().find(|wrong| wrong.key == key),
                 _ => None,
             }
         };
-        right(values.into_iter().filter_map(refusal).map(|wrong| wrong.problem))
+        valid_values(values.into_iter().filter_map(violation).map(|wrong| wrong.problem))
     }
 
     /// Joins the part of each error that describes the valid values.
-    fn right(problems: impl Iterator<Item = String>) -> String {
-        let mut told: Vec<String> = Vec::new();
+    fn valid_values(problems: impl Iterator<Item = String>) -> String {
+        let mut ranges: Vec<String> = Vec::new();
         for problem in problems {
-            let right = problem.split_once("; ").map_or(problem.as_str(), |(_, right)| right);
-            let right = right.trim_start_matches("must be ").to_owned();
-            if !told.contains(&right) {
-                told.push(right);
+            let valid = problem.split_once("; ").map_or(problem.as_str(), |(_, valid)| valid);
+            let valid = valid.trim_start_matches("must be ").to_owned();
+            if !ranges.contains(&valid) {
+                ranges.push(valid);
             }
         }
-        told.join("; ")
+        ranges.join("; ")
     }
 
     /// Returns the part of the page that lists the cluster limits, which are not node settings.
@@ -128,16 +129,17 @@ mod tests {
             let default = match (field.unit, field.get(&Limits::default())) {
                 (LimitUnit::Count, count) => count.to_string(),
                 (LimitUnit::Bytes, bytes) => Size(bytes).to_string(),
-                (LimitUnit::Millis, span) => Millis::new(span).toml().trim_matches('"').to_owned(),
+                (LimitUnit::Millis, millis) => Millis::new(millis).toml().trim_matches('"').to_owned(),
             };
-            let allowed = right([0, u64::MAX].into_iter().flat_map(|value| refused(field, value)));
-            writeln!(page, "| `{}` | `{default}` | {allowed} | {} |", field.name, field.meaning)
+            let allowed =
+                valid_values([0, u64::MAX].into_iter().flat_map(|value| limit_errors(field, value)));
+            writeln!(page, "| `{}` | `{default}` | {allowed} | {} |", field.name, field.description)
                 .expect("writing to a String cannot fail");
         }
         page
     }
 
-    fn refused(field: &LimitField, value: u64) -> Vec<String> {
+    fn limit_errors(field: &LimitField, value: u64) -> Vec<String> {
         let mut limits = Limits::default();
         field.set(&mut limits, value);
         let wrong: Vec<FieldError> = limits.check().err().unwrap_or_default();
@@ -145,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_file_with_every_comment_taken_away_is_the_default() {
+    fn uncommented_default_file_yields_the_defaults() {
         let uncommented: String = default_file()
             .lines()
             .map(|line| line.strip_prefix('#').filter(|rest| !rest.starts_with(' ')).unwrap_or(line))
@@ -155,7 +157,7 @@ mod tests {
         for (name, text) in [("commented.toml", default_file()), ("uncommented.toml", uncommented)] {
             let file = directory.path().join(name);
             std::fs::write(&file, text).unwrap();
-            let loaded = load(&Layers { file: Some(file), ..Layers::default() });
+            let loaded = load(&ConfigSources { file: Some(file), ..ConfigSources::default() });
             let loaded = loaded.unwrap_or_else(|error| panic!("{name}: {error}"));
             assert_eq!(loaded.config, Config::default());
             let from_file = loaded.effective().iter().filter(|setting| setting.origin != "default").count();

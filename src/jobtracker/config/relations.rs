@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use reqwest::Url;
 
-use super::alarms::wrong_words;
+use super::alarms::check_list_entries;
 use super::{AuthMode, Config, Size, TlsMode};
 use crate::domain::{FieldError, Kind, Millis};
 use crate::jobtracker::alarm::is_address;
@@ -16,7 +16,7 @@ use crate::ports::Network;
 const HEARTBEATS_BEFORE_STOP: u64 = 3;
 /// The time that a TaskTracker may need to interrupt its jobs. Executions are reclaimed at least this long
 /// after it starts to stop them.
-const STOPPING_TAKES: Millis = Millis::from_secs(1);
+const STOP_MARGIN: Millis = Millis::from_secs(1);
 /// A single lost heartbeat must not trigger an election.
 const HEARTBEATS_BEFORE_ELECTION: u64 = 3;
 /// The longest election timeout that is still useful.
@@ -29,13 +29,13 @@ const CONNECTIONS_MAX: u64 = 1_000_000;
 /// A longer timeout would not protect the connections.
 const BODY_TIMEOUT_MAX: Millis = Millis::from_secs(3600);
 /// The minimum for alarm durations. Alarms are not meant for finer timing.
-const ALARM_SPAN_MIN: Millis = Millis::new(10);
+const ALARM_DURATION_MIN: Millis = Millis::new(10);
 
 /// An admission queue must fit the largest request, including the overhead of its commands.
-const LANE_MIN: Size = Size::mib(8);
+const QUEUE_BYTES_MIN: Size = Size::mib(8);
 
 /// The result of one check: whether it passed, the setting's key, and the message to report if it did not.
-pub(super) type Rule = (bool, &'static str, String);
+pub(super) type Constraint = (bool, &'static str, String);
 
 /// Checks all constraints.
 ///
@@ -48,7 +48,7 @@ pub(super) fn check(config: &Config) -> Result<(), Vec<FieldError>> {
         raft(config),
         storage(config),
         scheduler(config),
-        waiting(config),
+        limits(config),
         alarms(config),
         smtp(config),
         telemetry(config),
@@ -64,7 +64,7 @@ pub(super) fn check(config: &Config) -> Result<(), Vec<FieldError>> {
     if broken.is_empty() { Ok(()) } else { Err(broken) }
 }
 
-fn node(config: &Config) -> Vec<Rule> {
+fn node(config: &Config) -> Vec<Constraint> {
     let node = &config.node;
     let printable = !node.name.chars().any(char::is_control) && node.name.chars().count() <= 64;
     let mut rules = vec![
@@ -79,10 +79,10 @@ fn node(config: &Config) -> Vec<Rule> {
     for (key, address) in
         [("node.advertise", &node.advertise), ("node.advertise_client", &node.advertise_client)]
     {
-        rules.push((address.is_empty() || is_host_port(address), key, is_no_host_port(address)));
+        rules.push((address.is_empty() || is_host_port(address), key, host_port_error(address)));
     }
     rules.extend(
-        node.join.iter().map(|address| (is_host_port(address), "node.join", is_no_host_port(address))),
+        node.join.iter().map(|address| (is_host_port(address), "node.join", host_port_error(address))),
     );
     rules
 }
@@ -93,19 +93,21 @@ fn is_host_port(text: &str) -> bool {
     !host.is_empty() && !host.contains(strange) && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
-fn is_no_host_port(text: &str) -> String {
+fn host_port_error(text: &str) -> String {
     format!("is {text:?}; expected host:port such as n1.example:5871")
 }
 
-fn listen(config: &Config) -> Vec<Rule> {
+fn listen(config: &Config) -> Vec<Constraint> {
     let (listen, node) = (&config.listen, &config.node);
     let open = |address: SocketAddr| !address.ip().is_loopback();
     let exposed = "is not a loopback address, so without TLS and authentication any host that reaches it \
      controls the cluster; set listen.insecure = true only if the network is trusted";
     let invalid_proxy = listen.trusted_proxies.iter().find_map(|proxy| proxy.parse::<Network>().err());
-    let proved = config.tls.peer_mode == TlsMode::Require;
-    let asked = config.auth.mode == AuthMode::Token;
-    let unclear = |address: SocketAddr| format!("is empty, and other hosts cannot connect to {address}; set this node's host:port");
+    let peers_verified = config.tls.peer_mode == TlsMode::Require;
+    let tokens_required = config.auth.mode == AuthMode::Token;
+    let unroutable = |address: SocketAddr| {
+        format!("is empty, and other hosts cannot connect to {address}; set this node's host:port")
+    };
     vec![
         (
             (1..=CONNECTIONS_MAX).contains(&listen.connections_max),
@@ -119,8 +121,8 @@ fn listen(config: &Config) -> Vec<Rule> {
             format!("is {}; must be 1ms to {BODY_TIMEOUT_MAX}", listen.body_timeout),
         ),
         (invalid_proxy.is_none(), "listen.trusted_proxies", invalid_proxy.unwrap_or_default()),
-        (listen.insecure || asked || !open(listen.client), "listen.client", exposed.into()),
-        (listen.insecure || proved || !open(listen.peer), "listen.peer", exposed.into()),
+        (listen.insecure || tokens_required || !open(listen.client), "listen.client", exposed.into()),
+        (listen.insecure || peers_verified || !open(listen.peer), "listen.peer", exposed.into()),
         (
             listen.client.port() == 0 || listen.client != listen.peer,
             "listen.peer",
@@ -129,17 +131,17 @@ fn listen(config: &Config) -> Vec<Rule> {
         (
             !node.advertise.is_empty() || !listen.peer.ip().is_unspecified(),
             "node.advertise",
-            unclear(listen.peer),
+            unroutable(listen.peer),
         ),
         (
             !node.advertise_client.is_empty() || !listen.client.ip().is_unspecified(),
             "node.advertise_client",
-            unclear(listen.client),
+            unroutable(listen.client),
         ),
     ]
 }
 
-fn raft(config: &Config) -> Vec<Rule> {
+fn raft(config: &Config) -> Vec<Constraint> {
     let raft = &config.raft;
     let shortest = Millis::new(raft.heartbeat.get().saturating_mul(HEARTBEATS_BEFORE_ELECTION));
     vec![
@@ -191,7 +193,7 @@ fn raft(config: &Config) -> Vec<Rule> {
     ]
 }
 
-fn storage(config: &Config) -> Vec<Rule> {
+fn storage(config: &Config) -> Vec<Constraint> {
     let storage = &config.storage;
     let layer = (Size::mib(1)..=Size::mib(32)).contains(&storage.layer_bytes);
     vec![
@@ -200,22 +202,29 @@ fn storage(config: &Config) -> Vec<Rule> {
         (
             storage.flush_bytes >= storage.layer_bytes,
             "storage.flush_bytes",
-            format!("is {}; must be at least storage.write_buffer_bytes, {}", storage.flush_bytes, storage.layer_bytes),
+            format!(
+                "is {}; must be at least storage.write_buffer_bytes, {}",
+                storage.flush_bytes, storage.layer_bytes
+            ),
         ),
     ]
 }
 
-fn scheduler(config: &Config) -> Vec<Rule> {
+fn scheduler(config: &Config) -> Vec<Constraint> {
     let scheduler = &config.scheduler;
-    let few = Millis::new(scheduler.session_heartbeat.get().saturating_mul(HEARTBEATS_BEFORE_STOP));
-    let stopped = Millis::new(scheduler.stop_working_after.get().saturating_add(STOPPING_TAKES.get()));
+    let minimum = Millis::new(scheduler.session_heartbeat.get().saturating_mul(HEARTBEATS_BEFORE_STOP));
+    let stopped = Millis::new(scheduler.stop_working_after.get().saturating_add(STOP_MARGIN.get()));
     vec![
-        (!scheduler.session_heartbeat.is_zero(), "scheduler.session_heartbeat", "is 0; must be at least 1ms".into()),
         (
-            scheduler.stop_working_after >= few,
+            !scheduler.session_heartbeat.is_zero(),
+            "scheduler.session_heartbeat",
+            "is 0; must be at least 1ms".into(),
+        ),
+        (
+            scheduler.stop_working_after >= minimum,
             "scheduler.stop_working_after",
             format!(
-                "is {}; must be at least {HEARTBEATS_BEFORE_STOP} x scheduler.session_heartbeat, {few}",
+                "is {}; must be at least {HEARTBEATS_BEFORE_STOP} x scheduler.session_heartbeat, {minimum}",
                 scheduler.stop_working_after
             ),
         ),
@@ -223,7 +232,7 @@ fn scheduler(config: &Config) -> Vec<Rule> {
             scheduler.reclaim_after >= stopped,
             "scheduler.reclaim_after",
             format!(
-                "is {}; must be at least {STOPPING_TAKES} more than \
+                "is {}; must be at least {STOP_MARGIN} more than \
                  scheduler.stop_working_after, {stopped}, or a run could execute twice \
                  concurrently",
                 scheduler.reclaim_after
@@ -232,72 +241,75 @@ fn scheduler(config: &Config) -> Vec<Rule> {
     ]
 }
 
-fn waiting(config: &Config) -> Vec<Rule> {
-    let set = &config.limits;
-    let lanes = [
-        ("limits.lane_drain_bytes", set.lane_drain_bytes),
-        ("limits.lane_request_bytes", set.lane_request_bytes),
-        ("limits.lane_log_bytes", set.lane_log_bytes),
+fn limits(config: &Config) -> Vec<Constraint> {
+    let settings = &config.limits;
+    let queues = [
+        ("limits.lane_drain_bytes", settings.lane_drain_bytes),
+        ("limits.lane_request_bytes", settings.lane_request_bytes),
+        ("limits.lane_log_bytes", settings.lane_log_bytes),
     ];
-    let roomy = |(key, lane)| {
-        let problem = format!("is {lane}; must be at least {LANE_MIN}, or the largest request would not fit");
-        (lane >= LANE_MIN, key, problem)
+    let check_size = |(key, size)| {
+        let problem =
+            format!("is {size}; must be at least {QUEUE_BYTES_MIN}, or the largest request would not fit");
+        (size >= QUEUE_BYTES_MIN, key, problem)
     };
-    let percent = set.disk_free_min_percent;
-    let mut rules: Vec<Rule> = lanes.map(roomy).into();
+    let percent = settings.disk_free_min_percent;
+    let mut rules: Vec<Constraint> = queues.map(check_size).into();
     rules.push((percent <= 90, "limits.disk_free_min_percent", format!("is {percent}; must be 0 to 90")));
     rules
 }
 
-fn telemetry(config: &Config) -> Vec<Rule> {
+fn telemetry(config: &Config) -> Vec<Constraint> {
     let endpoint = &config.telemetry.otlp_endpoint;
-    let right = endpoint.is_empty()
+    let is_valid = endpoint.is_empty()
         || Url::parse(endpoint).is_ok_and(|url| ["http", "https"].contains(&url.scheme()) && url.has_host());
     vec![(
-        right,
+        is_valid,
         "telemetry.otlp_endpoint",
         format!("is {endpoint:?}; expected a URL such as http://collector:4318"),
     )]
 }
 
-fn alarms(config: &Config) -> Vec<Rule> {
-    let set = &config.alarms;
-    let mut rules = wrong_words(config);
-    let spans = [
-        ("alarms.webhook_timeout", set.webhook_timeout),
-        ("alarms.evaluate_every", set.evaluate_every),
-        ("alarms.failure_window", set.failure_window),
-        ("alarms.dead_run_window", set.dead_run_window),
-        ("alarms.backlog_age_max", set.backlog_age_max),
-        ("alarms.cron_lateness_max", set.cron_lateness_max),
+fn alarms(config: &Config) -> Vec<Constraint> {
+    let settings = &config.alarms;
+    let mut rules = check_list_entries(config);
+    let durations = [
+        ("alarms.webhook_timeout", settings.webhook_timeout),
+        ("alarms.evaluate_every", settings.evaluate_every),
+        ("alarms.failure_window", settings.failure_window),
+        ("alarms.dead_run_window", settings.dead_run_window),
+        ("alarms.backlog_age_max", settings.backlog_age_max),
+        ("alarms.cron_lateness_max", settings.cron_lateness_max),
     ];
-    rules.extend(
-        spans.map(|(key, span)| {
-            (span >= ALARM_SPAN_MIN, key, format!("is {span}; must be at least {ALARM_SPAN_MIN}"))
-        }),
-    );
+    rules.extend(durations.map(|(key, duration)| {
+        (duration >= ALARM_DURATION_MIN, key, format!("is {duration}; must be at least {ALARM_DURATION_MIN}"))
+    }));
     let percents = [
-        ("alarms.failure_percent", set.failure_percent),
-        ("alarms.feedback_percent", set.feedback_percent),
-        ("alarms.open_files_percent", set.open_files_percent),
+        ("alarms.failure_percent", settings.failure_percent),
+        ("alarms.feedback_percent", settings.feedback_percent),
+        ("alarms.open_files_percent", settings.open_files_percent),
     ];
-    rules.extend(
-        percents.map(|(key, percent)| ((1..=100).contains(&percent), key, format!("is {percent}; must be 1 to 100"))),
-    );
-    let missed = set.tasktracker_missed_for > set.tasktracker_offline_after;
+    rules.extend(percents.map(|(key, percent)| {
+        ((1..=100).contains(&percent), key, format!("is {percent}; must be 1 to 100"))
+    }));
+    let missed = settings.tasktracker_missed_for > settings.tasktracker_offline_after;
     rules.push((
         missed,
         "alarms.tasktracker_missed_for",
         format!(
             "is {}; must be more than alarms.tasktracker_offline_after, {}",
-            set.tasktracker_missed_for, set.tasktracker_offline_after
+            settings.tasktracker_missed_for, settings.tasktracker_offline_after
         ),
     ));
-    rules.push((set.backlog_count_max > 0, "alarms.backlog_count_max", "is 0; must be at least 1".into()));
+    rules.push((
+        settings.backlog_count_max > 0,
+        "alarms.backlog_count_max",
+        "is 0; must be at least 1".into(),
+    ));
     rules
 }
 
-fn smtp(config: &Config) -> Vec<Rule> {
+fn smtp(config: &Config) -> Vec<Constraint> {
     let smtp = &config.smtp;
     let is_on = !smtp.host.is_empty();
     let address = |text: &str| is_address(text);
@@ -322,34 +334,47 @@ fn smtp(config: &Config) -> Vec<Rule> {
     rules
 }
 
-fn tls(config: &Config) -> Vec<Rule> {
+fn tls(config: &Config) -> Vec<Constraint> {
     let (tls, node) = (&config.tls, &config.node);
     let (clients, peers) = (tls.client_mode != TlsMode::Off, tls.peer_mode != TlsMode::Off);
     let given = |path: &std::path::Path| !path.as_os_str().is_empty();
-    let needed = |what: &str| format!("is empty although TLS is enabled; set the PEM file of {what}");
+    let needed = |content: &str| format!("is empty although TLS is enabled; set the PEM file of {content}");
     let named = !tls.peer_names.is_empty() || !node.join.is_empty() || !node.advertise.is_empty();
     let (peer_cert, peer_key) = (given(&tls.peer_cert_file), given(&tls.peer_key_file));
     let uses_common = clients || (peers && !peer_cert);
     vec![
         (!uses_common || given(&tls.cert_file), "tls.cert_file", needed("this node's certificate")),
         (!uses_common || given(&tls.key_file), "tls.key_file", needed("this node's key")),
-        (!peer_key || peer_cert, "tls.peer_cert_file", "is empty although tls.peer_key_file is set; set both".into()),
-        (!peer_cert || peer_key, "tls.peer_key_file", "is empty although tls.peer_cert_file is set; set both".into()),
-        (!peers || given(&tls.ca_file) || given(&tls.peer_ca_file), "tls.ca_file", needed("the CA of the other JobTrackers")),
+        (
+            !peer_key || peer_cert,
+            "tls.peer_cert_file",
+            "is empty although tls.peer_key_file is set; set both".into(),
+        ),
+        (
+            !peer_cert || peer_key,
+            "tls.peer_key_file",
+            "is empty although tls.peer_cert_file is set; set both".into(),
+        ),
+        (
+            !peers || given(&tls.ca_file) || given(&tls.peer_ca_file),
+            "tls.ca_file",
+            needed("the CA of the other JobTrackers"),
+        ),
         (
             !peers || named,
             "tls.peer_names",
             "is empty, and so are node.join and node.advertise; list the names in the \
-             JobTrackers' certificates".into(),
+             JobTrackers' certificates"
+                .into(),
         ),
     ]
 }
 
 /// Token authentication requires TLS on non-loopback ports, because callers send their tokens and JobTrackers
 /// forward their requests. Both must be able to verify the other side.
-fn auth(config: &Config) -> Vec<Rule> {
+fn auth(config: &Config) -> Vec<Constraint> {
     let (listen, tls) = (&config.listen, &config.tls);
-    let closed = |address: SocketAddr, mode| address.ip().is_loopback() || mode == TlsMode::Require;
+    let is_protected = |address: SocketAddr, mode| address.ip().is_loopback() || mode == TlsMode::Require;
     let off = config.auth.mode == AuthMode::Off;
     let first = |key: &str| {
         format!(
@@ -358,8 +383,8 @@ fn auth(config: &Config) -> Vec<Rule> {
         )
     };
     let mut rules = vec![
-        (off || closed(listen.peer, tls.peer_mode), "auth.mode", first("tls.peer_mode")),
-        (off || closed(listen.client, tls.client_mode), "auth.mode", first("tls.client_mode")),
+        (off || is_protected(listen.peer, tls.peer_mode), "auth.mode", first("tls.peer_mode")),
+        (off || is_protected(listen.client, tls.client_mode), "auth.mode", first("tls.client_mode")),
     ];
     let wrong = config.auth.script_kinds.iter().filter_map(|kind| Kind::new(kind).err());
     rules.extend(wrong.map(|wrong| (false, "auth.script_kinds", wrong.problem)));

@@ -97,7 +97,7 @@ fn shown(given: &ValueKind) -> String {
 }
 
 /// Returns the value if it is a string. `expected` describes the valid values for the error.
-fn text<'a>(given: &'a ValueKind, right: &str) -> Result<&'a str, String> {
+fn text<'a>(given: &'a ValueKind, expected: &str) -> Result<&'a str, String> {
     match given {
         ValueKind::String(text) => Ok(text),
         ValueKind::Nil
@@ -108,7 +108,7 @@ fn text<'a>(given: &'a ValueKind, right: &str) -> Result<&'a str, String> {
         | ValueKind::U128(_)
         | ValueKind::Float(_)
         | ValueKind::Table(_)
-        | ValueKind::Array(_) => Err(format!("is {}; expected {right}", shown(given))),
+        | ValueKind::Array(_) => Err(format!("is {}; expected {expected}", shown(given))),
     }
 }
 
@@ -136,8 +136,8 @@ impl Setting for PathBuf {
 
 impl Setting for Millis {
     fn read(given: &ValueKind) -> Result<Millis, String> {
-        let right = "a duration such as \"250ms\", \"10s\", \"5m\", \"2h\" or \"7d\"";
-        text(given, right)?.parse().map_err(|_| format!("is {}; expected {right}", shown(given)))
+        let expected = "a duration such as \"250ms\", \"10s\", \"5m\", \"2h\" or \"7d\"";
+        text(given, expected)?.parse().map_err(|_| format!("is {}; expected {expected}", shown(given)))
     }
     fn toml(&self) -> String {
         let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m"), (1_000, "s"), (1, "ms")];
@@ -158,8 +158,8 @@ impl Setting for Size {
 
 impl Setting for SocketAddr {
     fn read(given: &ValueKind) -> Result<SocketAddr, String> {
-        let right = "an IP address and port such as \"127.0.0.1:5870\" or \"[::1]:5870\"";
-        text(given, right)?.parse().map_err(|_| format!("is {}; expected {right}", shown(given)))
+        let expected = "an IP address and port such as \"127.0.0.1:5870\" or \"[::1]:5870\"";
+        text(given, expected)?.parse().map_err(|_| format!("is {}; expected {expected}", shown(given)))
     }
     fn toml(&self) -> String {
         format!("\"{self}\"")
@@ -209,7 +209,7 @@ impl Setting for u64 {
     }
 }
 
-const A_LIST: &str = "a list such as [\"n1:5871\", \"n2:5871\"]";
+const EXPECTED_LIST: &str = "a list such as [\"n1:5871\", \"n2:5871\"]";
 
 /// Returns whether `text` is a TOML list, as opposed to an address such as `[::1]:5870`.
 fn is_list(text: &str) -> bool {
@@ -218,7 +218,7 @@ fn is_list(text: &str) -> bool {
 }
 
 /// Parses a TOML list of strings.
-fn listed(text: &str) -> Option<Vec<String>> {
+fn parse_list(text: &str) -> Option<Vec<String>> {
     let table: toml::Table = toml::from_str(&format!("list = {text}")).ok()?;
     let items = table.get("list")?.as_array()?;
     items.iter().map(|item| item.as_str().map(str::to_owned)).collect()
@@ -232,7 +232,7 @@ impl Setting for Vec<String> {
             ValueKind::Array(items) => items.iter().map(|item| String::read(&item.kind)).collect(),
             ValueKind::String(text) if text.trim().is_empty() => Ok(Vec::new()),
             ValueKind::String(text) if is_list(text) => {
-                listed(text).ok_or_else(|| format!("is {}; expected {A_LIST}", shown(given)))
+                parse_list(text).ok_or_else(|| format!("is {}; expected {EXPECTED_LIST}", shown(given)))
             }
             ValueKind::String(text) => Ok(text.split(',').map(|item| item.trim().to_owned()).collect()),
             ValueKind::Nil
@@ -242,7 +242,7 @@ impl Setting for Vec<String> {
             | ValueKind::U64(_)
             | ValueKind::U128(_)
             | ValueKind::Float(_)
-            | ValueKind::Table(_) => Err(format!("is {}; expected {A_LIST}", shown(given))),
+            | ValueKind::Table(_) => Err(format!("is {}; expected {EXPECTED_LIST}", shown(given))),
         }
     }
     fn toml(&self) -> String {
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_in_the_file_reads_back() {
+    fn values_round_trip_through_toml() {
         assert_eq!(read::<Millis>("90s"), Ok("\"90s\"".into()));
         assert_eq!(read::<Millis>("600s"), Ok("\"10m\"".into()));
         assert_eq!(read::<Millis>("0s"), Ok("\"0ms\"".into()));
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_value_is_told_what_would_be_right() {
+    fn parse_error_describes_valid_values() {
         expect_test::expect![[r#"
             is "soon"; expected a duration such as "250ms", "10s", "5m", "2h" or "7d"
             is 10; expected a duration such as "250ms", "10s", "5m", "2h" or "7d"

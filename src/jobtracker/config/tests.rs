@@ -2,11 +2,11 @@
 
 use super::*;
 
-fn layers(
+fn sources(
     file: &str,
     environment: &[(&str, &str)],
     flags: &[(&str, &str, &str)],
-) -> (tempfile::TempDir, Layers) {
+) -> (tempfile::TempDir, ConfigSources) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("raftsman.toml");
     std::fs::write(&path, file).unwrap();
@@ -17,18 +17,19 @@ fn layers(
         value: (*value).into(),
     };
     let flags = flags.iter().map(flag).collect();
-    (directory, Layers { file: Some(path), environment, flags })
+    (directory, ConfigSources { file: Some(path), environment, flags })
 }
 
 /// Returns the settings that do not come from the defaults, or the error text.
-fn shown(file: &str, environment: &[(&str, &str)], flags: &[(&str, &str, &str)]) -> String {
-    let (directory, layers) = layers(file, environment, flags);
+fn load_and_describe(file: &str, environment: &[(&str, &str)], flags: &[(&str, &str, &str)]) -> String {
+    let (directory, layers) = sources(file, environment, flags);
     let result = load(&layers);
     let text = match result {
         Ok(loaded) => {
             let changed = loaded.effective().into_iter().filter(|setting| setting.origin != "default");
-            let line =
-                |setting: Effective| format!("{} = {} ({})", setting.key, setting.value, setting.origin);
+            let line = |setting: EffectiveSetting| {
+                format!("{} = {} ({})", setting.key, setting.value, setting.origin)
+            };
             changed.map(line).collect::<Vec<_>>().join("\n")
         }
         Err(error) => error.to_string(),
@@ -36,12 +37,12 @@ fn shown(file: &str, environment: &[(&str, &str)], flags: &[(&str, &str, &str)])
     text.replace(&format!("{}/", directory.path().display()), "")
 }
 
-fn wrong(file: &str) -> String {
-    shown(file, &[], &[])
+fn errors_of(file: &str) -> String {
+    load_and_describe(file, &[], &[])
 }
 
 #[test]
-fn each_layer_wins_over_the_one_below_and_says_so() {
+fn later_source_overrides_earlier_and_origin_is_shown() {
     let file = "[raft]\nheartbeat = \"50ms\"\nelection_timeout_min = \"300ms\"\n\n[node]\njoin = [\"n1:5871\", \"n2:5871\"]\n";
     let environment = [("RAFTSMAN_RAFT__HEARTBEAT", "60ms"), ("RAFTSMAN_SCHEDULER__RECLAIM_AFTER", "20s")];
     let flags = [("--set", "scheduler.reclaim_after", "30s"), ("--data-dir", "node.data_dir", "/data")];
@@ -51,7 +52,7 @@ fn each_layer_wins_over_the_one_below_and_says_so() {
         raft.heartbeat = "60ms" (environment RAFTSMAN_RAFT__HEARTBEAT)
         raft.election_timeout_min = "300ms" (raftsman.toml:3)
         scheduler.reclaim_after = "30s" (flag --set)"#]]
-    .assert_eq(&shown(file, &environment, &flags));
+    .assert_eq(&load_and_describe(file, &environment, &flags));
 }
 
 #[test]
@@ -62,11 +63,11 @@ fn names_that_kubernetes_injects_are_not_settings() {
         ("RAFTSMAN_ADDR", "n1:5870"),
         ("OTHER_RAFT__HEARTBEAT", "1ms"),
     ];
-    assert_eq!(shown("", &injected, &[]), "");
+    assert_eq!(load_and_describe("", &injected, &[]), "");
 }
 
 #[test]
-fn everything_that_is_wrong_is_told_at_once_with_its_origin() {
+fn all_errors_are_reported_with_their_origin() {
     let file = "[raft]\nheartbaet = \"50ms\"\nheartbeat = 50\n[rafft]\nx = 1\n[limits]\ndisk_free_min_percent = -1\n";
     expect_test::expect![[r#"
         rafft.x: is not a setting; the sections are [node] [listen] [raft] [storage] [scheduler] [limits] [alarms] [smtp] [tls] [auth] [telemetry] (raftsman.toml:5)
@@ -74,11 +75,11 @@ fn everything_that_is_wrong_is_told_at_once_with_its_origin() {
         node.nmae: is not a setting; [node] has name, data_dir, advertise, advertise_client, join (environment RAFTSMAN_NODE__NMAE)
         raft.heartbeat: is 50; expected a duration such as "250ms", "10s", "5m", "2h" or "7d" (raftsman.toml:3)
         limits.disk_free_min_percent: is -1; expected a non-negative integer (raftsman.toml:7)"#]]
-    .assert_eq(&shown(file, &[("RAFTSMAN_NODE__NMAE", "n1")], &[]));
+    .assert_eq(&load_and_describe(file, &[("RAFTSMAN_NODE__NMAE", "n1")], &[]));
 }
 
 #[test]
-fn relations_between_timers_are_kept() {
+fn timer_constraints_are_enforced() {
     let file = "[raft]\nheartbeat = \"200ms\"\nelection_timeout_max = \"400ms\"\nhand_over_step = \"600ms\"\n\
                 [scheduler]\nsession_heartbeat = \"3s\"\nreclaim_after = \"7s\"\n";
     expect_test::expect![[r#"
@@ -87,22 +88,22 @@ fn relations_between_timers_are_kept() {
         raft.hand_over_step: is 600ms; must be at least 1ms and less than raft.election_timeout_min, 500ms, or a normal election would be faster (raftsman.toml:4)
         scheduler.stop_working_after: is 7s; must be at least 3 x scheduler.session_heartbeat, 9s (default)
         scheduler.reclaim_after: is 7s; must be at least 1s more than scheduler.stop_working_after, 8s, or a run could execute twice concurrently (raftsman.toml:7)"#]]
-    .assert_eq(&wrong(file));
+    .assert_eq(&errors_of(file));
 }
 
 #[test]
-fn relations_between_sizes_are_kept() {
+fn size_constraints_are_enforced() {
     let file = "[limits]\nlane_log_bytes = \"1MiB\"\ndisk_free_min_percent = 91\n\
                 [storage]\nlayer_bytes = \"64MiB\"\nflush_bytes = \"1MiB\"\n";
     expect_test::expect![[r#"
         storage.layer_bytes: is 64MiB; must be 1MiB to 32MiB (raftsman.toml:5)
         storage.flush_bytes: is 1MiB; must be at least storage.write_buffer_bytes, 64MiB (raftsman.toml:6)
         limits.lane_log_bytes: is 1MiB; must be at least 8MiB, or the largest request would not fit (raftsman.toml:2)
-        limits.disk_free_min_percent: is 91; must be 0 to 90 (raftsman.toml:3)"#]].assert_eq(&wrong(file));
+        limits.disk_free_min_percent: is 91; must be 0 to 90 (raftsman.toml:3)"#]].assert_eq(&errors_of(file));
 }
 
 #[test]
-fn alarms_that_could_never_be_told_are_refused() {
+fn invalid_alarm_settings_are_rejected() {
     let file = "[alarms]\noff = [\"backlog\"]\nseverities = [\"disk_low=bad\"]\n\
                 webhooks = [\"ops=ftp://x\", \"mail=http://h/\", \"a=http://h/\", \"a=http://h/\", \"http://h/\"]\n\
                 webhook_secrets = [\"b=/s\"]\nroutes = [\"dead_run=a+mail\", \"dead=a\", \"disk_low=\"]\n\
@@ -124,31 +125,31 @@ fn alarms_that_could_never_be_told_are_refused() {
         smtp.host: is empty although smtp.to is set; set the SMTP server (default)
         smtp.port: is 0; must be 1 to 65535 (raftsman.toml:12)
         smtp.password_file: is empty although smtp.user is set; set the password file (default)
-        smtp.to: is "ops"; expected an email address such as ops@example.com (raftsman.toml:11)"#]].assert_eq(&wrong(file));
+        smtp.to: is "ops"; expected an email address such as ops@example.com (raftsman.toml:11)"#]].assert_eq(&errors_of(file));
     let chats = "[alarms]\nwebhooks = [\"a=http://h/\"]\nwebhook_chats = [\"a=icq\", \"b=wecom\"]\n";
     expect_test::expect![[r#"
         alarms.webhook_chats: unknown chat service "icq"; expected dingtalk, feishu or wecom (raftsman.toml:3)
         alarms.webhook_chats: unknown target b; configured targets: a (raftsman.toml:3)"#]]
-    .assert_eq(&wrong(chats));
+    .assert_eq(&errors_of(chats));
     let mail = "[smtp]\nhost = \"mail.example\"\nsecurity = \"ssl\"\n";
     expect_test::expect![[
         r#"smtp.security: is "ssl"; expected "starttls" or "tls" or "plain" (raftsman.toml:3)"#
     ]]
-    .assert_eq(&wrong(mail));
+    .assert_eq(&errors_of(mail));
     let mail = "[smtp]\nhost = \"mail.example\"\n";
     expect_test::expect![[r#"
         smtp.from: is ""; expected an email address such as ops@example.com (default)
         smtp.to: is empty; list at least one recipient (default)"#]]
-    .assert_eq(&wrong(mail));
+    .assert_eq(&errors_of(mail));
 }
 
 #[test]
-fn what_is_said_of_alarms_is_what_the_node_does() {
+fn alarm_settings_become_node_options() {
     let file = "[alarms]\noff = [\"backlog_count\"]\nseverities = [\"dead_run=critical\"]\n\
                 webhooks = [\"ops=https://ops.example/hook?a=b\"]\nwebhook_secrets = [\"ops=/etc/s\"]\n\
                 webhook_chats = [\"ops=feishu\"]\nroutes = [\"dead_run=ops+mail\", \"disk_low=\"]\nmemory_max = \"1GiB\"\n\
                 [smtp]\nhost = \"mail.example\"\nfrom = \"Raftsman <r@example.com>\"\nto = [\"ops@example.com\"]\n";
-    let (_directory, layers) = layers(file, &[], &[]);
+    let (_directory, layers) = sources(file, &[], &[]);
     let alarms = load(&layers).unwrap().config.node_options("n1").alarms;
     expect_test::expect![[r#"{BacklogCount} {DeadRun: Critical} {DeadRun: {mail, ops}, DiskLow: {}} [WebhookOptions { name: ops, url: "https://ops.example/hook?a=b", secret_file: Some("/etc/s"), robot: Some(Feishu) }] Some(MailOptions { host: "mail.example", port: 587, security: StartTls, user: "", password_file: "", from: "Raftsman <r@example.com>", to: ["ops@example.com"], batch: 30s, timeout: 20s }) 1073741824"#]].assert_eq(&format!(
         "{:?} {:?} {:?} {:?} {:?} {}",
@@ -162,7 +163,7 @@ fn what_is_said_of_alarms_is_what_the_node_does() {
 }
 
 #[test]
-fn the_defaults_are_those_of_the_node_they_configure() {
+fn default_settings_match_default_node_options() {
     let defaults = NodeOptions::on_loopback("n1", "/data");
     let mut configured = Config::default().node_options("n1");
     configured.data_dir = "/data".into();
@@ -173,51 +174,51 @@ fn the_defaults_are_those_of_the_node_they_configure() {
 }
 
 #[test]
-fn an_open_port_without_protection_needs_a_word_and_an_address_to_tell_others() {
+fn unprotected_port_requires_insecure_flag_and_advertised_address() {
     expect_test::expect![[r#"
         listen.client: is not a loopback address, so without TLS and authentication any host that reaches it controls the cluster; set listen.insecure = true only if the network is trusted (raftsman.toml:2)
         node.advertise_client: is empty, and other hosts cannot connect to 0.0.0.0:5870; set this node's host:port (default)"#]]
-    .assert_eq(&wrong("[listen]\nclient = \"0.0.0.0:5870\"\n"));
+    .assert_eq(&errors_of("[listen]\nclient = \"0.0.0.0:5870\"\n"));
     let closed =
         "[listen]\nclient = \"0.0.0.0:5870\"\ninsecure = true\n[node]\nadvertise_client = \"n1:5870\"\n";
-    assert!(wrong(closed).contains("listen.insecure = true (raftsman.toml:3)"), "{}", wrong(closed));
+    assert!(errors_of(closed).contains("listen.insecure = true (raftsman.toml:3)"), "{}", errors_of(closed));
     let addresses = "[node]\nadvertise = \"n1\"\njoin = [\"http://n1:5871\", \"n2:0\"]\n";
     expect_test::expect![[r#"
         node.advertise: is "n1"; expected host:port such as n1.example:5871 (raftsman.toml:2)
         node.join: is "http://n1:5871"; expected host:port such as n1.example:5871 (raftsman.toml:3)
         node.join: is "n2:0"; expected host:port such as n1.example:5871 (raftsman.toml:3)"#]]
-    .assert_eq(&wrong(addresses));
+    .assert_eq(&errors_of(addresses));
 }
 
 #[test]
-fn security_that_does_not_exist_yet_is_refused_and_not_ignored() {
+fn incomplete_tls_settings_are_rejected() {
     let file = "[tls]\npeer_mode = \"require\"\nkey_file = \"/k.pem\"\n[auth]\nmode = \"token\"\n";
     expect_test::expect![[r#"
         tls.cert_file: is empty although TLS is enabled; set the PEM file of this node's certificate (default)
         tls.ca_file: is empty although TLS is enabled; set the PEM file of the CA of the other JobTrackers (default)
         tls.peer_names: is empty, and so are node.join and node.advertise; list the names in the JobTrackers' certificates (default)"#]]
-    .assert_eq(&wrong(file));
+    .assert_eq(&errors_of(file));
 }
 
 #[test]
-fn tokens_wait_until_both_ports_are_closed_to_strangers() {
+fn token_auth_requires_tls_on_non_loopback_ports() {
     let open = "[listen]\nclient = \"10.0.0.1:5870\"\npeer = \"10.0.0.1:5871\"\ninsecure = true\n[auth]\nmode = \"token\"\n";
     expect_test::expect![[r#"
         auth.mode: is "token", which requires tls.peer_mode = "require", because that port accepts plain text on a non-loopback address (raftsman.toml:6)
-        auth.mode: is "token", which requires tls.client_mode = "require", because that port accepts plain text on a non-loopback address (raftsman.toml:6)"#]].assert_eq(&wrong(open));
+        auth.mode: is "token", which requires tls.client_mode = "require", because that port accepts plain text on a non-loopback address (raftsman.toml:6)"#]].assert_eq(&errors_of(open));
     let kinds = "[auth]\nscript_kinds = [\"sh\", \"\"]\n";
     expect_test::expect!["auth.script_kinds: is empty; give 1 to 64 printable characters (raftsman.toml:2)"]
-        .assert_eq(&wrong(kinds));
+        .assert_eq(&errors_of(kinds));
 }
 
 #[test]
-fn a_file_that_is_missing_or_no_toml_is_named() {
-    let missing = Layers { file: Some("/does/not/exist.toml".into()), ..Layers::default() };
+fn missing_or_invalid_file_is_named_in_the_error() {
+    let missing = ConfigSources { file: Some("/does/not/exist.toml".into()), ..ConfigSources::default() };
     let error = load(&missing).unwrap_err().to_string();
     assert_eq!(error, "/does/not/exist.toml: No such file or directory (os error 2)");
-    let broken = wrong("[raft\n");
+    let broken = errors_of("[raft\n");
     assert!(broken.starts_with("raftsman.toml: TOML parse error at line 1"), "{broken}");
-    let sections = wrong("raft = 1\n[node.name]\nx = 2\n");
+    let sections = errors_of("raft = 1\n[node.name]\nx = 2\n");
     assert!(
         sections.contains("raft: is not a setting") && sections.contains("node.name.x: is not a setting"),
         "{sections}"

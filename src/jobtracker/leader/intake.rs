@@ -12,28 +12,28 @@ use crate::domain::NodeGroup;
 
 /// The average number of jobs per entry. Under overload, half this value performed no better and twice this
 /// value performed worse.
-const SHARE: usize = 256;
+const JOBS_PER_ENTRY: usize = 256;
 /// A submission is never split, so a large one also uses up the quota of later entries, but of at most this
 /// many.
 const ENTRIES_MAX: usize = 8;
 
 /// The jobs of each node group that count against the quota of the current entry.
 #[derive(Debug, Default)]
-pub(super) struct Intake(BTreeMap<NodeGroup, usize>);
+pub(super) struct SubmitThrottle(BTreeMap<NodeGroup, usize>);
 
-impl Intake {
-    pub(super) fn has_had_its_share(&self, group: &NodeGroup) -> bool {
-        self.0.get(group).is_some_and(|jobs| *jobs >= SHARE)
+impl SubmitThrottle {
+    pub(super) fn is_throttled(&self, group: &NodeGroup) -> bool {
+        self.0.get(group).is_some_and(|jobs| *jobs >= JOBS_PER_ENTRY)
     }
 
     pub(super) fn count(&mut self, group: &NodeGroup, jobs: usize) {
-        let had = self.0.entry(group.clone()).or_default();
-        *had = (*had + jobs).min(ENTRIES_MAX * SHARE);
+        let used = self.0.entry(group.clone()).or_default();
+        *used = (*used + jobs).min(ENTRIES_MAX * JOBS_PER_ENTRY);
     }
 
     pub(super) fn next_entry(&mut self) {
         self.0.retain(|_, jobs| {
-            *jobs = jobs.saturating_sub(SHARE);
+            *jobs = jobs.saturating_sub(JOBS_PER_ENTRY);
             *jobs > 0
         });
     }

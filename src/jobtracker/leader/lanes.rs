@@ -7,9 +7,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::door::Lane;
-use super::intake::Intake;
-use super::turns::Turns;
+use super::door::AdmissionQueue;
+use super::intake::SubmitThrottle;
+use super::turns::FairQueue;
 use crate::domain::{JobSpec, NodeGroup};
 use crate::jobtracker::session::{ExecutionResult, FromTracker};
 use crate::machine::Command;
@@ -26,21 +26,21 @@ const ITEM_BYTES: usize = 64;
 
 /// Returns the admission queue for a TaskTracker's message, and the bytes that it reserves there until it is
 /// applied.
-pub fn weight_of(message: &FromTracker) -> (Lane, usize) {
-    let ids = |count: usize| (Lane::Drain, COMMAND_BYTES + 16 * count);
+pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
+    let ids = |count: usize| (AdmissionQueue::Completion, COMMAND_BYTES + 16 * count);
     match message {
         FromTracker::Completed { results, .. } => {
             let weigh = |r: &ExecutionResult| COMMAND_BYTES + r.outcome.result.len() + r.outcome.error.len();
-            (Lane::Drain, COMMAND_BYTES + results.iter().map(weigh).sum::<usize>())
+            (AdmissionQueue::Completion, COMMAND_BYTES + results.iter().map(weigh).sum::<usize>())
         }
         FromTracker::BizLogs(lines) => {
             let lines = lines.iter().flat_map(|of| &of.lines).map(|line| 32 + line.text.len());
-            (Lane::Log, COMMAND_BYTES + lines.sum::<usize>())
+            (AdmissionQueue::Log, COMMAND_BYTES + lines.sum::<usize>())
         }
         FromTracker::Returned { executions, .. } => ids(executions.len()),
         FromTracker::Unknown(executions) => ids(executions.len()),
         FromTracker::Heartbeat { running, .. } => ids(running.len()),
-        FromTracker::Samples(samples) => (Lane::Log, COMMAND_BYTES * (1 + samples.len())),
+        FromTracker::Samples(samples) => (AdmissionQueue::Log, COMMAND_BYTES * (1 + samples.len())),
         FromTracker::Accepting(_) | FromTracker::Resize(_) | FromTracker::Left => ids(0),
     }
 }
@@ -59,28 +59,28 @@ pub fn weight(command: &Command) -> usize {
 
 /// The commands that wait for an entry. Each is paired with its origin, which receives the result.
 #[derive(Debug)]
-pub(super) struct Lanes<O> {
+pub(super) struct CommandQueues<O> {
     /// The completion queue, which has the highest priority.
     drain: VecDeque<(Command, O)>,
-    requests: Turns<(Command, O)>,
-    intake: Intake,
+    requests: FairQueue<(Command, O)>,
+    throttle: SubmitThrottle,
     log: VecDeque<(Command, O)>,
 }
 
-impl<O> Lanes<O> {
-    pub(super) fn new() -> Lanes<O> {
-        let (requests, intake) = (Turns::default(), Intake::default());
-        Lanes { drain: VecDeque::new(), requests, intake, log: VecDeque::new() }
+impl<O> CommandQueues<O> {
+    pub(super) fn new() -> CommandQueues<O> {
+        let (requests, throttle) = (FairQueue::default(), SubmitThrottle::default());
+        CommandQueues { drain: VecDeque::new(), requests, throttle, log: VecDeque::new() }
     }
 
-    pub(super) fn push(&mut self, lane: Lane, command: Command, origin: O) {
-        match lane {
-            Lane::Drain => self.drain.push_back((command, origin)),
-            Lane::Request => {
+    pub(super) fn push(&mut self, queue: AdmissionQueue, command: Command, origin: O) {
+        match queue {
+            AdmissionQueue::Completion => self.drain.push_back((command, origin)),
+            AdmissionQueue::Request => {
                 let (group, weight) = (group_of(&command).cloned(), weight(&command));
                 self.requests.push(group, weight, (command, origin));
             }
-            Lane::Log => self.log.push_back((command, origin)),
+            AdmissionQueue::Log => self.log.push_back((command, origin)),
         }
     }
 
@@ -88,39 +88,43 @@ impl<O> Lanes<O> {
     /// order.
     pub(super) fn promote_logs(&mut self, which: impl Fn(&O) -> bool) {
         for (command, origin) in std::mem::take(&mut self.log) {
-            let lane = if which(&origin) { &mut self.drain } else { &mut self.log };
-            lane.push_back((command, origin));
+            let queue = if which(&origin) { &mut self.drain } else { &mut self.log };
+            queue.push_back((command, origin));
         }
     }
 
     /// Removes as many commands as fit into one entry, in priority order.
     pub(super) fn take_entry(&mut self, has_backlog: impl Fn(&NodeGroup) -> bool) -> Vec<(Command, O)> {
-        let mut entry = Room { taken: Vec::new(), bytes: 0 };
+        let mut entry = EntryBuilder { taken: Vec::new(), bytes: 0 };
         if entry.take_all(&mut self.drain) && self.take_requests(&mut entry, has_backlog) {
             entry.take_all(&mut self.log);
         }
-        self.requests.call_back();
+        self.requests.resume_all();
         if !entry.taken.is_empty() {
-            self.intake.next_entry();
+            self.throttle.next_entry();
         }
         entry.taken
     }
 
     /// Adds client requests to the entry. Returns false if the entry is full.
-    fn take_requests(&mut self, entry: &mut Room<O>, has_backlog: impl Fn(&NodeGroup) -> bool) -> bool {
+    fn take_requests(
+        &mut self,
+        entry: &mut EntryBuilder<O>,
+        has_backlog: impl Fn(&NodeGroup) -> bool,
+    ) -> bool {
         while let Some(weight) = self.requests.next_weight() {
-            let has_had =
-                self.requests.next_group().is_some_and(|group| self.intake.has_had_its_share(group));
-            if has_had && !entry.taken.is_empty() {
-                self.requests.set_aside();
+            let is_throttled =
+                self.requests.next_group().is_some_and(|group| self.throttle.is_throttled(group));
+            if is_throttled && !entry.taken.is_empty() {
+                self.requests.suspend_next();
                 continue;
             }
-            if !entry.has(weight) {
+            if !entry.try_reserve(weight) {
                 return false;
             }
             let Some((command, origin)) = self.requests.pop() else { break };
             if let Some(group) = group_of(&command).filter(|group| has_backlog(group)) {
-                self.intake.count(group, jobs_of(&command).len());
+                self.throttle.count(group, jobs_of(&command).len());
             }
             entry.taken.push((command, origin));
         }
@@ -135,14 +139,14 @@ impl<O> Lanes<O> {
 }
 
 /// An entry that is being filled.
-struct Room<O> {
+struct EntryBuilder<O> {
     taken: Vec<(Command, O)>,
     bytes: usize,
 }
 
-impl<O> Room<O> {
+impl<O> EntryBuilder<O> {
     /// Reserves space for a command of this weight, and returns whether it fits.
-    fn has(&mut self, weight: usize) -> bool {
+    fn try_reserve(&mut self, weight: usize) -> bool {
         let full = self.taken.len() >= ENTRY_COMMANDS_MAX || self.bytes + weight > ENTRY_BYTES_MAX;
         let fits = !full || self.taken.is_empty();
         self.bytes += if fits { weight } else { 0 };
@@ -150,11 +154,11 @@ impl<O> Room<O> {
     }
 
     /// Moves commands from `queue` into the entry. Returns false if not all of them fit.
-    fn take_all(&mut self, lane: &mut VecDeque<(Command, O)>) -> bool {
-        while lane.front().is_some_and(|(command, _)| self.has(weight(command))) {
-            self.taken.extend(lane.pop_front());
+    fn take_all(&mut self, queue: &mut VecDeque<(Command, O)>) -> bool {
+        while queue.front().is_some_and(|(command, _)| self.try_reserve(weight(command))) {
+            self.taken.extend(queue.pop_front());
         }
-        lane.is_empty()
+        queue.is_empty()
     }
 }
 
@@ -179,74 +183,78 @@ mod tests {
 
     fn command(n: usize) -> Command {
         match n % 2 {
-            0 => Command::Return(Return { executions: Vec::new(), began: false }),
+            0 => Command::Return(Return { executions: Vec::new(), started: false }),
             _ => Command::BizLog(BizLog { lines: Vec::new() }),
         }
     }
 
     #[test]
-    fn the_urgent_lane_goes_first_and_each_keeps_its_order() {
-        let mut lanes = Lanes::new();
+    fn higher_priority_queue_goes_first_and_order_is_preserved() {
+        let mut queues = CommandQueues::new();
         for n in 0..6 {
-            lanes.push(if n % 2 == 0 { Lane::Drain } else { Lane::Log }, command(n), n);
+            queues.push(
+                if n % 2 == 0 { AdmissionQueue::Completion } else { AdmissionQueue::Log },
+                command(n),
+                n,
+            );
         }
-        let order: Vec<_> = lanes.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
+        let order: Vec<_> = queues.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
         assert_eq!(order, [0, 2, 4, 1, 3, 5]);
     }
 
     #[test]
-    fn what_is_promoted_goes_before_what_comes_after_it() {
-        let mut lanes = Lanes::new();
-        (0..4).for_each(|n| lanes.push(Lane::Log, command(1), n));
-        lanes.push(Lane::Drain, command(0), 10);
-        lanes.promote_logs(|n| n % 2 == 1);
-        lanes.push(Lane::Drain, command(0), 11);
-        let order: Vec<_> = lanes.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
+    fn promoted_logs_precede_later_completions() {
+        let mut queues = CommandQueues::new();
+        (0..4).for_each(|n| queues.push(AdmissionQueue::Log, command(1), n));
+        queues.push(AdmissionQueue::Completion, command(0), 10);
+        queues.promote_logs(|n| n % 2 == 1);
+        queues.push(AdmissionQueue::Completion, command(0), 11);
+        let order: Vec<_> = queues.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
         assert_eq!(order, [10, 1, 3, 11, 0, 2]);
     }
 
     #[test]
     fn an_entry_is_bounded_and_the_rest_waits() {
-        let mut lanes = Lanes::new();
-        (0..10_000).for_each(|n| lanes.push(Lane::Drain, Command::Tick, n));
+        let mut queues = CommandQueues::new();
+        (0..10_000).for_each(|n| queues.push(AdmissionQueue::Completion, Command::Tick, n));
         let sizes: Vec<_> =
-            std::iter::from_fn(|| Some(lanes.take_entry(|_| false).len()).filter(|len| *len > 0)).collect();
+            std::iter::from_fn(|| Some(queues.take_entry(|_| false).len()).filter(|len| *len > 0)).collect();
         assert_eq!(sizes, [4096, 4096, 1808]);
     }
 
     fn submit(group: &str, jobs: usize) -> Command {
         let (task, kind) = (TaskId::new("t").unwrap(), Kind::new("k").unwrap());
         let job = Arc::new(JobSpec::new(NodeGroup::new(group).unwrap(), task, kind));
-        Command::Submit(Submit { request: RequestKey::None, jobs: vec![job; jobs], refused: Vec::new() })
+        Command::Submit(Submit { request: RequestKey::None, jobs: vec![job; jobs], rejected: Vec::new() })
     }
 
     #[test]
     fn params_count_towards_the_size_of_an_entry() {
-        let mut lanes = Lanes::new();
+        let mut queues = CommandQueues::new();
         for n in 0..100 {
             let Command::Submit(mut submit) = submit("trade", 1) else { unreachable!() };
             Arc::make_mut(&mut submit.jobs[0]).params.insert("p".into(), "x".repeat(60_000));
-            lanes.push(Lane::Request, Command::Submit(submit), n);
+            queues.push(AdmissionQueue::Request, Command::Submit(submit), n);
         }
-        let bytes: usize = lanes.take_entry(|_| false).iter().map(|(command, _)| encoded_len(command)).sum();
+        let bytes: usize = queues.take_entry(|_| false).iter().map(|(command, _)| encoded_len(command)).sum();
         assert!((ENTRY_BYTES_MAX / 2..=ENTRY_BYTES_MAX).contains(&bytes), "{bytes} bytes");
     }
 
     /// Returns the origins in the next entry, given that the group `flood` has a backlog.
-    fn next(lanes: &mut Lanes<&'static str>) -> Vec<&'static str> {
-        lanes.take_entry(|group| group.as_str() == "flood").into_iter().map(|(_, who)| who).collect()
+    fn next(queues: &mut CommandQueues<&'static str>) -> Vec<&'static str> {
+        queues.take_entry(|group| group.as_str() == "flood").into_iter().map(|(_, origin)| origin).collect()
     }
 
     #[test]
-    fn submits_into_a_backlog_get_a_share_of_each_entry_and_hold_up_nobody_else() {
-        let mut lanes = Lanes::new();
-        (0..3).for_each(|_| lanes.push(Lane::Request, submit("flood", 1024), "flood"));
+    fn backlogged_group_is_throttled_without_delaying_others() {
+        let mut queues = CommandQueues::new();
+        (0..3).for_each(|_| queues.push(AdmissionQueue::Request, submit("flood", 1024), "flood"));
         for entry in 0..12 {
-            lanes.push(Lane::Drain, command(0), "result");
-            lanes.push(Lane::Request, submit("shop", 1024), "shop");
-            lanes.push(Lane::Request, Command::Tick, "act");
-            lanes.push(Lane::Log, command(1), "log");
-            let mut taken = next(&mut lanes);
+            queues.push(AdmissionQueue::Completion, command(0), "result");
+            queues.push(AdmissionQueue::Request, submit("shop", 1024), "shop");
+            queues.push(AdmissionQueue::Request, Command::Tick, "act");
+            queues.push(AdmissionQueue::Log, command(1), "log");
+            let mut taken = next(&mut queues);
             taken.sort_unstable();
             let flood = (entry % 4 == 0).then_some("flood");
             let all: Vec<_> = ["act"].into_iter().chain(flood).chain(["log", "result", "shop"]).collect();
@@ -255,13 +263,13 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_would_be_empty_takes_a_submit_and_that_is_not_held_against_it_for_long() {
-        let mut lanes = Lanes::new();
-        (0..101).for_each(|_| lanes.push(Lane::Request, submit("flood", 1024), "flood"));
-        (0..100).for_each(|_| assert_eq!(next(&mut lanes), ["flood"]));
+    fn idle_entries_bypass_the_throttle_and_debt_is_capped() {
+        let mut queues = CommandQueues::new();
+        (0..101).for_each(|_| queues.push(AdmissionQueue::Request, submit("flood", 1024), "flood"));
+        (0..100).for_each(|_| assert_eq!(next(&mut queues), ["flood"]));
         let beside_a_result = |_: &usize| {
-            lanes.push(Lane::Drain, command(0), "result");
-            next(&mut lanes).contains(&"flood")
+            queues.push(AdmissionQueue::Completion, command(0), "result");
+            next(&mut queues).contains(&"flood")
         };
         assert_eq!((1..100).find(beside_a_result), Some(8));
     }

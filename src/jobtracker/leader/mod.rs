@@ -21,21 +21,21 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use tokio::sync::{mpsc, watch};
 
-pub use door::{Door, Full, Lane, LaneBytes, Pass};
+pub use door::{AdmissionControl, AdmissionPermit, AdmissionQueue, QueueCapacities, QueueFull};
 pub use lanes::weight_of;
-pub use leading::{Outcome, ToLeader};
-pub use slow::{Parts, Slow, SlowEntry};
+pub use leading::{ProposalOutcome, ToLeader};
+pub use slow::{LatencyBreakdown, SlowEntries, SlowEntry};
 
-use crate::dispatch::Patience;
-use crate::dispatch::planner::{self, Unplanned};
+use crate::dispatch::DispatchConfig;
+use crate::dispatch::planner::{self, UnplannedJob};
 use crate::domain::{Clock, Millis, Timestamp};
 use crate::failpoint::failpoint;
-use crate::machine::{Applied, BaseError, search};
+use crate::machine::{Applied, BaseError, find_purge};
 use crate::planted::{self, Bug};
 use crate::raft::{Leadership, ProposeError, RaftNode};
-use crate::store::{State, blocking};
-use leading::{Leading, Proposed};
-use slow::Way;
+use crate::store::{StateStore, blocking};
+use leading::{InFlightEntry, LeaderState};
+use slow::EntryTimeline;
 
 /// The maximum number of entries in flight: one is synced while the next is filled. One, three or four are no
 /// faster.
@@ -43,7 +43,7 @@ const IN_FLIGHT_MAX: usize = 2;
 /// The maximum number of messages to handle before the loop proposes again.
 const MESSAGES_MAX: usize = 4096;
 /// The loop sleeps for at most half a second, so a gap of this length means that the process was suspended.
-const FROZEN: Duration = Duration::from_secs(2);
+const STALL_THRESHOLD: Duration = Duration::from_secs(2);
 /// The longest sleep, so that a clock jump is noticed quickly.
 const SLEEP_MAX: Duration = Duration::from_millis(500);
 
@@ -51,7 +51,7 @@ const SLEEP_MAX: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug)]
 pub struct LeaderHandle {
     pub term: u64,
-    pub door: Door,
+    pub admission: AdmissionControl,
     /// Admission control bounds this channel: each message of a request or session holds a permit until it is
     /// applied, and each stream sends only one hello.
     pub messages: mpsc::UnboundedSender<ToLeader>,
@@ -59,21 +59,21 @@ pub struct LeaderHandle {
 
 /// The sleep time when work is already overdue. Such work is waiting for an in-flight entry, whose completion
 /// wakes the loop. Without this minimum, a leader that has no majority would spin.
-const OVERDUE_AGAIN: Duration = Duration::from_millis(1);
+const OVERDUE_SLEEP: Duration = Duration::from_millis(1);
 
 /// The dependencies and settings of the leader's loop.
 #[derive(Clone, Debug)]
-pub(super) struct Desk {
+pub(super) struct LeaderContext {
     pub(super) raft: RaftNode,
-    pub(super) state: State,
+    pub(super) state: StateStore,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) patience: Patience,
-    pub(super) lane_bytes: LaneBytes,
+    pub(super) timeouts: DispatchConfig,
+    pub(super) queue_capacities: QueueCapacities,
     /// The interval between the rows of the node groups' time series.
     pub(super) stats_every: Millis,
     /// Whether the disk of the data directory is nearly full.
     pub(super) disk_low: Arc<AtomicBool>,
-    pub(super) slow: Arc<Slow>,
+    pub(super) slow_entries: Arc<SlowEntries>,
 }
 
 /// Runs the leader's loop whenever this node is the leader, and publishes its handle in `handle`. Returns
@@ -81,70 +81,77 @@ pub(super) struct Desk {
 ///
 /// # Errors
 /// Fails on a storage error, after which the node must stop.
-pub(super) async fn run(desk: Desk, shown: watch::Sender<Option<LeaderHandle>>) -> Result<(), BaseError> {
-    let mut leadership = desk.raft.leadership();
+pub(super) async fn run(
+    context: LeaderContext,
+    handle: watch::Sender<Option<LeaderHandle>>,
+) -> Result<(), BaseError> {
+    let mut leadership = context.raft.leadership();
     loop {
         let leads = leadership.wait_for(|now| now.am_leader).await;
         let Ok(term) = leads.map(|now| now.term) else { return Ok(()) };
-        lead(&desk, term, &mut leadership, &shown).await?;
+        lead(&context, term, &mut leadership, &handle).await?;
     }
 }
 
 async fn lead(
-    desk: &Desk,
+    context: &LeaderContext,
     term: u64,
     leadership: &mut watch::Receiver<Leadership>,
-    shown: &watch::Sender<Option<LeaderHandle>>,
+    handle: &watch::Sender<Option<LeaderHandle>>,
 ) -> Result<(), BaseError> {
     if planted::is(Bug::NewLeaderDawdles) && term > 1 {
         tokio::time::sleep(Duration::from_secs(15)).await;
     }
     failpoint!("leader::before_recover");
-    let began = desk.clock.monotonic();
-    desk.raft.raise_time(desk.state.machine().read().now());
-    let disk_low = Arc::clone(&desk.disk_low);
+    let began = context.clock.monotonic();
+    context.raft.raise_time(context.state.machine().read().now());
+    let disk_low = Arc::clone(&context.disk_low);
     let (messages, inbox) = mpsc::unbounded_channel();
-    let mut office = Office {
-        desk,
-        leading: Leading::recover(
+    let mut leader_term = LeaderTerm {
+        context,
+        state: LeaderState::recover(
             term,
-            Arc::clone(desk.state.machine()),
-            desk.patience,
-            desk.stats_every,
+            Arc::clone(context.state.machine()),
+            context.timeouts,
+            context.stats_every,
             disk_low,
             began,
         )?,
         inbox,
-        own: messages.clone(),
+        sender: messages.clone(),
         in_flight: FuturesOrdered::new(),
     };
-    let took = desk.clock.monotonic().saturating_duration_since(began);
+    let took = context.clock.monotonic().saturating_duration_since(began);
     tracing::info!(term, ?took, "this JobTracker became the leader");
-    shown.send_replace(Some(LeaderHandle { term, door: Door::new(desk.lane_bytes), messages }));
+    handle.send_replace(Some(LeaderHandle {
+        term,
+        admission: AdmissionControl::new(context.queue_capacities),
+        messages,
+    }));
     failpoint!("leader::recovered");
-    let outcome = office.work(term, leadership).await;
+    let outcome = leader_term.run(term, leadership).await;
     failpoint!("leader::before_step_down");
-    shown.send_replace(None);
-    office.close().await;
+    handle.send_replace(None);
+    leader_term.close().await;
     tracing::info!(term, "this JobTracker is no longer the leader");
     outcome
 }
 
 type InFlight = std::pin::Pin<
-    Box<dyn Future<Output = (Proposed, tokio::time::Instant, Result<Applied, ProposeError>)> + Send>,
+    Box<dyn Future<Output = (InFlightEntry, tokio::time::Instant, Result<Applied, ProposeError>)> + Send>,
 >;
 
 /// The event loop of one leader term.
-struct Office<'a> {
-    desk: &'a Desk,
-    leading: Leading,
+struct LeaderTerm<'a> {
+    context: &'a LeaderContext,
+    state: LeaderState,
     inbox: mpsc::UnboundedReceiver<ToLeader>,
-    own: mpsc::UnboundedSender<ToLeader>,
+    sender: mpsc::UnboundedSender<ToLeader>,
     in_flight: FuturesOrdered<InFlight>,
 }
 
-impl Office<'_> {
-    async fn work(
+impl LeaderTerm<'_> {
+    async fn run(
         &mut self,
         term: u64,
         leadership: &mut watch::Receiver<Leadership>,
@@ -153,24 +160,24 @@ impl Office<'_> {
         let mut seen = self.now();
         loop {
             let now = self.now();
-            if now.saturating_duration_since(seen) > FROZEN {
+            if now.saturating_duration_since(seen) > STALL_THRESHOLD {
                 tracing::warn!(away = ?now.saturating_duration_since(seen), "the process was suspended or stalled");
-                self.leading.thawed(now);
+                self.state.on_process_resumed(now);
             }
             seen = now;
             self.propose();
-            self.leading.tell_clients(now, self.time())?;
-            self.ask_calendar()?;
+            self.state.deliver_feedback(now, self.time())?;
+            self.plan_periodic_jobs()?;
             self.search_old_runs();
             let sleep = tokio::time::sleep(self.until_next());
             tokio::select! {
                 Some((entry, proposed, result)) = self.in_flight.next() => {
-                    let (now, came) = (self.now(), entry.came);
+                    let (now, received) = (self.now(), entry.received);
                     let applied = result.as_ref().ok().map(|applied| (applied.index, applied.replies.len()));
-                    self.leading.applied(now, entry, result.map_err(outcome_of))?;
+                    self.state.handle_entry_result(now, entry, result.map_err(outcome_of))?;
                     if let Some(applied) = applied {
-                        let way = Way { came, proposed, answered: tokio::time::Instant::now() };
-                        self.desk.slow.note(self.time(), applied, way, |index| self.desk.state.pace(index));
+                        let timeline = EntryTimeline { received, proposed, responded: tokio::time::Instant::now() };
+                        self.context.slow_entries.record(self.time(), applied, timeline, |index| self.context.state.apply_timings(index));
                     }
                 }
                 _ = self.inbox.recv_many(&mut messages, MESSAGES_MAX) => {}
@@ -185,48 +192,51 @@ impl Office<'_> {
                 }
                 () = sleep => {
                     let now = self.now();
-                    self.leading.tick(now);
+                    self.state.tick(now);
                 }
             }
             let now = self.now();
             for message in messages.drain(..) {
-                self.leading.handle(now, message)?;
+                self.state.handle(now, message)?;
             }
         }
     }
 
     fn now(&self) -> Instant {
-        self.desk.clock.monotonic()
+        self.context.clock.monotonic()
     }
 
     fn time(&self) -> Timestamp {
-        self.desk.raft.now()
+        self.context.raft.now()
     }
 
     fn propose(&mut self) {
         while self.in_flight.len() < IN_FLIGHT_MAX {
             let (now, at) = (self.now(), self.time());
-            let Some((entry, proposed)) = self.leading.close_entry(now, at) else { return };
+            let Some((entry, proposed)) = self.state.build_entry(now, at) else { return };
             failpoint!("leader::before_propose");
-            let (at, applied) = (tokio::time::Instant::now(), self.desk.raft.propose(entry));
+            let (at, applied) = (tokio::time::Instant::now(), self.context.raft.propose(entry));
             self.in_flight.push_back(Box::pin(async move { (proposed, at, applied.await) }));
         }
     }
 
     /// Plans periodic jobs on a blocking thread, because calendar calculations can take milliseconds.
-    fn ask_calendar(&mut self) -> Result<(), BaseError> {
-        let unplanned: Vec<Unplanned> = self.leading.take_unplanned(self.desk.clock.monotonic())?;
+    fn plan_periodic_jobs(&mut self) -> Result<(), BaseError> {
+        let unplanned: Vec<UnplannedJob> = self.state.take_unplanned(self.context.clock.monotonic())?;
         if unplanned.is_empty() {
             return Ok(());
         }
-        let (own, now) = (self.own.clone(), self.time());
+        let (sender, now) = (self.sender.clone(), self.time());
         tokio::spawn(async move {
             let plan = move || {
-                unplanned.iter().filter_map(|unplanned| planner::plan_surely(unplanned, now)).collect()
+                unplanned
+                    .iter()
+                    .filter_map(|unplanned| planner::plan_catching_panics(unplanned, now))
+                    .collect()
             };
             if let Ok(plans) = blocking(plan).await {
                 // If the term has ended, the plan is no longer needed.
-                let _ = own.send(ToLeader::Planned(plans));
+                let _ = sender.send(ToLeader::Planned(plans));
             }
         });
         Ok(())
@@ -234,23 +244,23 @@ impl Office<'_> {
 
     /// Searches for old runs on a blocking thread, because the search reads thousands of jobs from disk.
     fn search_old_runs(&mut self) {
-        if !self.leading.begin_search() {
+        if !self.state.begin_search() {
             return;
         }
-        let (own, machine) = (self.own.clone(), Arc::clone(self.desk.state.machine()));
+        let (sender, machine) = (self.sender.clone(), Arc::clone(self.context.state.machine()));
         tokio::spawn(async move {
             // A disk failure here also fails `Expire`, which stops the node.
-            let found = blocking(move || search(&machine).ok().flatten()).await;
+            let found = blocking(move || find_purge(&machine).ok().flatten()).await;
             // If the term has ended, the result is no longer needed.
-            let _ = own.send(ToLeader::Found(found.ok().flatten()));
+            let _ = sender.send(ToLeader::SearchResult(found.ok().flatten()));
         });
     }
 
     fn until_next(&self) -> Duration {
-        let tick = self.leading.next_tick().saturating_duration_since(self.now());
-        let due = self.leading.next_due(self.now()).map(|due| Duration::from(due.since(self.time())));
+        let tick = self.state.next_tick().saturating_duration_since(self.now());
+        let due = self.state.next_due(self.now()).map(|due| Duration::from(due.since(self.time())));
         let until = tick.min(due.unwrap_or(SLEEP_MAX)).min(SLEEP_MAX);
-        if until.is_zero() { OVERDUE_AGAIN } else { until }
+        if until.is_zero() { OVERDUE_SLEEP } else { until }
     }
 
     /// Ends the term and fails the queued commands. In-flight entries may still commit, so a background task
@@ -260,23 +270,23 @@ impl Office<'_> {
         while let Ok(message) = self.inbox.try_recv() {
             let now = self.now();
             // A storage failure has been reported where it happened.
-            let _ = self.leading.handle(now, message);
+            let _ = self.state.handle(now, message);
         }
         let now = self.now();
-        let Office { leading, mut in_flight, .. } = self;
-        leading.end(now);
+        let LeaderTerm { state, mut in_flight, .. } = self;
+        state.end(now);
         tokio::spawn(async move {
             while let Some((proposed, _, result)) = in_flight.next().await {
-                proposed.conclude(result.map_err(outcome_of));
+                proposed.reply_to_callers(result.map_err(outcome_of));
             }
         });
     }
 }
 
-fn outcome_of(error: ProposeError) -> Outcome {
+fn outcome_of(error: ProposeError) -> ProposalOutcome {
     match error {
-        ProposeError::NotLeader { .. } | ProposeError::Stopped => Outcome::NotApplied,
-        ProposeError::Unknown if planted::is(Bug::UnknownToldAsNotApplied) => Outcome::NotApplied,
-        ProposeError::Unknown => Outcome::Unknown,
+        ProposeError::NotLeader { .. } | ProposeError::Stopped => ProposalOutcome::NotApplied,
+        ProposeError::Unknown if planted::is(Bug::UnknownToldAsNotApplied) => ProposalOutcome::NotApplied,
+        ProposeError::Unknown => ProposalOutcome::Unknown,
     }
 }

@@ -9,23 +9,23 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use tokio::sync::{mpsc, oneshot};
 
-use super::leading::{Leading, Outcome, ToLeader};
-use super::{Door, Lane, LaneBytes, lanes};
-use crate::dispatch::Patience;
+use super::leading::{LeaderState, ProposalOutcome, ToLeader};
+use super::{AdmissionControl, AdmissionQueue, QueueCapacities, lanes};
+use crate::dispatch::DispatchConfig;
 use crate::domain::{
     self, Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Millis, NodeGroup,
     RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
 };
-use crate::jobtracker::session::{ExecutionResult, FromTracker, Hello, Lines, ToTracker};
+use crate::jobtracker::session::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
 use crate::machine::command::{Cancel, JobRef, RaiseLevel, RequestKey, SetLimits, Submit};
 use crate::machine::limits::Limits;
-use crate::machine::{Base, BaseError, Command, Machine, RawRow, Reply, level};
+use crate::machine::{BaseError, BaseStore, Command, RawRow, Reply, StateMachine, level};
 
 /// An empty base store, to which nothing is ever flushed.
 #[derive(Debug)]
-struct Nothing;
+struct EmptyBase;
 
-impl Base for Nothing {
+impl BaseStore for EmptyBase {
     fn get(&self, _: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
         Ok(None)
     }
@@ -38,16 +38,16 @@ impl Base for Nothing {
         Ok(Vec::new())
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         Arc::new(self)
     }
 }
 
 struct Term {
-    machine: Arc<RwLock<Machine>>,
-    leading: Leading,
+    machine: Arc<RwLock<StateMachine>>,
+    state: LeaderState,
     disk_low: Arc<AtomicBool>,
-    door: Door,
+    admission: AdmissionControl,
     now: Instant,
     at: Timestamp,
     next_stream: u64,
@@ -55,19 +55,30 @@ struct Term {
 
 impl Term {
     fn begin() -> Term {
-        let machine = Arc::new(RwLock::new(Machine::open(Arc::new(Nothing)).expect("an empty base")));
+        let machine = Arc::new(RwLock::new(StateMachine::open(Arc::new(EmptyBase)).expect("an empty base")));
         Term::of(machine, Timestamp::from_millis(1_000))
     }
 
-    fn of(machine: Arc<RwLock<Machine>>, at: Timestamp) -> Term {
+    fn of(machine: Arc<RwLock<StateMachine>>, at: Timestamp) -> Term {
         let now = SystemClock.monotonic();
-        let patience =
-            Patience { reclaim_after: Duration::from_secs(10), terminate_grace: Duration::from_secs(10) };
+        let timeouts = DispatchConfig {
+            reclaim_after: Duration::from_secs(10),
+            terminate_grace: Duration::from_secs(10),
+        };
         let minute = Millis::from_secs(60);
         let disk_low = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&disk_low);
-        let leading = Leading::recover(1, Arc::clone(&machine), patience, minute, told, now).expect("in-memory storage cannot fail");
-        Term { machine, leading, disk_low, door: Door::new(LaneBytes::default()), now, at, next_stream: 1 }
+        let shared_disk_low = Arc::clone(&disk_low);
+        let state = LeaderState::recover(1, Arc::clone(&machine), timeouts, minute, shared_disk_low, now)
+            .expect("in-memory storage cannot fail");
+        Term {
+            machine,
+            state,
+            disk_low,
+            admission: AdmissionControl::new(QueueCapacities::default()),
+            now,
+            at,
+            next_stream: 1,
+        }
     }
 
     /// Starts the next leader's term, which has only the tables.
@@ -75,8 +86,8 @@ impl Term {
         Term::of(self.machine, self.at)
     }
 
-    fn say(&mut self, message: ToLeader) {
-        self.leading.handle(self.now, message).expect("in-memory storage cannot fail");
+    fn send(&mut self, message: ToLeader) {
+        self.state.handle(self.now, message).expect("in-memory storage cannot fail");
     }
 
     /// Commits entries until nothing is left to propose, and returns their commands.
@@ -86,23 +97,28 @@ impl Term {
 
     /// Commits one entry, if there is anything to propose, and returns its commands.
     fn commit_entry(&mut self) -> Option<Vec<Command>> {
-        let (entry, proposed) = self.leading.close_entry(self.now, self.at)?;
+        let (entry, proposed) = self.state.build_entry(self.now, self.at)?;
         let applied = {
             let mut machine = self.machine.write();
             let index = machine.applied_index() + 1;
             machine.apply(index, &entry).expect("in-memory storage cannot fail")
         };
-        self.leading.applied(self.now, proposed, Ok(applied)).expect("in-memory storage cannot fail");
+        self.state
+            .handle_entry_result(self.now, proposed, Ok(applied))
+            .expect("in-memory storage cannot fail");
         Some(entry.commands)
     }
 
-    fn ask(&mut self, command: Command) -> Reply {
-        let pass = self.door.enter(Lane::Request, lanes::weight(&command)).expect("the queue has capacity");
-        let (reply, mut answer) = oneshot::channel();
-        self.say(ToLeader::Propose { lane: Lane::Request, command, pass, reply });
+    fn propose(&mut self, command: Command) -> Reply {
+        let permit = self
+            .admission
+            .try_acquire(AdmissionQueue::Request, lanes::weight(&command))
+            .expect("the queue has capacity");
+        let (reply, mut response) = oneshot::channel();
+        self.send(ToLeader::Propose { queue: AdmissionQueue::Request, command, permit, reply });
         self.commit();
-        match answer.try_recv().expect("the command has a result") {
-            Outcome::Applied { reply, .. } => reply,
+        match response.try_recv().expect("the command has a result") {
+            ProposalOutcome::Applied { reply, .. } => reply,
             other => panic!("{other:?}"),
         }
     }
@@ -117,18 +133,19 @@ impl Term {
 
     fn submit_jobs(&mut self, jobs: Vec<JobSpec>) {
         let jobs = jobs.into_iter().map(Arc::new).collect();
-        self.ask(Command::Submit(Submit { request: RequestKey::None, jobs, refused: Vec::new() }));
+        self.propose(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
     }
 
     fn cancel(&mut self, task: &str) -> Reply {
         let job = JobRef::Key(NodeGroup::new("g").expect("a name"), TaskId::new(task).expect("a name"));
-        self.ask(Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }))
+        self.propose(Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }))
     }
 
     /// Delivers a message from a TaskTracker's stream.
-    fn hear(&mut self, stream: u64, what: FromTracker) {
-        let pass = self.door.enter(Lane::Drain, 1).expect("the queue has capacity");
-        self.say(ToLeader::From { stream, what, pass });
+    fn receive(&mut self, stream: u64, message: FromTracker) {
+        let permit =
+            self.admission.try_acquire(AdmissionQueue::Completion, 1).expect("the queue has capacity");
+        self.send(ToLeader::FromTracker { stream, message, permit });
     }
 
     /// Connects a TaskTracker with two slots. Returns its stream number and the receiver of its messages.
@@ -164,10 +181,10 @@ impl Term {
             capacity: 2,
             kinds: BTreeSet::new(),
             running: running.iter().copied().collect(),
-            owed: BTreeSet::new(),
+            unacknowledged: BTreeSet::new(),
             draining: false,
         };
-        self.say(ToLeader::Hello { hello, outbox, stream });
+        self.send(ToLeader::Hello { hello, outbox, stream });
         (stream, inbox)
     }
 }
@@ -208,7 +225,7 @@ fn success(execution: ExecutionId) -> FromTracker {
 }
 
 #[test]
-fn whoever_was_full_when_it_came_back_gets_work_again_with_its_first_result() {
+fn full_tasktracker_gets_work_again_after_its_first_result() {
     let mut term = Term::begin();
     let (_, mut inbox) = term.hello(&[]);
     term.commit();
@@ -219,22 +236,22 @@ fn whoever_was_full_when_it_came_back_gets_work_again_with_its_first_result() {
     let mut term = term.next();
     let (stream, mut inbox) = term.hello(&running);
     term.commit();
-    term.hear(stream, FromTracker::Accepting(false));
+    term.receive(stream, FromTracker::Accepting(false));
     term.commit();
     assert_eq!(pushed(&mut inbox), []);
-    term.hear(stream, success(running[0]));
+    term.receive(stream, success(running[0]));
     term.commit();
     assert_eq!(pushed(&mut inbox).len(), 1);
 }
 
 #[test]
-fn what_was_cancelled_before_its_push_arrived_is_not_pushed_again() {
+fn run_cancelled_before_its_push_arrived_is_not_pushed_again() {
     let mut term = Term::begin();
     let (stream, inbox) = term.hello(&[]);
     term.commit();
     term.submit("a");
     drop(inbox);
-    term.say(ToLeader::Detached { stream });
+    term.send(ToLeader::Detached { stream });
     assert!(matches!(term.cancel("a"), Reply::Cancelled(_)));
 
     let mut term = term.next();
@@ -246,11 +263,11 @@ fn what_was_cancelled_before_its_push_arrived_is_not_pushed_again() {
 }
 
 #[test]
-fn a_stream_that_broke_while_its_hello_was_committed_holds_no_identity_and_gets_no_work() {
+fn stream_closed_during_hello_holds_no_identity_and_gets_no_work() {
     let mut term = Term::begin();
     let (stream, inbox) = term.hello(&[]);
     drop(inbox);
-    term.say(ToLeader::Detached { stream });
+    term.send(ToLeader::Detached { stream });
     term.commit();
     term.submit("a");
     let (_, mut inbox) = term.hello(&[]);
@@ -259,7 +276,7 @@ fn a_stream_that_broke_while_its_hello_was_committed_holds_no_identity_and_gets_
 }
 
 #[test]
-fn what_falls_due_is_dispatched_by_the_entry_that_says_so() {
+fn due_runs_are_dispatched_in_the_same_entry_as_the_tick() {
     let mut term = Term::begin();
     let (_, mut inbox) = term.hello(&[]);
     term.commit();
@@ -276,15 +293,15 @@ fn what_falls_due_is_dispatched_by_the_entry_that_says_so() {
 }
 
 #[test]
-fn lines_are_acknowledged_up_to_the_last_one_that_came() {
+fn log_lines_are_acknowledged_up_to_the_last_received() {
     let mut term = Term::begin();
     let (stream, mut inbox) = term.hello(&[]);
     term.commit();
     term.submit("a");
     let execution = pushed(&mut inbox)[0];
     let line = |text: &str| BizLogLine { at: term.at, level: BizLogLevel::Info, text: text.into() };
-    let lines = Lines { execution, first: 4, lines: vec![line("four"), line("five")] };
-    term.hear(stream, FromTracker::BizLogs(vec![lines]));
+    let lines = LogLines { execution, first: 4, lines: vec![line("four"), line("five")] };
+    term.receive(stream, FromTracker::BizLogs(vec![lines]));
     term.commit();
     let acks = std::iter::from_fn(|| inbox.try_recv().ok()).find_map(|message| match message {
         ToTracker::BizLogsAck(acks) => Some(acks),
@@ -294,21 +311,24 @@ fn lines_are_acknowledged_up_to_the_last_one_that_came() {
 }
 
 #[test]
-fn a_leader_that_is_refused_by_consensus_rests_before_it_tries_again() {
+fn leader_backs_off_after_raft_rejects_an_entry() {
     let mut term = Term::begin();
     let (_, _inbox) = term.hello(&[]);
-    let (_, proposed) = term.leading.close_entry(term.now, term.at).expect("the hello");
-    term.leading.applied(term.now, proposed, Err(Outcome::NotApplied)).expect("in-memory storage cannot fail");
+    let (_, proposed) = term.state.build_entry(term.now, term.at).expect("the hello");
+    term.state
+        .handle_entry_result(term.now, proposed, Err(ProposalOutcome::NotApplied))
+        .expect("in-memory storage cannot fail");
     let (_, _inbox) = term.hello(&[]);
-    assert!(term.leading.close_entry(term.now, term.at).is_none());
-    assert!(term.leading.next_tick() > term.now);
+    assert!(term.state.build_entry(term.now, term.at).is_none());
+    assert!(term.state.next_tick() > term.now);
     let later = term.now + Duration::from_secs(1);
-    assert!(term.leading.close_entry(later, term.at).is_some());
+    assert!(term.state.build_entry(later, term.at).is_some());
 }
 
 #[test]
-fn forgetting_waits_while_a_backlog_is_worked_off_unless_the_disk_is_nearly_full() {
-    for (waiting, disk_low, forgets) in [(10_010, false, false), (10_010, true, true), (10, false, true)] {
+fn cleanup_waits_for_backlog_unless_disk_is_low() {
+    for (waiting, disk_low, should_purge) in [(10_010, false, false), (10_010, true, true), (10, false, true)]
+    {
         let mut term = Term::begin();
         term.disk_low.store(disk_low, Ordering::Relaxed);
         term.submit_all((0..waiting).map(|task| task.to_string()));
@@ -317,26 +337,27 @@ fn forgetting_waits_while_a_backlog_is_worked_off_unless_the_disk_is_nearly_full
         let running = pushed(&mut inbox);
         // The first cleanup is due ten seconds after the term began.
         term.now += Duration::from_millis(9_999);
-        term.hear(stream, success(running[0]));
+        term.receive(stream, success(running[0]));
         term.commit();
         assert_eq!(pushed(&mut inbox).len(), 1);
         term.now += Duration::from_millis(1);
-        term.leading.tick(term.now);
-        let forgot = term.commit().iter().any(|command| matches!(command, Command::Expire));
-        assert_eq!(forgot, forgets, "{waiting} waiting, disk low: {disk_low}");
+        term.state.tick(term.now);
+        let purged = term.commit().iter().any(|command| matches!(command, Command::Expire));
+        assert_eq!(purged, should_purge, "{waiting} waiting, disk low: {disk_low}");
     }
 }
 
 #[test]
-fn submits_wait_for_their_share_only_where_a_backlog_is_worked_off() {
+fn submissions_are_throttled_only_while_a_backlog_drains() {
     let mut term = Term::begin();
     let mut batches = 0..;
     let mut submits_in_an_entry = |term: &mut Term| {
         for batch in batches.by_ref().take(3) {
             let jobs = (0..256).map(|n| Arc::new(job(&format!("{batch}-{n}")))).collect();
-            let command = Command::Submit(Submit { request: RequestKey::None, jobs, refused: Vec::new() });
-            let (pass, (reply, _)) = (term.door.enter(Lane::Request, 1).unwrap(), oneshot::channel());
-            term.say(ToLeader::Propose { lane: Lane::Request, command, pass, reply });
+            let command = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+            let (permit, (reply, _)) =
+                (term.admission.try_acquire(AdmissionQueue::Request, 1).unwrap(), oneshot::channel());
+            term.send(ToLeader::Propose { queue: AdmissionQueue::Request, command, permit, reply });
         }
         let submits = |all: Vec<Command>| all.iter().filter(|one| matches!(one, Command::Submit(_))).count();
         (submits(term.commit_entry().unwrap()), submits(term.commit()))
@@ -349,51 +370,57 @@ fn submits_wait_for_their_share_only_where_a_backlog_is_worked_off() {
 }
 
 #[test]
-fn old_runs_are_searched_for_one_search_at_a_time_where_all_nodes_know_forget() {
+fn old_run_search_needs_feature_level_and_runs_one_at_a_time() {
     let mut term = Term::begin();
     let limits = Limits { finished_runs_max: 1, ..Limits::default() };
-    term.ask(Command::SetLimits(SetLimits { limits, instead_of: None }));
+    term.propose(Command::SetLimits(SetLimits { limits, expected: None }));
     let is_searched = |term: &mut Term, task: &str| {
         for task in [format!("{task}1"), format!("{task}2")] {
             term.submit(&task);
             term.cancel(&task);
         }
         term.now += Duration::from_secs(10);
-        term.leading.tick(term.now);
-        (term.leading.begin_search(), term.commit().contains(&Command::Expire))
+        term.state.tick(term.now);
+        (term.state.begin_search(), term.commit().contains(&Command::Expire))
     };
     assert_eq!(is_searched(&mut term, "a"), (false, true), "older nodes cannot apply the search result");
-    term.ask(Command::RaiseLevel(RaiseLevel { to: level::FORGET }));
+    term.propose(Command::RaiseLevel(RaiseLevel { to: level::PURGE }));
     assert_eq!(is_searched(&mut term, "b"), (true, false));
     assert_eq!(is_searched(&mut term, "c"), (false, false), "a second search would find the same runs");
-    term.say(ToLeader::Found(None));
-    let (_, proposed) = term.leading.close_entry(term.now, term.at).expect("the search result is proposed");
-    term.leading.applied(term.now, proposed, Err(Outcome::Unknown)).expect("in-memory storage cannot fail");
+    term.send(ToLeader::SearchResult(None));
+    let (_, proposed) = term.state.build_entry(term.now, term.at).expect("the search result is proposed");
+    term.state
+        .handle_entry_result(term.now, proposed, Err(ProposalOutcome::Unknown))
+        .expect("in-memory storage cannot fail");
     assert_eq!(is_searched(&mut term, "d"), (true, false), "an unknown outcome also ends the search");
-    term.say(ToLeader::Found(None));
+    term.send(ToLeader::SearchResult(None));
     assert!(term.commit().contains(&Command::Expire));
 }
 
 #[test]
-fn a_tasktracker_cannot_end_what_another_group_executes() {
+fn tasktracker_cannot_end_executions_of_another_group() {
     let mut term = Term::begin();
     let (owner, mut inbox) = term.hello(&[]);
-    let (stranger, _inbox) = term.hello_of("other", 7, &[]);
+    let (other, _inbox) = term.hello_of("other", 7, &[]);
     term.commit();
     term.submit("a");
     let running = pushed(&mut inbox);
-    term.hear(stranger, success(running[0]));
-    term.hear(stranger, FromTracker::Returned { executions: running.clone(), began: false });
+    term.receive(other, success(running[0]));
+    term.receive(other, FromTracker::Returned { executions: running.clone(), began: false });
     term.commit();
-    assert_eq!(term.machine.read().tables().indexes().executing(), 1, "another TaskTracker must not end the execution");
-    term.hear(owner, success(running[0]));
+    assert_eq!(
+        term.machine.read().tables().indexes().executing(),
+        1,
+        "another TaskTracker must not end the execution"
+    );
+    term.receive(owner, success(running[0]));
     term.commit();
     assert_eq!(term.machine.read().tables().indexes().executing(), 0);
 }
 
 /// Otherwise a poison job would crash the same unrelated runs each time, until all of them are dead.
 #[test]
-fn what_was_taken_back_twice_runs_alone() {
+fn run_reclaimed_twice_runs_alone() {
     let mut term = Term::begin();
     let (mut stream, mut inbox) = term.hello(&[]);
     term.commit();
@@ -401,7 +428,7 @@ fn what_was_taken_back_twice_runs_alone() {
     assert_eq!(pushed(&mut inbox).len(), 2);
     for (start, together) in [(8, 2), (9, 1)] {
         // The process died, and its successor does not know these executions.
-        term.say(ToLeader::Detached { stream });
+        term.send(ToLeader::Detached { stream });
         (stream, inbox) = term.hello_of("g", start, &[]);
         term.commit();
         assert_eq!(pushed(&mut inbox).len(), together, "start {start}");
@@ -413,12 +440,12 @@ fn what_was_taken_back_twice_runs_alone() {
 #[test]
 fn suspects_occupy_a_quarter_of_the_tasktrackers_and_other_runs_pass_them() {
     let mut term = Term::begin();
-    term.ask(Command::RaiseLevel(RaiseLevel { to: level::EXTENSIONS }));
+    term.propose(Command::RaiseLevel(RaiseLevel { to: level::EXTENSIONS }));
     term.submit_all((0..8).map(|n| format!("suspect{n}")));
     // Four TaskTrackers with two slots each take all eight runs and restart, twice.
     let mut trackers: Vec<(u64, mpsc::Receiver<ToTracker>)> = Vec::new();
     for start in 1..=3 {
-        trackers.drain(..).for_each(|(stream, _)| term.say(ToLeader::Detached { stream }));
+        trackers.drain(..).for_each(|(stream, _)| term.send(ToLeader::Detached { stream }));
         trackers.extend((0..4).map(|n| term.hello_as(&format!("w{n}"), "g", start, &[])));
         term.commit();
     }
@@ -439,7 +466,7 @@ fn suspects_occupy_a_quarter_of_the_tasktrackers_and_other_runs_pass_them() {
     assert_eq!(counts(&ordinary), [2, 2, 2], "the other three are full");
     assert!(ordinary.iter().all(|(stream, _)| *stream != suspects[0].0));
 
-    term.hear(suspects[0].0, success(suspects[0].1[0]));
+    term.receive(suspects[0].0, success(suspects[0].1[0]));
     assert_eq!(counts(&pushes(&mut term)), [1], "the next suspect runs alone");
 }
 
@@ -452,7 +479,7 @@ fn a_large_report_of_results_becomes_commands_that_replicas_can_decode() {
         unreachable!()
     };
     results[0].outcome.result = vec![0; domain::limits::RESULT_BYTES_MAX].into();
-    term.hear(stream, FromTracker::Completed { results: vec![results[0].clone(); 300], has_room });
+    term.receive(stream, FromTracker::Completed { results: vec![results[0].clone(); 300], has_room });
     let mut completed = 0;
     for command in term.commit() {
         let decoded = crate::machine::codec::decode_command(crate::machine::codec::encode_command(&command));

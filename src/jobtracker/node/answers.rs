@@ -17,127 +17,131 @@ use crate::domain::RequestId;
 use crate::machine::command::Fingerprint;
 
 /// Many times the daily number of requests from operators and scripts, at a cost of a few megabytes.
-const ANSWERS_MAX: usize = 20_000;
+const RESPONSES_MAX: usize = 20_000;
 
 /// A cache for responses of type `A`. Clones are cheap and share their state.
 #[derive(Debug)]
-pub struct Answers<A>(Arc<Mutex<Known<A>>>);
+pub struct ResponseCache<A>(Arc<Mutex<CacheState<A>>>);
 
 #[derive(Debug)]
-struct Known<A> {
-    first: BTreeMap<RequestId, First<A>>,
+struct CacheState<A> {
+    entries: BTreeMap<RequestId, CacheEntry<A>>,
     /// Request ids in order of arrival. An id may be stale if its request was removed and has arrived again
     /// since.
-    came: VecDeque<(Instant, RequestId)>,
+    arrivals: VecDeque<(Instant, RequestId)>,
 }
 
 #[derive(Debug)]
-struct First<A> {
-    came: Instant,
-    asks: Fingerprint,
+struct CacheEntry<A> {
+    received: Instant,
+    fingerprint: Fingerprint,
     /// `None` while the request is in flight.
-    answer: watch::Receiver<Option<A>>,
+    response: watch::Receiver<Option<A>>,
 }
 
 /// The result of running a request through the cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answered<A> {
+pub enum CachedResponse<A> {
     /// The request was new and has been executed.
-    Now(A),
+    Fresh(A),
     /// The request is a retry, and this is its first response.
-    Again(A),
+    Replayed(A),
     /// The id was already used for a different request.
     Mismatch,
     /// The operation started but ended without a response.
     Lost,
 }
 
-impl<A> Default for Answers<A> {
-    fn default() -> Answers<A> {
-        Answers(Arc::new(Mutex::new(Known { first: BTreeMap::new(), came: VecDeque::new() })))
+impl<A> Default for ResponseCache<A> {
+    fn default() -> ResponseCache<A> {
+        ResponseCache(Arc::new(Mutex::new(CacheState {
+            entries: BTreeMap::new(),
+            arrivals: VecDeque::new(),
+        })))
     }
 }
 
-impl<A> Clone for Answers<A> {
-    fn clone(&self) -> Answers<A> {
-        Answers(Arc::clone(&self.0))
+impl<A> Clone for ResponseCache<A> {
+    fn clone(&self) -> ResponseCache<A> {
+        ResponseCache(Arc::clone(&self.0))
     }
 }
 
 /// The id and fingerprint by which a retry is recognized.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Named {
+pub struct ResponseCacheKey {
     pub id: RequestId,
-    pub asks: Fingerprint,
+    pub fingerprint: Fingerprint,
     /// How long the response is cached.
     pub window: Duration,
 }
 
-impl<A: Clone + Send + Sync + 'static> Answers<A> {
+impl<A: Clone + Send + Sync + 'static> ResponseCache<A> {
     /// Runs `operation` unless the request has been seen before. The operation continues even if the caller
     /// stops waiting, because the caller may retry through another node. `was_not_done` decides whether a
     /// response is discarded so that a retry runs again.
-    pub async fn once(
+    pub async fn run_once(
         &self,
-        named: Named,
-        act: impl Future<Output = A> + Send + 'static,
+        key: ResponseCacheKey,
+        operation: impl Future<Output = A> + Send + 'static,
         was_not_done: fn(&A) -> bool,
-    ) -> Answered<A> {
-        let (tell, under_way) = watch::channel(None);
-        let seen = self.0.lock().seen_or_begun(&named, under_way.clone());
-        let (mut answer, is_first) = match seen {
-            Some((asks, _)) if asks != named.asks => return Answered::Mismatch,
-            Some((_, answer)) => (answer, false),
-            None => (under_way, true),
+    ) -> CachedResponse<A> {
+        let (sender, in_flight) = watch::channel(None);
+        let seen = self.0.lock().get_or_insert(&key, in_flight.clone());
+        let (mut response, is_first) = match seen {
+            Some((fingerprint, _)) if fingerprint != key.fingerprint => return CachedResponse::Mismatch,
+            Some((_, response)) => (response, false),
+            None => (in_flight, true),
         };
         if is_first {
             let known = Arc::clone(&self.0);
             tokio::spawn(async move {
-                let answer = act.await;
-                if was_not_done(&answer) {
-                    known.lock().first.remove(&named.id);
+                let response = operation.await;
+                if was_not_done(&response) {
+                    known.lock().entries.remove(&key.id);
                 }
-                tell.send_replace(Some(answer));
+                sender.send_replace(Some(response));
             });
         }
-        let Ok(told) = answer.wait_for(Option::is_some).await.map(|told| told.clone()) else {
-            return Answered::Lost;
+        let Ok(value) = response.wait_for(Option::is_some).await.map(|value| value.clone()) else {
+            return CachedResponse::Lost;
         };
-        match told {
-            Some(answer) if is_first => Answered::Now(answer),
-            Some(answer) => Answered::Again(answer),
-            None => Answered::Lost,
+        match value {
+            Some(response) if is_first => CachedResponse::Fresh(response),
+            Some(response) => CachedResponse::Replayed(response),
+            None => CachedResponse::Lost,
         }
     }
 }
 
-impl<A> Known<A> {
+impl<A> CacheState<A> {
     /// Returns the existing entry for the request, or registers the request as in flight and returns `None`.
-    fn seen_or_begun(
+    fn get_or_insert(
         &mut self,
-        named: &Named,
-        answer: watch::Receiver<Option<A>>,
+        key: &ResponseCacheKey,
+        response: watch::Receiver<Option<A>>,
     ) -> Option<(Fingerprint, watch::Receiver<Option<A>>)> {
         let now = Instant::now();
-        self.forget(now, named.window);
-        if let Some(first) = self.first.get(&named.id) {
-            return Some((first.asks, first.answer.clone()));
+        self.evict(now, key.window);
+        if let Some(first) = self.entries.get(&key.id) {
+            return Some((first.fingerprint, first.response.clone()));
         }
-        self.came.push_back((now, named.id.clone()));
-        self.first.insert(named.id.clone(), First { came: now, asks: named.asks, answer });
+        self.arrivals.push_back((now, key.id.clone()));
+        self.entries
+            .insert(key.id.clone(), CacheEntry { received: now, fingerprint: key.fingerprint, response });
         None
     }
 
-    fn forget(&mut self, now: Instant, window: Duration) {
-        let is_over = |came: Instant| now.saturating_duration_since(came) >= window;
-        while let Some((came, id)) = self.came.front() {
-            if !is_over(*came) && self.came.len() < ANSWERS_MAX {
+    fn evict(&mut self, now: Instant, window: Duration) {
+        let is_over = |received: Instant| now.saturating_duration_since(received) >= window;
+        while let Some((received, id)) = self.arrivals.front() {
+            if !is_over(*received) && self.arrivals.len() < RESPONSES_MAX {
                 return;
             }
-            if self.first.get(id).is_some_and(|first| first.came == *came) {
-                self.first.remove(id);
+            if self.entries.get(id).is_some_and(|first| first.received == *received) {
+                self.entries.remove(id);
             }
-            self.came.pop_front();
+            self.arrivals.pop_front();
         }
     }
 }
@@ -151,50 +155,71 @@ mod tests {
 
     use super::*;
 
-    fn named(id: &str, call: &str) -> Named {
-        let asks = Fingerprint::of(call, b"");
-        Named { id: RequestId::new(id).unwrap(), asks, window: Duration::from_secs(60) }
+    fn cache_key(id: &str, call: &str) -> ResponseCacheKey {
+        let fingerprint = Fingerprint::of(call, b"");
+        ResponseCacheKey { id: RequestId::new(id).unwrap(), fingerprint, window: Duration::from_secs(60) }
     }
 
     #[tokio::test]
-    async fn what_comes_again_gets_the_first_answer_and_another_request_none() {
-        let (answers, done) = (Answers::default(), Arc::new(AtomicU32::new(0)));
-        let act = || {
+    async fn retry_gets_first_response_and_reused_id_is_a_mismatch() {
+        let (cache, done) = (ResponseCache::default(), Arc::new(AtomicU32::new(0)));
+        let operation = || {
             let done = Arc::clone(&done);
             async move { done.fetch_add(1, Ordering::Relaxed) }
         };
-        assert_eq!(answers.once(named("r", "delete"), act(), |_| false).await, Answered::Now(0));
-        assert_eq!(answers.once(named("r", "delete"), act(), |_| false).await, Answered::Again(0));
-        assert_eq!(answers.once(named("r", "pause"), act(), |_| false).await, Answered::Mismatch);
-        assert_eq!(answers.once(named("s", "delete"), act(), |_| false).await, Answered::Now(1));
+        assert_eq!(
+            cache.run_once(cache_key("r", "delete"), operation(), |_| false).await,
+            CachedResponse::Fresh(0)
+        );
+        assert_eq!(
+            cache.run_once(cache_key("r", "delete"), operation(), |_| false).await,
+            CachedResponse::Replayed(0)
+        );
+        assert_eq!(
+            cache.run_once(cache_key("r", "pause"), operation(), |_| false).await,
+            CachedResponse::Mismatch
+        );
+        assert_eq!(
+            cache.run_once(cache_key("s", "delete"), operation(), |_| false).await,
+            CachedResponse::Fresh(1)
+        );
     }
 
     #[tokio::test]
-    async fn what_is_under_way_is_waited_for_though_its_first_caller_is_gone() {
-        let answers = Answers::default();
+    async fn retry_waits_for_in_flight_request_after_first_caller_left() {
+        let cache = ResponseCache::default();
         let (end, ended) = oneshot::channel::<u32>();
-        let act = async move { ended.await.unwrap() };
-        let mut first = Box::pin(answers.once(named("r", "delete"), act, |_| false));
+        let operation = async move { ended.await.unwrap() };
+        let mut first = Box::pin(cache.run_once(cache_key("r", "delete"), operation, |_| false));
         assert!(timeout(Duration::ZERO, &mut first).await.is_err());
         drop(first);
-        let mut again = Box::pin(answers.once(named("r", "delete"), async { 8 }, |_| false));
+        let mut again = Box::pin(cache.run_once(cache_key("r", "delete"), async { 8 }, |_| false));
         assert!(timeout(Duration::ZERO, &mut again).await.is_err());
         end.send(7).unwrap();
-        assert_eq!(again.await, Answered::Again(7));
+        assert_eq!(again.await, CachedResponse::Replayed(7));
     }
 
     #[tokio::test]
-    async fn what_was_not_done_is_tried_again_and_old_answers_are_forgotten() {
-        let answers = Answers::default();
-        let refused = |answer: &u32| *answer == 0;
-        assert_eq!(answers.once(named("r", "delete"), async { 0 }, refused).await, Answered::Now(0));
-        assert_eq!(answers.once(named("r", "delete"), async { 1 }, refused).await, Answered::Now(1));
-        let over = Named { window: Duration::ZERO, ..named("r", "delete") };
-        assert_eq!(answers.once(over, async { 2 }, refused).await, Answered::Now(2));
-        for n in 0..ANSWERS_MAX {
-            answers.once(named(&format!("n{n}"), "delete"), async { 3 }, refused).await;
+    async fn failed_requests_run_again_and_old_responses_are_evicted() {
+        let cache = ResponseCache::default();
+        let is_rejected = |response: &u32| *response == 0;
+        assert_eq!(
+            cache.run_once(cache_key("r", "delete"), async { 0 }, is_rejected).await,
+            CachedResponse::Fresh(0)
+        );
+        assert_eq!(
+            cache.run_once(cache_key("r", "delete"), async { 1 }, is_rejected).await,
+            CachedResponse::Fresh(1)
+        );
+        let over = ResponseCacheKey { window: Duration::ZERO, ..cache_key("r", "delete") };
+        assert_eq!(cache.run_once(over, async { 2 }, is_rejected).await, CachedResponse::Fresh(2));
+        for n in 0..RESPONSES_MAX {
+            cache.run_once(cache_key(&format!("n{n}"), "delete"), async { 3 }, is_rejected).await;
         }
-        assert!(answers.0.lock().first.len() <= ANSWERS_MAX);
-        assert_eq!(answers.once(named("r", "delete"), async { 4 }, refused).await, Answered::Now(4));
+        assert!(cache.0.lock().entries.len() <= RESPONSES_MAX);
+        assert_eq!(
+            cache.run_once(cache_key("r", "delete"), async { 4 }, is_rejected).await,
+            CachedResponse::Fresh(4)
+        );
     }
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{JobTracker, NodeOptions};
-use crate::refusals::Refusals;
-use crate::tls::{self, Dialer, Files, InUse, Mode, Names, Port, TlsError};
+use crate::refusals::RejectionLog;
+use crate::tls::{self, ActiveCertificate, Dialer, Files, Mode, Names, Port, TlsError};
 
 /// The files are checked this often even without new connections, so that a failed renewal is logged.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -69,7 +69,7 @@ impl Certificates {
         let raft = tracker.raft().clone();
         let names = options.tls.names.clone().with_member_source(move || raft.peer_addresses());
         let address = Some(tracker.node().peer_addr.clone());
-        let certificates = Certificates::load(options, peer_dialer, address, names, tracker.refusals())?;
+        let certificates = Certificates::load(options, peer_dialer, address, names, tracker.rejections())?;
         if let Some(problem) = certificates.peer_status().and_then(|status| status.problem) {
             tracing::warn!(problem, "the peer certificate does not work in a cluster of several nodes");
         }
@@ -83,11 +83,12 @@ impl Certificates {
         peer_dialer: Dialer,
         peer_address: Option<String>,
         names: Names,
-        refusals: &Arc<Refusals>,
+        rejections: &Arc<RejectionLog>,
     ) -> Result<Certificates, TlsError> {
         let (tls, peer_files) = (&options.tls, options.peer_files());
-        let peer_port = Port::for_peers_at(peer_address, tls.peers, peer_files, names, Arc::clone(refusals))?;
-        let client_port = Port::of(tls.clients, &tls.files, Arc::clone(refusals))?;
+        let peer_port =
+            Port::for_peers_at(peer_address, tls.peers, peer_files, names, Arc::clone(rejections))?;
+        let client_port = Port::of(tls.clients, &tls.files, Arc::clone(rejections))?;
         Ok(Certificates { client_port, peer_port, peer_dialer })
     }
 
@@ -121,12 +122,12 @@ impl JobTracker {
 }
 
 /// Returns the worst status among the certificates that one port presents, or `None` without TLS.
-fn status(port: &'static str, certificates: &[Option<InUse>]) -> Option<CertificateStatus> {
+fn status(port: &'static str, certificates: &[Option<ActiveCertificate>]) -> Option<CertificateStatus> {
     let in_use = || certificates.iter().flatten();
     in_use().next().map(|_| CertificateStatus {
         port,
-        days_left: in_use().filter_map(InUse::days_left).min(),
-        has_unknown_issuer: in_use().any(InUse::has_unknown_issuer),
+        days_left: in_use().filter_map(ActiveCertificate::days_left).min(),
+        has_unknown_issuer: in_use().any(ActiveCertificate::has_unknown_issuer),
         problem: in_use().find_map(|certificate| certificate.problem.clone()),
     })
 }

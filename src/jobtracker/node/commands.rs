@@ -8,12 +8,12 @@ use futures_util::future::{BoxFuture, FutureExt};
 use tokio::sync::oneshot;
 
 use super::JobTracker;
-use super::leader_news::{LEADER_POLL, LeaderNews};
+use super::leader_news::{LEADER_POLL, LeaderChanges};
 use super::once::Proposal;
 use crate::domain::{Actor, JobSpec};
 use crate::jobtracker::leader::lanes::{group_of, weight};
-use crate::jobtracker::leader::{Lane, LeaderHandle, Outcome, Pass, ToLeader};
-use crate::jobtracker::quotas::Exceeded;
+use crate::jobtracker::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
+use crate::jobtracker::quotas::QuotaExceeded;
 use crate::machine::command::RequestKey;
 use crate::machine::{Command, JobState, Reply};
 use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
@@ -60,7 +60,7 @@ pub struct Committed {
 impl Committed {
     fn of(index: u64, term: u64, reply: Reply) -> Committed {
         let (reply, replayed) = match reply {
-            Reply::Again(first) => (*first, true),
+            Reply::Duplicate(first) => (*first, true),
             now => (now, false),
         };
         Committed { index, term, reply, replayed }
@@ -68,7 +68,7 @@ impl Committed {
 
     /// Returns the reply in the form in which the state machine produced it.
     pub(crate) fn into_reply(self) -> Reply {
-        if self.replayed { Reply::Again(Box::new(self.reply)) } else { self.reply }
+        if self.replayed { Reply::Duplicate(Box::new(self.reply)) } else { self.reply }
     }
 }
 
@@ -81,11 +81,11 @@ impl JobTracker {
     /// not.
     pub async fn command(
         &self,
-        lane: Lane,
+        queue: AdmissionQueue,
         command: Command,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Committed, CommandError> {
-        self.carry_guarded(Proposal::of(lane, RequestKey::None, command), within).await
+        self.route_guarded(Proposal::of(queue, RequestKey::None, command), timeout).await
     }
 
     /// Like [`JobTracker::command`], for a command that does not contain its own request key. A retry with
@@ -94,41 +94,41 @@ impl JobTracker {
     /// # Errors
     /// [`CommandError::Unknown`] means that the command may have been applied. After any other error, it was
     /// not.
-    pub async fn command_once(
+    pub async fn command_deduplicated(
         &self,
         request: RequestKey,
         command: Command,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Committed, CommandError> {
-        self.carry_guarded(Proposal::of(command.lane(), request, command), within).await
+        self.route_guarded(Proposal::of(command.admission_queue(), request, command), timeout).await
     }
 
-    pub(super) async fn carry(
+    pub(super) async fn route(
         &self,
         proposal: Proposal,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Committed, CommandError> {
         if self.shared.raft.identity().cluster().is_none() {
             return Err(CommandError::NotInitialized);
         }
-        let deadline = tokio::time::Instant::now() + within;
-        let mut news = self.leader_news();
+        let deadline = tokio::time::Instant::now() + timeout;
+        let mut changes = self.leader_changes();
         loop {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             let tried = match self.leader() {
-                Some(leader) => self.propose_once(&leader, proposal.clone(), left).await,
+                Some(leader) => self.propose_deduplicated(&leader, proposal.clone(), left).await,
                 None if self.shared.raft.is_removed() => Err(CommandError::Removed),
                 None => self.forward(&proposal, left).await,
             };
             match tried {
-                Err(CommandError::NoLeader) if !left.is_zero() => news.wait(LEADER_POLL.min(left)).await,
+                Err(CommandError::NoLeader) if !left.is_zero() => changes.wait(LEADER_POLL.min(left)).await,
                 outcome => return outcome,
             }
         }
     }
 
-    pub(super) fn leader_news(&self) -> LeaderNews<Leadership, Option<LeaderHandle>> {
-        LeaderNews::from_now(self.leadership(), self.watch_leader())
+    pub(super) fn leader_changes(&self) -> LeaderChanges<Leadership, Option<LeaderHandle>> {
+        LeaderChanges::from_now(self.leadership(), self.watch_leader())
     }
 
     /// Proposes a command to the local leader. Deduplication has already been set up by
@@ -136,26 +136,26 @@ impl JobTracker {
     pub(super) async fn propose(
         &self,
         leader: &LeaderHandle,
-        lane: Lane,
+        queue: AdmissionQueue,
         command: Command,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Committed, CommandError> {
-        let pass = match self.admit(leader, lane, &command) {
-            Ok(pass) => pass,
+        let permit = match self.admit(leader, queue, &command) {
+            Ok(permit) => permit,
             // "Not applied" would be false for the retry of a request that was applied.
             Err(rejection) => return self.first_reply(leader, &command).ok_or(rejection),
         };
-        let (reply, answer) = oneshot::channel();
-        let message = ToLeader::Propose { lane, command, pass, reply };
+        let (reply, response) = oneshot::channel();
+        let message = ToLeader::Propose { queue, command, permit, reply };
         if leader.messages.send(message).is_err() {
             return Err(CommandError::NoLeader);
         }
-        match tokio::time::timeout(within, answer).await {
-            Ok(Ok(Outcome::Applied { index, reply })) => Ok(Committed::of(index, leader.term, reply)),
-            Ok(Ok(Outcome::NotApplied)) => Err(CommandError::NoLeader),
+        match tokio::time::timeout(timeout, response).await {
+            Ok(Ok(ProposalOutcome::Applied { index, reply })) => Ok(Committed::of(index, leader.term, reply)),
+            Ok(Ok(ProposalOutcome::NotApplied)) => Err(CommandError::NoLeader),
             // The loop ended without reading the message, so the command was never proposed.
             Ok(Err(_)) => Err(CommandError::NoLeader),
-            Ok(Ok(Outcome::Unknown)) => {
+            Ok(Ok(ProposalOutcome::Unknown)) => {
                 Err(CommandError::Unknown("leadership was lost before the command was committed".into()))
             }
             Err(_) => Err(CommandError::Unknown("the command was not committed in time".into())),
@@ -163,25 +163,33 @@ impl JobTracker {
     }
 
     /// Checks disk space, quotas and the capacity of the admission queue.
-    fn admit(&self, leader: &LeaderHandle, lane: Lane, command: &Command) -> Result<Pass, CommandError> {
+    fn admit(
+        &self,
+        leader: &LeaderHandle,
+        queue: AdmissionQueue,
+        command: &Command,
+    ) -> Result<AdmissionPermit, CommandError> {
         if self.lacks_disk_space() && matches!(command.innermost(), Command::Submit(_) | Command::BizLog(_)) {
             return Err(CommandError::DiskLow);
         }
         if let Command::Submit(submit) = command.innermost() {
             let jobs = submit.jobs.iter().map(|job| &**job);
-            let taken = self.quotas().take(tokio::time::Instant::now(), jobs, |job| self.is_live(job));
-            taken.map_err(|Exceeded { retry_after, message }| CommandError::Busy { retry_after, message })?;
+            let taken = self.quotas().charge(tokio::time::Instant::now(), jobs, |job| self.is_active(job));
+            taken.map_err(|QuotaExceeded { retry_after, message }| CommandError::Busy {
+                retry_after,
+                message,
+            })?;
         }
         let (group, weight) = (group_of(command), weight(command));
-        let pass = match lane {
-            Lane::Request => leader.door.enter_request(group, weight),
-            Lane::Drain | Lane::Log => leader.door.enter(lane, weight),
+        let permit = match queue {
+            AdmissionQueue::Request => leader.admission.try_acquire_request(group, weight),
+            AdmissionQueue::Completion | AdmissionQueue::Log => leader.admission.try_acquire(queue, weight),
         };
-        pass.map_err(|_| {
-            let setting = match lane {
-                Lane::Drain => "limits.queue_completion_bytes",
-                Lane::Request => "limits.queue_request_bytes",
-                Lane::Log => "limits.queue_log_bytes",
+        permit.map_err(|_| {
+            let setting = match queue {
+                AdmissionQueue::Completion => "limits.queue_completion_bytes",
+                AdmissionQueue::Request => "limits.queue_request_bytes",
+                AdmissionQueue::Log => "limits.queue_log_bytes",
             };
             let of_group = group.map(|group| format!(" for node group \"{group}\"")).unwrap_or_default();
             let message = format!(
@@ -193,7 +201,7 @@ impl JobTracker {
     }
 
     /// Returns whether an active job has this task id.
-    fn is_live(&self, job: &JobSpec) -> bool {
+    fn is_active(&self, job: &JobSpec) -> bool {
         self.read(|machine| {
             let tables = machine.tables();
             let id = tables.find_job(&job.node_group, &job.task_id).ok().flatten();
@@ -210,14 +218,14 @@ impl JobTracker {
         })
     }
 
-    async fn forward(&self, proposal: &Proposal, within: Duration) -> Result<Committed, CommandError> {
+    async fn forward(&self, proposal: &Proposal, timeout: Duration) -> Result<Committed, CommandError> {
         let Proposal { request, actor, command, .. } = proposal;
-        match self.shared.raft.forward(request, actor.as_ref(), command, within).await {
+        match self.shared.raft.forward(request, actor.as_ref(), command, timeout).await {
             Ok(Forwarded { index, term, reply }) => Ok(Committed::of(index, term, reply)),
             Err(ForwardError::NotApplied { cause, reason }) => Err(match cause {
                 NotApplied::DiskLow => CommandError::DiskLow,
                 NotApplied::Busy { retry_after } => CommandError::Busy { retry_after, message: reason },
-                NotApplied::Elsewhere => CommandError::NoLeader,
+                NotApplied::LeaderUnavailable => CommandError::NoLeader,
             }),
             Err(ForwardError::Unknown { reason }) => Err(CommandError::Unknown(reason)),
         }
@@ -235,10 +243,10 @@ impl ForwardTarget for JobTracker {
         let tracker = self.clone();
         async move {
             let Some(leader) = tracker.leader() else {
-                return Err(not_applied(NotApplied::Elsewhere, &CommandError::NoLeader));
+                return Err(not_applied(NotApplied::LeaderUnavailable, &CommandError::NoLeader));
             };
-            let proposal = Proposal { lane: command.lane(), request, actor, command };
-            match tracker.propose_once(&leader, proposal, deadline).await {
+            let proposal = Proposal { queue: command.admission_queue(), request, actor, command };
+            match tracker.propose_deduplicated(&leader, proposal, deadline).await {
                 Ok(committed) => {
                     let (index, term) = (committed.index, committed.term);
                     Ok(Forwarded { index, term, reply: committed.into_reply() })
@@ -249,7 +257,7 @@ impl ForwardTarget for JobTracker {
                     }
                     CommandError::DiskLow => not_applied(NotApplied::DiskLow, &error),
                     CommandError::NoLeader | CommandError::NotInitialized | CommandError::Removed => {
-                        not_applied(NotApplied::Elsewhere, &error)
+                        not_applied(NotApplied::LeaderUnavailable, &error)
                     }
                     CommandError::Unknown(reason) => ForwardError::Unknown { reason },
                 }),
@@ -258,8 +266,8 @@ impl ForwardTarget for JobTracker {
         .boxed()
     }
 
-    fn expect(&self, ticket: u64, from: IpAddr) {
-        self.announced().expect(ticket, from);
+    fn expect_relayed_request(&self, ticket: u64, from: IpAddr) {
+        self.forward_tickets().expect(ticket, from);
     }
 
     fn is_disk_low(&self) -> bool {
@@ -268,11 +276,11 @@ impl ForwardTarget for JobTracker {
 
     #[cfg(feature = "server")]
     fn admin_secret_hash(&self) -> Option<[u8; 32]> {
-        self.callers().own_hash()
+        self.auth().admin_secret_hash()
     }
 
     fn digest(&self) -> Digest {
-        self.look(|machine| Digest { index: machine.applied_index(), value: machine.digest() })
+        self.with_state(|machine| Digest { index: machine.applied_index(), value: machine.digest() })
     }
 }
 
@@ -281,6 +289,6 @@ fn not_applied(cause: NotApplied, error: &CommandError) -> ForwardError {
 }
 
 /// The same as [`Command::lane`].
-pub fn lane_of(command: &Command) -> Lane {
-    command.lane()
+pub fn queue_of(command: &Command) -> AdmissionQueue {
+    command.admission_queue()
 }

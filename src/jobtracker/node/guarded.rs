@@ -5,36 +5,36 @@ use std::time::Duration;
 use super::JobTracker;
 use super::commands::{CommandError, Committed};
 use super::once::Proposal;
-use crate::jobtracker::Asking;
+use crate::jobtracker::CallerContext;
 use crate::machine::command::Guarded;
 use crate::machine::guard::Guard;
-use crate::machine::reply::Refusal;
-use crate::machine::{Command, Machine, Reply, level};
+use crate::machine::reply::Rejection;
+use crate::machine::{Command, Reply, StateMachine, level};
 
 impl JobTracker {
     /// Proposes a command unless it exceeds the caller's scope. A denial is returned as a reply, like any
     /// other rejection.
-    pub(super) async fn carry_guarded(
+    pub(super) async fn route_guarded(
         &self,
         proposal: Proposal,
-        within: Duration,
+        timeout: Duration,
     ) -> Result<Committed, CommandError> {
-        let Some(Asking { guard: Some(guard), from, .. }) = Asking::now() else {
-            return self.carry(proposal, within).await;
+        let Some(CallerContext { guard: Some(guard), from, .. }) = CallerContext::current() else {
+            return self.route(proposal, timeout).await;
         };
-        let committed = match self.guarded(&guard, proposal.command, within).await? {
-            Ok(command) => self.carry(Proposal { command, ..proposal }, within).await?,
-            Err(refusal) => Committed {
-                index: self.look(Machine::applied_index),
+        let committed = match self.guarded(&guard, proposal.command, timeout).await? {
+            Ok(command) => self.route(Proposal { command, ..proposal }, timeout).await?,
+            Err(rejection) => Committed {
+                index: self.with_state(StateMachine::applied_index),
                 term: self.leadership().borrow().term,
-                reply: Reply::Refused(refusal),
+                reply: Reply::Rejected(rejection),
                 replayed: false,
             },
         };
-        if let Reply::Refused(refusal @ (Refusal::OutOfScope(_) | Refusal::NoJobInScope(_))) =
+        if let Reply::Rejected(rejection @ (Rejection::OutOfScope(_) | Rejection::NoJobInScope(_))) =
             &committed.reply
         {
-            self.refusals().note(from, "permission", refusal);
+            self.rejections().note(from, "permission", rejection);
         }
         Ok(committed)
     }
@@ -44,27 +44,27 @@ impl JobTracker {
         &self,
         guard: &Guard,
         command: Command,
-        within: Duration,
-    ) -> Result<Result<Command, Refusal>, CommandError> {
-        if let Some(refusal) = guard.check_request(&command) {
-            return Ok(Err(refusal));
+        timeout: Duration,
+    ) -> Result<Result<Command, Rejection>, CommandError> {
+        if let Some(rejection) = guard.check_request(&command) {
+            return Ok(Err(rejection));
         }
         if !guard.depends_on_state(&command) {
             return Ok(Ok(command));
         }
-        if self.look(Machine::feature_level) >= level::EXTENSIONS {
-            return Ok(Ok(Command::Guarded(Guarded { guard: guard.clone(), act: Box::new(command) })));
+        if self.with_state(StateMachine::feature_level) >= level::EXTENSIONS {
+            return Ok(Ok(Command::Guarded(Guarded { guard: guard.clone(), inner: Box::new(command) })));
         }
         // Until the upgrade is finished, older nodes cannot read a guard. The check then precedes the command by a round trip.
-        if self.linearize(within).await.is_err() {
+        if self.linearize(timeout).await.is_err() {
             return Err(if self.raft().is_removed() {
                 CommandError::Removed
             } else {
                 CommandError::NoLeader
             });
         }
-        let refusal = self.read(|machine| guard.check_state(machine.tables(), &command));
-        let refusal = refusal.map_err(|error| CommandError::Unknown(error.to_string()))?;
-        Ok(refusal.map_or(Ok(command), Err))
+        let rejection = self.read(|machine| guard.check_state(machine.tables(), &command));
+        let rejection = rejection.map_err(|error| CommandError::Unknown(error.to_string()))?;
+        Ok(rejection.map_or(Ok(command), Err))
     }
 }

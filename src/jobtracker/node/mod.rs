@@ -27,51 +27,51 @@ use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 #[cfg(feature = "server")]
-use super::access::Callers;
+use super::access::AuthState;
 use super::alarm::{self, Alarms};
-use super::announced::Announced;
+use super::announced::ForwardTickets;
 use super::disk_guard;
-use super::introductions::Introductions;
-use super::leader::{self, Desk, LeaderHandle, Slow};
+use super::introductions::TaskTrackerRegistry;
+use super::leader::{self, LeaderContext, LeaderHandle, SlowEntries};
 use super::log_tail::{LogTail, LogTailError};
 #[cfg(feature = "server")]
-use super::metrics::GroupsTold;
+use super::metrics::GroupLabels;
 use super::monitor;
 use super::progress::Progress;
 use super::quotas::{self, Quotas};
 use super::snapshots;
 #[cfg(feature = "server")]
 use super::traces;
-use super::waiters::{JobMoves, Waiters};
-use crate::dispatch::Patience;
+use super::waiters::{JobWatcher, Waiters};
+use crate::dispatch::DispatchConfig;
 use crate::domain::{Clock, JobId, Millis, Timestamp};
-use crate::machine::{BaseError, Machine, Rows};
+use crate::machine::{BaseError, Rows, StateMachine};
 use crate::planted::{self, Bug};
-use crate::ports::Places;
+use crate::ports::ConnectionLimiter;
 use crate::process::{FileShares, Probe, ProcessInfo};
 #[cfg(feature = "server")]
 use crate::raft::server;
 use crate::raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, StartError};
-use crate::refusals::Refusals;
+use crate::refusals::RejectionLog;
 #[cfg(feature = "server")]
-use crate::store::StateCopy;
+use crate::store::StateCheckpoint;
 use crate::store::{
-    DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, State, StateOptions, Store, StoreError,
+    DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
     blocking_in_place,
 };
 #[cfg(feature = "server")]
 use crate::tls::Dialer;
 use crate::tls::TlsError;
-use crate::wire::Fault;
-pub use answers::{Answered, Answers, Named};
-pub use commands::{CommandError, Committed, lane_of};
+use crate::wire::RpcError;
+pub use answers::{CachedResponse, ResponseCache, ResponseCacheKey};
+pub use commands::{CommandError, Committed, queue_of};
 use leader_news::LEADER_POLL;
 pub use options::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
-pub use surroundings::{Addresses, ClientPort, OpenStore, PeerPort, Surroundings};
+pub use surroundings::{ClientPort, ListenAddresses, NodeEnvironment, OpenStore, PeerPort};
 
 /// Cluster time that is ahead of the clocks by less than this is not reported as paused, because it resumes
 /// before an operator could react.
-const TIME_STANDS: Millis = Millis::from_secs(5);
+const TIME_PAUSE_MIN: Millis = Millis::from_secs(5);
 /// How long the peer port stays open after a leadership transfer.
 const PEER_LINGER: Duration = Duration::from_millis(50);
 
@@ -102,7 +102,7 @@ struct Shared {
     options: NodeOptions,
     raft: RaftNode,
     node: Node,
-    machine: Arc<RwLock<Machine>>,
+    machine: Arc<RwLock<StateMachine>>,
     leader: watch::Receiver<Option<LeaderHandle>>,
     waiters: Arc<Waiters>,
     /// Changes with each entry that is applied here.
@@ -114,41 +114,41 @@ struct Shared {
     /// On the leader: every majority that can commit includes a JobTracker whose disk is low.
     quorum_disk_low: AtomicBool,
     found_damage: bool,
-    slow: Arc<Slow>,
+    slow_entries: Arc<SlowEntries>,
     quotas: Quotas,
     alarms: Alarms,
     /// The connections on the client port.
-    clients: Places,
+    clients: ConnectionLimiter,
     /// The connections on the peer port.
-    peers: Places,
-    refusals: Arc<Refusals>,
+    peers: ConnectionLimiter,
+    rejections: Arc<RejectionLog>,
     /// Connects to the client ports of the other JobTrackers.
     #[cfg(feature = "server")]
     dialer: Dialer,
     #[cfg(feature = "server")]
-    callers: Callers,
+    auth: AuthState,
     /// Set once the ports exist.
     #[cfg(feature = "server")]
     certificates: std::sync::OnceLock<certificates::Certificates>,
     next_stream: AtomicU64,
     /// The results of commands that this node handled as the leader, by request id.
-    answers: Answers<once::Answer>,
+    command_results: ResponseCache<once::ProposalResult>,
     #[cfg(feature = "server")]
-    groups_told: Mutex<GroupsTold>,
+    group_labels: Mutex<GroupLabels>,
     /// The encoded responses of operations that are not commands.
-    own_acts: Answers<Result<Bytes, Fault>>,
-    state: State,
+    local_responses: ResponseCache<Result<Bytes, RpcError>>,
+    state: StateStore,
     log: LogStore,
     progress: Arc<Progress>,
-    introductions: Arc<Introductions>,
+    tasktracker_info: Arc<TaskTrackerRegistry>,
     /// The tickets of requests that other JobTrackers forward to this node.
-    announced: Announced,
+    forward_tickets: ForwardTickets,
     data_dir: Arc<Mutex<DataDir>>,
     client_addr: SocketAddr,
     peer_addr: SocketAddr,
     stopping: CancellationToken,
     /// Tracks the tasks that are still serving clients.
-    answering: TaskTracker,
+    serving: TaskTracker,
     stopped: CancellationToken,
 }
 
@@ -160,7 +160,7 @@ impl std::fmt::Debug for JobTracker {
 
 /// Write counters of the Raft log and the state store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteCounters {
     pub log_syncs: u64,
     pub log_bytes: u64,
     /// The rows written to the state store, including deletions.
@@ -178,16 +178,16 @@ impl JobTracker {
         options.connections.max = options.connections.max.min(may_connect);
         let (client_port, client_addr) = bind(&options.listen_client).await?;
         let (peer_port, peer_addr) = bind(&options.listen_peer).await?;
-        let addresses = Addresses { client: client_addr, peer: peer_addr };
+        let addresses = ListenAddresses { client: client_addr, peer: peer_addr };
         let peer_dialer = certificates::peer_dialer(&options)?;
-        let surroundings = Surroundings::production(peer_dialer.clone());
-        let (tracker, port) = JobTracker::start_in(options, addresses, surroundings).await?;
-        let places = tracker.peer_connections().clone();
+        let environment = NodeEnvironment::production(peer_dialer.clone());
+        let (tracker, port) = JobTracker::start_in(options, addresses, environment).await?;
+        let limiter = tracker.peer_connections().clone();
         let certificates = certificates::Certificates::start(&tracker, peer_dialer)?;
         let (client_tls, peer_tls) = (certificates.client_port, certificates.peer_port);
         tokio::spawn(async move {
             if let Err(error) =
-                server::serve(peer_port, peer_tls, places, port.raft, port.target, port.stop).await
+                server::serve(peer_port, peer_tls, limiter, port.raft, port.target, port.stop).await
             {
                 tracing::error!(%error, "the peer port closed");
             }
@@ -201,20 +201,20 @@ impl JobTracker {
     /// Fails if the data directory cannot be used or Raft cannot start.
     pub async fn start_in(
         options: NodeOptions,
-        addresses: Addresses,
-        surroundings: Surroundings,
+        addresses: ListenAddresses,
+        environment: NodeEnvironment,
     ) -> Result<(JobTracker, PeerPort), NodeError> {
-        let Addresses { client: client_addr, peer: peer_addr } = addresses;
+        let ListenAddresses { client: client_addr, peer: peer_addr } = addresses;
         let waiters = Arc::new(Waiters::default());
-        let Surroundings { clock, dial, open, on_fatal, process } = surroundings;
-        let told = Arc::clone(&waiters);
+        let NodeEnvironment { clock, dial, open, on_fatal, process } = environment;
+        let waiters_to_wake = Arc::clone(&waiters);
         let applied = watch::Sender::new(());
-        let tell_applied = applied.clone();
+        let notify_applied = applied.clone();
         let state_options = StateOptions {
             flush: options.flush,
             on_applied: Arc::new(move |applied| {
-                told.applied(applied);
-                tell_applied.send_replace(());
+                waiters_to_wake.applied(applied);
+                notify_applied.send_replace(());
             }),
             on_level: Arc::new(|_| Ok(())),
             on_fatal: Arc::clone(&on_fatal),
@@ -237,34 +237,34 @@ impl JobTracker {
         };
         let machine = Arc::clone(state.machine());
         let raft = RaftNode::start(setup, log.clone(), state.state_machine(), state.clone()).await?;
-        let (shown, leader) = watch::channel(None);
+        let (published, leader) = watch::channel(None);
         let disk_low = Arc::new(AtomicBool::new(false));
-        let desk = Desk {
+        let context = LeaderContext {
             raft: raft.clone(),
             state: state.clone(),
             clock: Arc::clone(&clock),
-            patience: Patience {
+            timeouts: DispatchConfig {
                 reclaim_after: options.sessions.reclaim_after,
                 terminate_grace: options.sessions.terminate_grace,
             },
-            lane_bytes: options.lanes,
+            queue_capacities: options.queue_capacities,
             stats_every: options.stats_every.into(),
             disk_low: Arc::clone(&disk_low),
-            slow: Arc::default(),
+            slow_entries: Arc::default(),
         };
         let alarms = Alarms::new(&options.alarms);
         // Forwarded requests carry the original caller's token.
         #[cfg(feature = "server")]
         let dialer = Dialer::of(options.tls.clients, &options.tls.files, options.tokens)?;
         #[cfg(feature = "server")]
-        let callers = match options.tokens {
-            true => Callers::closed(&options.data_dir).map_err(NodeError::Secret)?,
-            false => Callers::open(),
+        let auth = match options.tokens {
+            true => AuthState::enabled(&options.data_dir).map_err(NodeError::Secret)?,
+            false => AuthState::disabled(),
         };
-        let ConnectionLimits { max, head_within } = options.connections;
-        let clients = Places::new("clients and TaskTrackers", max, head_within);
+        let ConnectionLimits { max, head_timeout } = options.connections;
+        let clients = ConnectionLimiter::new("clients and TaskTrackers", max, head_timeout);
         let peers = usize::try_from(FileShares::now().peers).unwrap_or(usize::MAX);
-        let peers = Places::new("other JobTrackers", peers, head_within);
+        let peers = ConnectionLimiter::new("other JobTrackers", peers, head_timeout);
         let shared = Arc::new(Shared {
             options,
             raft,
@@ -279,44 +279,44 @@ impl JobTracker {
             disk_low,
             quorum_disk_low: AtomicBool::new(false),
             found_damage,
-            slow: Arc::clone(&desk.slow),
+            slow_entries: Arc::clone(&context.slow_entries),
             quotas: Quotas::default(),
             alarms,
             clients,
             peers,
-            refusals: Arc::default(),
+            rejections: Arc::default(),
             #[cfg(feature = "server")]
             dialer,
             #[cfg(feature = "server")]
-            callers,
+            auth,
             #[cfg(feature = "server")]
             certificates: std::sync::OnceLock::new(),
             next_stream: AtomicU64::new(1),
-            answers: Answers::default(),
+            command_results: ResponseCache::default(),
             #[cfg(feature = "server")]
-            groups_told: Mutex::default(),
-            own_acts: Answers::default(),
+            group_labels: Mutex::default(),
+            local_responses: ResponseCache::default(),
             state,
             log: log.clone(),
             progress: Arc::default(),
-            introductions: Arc::default(),
-            announced: Announced::default(),
+            tasktracker_info: Arc::default(),
+            forward_tickets: ForwardTickets::default(),
             data_dir,
             client_addr,
             peer_addr,
             stopping: CancellationToken::new(),
-            answering: TaskTracker::new(),
+            serving: TaskTracker::new(),
             stopped: CancellationToken::new(),
         });
         let tracker = JobTracker { shared };
-        tokio::spawn(snapshots::keep_small(tracker.clone(), log));
+        tokio::spawn(snapshots::compact_log(tracker.clone(), log));
         let port = PeerPort {
-            raft: desk.raft.clone(),
+            raft: context.raft.clone(),
             target: Arc::new(tracker.clone()),
             stop: tracker.shared.stopped.clone(),
         };
-        tokio::spawn(lead(tracker.clone(), desk, shown, on_fatal));
-        tokio::spawn(monitor::tell(tracker.clone()));
+        tokio::spawn(lead(tracker.clone(), context, published, on_fatal));
+        tokio::spawn(monitor::report(tracker.clone()));
         tokio::spawn(disk_guard::watch(tracker.clone()));
         tokio::spawn(quotas::watch(tracker.clone()));
         alarm::start(&tracker);
@@ -375,8 +375,8 @@ impl JobTracker {
 
     /// Returns a guard for a task that serves clients. Shutdown waits for all guards, up to the drain
     /// timeout.
-    pub fn answering(&self) -> TaskTrackerToken {
-        self.shared.answering.token()
+    pub fn serving_guard(&self) -> TaskTrackerToken {
+        self.shared.serving.token()
     }
 
     /// Returns a session stream number that is unique within this process.
@@ -385,8 +385,8 @@ impl JobTracker {
     }
 
     /// Returns the response cache for operations that this node performs without a command.
-    pub fn own_acts(&self) -> &Answers<Result<Bytes, Fault>> {
-        &self.shared.own_acts
+    pub fn local_responses(&self) -> &ResponseCache<Result<Bytes, RpcError>> {
+        &self.shared.local_responses
     }
 
     /// Returns the execution progress reported by the TaskTrackers that are connected to this node.
@@ -395,13 +395,13 @@ impl JobTracker {
     }
 
     /// Returns the process details of the TaskTrackers that are connected to this node.
-    pub fn introductions(&self) -> &Arc<Introductions> {
-        &self.shared.introductions
+    pub fn tasktracker_info(&self) -> &Arc<TaskTrackerRegistry> {
+        &self.shared.tasktracker_info
     }
 
     /// Returns the tickets of requests that other JobTrackers forward to this one.
-    pub fn announced(&self) -> &Announced {
-        &self.shared.announced
+    pub fn forward_tickets(&self) -> &ForwardTickets {
+        &self.shared.forward_tickets
     }
 
     pub(super) fn quotas(&self) -> &Quotas {
@@ -427,28 +427,28 @@ impl JobTracker {
     }
 
     #[cfg(feature = "server")]
-    pub(super) fn groups_told(&self) -> &Mutex<GroupsTold> {
-        &self.shared.groups_told
+    pub(super) fn group_labels(&self) -> &Mutex<GroupLabels> {
+        &self.shared.group_labels
     }
 
     /// Returns the connection limiter of the client port.
-    pub fn client_connections(&self) -> &Places {
+    pub fn client_connections(&self) -> &ConnectionLimiter {
         &self.shared.clients
     }
 
     /// Returns the connection limiter of the peer port.
-    pub fn peer_connections(&self) -> &Places {
+    pub fn peer_connections(&self) -> &ConnectionLimiter {
         &self.shared.peers
     }
 
     /// Returns the record of rejected connections and requests on both ports.
-    pub fn refusals(&self) -> &Arc<Refusals> {
-        &self.shared.refusals
+    pub fn rejections(&self) -> &Arc<RejectionLog> {
+        &self.shared.rejections
     }
 
     #[cfg(feature = "server")]
-    pub(super) fn callers(&self) -> &Callers {
-        &self.shared.callers
+    pub(super) fn auth(&self) -> &AuthState {
+        &self.shared.auth
     }
 
     /// Returns the dialer for the client ports of the other JobTrackers.
@@ -473,7 +473,7 @@ impl JobTracker {
     ///
     /// # Errors
     /// Fails if the file system cannot be queried.
-    pub(super) fn look_at_disk(&self) -> std::io::Result<u64> {
+    pub(super) fn check_disk(&self) -> std::io::Result<u64> {
         let free_percent = self.disk_space()?.free_percent();
         let low = free_percent < self.shared.options.disk_free_min_percent;
         self.shared.disk_low.store(low, Ordering::Relaxed);
@@ -482,29 +482,29 @@ impl JobTracker {
 
     /// Runs `inspect` on this node's state machine. It blocks the applying of entries, so use it only for
     /// in-memory data and a few rows.
-    pub fn look<T>(&self, look: impl FnOnce(&Machine) -> T) -> T {
-        look(&self.shared.machine.read())
+    pub fn with_state<T>(&self, inspect: impl FnOnce(&StateMachine) -> T) -> T {
+        inspect(&self.shared.machine.read())
     }
 
     /// Like [`JobTracker::with_state`], for a few rows that may have to be read from disk.
-    pub fn read<T>(&self, read: impl FnOnce(&Machine) -> T) -> T {
-        blocking_in_place(|| self.look(read))
+    pub fn read<T>(&self, read: impl FnOnce(&StateMachine) -> T) -> T {
+        blocking_in_place(|| self.with_state(read))
     }
 
     /// Reads any number of rows from a consistent snapshot without blocking writers. `read_indexes` sees the
     /// indexes at the same point in time; it must be brief and must not access the disk.
     pub async fn read_rows<N: Send, T: Send>(
         &self,
-        note: impl FnOnce(&Machine) -> N,
+        read_indexes: impl FnOnce(&StateMachine) -> N,
         read: impl FnOnce(&Rows<'_>, N) -> T + Send,
     ) -> T {
-        self.shared.state.read_rows(note, read).await
+        self.shared.state.read_rows(read_indexes, read).await
     }
 
     /// Returns a copy of all rows applied so far, or `None` while another copy is in use.
     #[cfg(feature = "server")]
-    pub(super) async fn copy_state(&self) -> std::io::Result<Option<StateCopy>> {
-        self.shared.state.copy().await
+    pub(super) async fn copy_state(&self) -> std::io::Result<Option<StateCheckpoint>> {
+        self.shared.state.checkpoint().await
     }
 
     /// Returns a reader of this node's applied entries, starting at `from`. With `follow`, it also returns
@@ -520,27 +520,27 @@ impl JobTracker {
     ///
     /// # Errors
     /// Fails if no majority confirms the leader in time.
-    pub async fn linearize(&self, within: Duration) -> Result<u64, ReadError> {
+    pub async fn linearize(&self, timeout: Duration) -> Result<u64, ReadError> {
         if self.shared.raft.identity().cluster().is_none() {
             return Err(ReadError::NotLeader { leader: None });
         }
         if planted::is(Bug::ReadWithoutQuorum) {
-            return Ok(self.look(Machine::applied_index));
+            return Ok(self.with_state(StateMachine::applied_index));
         }
-        let deadline = tokio::time::Instant::now() + within;
-        let mut news = self.leader_news();
+        let deadline = tokio::time::Instant::now() + timeout;
+        let mut changes = self.leader_changes();
         loop {
             let left = deadline.saturating_duration_since(tokio::time::Instant::now());
             match self.shared.raft.linearize(left).await {
                 Ok(index) => return Ok(index),
                 Err(error) if left.is_zero() || self.shared.raft.is_removed() => return Err(error),
-                Err(_) => news.wait(LEADER_POLL.min(left)).await,
+                Err(_) => changes.wait(LEADER_POLL.min(left)).await,
             }
         }
     }
 
     /// Returns a watcher that is notified when this node applies the end of the job or of one of its runs.
-    pub fn job_moves(&self, job: JobId) -> JobMoves {
+    pub fn watch_job(&self, job: JobId) -> JobWatcher {
         self.shared.waiters.watch(job)
     }
 
@@ -553,10 +553,10 @@ impl JobTracker {
     /// (which the next leader may have to execute), and flushes the state.
     pub async fn shutdown(&self) {
         self.shared.stopping.cancel();
-        self.shared.raft.give_up_leadership().await;
-        self.shared.answering.close();
+        self.shared.raft.transfer_before_shutdown().await;
+        self.shared.serving.close();
         let drain = self.shared.options.drain;
-        if tokio::time::timeout(drain, self.shared.answering.wait()).await.is_err() {
+        if tokio::time::timeout(drain, self.shared.serving.wait()).await.is_err() {
             tracing::warn!(?drain, "drain timeout expired; stopping with requests still in flight");
         }
         self.shared.raft.shutdown().await;
@@ -570,7 +570,7 @@ impl JobTracker {
 
     /// Returns the resource usage of this process, or `None` in the simulation.
     pub fn process(&self) -> Option<ProcessInfo> {
-        self.shared.process.as_ref().map(|probe| probe.look())
+        self.shared.process.as_ref().map(|probe| probe.sample())
     }
 
     /// Returns the combined resource usage of the log and state databases.
@@ -579,14 +579,18 @@ impl JobTracker {
     }
 
     /// Returns the write counters since this process opened the log and the state.
-    pub fn written(&self) -> Written {
+    pub fn write_counters(&self) -> WriteCounters {
         let (log, state) = (&self.shared.log, &self.shared.state);
-        Written { log_syncs: log.syncs(), log_bytes: log.appended_bytes(), state_rows: state.rows_written() }
+        WriteCounters {
+            log_syncs: log.syncs(),
+            log_bytes: log.appended_bytes(),
+            state_rows: state.rows_written(),
+        }
     }
 
     /// Returns the slowest entries from this node's time as the leader.
-    pub fn slow(&self) -> &Slow {
-        &self.shared.slow
+    pub fn slow_entries(&self) -> &SlowEntries {
+        &self.shared.slow_entries
     }
 
     /// Returns the time since this node started.
@@ -602,10 +606,10 @@ impl JobTracker {
     /// Returns how long cluster time remains paused, if that exceeds normal clock skew. Cluster time never
     /// goes back, so it pauses after a majority of the clocks was ahead. Scheduled runs are then delayed
     /// until the clocks catch up.
-    pub fn time_stands_for(&self) -> Option<Millis> {
-        let shown = self.shared.raft.clocks_show()?;
-        let time = self.now().max(self.look(Machine::now));
-        Some(time.since(shown)).filter(|ahead| *ahead >= TIME_STANDS)
+    pub fn time_paused_for(&self) -> Option<Millis> {
+        let published = self.shared.raft.majority_clock_time()?;
+        let time = self.now().max(self.with_state(StateMachine::now));
+        Some(time.since(published)).filter(|ahead| *ahead >= TIME_PAUSE_MIN)
     }
 }
 
@@ -613,11 +617,11 @@ impl JobTracker {
 /// serving requests without taking part in the cluster, so it exits in order to be restarted.
 async fn lead(
     tracker: JobTracker,
-    desk: Desk,
-    shown: watch::Sender<Option<LeaderHandle>>,
+    context: LeaderContext,
+    published: watch::Sender<Option<LeaderHandle>>,
     on_fatal: OnFatal,
 ) {
-    let led = leader::run(desk, shown).await;
+    let led = leader::run(context, published).await;
     if let Err(error) = led {
         on_fatal(&error.to_string());
     } else if !tracker.stopping().is_cancelled() {

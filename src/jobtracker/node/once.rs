@@ -2,32 +2,32 @@
 //! through here.
 //!
 //! Commands on jobs contain their own request key, and the state machine stores their replies. Other commands
-//! are wrapped in [`Command::Once`], which does the same. Below the feature level that introduced it, the
+//! are wrapped in [`Command::Deduplicated`], which does the same. Below the feature level that introduced it, the
 //! leader caches their results in memory instead, so a new leader does not know them. Audited commands are
-//! wrapped in [`Command::By`]. Request ids are created in `rpc` and forwarded by `raft::forward`.
+//! wrapped in [`Command::Audited`]. Request ids are created in `rpc` and forwarded by `raft::forward`.
 
 use std::time::Duration;
 
 use super::super::asking::actor_of;
 use super::JobTracker;
-use super::answers::{Answered, Named};
+use super::answers::{CachedResponse, ResponseCacheKey};
 use super::commands::{CommandError, Committed};
 use crate::domain::Actor;
-use crate::jobtracker::leader::{Lane, LeaderHandle};
-use crate::machine::command::{By, Once, RequestKey};
-use crate::machine::reply::Refusal;
-use crate::machine::{Command, Machine, Reply, level};
+use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle};
+use crate::machine::command::{Audited, Deduplicated, RequestKey};
+use crate::machine::reply::Rejection;
+use crate::machine::{Command, Reply, StateMachine, level};
 
 /// No timeout is needed: the leader's loop either replies to every command that it accepts, or ends.
-const UNTIL_ANSWERED: Duration = Duration::MAX;
+const NO_TIMEOUT: Duration = Duration::MAX;
 
 /// The leader's reply to a command, or the reason why there is none.
-pub(super) type Answer = Result<Committed, CommandError>;
+pub(super) type ProposalResult = Result<Committed, CommandError>;
 
 /// A command for the leader's loop, with the request key if the command does not contain one.
 #[derive(Clone, Debug)]
 pub(super) struct Proposal {
-    pub(super) lane: Lane,
+    pub(super) queue: AdmissionQueue,
     pub(super) request: RequestKey,
     /// The caller, if the command is audited.
     pub(super) actor: Option<Actor>,
@@ -36,44 +36,55 @@ pub(super) struct Proposal {
 
 impl Proposal {
     /// Creates a proposal on behalf of the current task's caller.
-    pub(super) fn of(lane: Lane, request: RequestKey, command: Command) -> Proposal {
-        Proposal { lane, request, actor: actor_of(&command), command }
+    pub(super) fn of(queue: AdmissionQueue, request: RequestKey, command: Command) -> Proposal {
+        Proposal { queue, request, actor: actor_of(&command), command }
     }
 }
 
 impl JobTracker {
-    pub(super) async fn propose_once(
+    pub(super) async fn propose_deduplicated(
         &self,
         leader: &LeaderHandle,
         proposal: Proposal,
-        within: Duration,
-    ) -> Answer {
-        let Proposal { lane, request, actor, command } = proposal;
-        let actor = actor.filter(|_| self.look(Machine::feature_level) >= level::AUDIT);
-        let by = |act: Command| match actor {
-            Some(actor) => Command::By(By { actor, act: Box::new(act) }),
-            None => act,
+        timeout: Duration,
+    ) -> ProposalResult {
+        let Proposal { queue, request, actor, command } = proposal;
+        let actor = actor.filter(|_| self.with_state(StateMachine::feature_level) >= level::AUDIT);
+        let audited = |operation: Command| match actor {
+            Some(actor) => Command::Audited(Audited { actor, inner: Box::new(operation) }),
+            None => operation,
         };
-        let RequestKey::Id { id, asks } = request else {
-            return self.propose(leader, lane, by(command), within).await;
+        let RequestKey::Id { id, fingerprint } = request else {
+            return self.propose(leader, queue, audited(command), timeout).await;
         };
-        if command.takes_once() && self.look(Machine::feature_level) >= level::ONCE {
-            let once = Command::Once(Once { id, asks, act: Box::new(command) });
-            return self.propose(leader, lane, by(once), within).await;
+        if command.is_deduplicated_by_wrapper()
+            && self.with_state(StateMachine::feature_level) >= level::DEDUP
+        {
+            let deduplicated =
+                Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(command) });
+            return self.propose(leader, queue, audited(deduplicated), timeout).await;
         }
-        let window = self.look(|machine| machine.tables().meta().limits.request_window).into();
+        let window = self.with_state(|machine| machine.tables().meta().limits.request_window).into();
         let (tracker, to) = (self.clone(), leader.clone());
-        let act = async move { tracker.propose(&to, lane, command, UNTIL_ANSWERED).await };
-        let answer = self.shared.answers.once(Named { id, asks, window }, act, was_not_done);
-        match tokio::time::timeout(within, answer).await {
-            Ok(Answered::Now(answer)) => answer,
-            Ok(Answered::Again(answer)) => answer.map(|first| Committed { replayed: true, ..first }),
-            Ok(Answered::Mismatch) => {
-                let (index, reply) =
-                    (self.look(Machine::applied_index), Reply::Refused(Refusal::RequestMismatch));
+        let operation = async move { tracker.propose(&to, queue, command, NO_TIMEOUT).await };
+        let result = self.shared.command_results.run_once(
+            ResponseCacheKey { id, fingerprint, window },
+            operation,
+            was_not_done,
+        );
+        match tokio::time::timeout(timeout, result).await {
+            Ok(CachedResponse::Fresh(result)) => result,
+            Ok(CachedResponse::Replayed(result)) => result.map(|first| Committed { replayed: true, ..first }),
+            Ok(CachedResponse::Mismatch) => {
+                let (index, reply) = (
+                    self.with_state(StateMachine::applied_index),
+                    Reply::Rejected(Rejection::RequestMismatch),
+                );
                 Ok(Committed { index, term: leader.term, reply, replayed: false })
             }
-            Ok(Answered::Lost) => Err(CommandError::Unknown("the command ended without a result".into())),
+            Ok(CachedResponse::Lost) => {
+                Err(CommandError::Unknown("the command ended without a result".into()))
+            }
             Err(_) => Err(CommandError::Unknown("the command was not committed in time".into())),
         }
     }
@@ -81,8 +92,8 @@ impl JobTracker {
 
 /// Returns whether the command definitely had no effect. An unknown outcome stays cached, so that a retry
 /// cannot run the command twice.
-fn was_not_done(answer: &Answer) -> bool {
-    match answer {
+fn was_not_done(result: &ProposalResult) -> bool {
+    match result {
         Ok(_) | Err(CommandError::Unknown(_)) => false,
         Err(
             CommandError::Busy { .. }

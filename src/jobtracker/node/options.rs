@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::domain::Kind;
 use crate::jobtracker::alarm::AlarmOptions;
-use crate::jobtracker::leader::LaneBytes;
+use crate::jobtracker::leader::QueueCapacities;
 use crate::machine::stats::MINUTE;
 use crate::ports::Network;
 use crate::raft::RaftConfig;
@@ -31,7 +31,7 @@ pub struct NodeOptions {
     pub join: Vec<String>,
     pub raft: RaftConfig,
     pub flush: FlushPolicy,
-    pub lanes: LaneBytes,
+    pub queue_capacities: QueueCapacities,
     pub sessions: SessionTimes,
     /// Below this percentage of free disk space, submissions and log lines are rejected.
     pub disk_free_min_percent: u64,
@@ -80,12 +80,12 @@ pub struct ConnectionLimits {
     /// The maximum number of open connections. Further connections wait.
     pub max: usize,
     /// How long a connection may take to send its request headers.
-    pub head_within: Duration,
+    pub head_timeout: Duration,
 }
 
 impl Default for ConnectionLimits {
     fn default() -> ConnectionLimits {
-        ConnectionLimits { max: 20_000, head_within: Duration::from_secs(10) }
+        ConnectionLimits { max: 20_000, head_timeout: Duration::from_secs(10) }
     }
 }
 
@@ -115,11 +115,14 @@ impl NodeOptions {
         let is_reached = |listen: &str| listen.parse::<SocketAddr>().is_ok_and(|at| !at.ip().is_loopback());
         let client = is_reached(&self.listen_client) && !self.tokens;
         let peer = is_reached(&self.listen_peer) && self.tls.peers != tls::Mode::Require;
-        let client = client
-            .then_some("the client port requires no authentication, so any host that reaches it has full \
-             access (set `auth.mode` to `token`)");
-        let peer = peer.then_some("the peer port accepts plain text, so any host that reaches it controls the cluster \
-         (set `tls.peer_mode` to `require`)");
+        let client = client.then_some(
+            "the client port requires no authentication, so any host that reaches it has full \
+             access (set `auth.mode` to `token`)",
+        );
+        let peer = peer.then_some(
+            "the peer port accepts plain text, so any host that reaches it controls the cluster \
+         (set `tls.peer_mode` to `require`)",
+        );
         client.into_iter().chain(peer).collect()
     }
 
@@ -136,7 +139,7 @@ impl NodeOptions {
             join: Vec::new(),
             raft: RaftConfig::default(),
             flush: FlushPolicy::default(),
-            lanes: LaneBytes::default(),
+            queue_capacities: QueueCapacities::default(),
             sessions: SessionTimes::default(),
             disk_free_min_percent: 10,
             alarms: AlarmOptions::default(),

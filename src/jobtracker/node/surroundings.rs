@@ -22,7 +22,7 @@ use crate::tls::Dialer;
 use crate::tls::Port;
 
 /// The clock, network, storage and process of a node, either real or simulated.
-pub struct Surroundings {
+pub struct NodeEnvironment {
     pub clock: Arc<dyn Clock>,
     /// Connects to the other JobTrackers.
     pub dial: Arc<dyn Dial>,
@@ -36,7 +36,7 @@ pub struct Surroundings {
 /// Opens the store in a data directory.
 pub type OpenStore = Box<dyn FnOnce(&Path, StateOptions) -> Result<Store, StoreError> + Send>;
 
-impl std::fmt::Debug for Surroundings {
+impl std::fmt::Debug for NodeEnvironment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Surroundings")
             .field("clock", &self.clock)
@@ -45,15 +45,15 @@ impl std::fmt::Debug for Surroundings {
     }
 }
 
-impl Surroundings {
+impl NodeEnvironment {
     /// Uses the host's clocks and network, and RocksDB. A disk failure exits the process.
     #[cfg(feature = "server")]
-    pub(super) fn production(peers: Dialer) -> Surroundings {
-        Surroundings {
+    pub(super) fn production(peers: Dialer) -> NodeEnvironment {
+        NodeEnvironment {
             clock: Arc::new(SystemClock),
             dial: Arc::new(TlsDial(peers)),
             open: Box::new(Store::open_or_repair),
-            on_fatal: fatal::end_process(),
+            on_fatal: fatal::abort_process(),
             process: Some(Arc::new(Probe::new(Arc::new(SystemClock)))),
         }
     }
@@ -61,7 +61,7 @@ impl Surroundings {
 
 /// The addresses on which a node listens.
 #[derive(Clone, Copy, Debug)]
-pub struct Addresses {
+pub struct ListenAddresses {
     pub client: SocketAddr,
     pub peer: SocketAddr,
 }

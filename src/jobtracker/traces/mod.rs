@@ -16,11 +16,11 @@ use tokio::sync::mpsc;
 
 use super::{JobTracker, LogTailError};
 use crate::domain::RunId;
-use crate::machine::{Command, Machine, Rows};
+use crate::machine::{Command, Rows, StateMachine};
 use crate::store::AppliedEntry;
 
-pub use runs::Parent;
-use settings::Settings;
+pub use runs::TraceParent;
+use settings::ExporterSettings;
 
 /// After a stop begins, entries that are in flight get this long to be applied and exported.
 const LINGER: Duration = Duration::from_millis(250);
@@ -30,10 +30,11 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Exports runs until the node stops, if an endpoint is set.
 pub(super) fn start(tracker: &JobTracker) {
     let variable = |name: &str| std::env::var(name).ok();
-    let Some(settings) = Settings::read(&tracker.options().otlp_endpoint, tracker.name(), &variable) else {
+    let Some(settings) = ExporterSettings::read(&tracker.options().otlp_endpoint, tracker.name(), &variable)
+    else {
         return;
     };
-    let (tracker, delays_shutdown) = (tracker.clone(), tracker.answering());
+    let (tracker, delays_shutdown) = (tracker.clone(), tracker.serving_guard());
     tokio::spawn(async move {
         let (spans, waiting) = mpsc::channel(settings.queue_max);
         let following = async {
@@ -59,7 +60,7 @@ pub(super) fn start(tracker: &JobTracker) {
 async fn follow(tracker: &JobTracker, spans: mpsc::Sender<otlp::Span>) -> Result<(), LogTailError> {
     let mut seen = tracker.raft().metrics().applied_index;
     let mut tail = tracker.tail_log(seen + 1, true)?;
-    let mut queue = Queue { spans, dropped: 0 };
+    let mut queue = SpanQueue { spans, dropped: 0 };
     // A stopping leader transfers its leadership immediately, but must still export the entries that it
     // applied.
     let mut leads = false;
@@ -73,7 +74,7 @@ async fn follow(tracker: &JobTracker, spans: mpsc::Sender<otlp::Span>) -> Result
     }
     if leads || tracker.leader().is_some() {
         tokio::time::sleep(LINGER).await;
-        let last = tracker.look(Machine::applied_index);
+        let last = tracker.with_state(StateMachine::applied_index);
         while seen < last
             && let Some(applied) = tail.next().await?
         {
@@ -84,20 +85,20 @@ async fn follow(tracker: &JobTracker, spans: mpsc::Sender<otlp::Span>) -> Result
     Ok(())
 }
 
-struct Queue {
+struct SpanQueue {
     spans: mpsc::Sender<otlp::Span>,
     dropped: u64,
 }
 
-impl Queue {
+impl SpanQueue {
     async fn add(&mut self, tracker: &JobTracker, applied: &AppliedEntry) -> Result<(), LogTailError> {
         let runs = ended(applied);
         if runs.is_empty() {
             return Ok(());
         }
         let read = |rows: &Rows<'_>, ()| -> Result<Vec<otlp::Span>, _> {
-            let told = runs.iter().map(|run| runs::spans(rows, *run)).collect::<Result<Vec<_>, _>>()?;
-            Ok(told.into_iter().flatten().collect())
+            let per_run = runs.iter().map(|run| runs::spans(rows, *run)).collect::<Result<Vec<_>, _>>()?;
+            Ok(per_run.into_iter().flatten().collect())
         };
         for span in tracker.read_rows(|_| (), read).await.map_err(LogTailError::Tables)? {
             if self.spans.try_send(span).is_err() {

@@ -7,28 +7,28 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::otlp::{Link, Span, SpanKind, attribute};
 use crate::domain::{Action, JobSpec, RunId, Schedule, Timestamp};
-use crate::machine::row::{Attempt, AttemptEnd, Fate, LedgerRow};
+use crate::machine::row::{Attempt, AttemptEnd, FinalState, HistoryRow};
 use crate::machine::{BaseError, Rows, RunState};
 
 /// A parsed W3C `traceparent` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Parent {
+pub struct TraceParent {
     pub trace: [u8; 16],
     pub span: [u8; 8],
     pub sampled: bool,
 }
 
-impl Parent {
+impl TraceParent {
     /// Parses a `traceparent` of the current or a later version. Returns `None` if it is invalid.
-    pub fn read(text: &str) -> Option<Parent> {
+    pub fn parse(text: &str) -> Option<TraceParent> {
         let mut parts = text.split('-');
         let [version, trace, span, flags] = std::array::from_fn(|_| parts.next().unwrap_or_default());
         let later = parts.next().is_some();
         let [version, flags] = [bytes::<1>(version)?[0], bytes::<1>(flags)?[0]];
-        let parent = Parent { trace: bytes(trace)?, span: bytes(span)?, sampled: flags & 1 == 1 };
-        let is_right =
+        let parent = TraceParent { trace: bytes(trace)?, span: bytes(span)?, sampled: flags & 1 == 1 };
+        let is_valid =
             version != 0xff && (version > 0 || !later) && parent.trace != [0; 16] && parent.span != [0; 8];
-        is_right.then_some(parent)
+        is_valid.then_some(parent)
     }
 }
 
@@ -49,22 +49,22 @@ fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
 /// sampled.
 pub(super) fn spans(rows: &Rows<'_>, run: RunId) -> Result<Vec<Span>, BaseError> {
     let Some(job) = rows.job_row(run.job)? else { return Ok(Vec::new()) };
-    let parent = job.spec.trace.as_ref().and_then(|trace| Parent::read(&trace.traceparent));
+    let parent = job.spec.trace.as_ref().and_then(|trace| TraceParent::parse(&trace.traceparent));
     let Some(parent) = parent.filter(|parent| parent.sampled) else { return Ok(Vec::new()) };
     match rows.run(run)?.map(|run| run.state) {
         Some(RunState::Ended(row)) => Ok(of_run(run, &job.spec, &row, parent)),
-        Some(RunState::Live(_)) | None => Ok(Vec::new()),
+        Some(RunState::Active(_)) | None => Ok(Vec::new()),
     }
 }
 
-fn of_run(run: RunId, spec: &JobSpec, row: &LedgerRow, submit: Parent) -> Vec<Span> {
+fn of_run(run: RunId, spec: &JobSpec, row: &HistoryRow, submit: TraceParent) -> Vec<Span> {
     let is_periodic = matches!(spec.schedule, Schedule::Cron(_) | Schedule::Repeat(_));
     let trace = if is_periodic {
         xxh3_128(&[&submit.trace[..], run.to_string().as_bytes()].concat()).to_be_bytes()
     } else {
         submit.trace
     };
-    let about = [
+    let common = [
         attribute("messaging.system", "raftsman"),
         attribute("messaging.destination.name", spec.node_group.as_str()),
         attribute("messaging.message.id", run.to_string()),
@@ -73,17 +73,18 @@ fn of_run(run: RunId, spec: &JobSpec, row: &LedgerRow, submit: Parent) -> Vec<Sp
         attribute("raftsman.kind", spec.kind.as_str()),
     ];
     let id = span_id(&run.to_string());
-    let whole = Span {
+    let run_span = Span {
         trace_id: trace.to_vec(),
         span_id: id.clone(),
         parent_span_id: if is_periodic { Vec::new() } else { submit.span.to_vec() },
         name: format!("run {}", spec.kind),
         kind: SpanKind::Consumer.into(),
         links: if is_periodic { vec![Link::to(&submit)] } else { Vec::new() },
-        attributes: [&about[..], &[attribute("raftsman.executions", i64::from(row.executions))]].concat(),
+        attributes: [&common[..], &[attribute("raftsman.executions", i64::from(row.executions))]].concat(),
         ..Span::between(row.due, row.ended)
     };
-    let whole = if row.fate == Fate::Succeeded { whole } else { whole.failed(&row.error) };
+    let run_span =
+        if row.final_state == FinalState::Succeeded { run_span } else { run_span.failed(&row.error) };
     let execution = |attempt: &Attempt| {
         let span = Span {
             trace_id: trace.to_vec(),
@@ -91,13 +92,14 @@ fn of_run(run: RunId, spec: &JobSpec, row: &LedgerRow, submit: Parent) -> Vec<Sp
             parent_span_id: id.clone(),
             name: format!("execute {}", spec.kind),
             kind: SpanKind::Internal.into(),
-            attributes: [&about[..], &[attribute("raftsman.tasktracker", attempt.tracker.as_str())]].concat(),
+            attributes: [&common[..], &[attribute("raftsman.tasktracker", attempt.tracker.as_str())]]
+                .concat(),
             ..Span::between(attempt.started, attempt.ended)
         };
         let succeeded = attempt.end == AttemptEnd::Completed(Action::ExecuteSuccess);
         if succeeded { span } else { span.failed(&attempt.error) }
     };
-    std::iter::once(whole).chain(row.attempts.iter().map(execution)).collect()
+    std::iter::once(run_span).chain(row.attempts.iter().map(execution)).collect()
 }
 
 /// Derives a span id deterministically, so that every node computes the same one.
@@ -117,7 +119,7 @@ impl Span {
 }
 
 impl Link {
-    fn to(parent: &Parent) -> Link {
+    fn to(parent: &TraceParent) -> Link {
         Link { trace_id: parent.trace.to_vec(), span_id: parent.span.to_vec() }
     }
 }
@@ -127,9 +129,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_trace_context_is_read_as_the_w3c_writes_it() {
+    fn traceparent_is_parsed_per_w3c_spec() {
         let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
-        let read = |rest: &str| Parent::read(&format!("{}-{trace}-{}", &rest[..2], &rest[3..]));
+        let read = |rest: &str| TraceParent::parse(&format!("{}-{trace}-{}", &rest[..2], &rest[3..]));
         let parent = read("00-00f067aa0ba902b7-01").expect("the example from the specification is valid");
         assert_eq!((parent.trace[0], parent.span[7], parent.sampled), (0x4b, 0xb7, true));
         assert!(!read("00-00f067aa0ba902b7-00").expect("the header is valid").sampled);
@@ -143,6 +145,6 @@ mod tests {
         ] {
             assert_eq!(read(wrong), None, "{wrong}");
         }
-        assert_eq!(Parent::read(""), None);
+        assert_eq!(TraceParent::parse(""), None);
     }
 }

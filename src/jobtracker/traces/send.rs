@@ -17,9 +17,9 @@ use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, timeout_at};
 
 use super::otlp::{self, Resource, ResourceSpans, ScopeSpans, Span, Traces, attribute};
-use super::settings::Settings;
+use super::settings::ExporterSettings;
 use crate::domain::{Clock as _, SystemClock};
-use crate::http_client::{Proxies, client};
+use crate::http_client::{ProxyPolicy, client};
 
 const RETRYABLE_STATUSES: [u16; 4] = [429, 502, 503, 504];
 const BACKOFF_FIRST: Duration = Duration::from_millis(500);
@@ -28,7 +28,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(8);
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// Runs until the channel is closed and empty. Closing it sends the last batch at once.
-pub(super) async fn send(settings: &Settings, mut waiting: Receiver<Span>) {
+pub(super) async fn send(settings: &ExporterSettings, mut waiting: Receiver<Span>) {
     let mut failed = 0_u64;
     while let Some(first) = waiting.recv().await {
         let until = Instant::now() + settings.batch_delay;
@@ -45,14 +45,18 @@ pub(super) async fn send(settings: &Settings, mut waiting: Receiver<Span>) {
                 failed += 1;
                 // Log with exponentially decreasing frequency.
                 if failed.is_power_of_two() {
-                    tracing::warn!(error = format!("{error:#}"), spans = count, "trace export failed; dropping spans");
+                    tracing::warn!(
+                        error = format!("{error:#}"),
+                        spans = count,
+                        "trace export failed; dropping spans"
+                    );
                 }
             }
         }
     }
 }
 
-fn body(settings: &Settings, spans: Vec<Span>) -> Bytes {
+fn body(settings: &ExporterSettings, spans: Vec<Span>) -> Bytes {
     let attributes = settings.resource.iter().map(|(key, value)| attribute(key, value.as_str())).collect();
     let scope_spans = vec![ScopeSpans { spans }];
     let resource_spans = vec![ResourceSpans { resource: Some(Resource { attributes }), scope_spans }];
@@ -64,8 +68,8 @@ fn body(settings: &Settings, spans: Vec<Span>) -> Bytes {
     gzip.write_all(&encoded).and_then(|()| gzip.finish()).expect("writing to memory cannot fail").into()
 }
 
-async fn export(settings: &Settings, body: Bytes) -> anyhow::Result<()> {
-    let client = client(&settings.url, &settings.trust, Proxies::Never)?
+async fn export(settings: &ExporterSettings, body: Bytes) -> anyhow::Result<()> {
+    let client = client(&settings.url, &settings.trust, ProxyPolicy::Never)?
         .user_agent(concat!("raftsman/", env!("CARGO_PKG_VERSION")))
         .timeout(settings.request_timeout.min(settings.export_timeout))
         .build()?;
@@ -93,7 +97,7 @@ async fn export(settings: &Settings, body: Bytes) -> anyhow::Result<()> {
     }
 }
 
-async fn post(client: &Client, settings: &Settings, body: Bytes) -> reqwest::Result<Response> {
+async fn post(client: &Client, settings: &ExporterSettings, body: Bytes) -> reqwest::Result<Response> {
     let request = client.post(settings.url.clone()).header(CONTENT_TYPE, "application/x-protobuf");
     let request = if settings.gzip { request.header(CONTENT_ENCODING, "gzip") } else { request };
     request.headers(settings.headers.clone()).body(body).send().await

@@ -16,7 +16,7 @@ use crate::http_client::Trust;
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 #[derive(Debug)]
-pub(super) struct Settings {
+pub(super) struct ExporterSettings {
     pub(super) url: Url,
     pub(super) headers: HeaderMap,
     pub(super) trust: Trust,
@@ -32,10 +32,10 @@ pub(super) struct Settings {
     pub(super) resource: BTreeMap<String, String>,
 }
 
-impl Settings {
+impl ExporterSettings {
     /// Reads the settings, or returns `None` if export is disabled. A configured `endpoint` takes precedence
     /// over those in the environment.
-    pub(super) fn read(endpoint: &str, node: &str, lookup: Lookup<'_>) -> Option<Settings> {
+    pub(super) fn read(endpoint: &str, node: &str, lookup: Lookup<'_>) -> Option<ExporterSettings> {
         let env = Environment(lookup);
         let is_disabled = env.text("OTEL_SDK_DISABLED").is_some_and(|it| it.eq_ignore_ascii_case("true"));
         let has_otlp = |list: String| list.split(',').any(|name| name.trim().eq_ignore_ascii_case("otlp"));
@@ -62,7 +62,7 @@ impl Settings {
         resource.extend(env.parsed("OTEL_RESOURCE_ATTRIBUTES", parse_pairs).unwrap_or_default());
         resource.extend(env.text("OTEL_SERVICE_NAME").map(|name| ("service.name".to_owned(), name)));
         let queue_max = env.parsed("OTEL_BSP_MAX_QUEUE_SIZE", parse_count).unwrap_or(10_000);
-        Some(Settings {
+        Some(ExporterSettings {
             url,
             headers: env.exporter("HEADERS", parse_headers).unwrap_or_default(),
             trust: env
@@ -160,10 +160,10 @@ fn parse_count(text: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    fn read(endpoint: &str, variables: &[(&str, &str)]) -> Option<Settings> {
+    fn read(endpoint: &str, variables: &[(&str, &str)]) -> Option<ExporterSettings> {
         let lookup =
             |name: &str| variables.iter().find(|(key, _)| *key == name).map(|(_, it)| (*it).to_owned());
-        Settings::read(endpoint, "n1", &lookup)
+        ExporterSettings::read(endpoint, "n1", &lookup)
     }
 
     #[test]

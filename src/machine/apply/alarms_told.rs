@@ -3,16 +3,24 @@
 
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::command::AlarmsTold;
+use crate::machine::command::AlarmsNotified;
 use crate::machine::key::Key;
 use crate::machine::reply::Reply;
 use crate::machine::row::Row;
 
-pub(super) fn apply(change: &mut Change<'_>, told: &AlarmsTold) -> Result<Reply, BaseError> {
-    for one in &told.told {
-        let Some(known) = change.alarm(one.rule, &one.subject)? else { continue };
-        if let Some(row) = known.tell(one.id, &one.target, one.news, change.now()) {
-            change.put_plain(Key::Alarm(one.rule, one.subject.clone()), Row::Alarm(Box::new(row)))?;
+pub(super) fn apply(change: &mut Change<'_>, command: &AlarmsNotified) -> Result<Reply, BaseError> {
+    for notification in &command.deliveries {
+        let Some(alarm) = change.alarm(notification.rule, &notification.subject)? else { continue };
+        if let Some(row) = alarm.record_notification(
+            notification.id,
+            &notification.target,
+            notification.transition,
+            change.now(),
+        ) {
+            change.put_untyped(
+                Key::Alarm(notification.rule, notification.subject.clone()),
+                Row::Alarm(Box::new(row)),
+            )?;
         }
     }
     Ok(Reply::Done)

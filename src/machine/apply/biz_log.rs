@@ -8,16 +8,16 @@ use crate::domain::{BizLogLine, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::{BizLog, ExecutionLines};
-use crate::machine::job_log::{self, Lines};
+use crate::machine::job_log::{self, LineWriter};
 use crate::machine::reply::Reply;
-use crate::machine::row::{JobLogKind, JobLogRow, LiveRun};
+use crate::machine::row::{ActiveRun, JobLogKind, JobLogRow};
 
 pub(super) fn apply(change: &mut Change<'_>, log: &BizLog) -> Result<Reply, BaseError> {
     for lines in &log.lines {
         let Some((run, _)) = change.indexes().execution(lines.execution) else { continue };
-        let Some(live) = change.live(run)? else { continue };
+        let Some(live) = change.active_run(run)? else { continue };
         if live.execution().is_some_and(|(current, _)| current == lines.execution) {
-            append(change, run, LiveRun::clone(&live), lines)?;
+            append(change, run, ActiveRun::clone(&live), lines)?;
         }
     }
     Ok(Reply::Done)
@@ -26,17 +26,17 @@ pub(super) fn apply(change: &mut Change<'_>, log: &BizLog) -> Result<Reply, Base
 fn append(
     change: &mut Change<'_>,
     run: RunId,
-    mut live: LiveRun,
+    mut live: ActiveRun,
     lines: &ExecutionLines,
 ) -> Result<(), BaseError> {
-    let known = usize::try_from(live.log_lines.saturating_sub(lines.first)).unwrap_or(usize::MAX);
+    let already_seen = usize::try_from(live.log_lines.saturating_sub(lines.first)).unwrap_or(usize::MAX);
     // Lines that were lost in transit keep their numbers. A resent line is therefore recognized by its
     // number, and a gap in the numbers is reported as dropped lines. Numbering starts at 1.
     let mut dropped = lines.first.saturating_sub(live.log_lines.max(1));
     live.log_lines = live.log_lines.max(lines.first);
     let limit = change.limits().biz_log_bytes_max;
-    let mut written = Lines::about(run);
-    for line in lines.lines.iter().skip(known) {
+    let mut written = LineWriter::for_run(run);
+    for line in lines.lines.iter().skip(already_seen) {
         // The line terminator counts as one byte, so that a loop that writes empty lines also reaches the
         // limit.
         let bytes = u32::try_from(line.text.len()).unwrap_or(u32::MAX).saturating_add(1);
@@ -46,29 +46,29 @@ fn append(
             dropped += 1;
         } else {
             live.log_bytes += bytes;
-            written.add(change, biz(lines, line));
+            written.add(change, log_row(lines, line));
         }
     }
     if dropped > 0 {
-        let all = live.log_dropped.map_or(0, |(_, before)| before) + dropped;
-        let what = JobLogKind::BizDropped { lines: all };
-        let row = JobLogRow { at: change.now(), execution: Some(lines.execution), what };
+        let dropped_total = live.log_dropped.map_or(0, |(_, before)| before) + dropped;
+        let kind = JobLogKind::BizDropped { lines: dropped_total };
+        let row = JobLogRow { at: change.now(), execution: Some(lines.execution), kind };
         let line = match live.log_dropped {
             Some((line, _)) if job_log::rewrite(change, run, line, &row)? => line,
             Some(_) | None => written.add(change, row),
         };
-        live.log_dropped = Some((line, all));
+        live.log_dropped = Some((line, dropped_total));
         // The counter is updated only in this rare case, so that storing lines does not also cost a write of
         // the group's row.
         change.count(&live.node_group, |group| {
             group.log_lines_dropped = group.log_lines_dropped.saturating_add(dropped);
         })?;
     }
-    written.done(change);
-    change.put_live(run, live)
+    written.finish(change);
+    change.put_active(run, live)
 }
 
-fn biz(of: &ExecutionLines, line: &BizLogLine) -> JobLogRow {
-    let what = JobLogKind::Biz { level: line.level, text: line.text.clone() };
-    JobLogRow { at: line.at, execution: Some(of.execution), what }
+fn log_row(batch: &ExecutionLines, line: &BizLogLine) -> JobLogRow {
+    let kind = JobLogKind::Biz { level: line.level, text: line.text.clone() };
+    JobLogRow { at: line.at, execution: Some(batch.execution), kind }
 }

@@ -11,79 +11,88 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::Cancel;
 use crate::machine::effect::Effect;
-use crate::machine::queue::alive::is_alive;
-use crate::machine::queue::end::{self, End};
+use crate::machine::queue::alive::is_active;
+use crate::machine::queue::end::{self, RunEnd};
 use crate::machine::queue::instant;
-use crate::machine::reply::{CancelAnswer, Reply};
-use crate::machine::row::{Answer, Fate, JobAct, LiveRun, PeriodicRow, Rhythm, Stop, Why};
+use crate::machine::reply::{CancelReply, Reply};
+use crate::machine::row::{
+    ActiveRun, FinalState, LoggedOperation, PeriodicRow, Recurrence, Requester, StopReason, StoredReply,
+};
 use crate::planted::{self, Bug};
 
 pub(super) fn apply(change: &mut Change<'_>, cancel: &Cancel) -> Result<Reply, BaseError> {
-    request::once(change, &cancel.request, |change| {
-        let answer = match on_job::find(change, &cancel.job)? {
+    request::deduplicate(change, &cancel.request, |change| {
+        let result = match on_job::find(change, &cancel.job)? {
             Some(job) => cancel_job(change, job, cancel)?,
-            None => CancelAnswer::NotFound,
+            None => CancelReply::NotFound,
         };
-        Ok(Answer::Cancelled(answer))
+        Ok(StoredReply::Cancelled(result))
     })
 }
 
-fn cancel_job(change: &mut Change<'_>, job: JobId, cancel: &Cancel) -> Result<CancelAnswer, BaseError> {
-    instant::settle_before_the_end(change, job)?;
+fn cancel_job(change: &mut Change<'_>, job: JobId, cancel: &Cancel) -> Result<CancelReply, BaseError> {
+    instant::settle_all_due(change, job)?;
     if change.job(job)?.is_none() {
-        return Ok(CancelAnswer::NotFound);
+        return Ok(CancelReply::NotFound);
     }
-    if !is_alive(change, job)? {
-        return Ok(CancelAnswer::AlreadyFinished(job, on_job::last_fate(change, job)?));
+    if !is_active(change, job)? {
+        return Ok(CancelReply::AlreadyFinished(job, on_job::last_final_state(change, job)?));
     }
-    change.log_job(job, JobAct::Cancelled, Why::of(&cancel.request, &cancel.reason))?;
-    stop_rhythm(change, job)?;
-    let mut touched = false;
-    for (run, live) in change.live_runs(job)? {
-        let unseen = live.execution().is_some() && planted::is(Bug::CancelledWhileExecuting);
-        touched |= live.executions > 0 && !unseen;
+    change.log_job(job, LoggedOperation::Cancelled, Requester::of(&cancel.request, &cancel.reason))?;
+    stop_recurrence(change, job)?;
+    let mut was_dispatched = false;
+    for (run, live) in change.active_runs(job)? {
+        let is_overlooked = live.execution().is_some() && planted::is(Bug::CancelledWhileExecuting);
+        was_dispatched |= live.executions > 0 && !is_overlooked;
         if live.execution().is_some() && planted::is(Bug::ExecutingIsNotFound) {
-            return Ok(CancelAnswer::NotFound);
+            return Ok(CancelReply::NotFound);
         }
         cancel_run(change, run, &live)?;
     }
     end_if_idle(change, job)?;
-    Ok(if touched { CancelAnswer::CancelRequested(job) } else { CancelAnswer::Cancelled(job) })
+    Ok(if was_dispatched { CancelReply::CancelRequested(job) } else { CancelReply::Cancelled(job) })
 }
 
 /// Cancels the schedule and all active runs of a job. None of its runs may be executing.
 pub(super) fn stop(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
-    stop_rhythm(change, job)?;
-    for (run, live) in change.live_runs(job)? {
+    stop_recurrence(change, job)?;
+    for (run, live) in change.active_runs(job)? {
         cancel_run(change, run, &live)?;
     }
     end_if_idle(change, job)
 }
 
 /// Stops the job's recurrence, so that it has no further occurrences.
-fn stop_rhythm(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
+fn stop_recurrence(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
     let Some(row) = change.periodic(job)? else { return Ok(()) };
     change.put_periodic(
         job,
-        PeriodicRow { rhythm: Rhythm::Stopped { restart: false }, ..PeriodicRow::clone(&row) },
+        PeriodicRow { recurrence: Recurrence::Stopped { restart: false }, ..PeriodicRow::clone(&row) },
     )
 }
 
-fn cancel_run(change: &mut Change<'_>, run: RunId, live: &LiveRun) -> Result<(), BaseError> {
+fn cancel_run(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Result<(), BaseError> {
     match live.execution() {
         Some((execution, session)) => {
             change.effect(Effect::Terminate { session, execution, run });
-            change.put_live(run, LiveRun { stop: Some(Stop::Cancel), ..live.clone() })
+            change.put_active(run, ActiveRun { stop: Some(StopReason::Cancel), ..live.clone() })
         }
         None if planted::is(Bug::CancelledRunStays) && live.executions == 0 => Ok(()),
-        None => end::run(change, run, live.clone(), End::without_result(Fate::Cancelled, "cancelled")),
+        None => end::end_run(
+            change,
+            run,
+            live.clone(),
+            RunEnd::without_result(FinalState::Cancelled, "cancelled"),
+        ),
     }
 }
 
 /// Ends a periodic job that has no active run. Normally the end of the last run does this.
 fn end_if_idle(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
     match change.periodic(job)? {
-        Some(row) if row.live == 0 => end::settle_or_end(change, job, PeriodicRow::clone(&row)),
+        Some(row) if row.active_runs == 0 => {
+            end::store_or_end_recurrence(change, job, PeriodicRow::clone(&row))
+        }
         Some(_) | None => Ok(()),
     }
 }

@@ -12,6 +12,9 @@ use crate::machine::row::ClientRow;
 /// Not idempotent: a resent command opens another session, and the unused session eventually expires.
 pub(super) fn apply(change: &mut Change<'_>, _open: &ClientOpen) -> Result<Reply, BaseError> {
     let client = ClientId(change.new_id());
-    change.put_client(client, ClientRow { high: 0, last_used: request::minute(change.now()) })?;
+    change.put_client(
+        client,
+        ClientRow { highest_sequence: 0, last_used: request::round_to_minute(change.now()) },
+    )?;
     Ok(Reply::ClientOpened(client))
 }

@@ -8,38 +8,40 @@ use crate::domain::{JobId, RunId};
 use crate::machine::apply::{cancel, on_job, request};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::command::OnJob;
+use crate::machine::command::JobOperation;
 use crate::machine::effect::Effect;
 use crate::machine::key::Key;
 use crate::machine::queue::end;
-use crate::machine::reply::{ActAnswer, Reply};
-use crate::machine::row::{Answer, JobRow};
+use crate::machine::reply::{OperationReply, Reply};
+use crate::machine::row::{JobRow, StoredReply};
 
-pub(super) fn apply(change: &mut Change<'_>, act: &OnJob) -> Result<Reply, BaseError> {
-    request::once(change, &act.request, |change| match on_job::expected(change, act)? {
-        Ok((id, job)) => delete(change, id, job).map(Answer::Acted),
-        Err(answer) => Ok(answer),
+pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    request::deduplicate(change, &command.request, |change| {
+        match on_job::find_with_revision(change, command)? {
+            Ok((id, job)) => delete(change, id, job).map(StoredReply::Operation),
+            Err(result) => Ok(result),
+        }
     })
 }
 
-fn delete(change: &mut Change<'_>, id: JobId, job: Arc<JobRow>) -> Result<ActAnswer, BaseError> {
-    let executing = change.live_runs(id)?.into_iter().find(|(_, live)| live.execution().is_some());
+fn delete(change: &mut Change<'_>, id: JobId, job: Arc<JobRow>) -> Result<OperationReply, BaseError> {
+    let executing = change.active_runs(id)?.into_iter().find(|(_, live)| live.execution().is_some());
     if let Some((run, _)) = executing {
-        return Ok(ActAnswer::StillExecuting(run));
+        return Ok(OperationReply::StillExecuting(run));
     }
     cancel::stop(change, id)?;
     let job = change.job(id)?.unwrap_or(job);
     end::unmark_end(change, id, &job)?;
-    forget(change, id, &job)?;
+    remove_job(change, id, &job)?;
     // Wake the callers that wait for this job, and start the next `Expire` without the usual delay.
     change.effect(Effect::Finished(RunId::of_whole(id)));
     change.effect(Effect::MoreToExpire);
-    Ok(ActAnswer::Deleted(id))
+    Ok(OperationReply::Deleted(id))
 }
 
 /// Removes the job row, frees the task key and marks the remaining rows for cleanup. The job must have no
 /// active run.
-fn forget(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
+fn remove_job(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
     let key = change.task_key(&job.spec.node_group, &job.spec.task_id)?;
     if key == Some(id) {
         change.delete(Key::TaskKey(job.spec.node_group.clone(), job.spec.task_id.clone()))?;

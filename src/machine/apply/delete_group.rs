@@ -6,35 +6,40 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::DeleteGroup;
 use crate::machine::key::Key;
-use crate::machine::reply::{Refusal, Reply};
+use crate::machine::reply::{Rejection, Reply};
 
 pub(super) fn apply(change: &mut Change<'_>, delete: &DeleteGroup) -> Result<Reply, BaseError> {
     let group = &delete.node_group;
     let trackers: Vec<Identity> = change
         .indexes()
         .sessions()
-        .filter(|(_, (of, _))| of == group)
-        .map(|(_, (_, who))| who.clone())
+        .filter(|(_, (tracker_group, _))| tracker_group == group)
+        .map(|(_, (_, identity))| identity.clone())
         .collect();
     let row = change.group_row(group)?;
     let is_known = row.is_some() || !trackers.is_empty();
     let (mut online, mut offline) = (0, Vec::new());
-    for who in trackers {
-        match change.tracker(group, &who)? {
+    for identity in trackers {
+        match change.tracker(group, &identity)? {
             Some(row) if row.is_online() => online += 1,
-            Some(_) | None => offline.push(who),
+            Some(_) | None => offline.push(identity),
         }
     }
-    let live = change.indexes().group(group).live();
-    let kept = row.map_or(0, |row| row.kept);
-    if live + kept + online > 0 || change.knows_a_job_of(group)? {
-        return Ok(Reply::Refused(Refusal::GroupInUse { node_group: group.clone(), live, kept, online }));
+    let active = change.indexes().group(group).active();
+    let retained = row.map_or(0, |row| row.retained);
+    if active + retained + online > 0 || change.has_job_in(group)? {
+        return Ok(Reply::Rejected(Rejection::GroupInUse {
+            node_group: group.clone(),
+            active,
+            retained,
+            online,
+        }));
     }
     if !is_known {
-        return Ok(Reply::Refused(Refusal::UnknownGroup(group.clone())));
+        return Ok(Reply::Rejected(Rejection::UnknownGroup(group.clone())));
     }
-    for who in offline {
-        change.delete(Key::Tracker(group.clone(), who))?;
+    for identity in offline {
+        change.delete(Key::Tracker(group.clone(), identity))?;
     }
     change.delete(Key::Sampled(group.clone()))?;
     change.delete(Key::Paused(group.clone()))?;

@@ -7,42 +7,46 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::{Dismiss, RunRef};
 use crate::machine::queue::dead;
-use crate::machine::reply::{ActAnswer, Refusal, Reply};
-use crate::machine::row::{Answer, Fate, JobAct, LedgerRow, Why};
+use crate::machine::reply::{OperationReply, Rejection, Reply};
+use crate::machine::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
 
 pub(super) fn apply(change: &mut Change<'_>, dismiss: &Dismiss) -> Result<Reply, BaseError> {
-    request::once(change, &dismiss.request, |change| {
+    request::deduplicate(change, &dismiss.request, |change| {
         let run = match &dismiss.run {
             RunRef::Id(run) => Ok(*run),
             RunRef::LastDead(job) => on_job::last_dead_run(change, job)?,
         };
         match run {
-            Ok(run) => one(change, run, dismiss),
-            Err(refusal) => Ok(Answer::Refused(refusal)),
+            Ok(run) => dismiss_run(change, run, dismiss),
+            Err(rejection) => Ok(StoredReply::Rejected(rejection)),
         }
     })
 }
 
-fn one(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result<Answer, BaseError> {
-    if change.live(run)?.is_some() {
-        return Ok(Answer::Refused(Refusal::NotDead(run)));
+fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result<StoredReply, BaseError> {
+    if change.active_run(run)?.is_some() {
+        return Ok(StoredReply::Rejected(Rejection::NotDead(run)));
     }
-    let (Some(old), Some(_)) = (change.ledger(run)?, change.job(run.job)?) else {
-        return Ok(Answer::Refused(Refusal::UnknownRun(run)));
+    let (Some(old), Some(_)) = (change.history_row(run)?, change.job(run.job)?) else {
+        return Ok(StoredReply::Rejected(Rejection::UnknownRun(run)));
     };
     // A run that was retried before feature level 7 is still listed, so it can be dismissed.
-    let refusal = match old.resolution() {
-        _ if old.fate != Fate::Dead => Some(Refusal::NotDead(run)),
-        Some(Resolution::Retried) => Some(Refusal::AlreadyRetried(run)),
-        Some(Resolution::Dismissed) => Some(Refusal::AlreadyDismissed(run)),
+    let rejection = match old.resolution() {
+        _ if old.final_state != FinalState::Dead => Some(Rejection::NotDead(run)),
+        Some(Resolution::Retried) => Some(Rejection::AlreadyRetried(run)),
+        Some(Resolution::Dismissed) => Some(Rejection::AlreadyDismissed(run)),
         None => None,
     };
-    if let Some(refusal) = refusal {
-        return Ok(Answer::Refused(refusal));
+    if let Some(rejection) = rejection {
+        return Ok(StoredReply::Rejected(rejection));
     }
-    let mut row = LedgerRow::clone(&old);
+    let mut row = HistoryRow::clone(&old);
     row.extension.dismissed = true;
     dead::release(change, run, old, row)?;
-    change.log_act(run, JobAct::Dismissed, Why::of(&dismiss.request, &dismiss.reason))?;
-    Ok(ActAnswer::Dismissed(run).into())
+    change.log_operation(
+        run,
+        LoggedOperation::Dismissed,
+        Requester::of(&dismiss.request, &dismiss.reason),
+    )?;
+    Ok(OperationReply::Dismissed(run).into())
 }

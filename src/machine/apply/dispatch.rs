@@ -14,8 +14,8 @@ use crate::machine::command::{Dispatch, RunClass};
 use crate::machine::index::ReadyGroup;
 use crate::machine::limits::CAPACITY_MAX;
 use crate::machine::queue::end;
-use crate::machine::reply::{Dispatched, Push, Refusal, Reply};
-use crate::machine::row::{LiveRun, LiveState, TrackerRow};
+use crate::machine::reply::{Dispatched, Push, Rejection, Reply};
+use crate::machine::row::{ActiveRun, ActiveState, TrackerRow};
 
 pub(super) fn apply(
     change: &mut Change<'_>,
@@ -23,25 +23,27 @@ pub(super) fn apply(
     only: Option<RunClass>,
 ) -> Result<Reply, BaseError> {
     let session = dispatch.session;
-    let Some((group, who, tracker)) = change.online(session)? else {
-        return Ok(Reply::Refused(Refusal::UnknownSession(session)));
+    let Some((group, identity, tracker)) = change.online(session)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownSession(session)));
     };
     if tracker.drained.is_some() {
-        return Ok(Reply::Refused(Refusal::Draining(session)));
+        return Ok(Reply::Rejected(Rejection::Draining(session)));
     }
     if change.indexes().is_paused(&group) {
-        return Ok(Reply::Refused(Refusal::Paused(group)));
+        return Ok(Reply::Rejected(Rejection::Paused(group)));
     }
     let is_quarantined = only.is_some() && change.indexes().has_suspect(session);
     let slots = if is_quarantined { 0 } else { tracker.slots() as usize };
     let free = slots.saturating_sub(change.indexes().executing_on(session));
-    let want = free.min(dispatch.want as usize).min(CAPACITY_MAX as usize);
-    let heads =
-        change.indexes().ready(&group).map_or_else(Vec::new, |ready| heads(ready, &tracker, want, only));
-    change.read_runs_ahead(heads.iter().copied())?;
-    let mut pushes = Vec::with_capacity(heads.len());
-    for run in heads {
-        pushes.extend(start(change, run, dispatch, &who)?);
+    let want = free.min(dispatch.runs_max as usize).min(CAPACITY_MAX as usize);
+    let runs = change
+        .indexes()
+        .ready(&group)
+        .map_or_else(Vec::new, |ready| next_ready_runs(ready, &tracker, want, only));
+    change.prefetch_runs(runs.iter().copied())?;
+    let mut pushes = Vec::with_capacity(runs.len());
+    for run in runs {
+        pushes.extend(start_execution(change, run, dispatch, &identity)?);
     }
     if !pushes.is_empty() {
         let started = pushes.len() as u64;
@@ -52,43 +54,52 @@ pub(super) fn apply(
 
 /// Returns the first `want` ready runs of the kinds that the TaskTracker accepts, ordered by priority, due
 /// time and id.
-fn heads(ready: &ReadyGroup, tracker: &TrackerRow, want: usize, only: Option<RunClass>) -> Vec<RunId> {
-    let takes = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
+fn next_ready_runs(
+    ready: &ReadyGroup,
+    tracker: &TrackerRow,
+    want: usize,
+    only: Option<RunClass>,
+) -> Vec<RunId> {
+    let accepts = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
     let mut kinds: Vec<_> =
-        ready.ranks(only).filter(|(kind, _)| takes(kind)).map(|(_, ranks)| ranks).collect();
+        ready.ranks(only).filter(|(kind, _)| accepts(kind)).map(|(_, ranks)| ranks).collect();
     let mut next: BinaryHeap<_> = kinds
         .iter_mut()
         .enumerate()
         .filter_map(|(i, ranks)| ranks.next().map(|rank| Reverse((*rank, i))))
         .collect();
-    let mut heads = Vec::with_capacity(want.min(ready.len()));
-    while heads.len() < want {
+    let mut runs = Vec::with_capacity(want.min(ready.len()));
+    while runs.len() < want {
         let Some(Reverse(((_, _, run), i))) = next.pop() else { break };
-        heads.push(run);
+        runs.push(run);
         next.extend(kinds[i].next().map(|rank| Reverse((*rank, i))));
     }
-    heads
+    runs
 }
 
-fn start(
+fn start_execution(
     change: &mut Change<'_>,
     run: RunId,
     dispatch: &Dispatch,
-    who: &Identity,
+    identity: &Identity,
 ) -> Result<Option<Push>, BaseError> {
-    let Some(live) = change.live(run)? else { return Ok(None) };
-    let mut live = LiveRun::clone(&live);
+    let Some(live) = change.active_run(run)? else { return Ok(None) };
+    let mut live = ActiveRun::clone(&live);
     let now = change.now();
     if live.is_too_late(now) {
-        end::without_a_start(change, run, live)?;
+        end::skip_after_deadline(change, run, live)?;
         return Ok(None);
     }
     let spec = change.spec_of(run.job, live.revision)?;
     let execution = ExecutionId(change.new_id());
     let start_by = live.may_start_by();
     live.executions += 1;
-    live.state =
-        LiveState::Executing { execution, session: dispatch.session, tracker: who.clone(), since: now };
+    live.state = ActiveState::Executing {
+        execution,
+        session: dispatch.session,
+        tracker: identity.clone(),
+        since: now,
+    };
     let push = Push {
         execution,
         run,
@@ -100,6 +111,6 @@ fn start(
         retries: live.retries,
         reclaims: live.reclaims,
     };
-    change.put_live(run, live)?;
+    change.put_active(run, live)?;
     Ok(Some(push))
 }

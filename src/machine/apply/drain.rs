@@ -6,26 +6,26 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::Drain;
 use crate::machine::effect::Effect;
-use crate::machine::reply::{Refusal, Reply};
+use crate::machine::reply::{Rejection, Reply};
 use crate::machine::row::{Drained, Hold, TrackerRow};
 
 /// A second drain keeps the first operator's name and reason, but can add the request to exit.
 pub(super) fn apply(change: &mut Change<'_>, drain: &Drain) -> Result<Reply, BaseError> {
-    let (group, who) = (&drain.node_group, &drain.identity);
-    let Some(row) = change.tracker(group, who)? else {
-        return Ok(Reply::Refused(Refusal::UnknownTracker(group.clone(), who.clone())));
+    let (group, identity) = (&drain.node_group, &drain.identity);
+    let Some(row) = change.tracker(group, identity)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownTracker(group.clone(), identity.clone())));
     };
     if drain.leave && !row.is_online() {
-        return Ok(Reply::Refused(Refusal::TrackerOffline(group.clone(), who.clone())));
+        return Ok(Reply::Rejected(Rejection::TrackerOffline(group.clone(), identity.clone())));
     }
     let fresh = || Hold { since: change.now(), by: drain.by.clone(), reason: drain.reason.clone() };
     let (hold, leave) = match &row.drained {
-        Some(drained) if drained.leave || !drain.leave => return Ok(Reply::Switched(false)),
+        Some(drained) if drained.leave || !drain.leave => return Ok(Reply::Changed(false)),
         Some(drained) => (drained.hold.clone(), drain.leave),
         None => (fresh(), drain.leave),
     };
     let drained = Some(Drained { hold, leave });
-    change.put_tracker(group, who, TrackerRow { drained, ..TrackerRow::clone(&row) })?;
-    change.effect(Effect::Held(row.session));
-    Ok(Reply::Switched(true))
+    change.put_tracker(group, identity, TrackerRow { drained, ..TrackerRow::clone(&row) })?;
+    change.effect(Effect::SlotsChanged(row.session));
+    Ok(Reply::Changed(true))
 }

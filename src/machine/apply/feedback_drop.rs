@@ -10,9 +10,9 @@ use crate::machine::reply::Reply;
 pub(super) fn apply(change: &mut Change<'_>, drop: &FeedbackDrop) -> Result<Reply, BaseError> {
     let group = &drop.client_group;
     let mut moved = 0;
-    for run in feedback::chosen(change, group, &drop.which) {
+    for run in feedback::selected_runs(change, group, &drop.selector) {
         let Some(row) = change.feedback(group, run)? else { continue };
-        feedback::forget(change, group, run, &row)?;
+        feedback::remove(change, group, run, &row)?;
         change.count_feedback(group, |counts| counts.discarded += 1)?;
         moved += 1;
     }

@@ -17,12 +17,16 @@ use crate::planted::{self, Bug};
 
 pub(super) fn apply(change: &mut Change<'_>, failed: &FeedbackFailed) -> Result<Reply, BaseError> {
     for failure in failed.failures.iter().take(FEEDBACK_BATCH_MAX) {
-        one(change, &failed.client_group, failure)?;
+        record_failure(change, &failed.client_group, failure)?;
     }
     Ok(Reply::Done)
 }
 
-fn one(change: &mut Change<'_>, group: &NodeGroup, failure: &FeedbackFailure) -> Result<(), BaseError> {
+fn record_failure(
+    change: &mut Change<'_>,
+    group: &NodeGroup,
+    failure: &FeedbackFailure,
+) -> Result<(), BaseError> {
     let Some(row) = change.feedback(group, failure.run)? else { return Ok(()) };
     let is_current = matches!(row.state, FeedbackState::Pending { .. }) && row.tries + 1 == failure.attempt;
     if !is_current {
@@ -31,15 +35,15 @@ fn one(change: &mut Change<'_>, group: &NodeGroup, failure: &FeedbackFailure) ->
     let (dead_max, tries_max) = (change.limits().feedback_max, change.limits().feedback_tries_max);
     let mut row = FeedbackRow::clone(&row);
     row.tries += 1;
-    row.handler_error = cut(&failure.error).to_owned();
+    row.handler_error = truncate(&failure.error).to_owned();
     change.count_feedback(group, |counts| counts.failed += 1)?;
     if row.tries < tries_max {
-        row.state = FeedbackState::Pending { next_try: change.now() + delay(row.tries) };
+        row.state = FeedbackState::Pending { next_try: change.now() + backoff(row.tries) };
         // The effect makes the leader check when the next delivery is due.
         change.effect(Effect::Feedback(group.clone()));
         return change.put_feedback(group, failure.run, row);
     }
-    feedback::forget(change, group, failure.run, &row)?;
+    feedback::remove(change, group, failure.run, &row)?;
     let mut has_room = false;
     change.count_feedback(group, |counts| {
         has_room = counts.dead < dead_max;
@@ -54,7 +58,7 @@ fn one(change: &mut Change<'_>, group: &NodeGroup, failure: &FeedbackFailure) ->
 }
 
 /// Returns the backoff after `tries` failed deliveries.
-fn delay(tries: u32) -> Millis {
+fn backoff(tries: u32) -> Millis {
     if planted::is(Bug::FailedFeedbackRestsForEver) {
         return Millis::new(u64::from(u32::MAX));
     }
@@ -63,7 +67,7 @@ fn delay(tries: u32) -> Millis {
 }
 
 /// Truncates an error message to the stored length, at a character boundary.
-fn cut(error: &str) -> &str {
+fn truncate(error: &str) -> &str {
     let longest = error.len().min(HANDLER_ERROR_BYTES_MAX);
     let end = (0..=longest).rev().find(|at| error.is_char_boundary(*at)).unwrap_or(0);
     &error[..end]

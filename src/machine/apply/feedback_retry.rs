@@ -13,7 +13,7 @@ pub(super) fn apply(change: &mut Change<'_>, retry: &FeedbackRetry) -> Result<Re
     let (group, now) = (&retry.client_group, change.now());
     let pending_max = change.limits().feedback_max;
     let mut moved = 0;
-    for run in feedback::chosen(change, group, &retry.which) {
+    for run in feedback::selected_runs(change, group, &retry.selector) {
         let Some(row) = change.feedback(group, run)? else { continue };
         let due = matches!(row.state, FeedbackState::Pending { next_try } if next_try <= now);
         let was_dead = matches!(row.state, FeedbackState::Dead { .. });

@@ -9,8 +9,8 @@ use crate::machine::command::Guarded;
 use crate::machine::reply::Reply;
 
 pub(super) fn apply(change: &mut Change<'_>, guarded: &Guarded) -> Result<Reply, BaseError> {
-    match guarded.guard.check_state(change.rows_before(), &guarded.act)? {
-        Some(refusal) => Ok(Reply::Refused(refusal)),
-        None => super::apply(change, &guarded.act),
+    match guarded.guard.check_state(change.rows_before(), &guarded.inner)? {
+        Some(rejection) => Ok(Reply::Rejected(rejection)),
+        None => super::apply(change, &guarded.inner),
     }
 }

@@ -4,32 +4,32 @@
 use super::request;
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::command::{Once, RequestKey};
+use crate::machine::command::{Deduplicated, RequestKey};
 use crate::machine::reply::Reply;
-use crate::machine::row::Answer;
+use crate::machine::row::StoredReply;
 
-pub(super) fn apply(change: &mut Change<'_>, once: &Once) -> Result<Reply, BaseError> {
-    let key = RequestKey::Id { id: once.id.clone(), asks: once.asks };
-    request::once(change, &key, |change| Ok(answer(super::apply(change, &once.act)?)))
+pub(super) fn apply(change: &mut Change<'_>, command: &Deduplicated) -> Result<Reply, BaseError> {
+    let key = RequestKey::Id { id: command.id.clone(), fingerprint: command.fingerprint };
+    request::deduplicate(change, &key, |change| Ok(stored_response(super::apply(change, &command.inner)?)))
 }
 
 /// Converts the reply of a wrapped command to the response that is stored for retries.
-fn answer(reply: Reply) -> Answer {
+fn stored_response(reply: Reply) -> StoredReply {
     match reply {
-        Reply::Switched(changed) => Answer::Switched(changed),
-        Reply::FeedbackMoved(count) => Answer::FeedbackMoved(count),
-        Reply::Refused(refusal) => Answer::Refused(refusal),
+        Reply::Changed(changed) => StoredReply::Changed(changed),
+        Reply::FeedbackMoved(count) => StoredReply::FeedbackMoved(count),
+        Reply::Rejected(rejection) => StoredReply::Rejected(rejection),
         Reply::Done
         | Reply::ClientOpened(_)
         | Reply::Submitted(_)
         | Reply::Cancelled(_)
         | Reply::Terminating(_)
         | Reply::Retried(_)
-        | Reply::Acted(_)
+        | Reply::Operation(_)
         | Reply::Updated(_)
         | Reply::Online(_)
         | Reply::Dispatched(_)
         | Reply::Completed(_)
-        | Reply::Again(_) => Answer::Done,
+        | Reply::Duplicate(_) => StoredReply::Done,
     }
 }

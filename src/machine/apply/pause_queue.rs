@@ -14,9 +14,9 @@ use crate::machine::row::Hold;
 /// A second pause changes nothing, so the record keeps the operator who paused the group first.
 pub(super) fn apply(change: &mut Change<'_>, pause: &PauseQueue) -> Result<Reply, BaseError> {
     if change.paused(&pause.node_group)?.is_some() {
-        return Ok(Reply::Switched(false));
+        return Ok(Reply::Changed(false));
     }
     let hold = Hold { since: change.now(), by: pause.by.clone(), reason: pause.reason.clone() };
     change.put_paused(&pause.node_group, hold)?;
-    Ok(Reply::Switched(true))
+    Ok(Reply::Changed(true))
 }

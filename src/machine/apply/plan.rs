@@ -10,23 +10,23 @@ use crate::machine::change::Change;
 use crate::machine::command::{JobPlan, Plan, SkippedRange};
 use crate::machine::limits::PLAN_AHEAD_MAX;
 use crate::machine::queue::{end, instant};
-use crate::machine::reply::{Refusal, Reply};
-use crate::machine::row::{PeriodicRow, Rhythm, SkipReason};
+use crate::machine::reply::{Rejection, Reply};
+use crate::machine::row::{PeriodicRow, Recurrence, SkipReason};
 use crate::planted::{self, Bug};
 
 /// Returns a rejection if the plan of any job was rejected. The leader then rechecks all jobs that need a
 /// plan.
 pub(super) fn apply(change: &mut Change<'_>, plan: &Plan) -> Result<Reply, BaseError> {
-    let mut refused = None;
+    let mut rejected = None;
     for job in &plan.jobs {
-        if !one(change, job)? {
-            refused.get_or_insert(job.job);
+        if !apply_job_plan(change, job)? {
+            rejected.get_or_insert(job.job);
         }
     }
-    Ok(refused.map_or(Reply::Done, |job| Reply::Refused(Refusal::PlanOutdated(job))))
+    Ok(rejected.map_or(Reply::Done, |job| Reply::Rejected(Rejection::PlanOutdated(job))))
 }
 
-fn one(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseError> {
+fn apply_job_plan(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseError> {
     let (Some(row), Some(job)) = (change.periodic(plan.job)?, change.job(plan.job)?) else {
         return Ok(false);
     };
@@ -48,44 +48,44 @@ fn one(change: &mut Change<'_>, plan: &JobPlan) -> Result<bool, BaseError> {
         instant::skip(change, plan.job, &spec, &mut row, range, SkipReason::Suspended)?;
     }
     if let Some(range) = plan.skipped {
-        for late in take_ahead(&mut row) {
-            let one = SkippedRange { first: late, last: late, count: 1 };
-            instant::skip(change, plan.job, &spec, &mut row, one, SkipReason::Misfired)?;
+        for late in take_look_ahead(&mut row) {
+            let single = SkippedRange { first: late, last: late, count: 1 };
+            instant::skip(change, plan.job, &spec, &mut row, single, SkipReason::Misfired)?;
         }
         instant::skip(change, plan.job, &spec, &mut row, range, SkipReason::Misfired)?;
     }
-    if let Rhythm::Planned { ahead, ended, stalled } = &mut row.rhythm {
+    if let Recurrence::Planned { ahead, ended, stalled } = &mut row.recurrence {
         let room = PLAN_AHEAD_MAX.saturating_sub(ahead.len());
-        ahead.extend(plan.instants.iter().take(room));
-        (*ended, *stalled) = (plan.ended && plan.instants.len() <= room, false);
+        ahead.extend(plan.scheduled_times.iter().take(room));
+        (*ended, *stalled) = (plan.ended && plan.scheduled_times.len() <= room, false);
     }
-    end::settle_or_end(change, plan.job, row)?;
+    end::store_or_end_recurrence(change, plan.job, row)?;
     Ok(true)
 }
 
 fn is_plannable(row: &PeriodicRow) -> bool {
-    matches!(row.rhythm, Rhythm::Planned { ended: false, .. })
+    matches!(row.recurrence, Recurrence::Planned { ended: false, .. })
 }
 
 /// Checks that the times increase strictly from `after`: first the occurrences during the suspension, then
 /// the misfired ones, then the upcoming ones.
 fn is_in_order(plan: &JobPlan) -> bool {
     let is_range = |range: SkippedRange| range.first <= range.last && range.count > 0;
-    let suspended_holds = plan.suspended.is_none_or(|range| {
+    let is_suspended_valid = plan.suspended.is_none_or(|range| {
         let ends_in_time = plan.resumed.is_some_and(|resumed| range.last <= resumed);
         plan.after < range.first && is_range(range) && ends_in_time
     });
     let start = plan.resumed.map_or(plan.after, |resumed| resumed.max(plan.after));
-    let skipped_holds = plan.skipped.is_none_or(|range| start < range.first && is_range(range));
+    let is_skipped_valid = plan.skipped.is_none_or(|range| start < range.first && is_range(range));
     let start = plan.skipped.map_or(start, |range| range.last);
-    let increasing = plan.instants.first().is_none_or(|first| start < *first)
-        && plan.instants.windows(2).all(|pair| pair[0] < pair[1]);
-    suspended_holds && skipped_holds && increasing && plan.instants.len() <= PLAN_AHEAD_MAX
+    let increasing = plan.scheduled_times.first().is_none_or(|first| start < *first)
+        && plan.scheduled_times.windows(2).all(|pair| pair[0] < pair[1]);
+    is_suspended_valid && is_skipped_valid && increasing && plan.scheduled_times.len() <= PLAN_AHEAD_MAX
 }
 
-fn take_ahead(row: &mut PeriodicRow) -> Vec<Timestamp> {
-    match &mut row.rhythm {
-        Rhythm::Planned { ahead, .. } => ahead.drain(..).collect(),
-        Rhythm::Grid { .. } | Rhythm::Stopped { .. } => Vec::new(),
+fn take_look_ahead(row: &mut PeriodicRow) -> Vec<Timestamp> {
+    match &mut row.recurrence {
+        Recurrence::Planned { ahead, .. } => ahead.drain(..).collect(),
+        Recurrence::Grid { .. } | Recurrence::Stopped { .. } => Vec::new(),
     }
 }

@@ -10,11 +10,11 @@ use crate::machine::reply::Reply;
 /// the other replicas.
 pub(super) fn apply(change: &mut Change<'_>, raise: &RaiseLevel) -> Result<Reply, BaseError> {
     if raise.to > NEWEST {
-        return Err(BaseError::Level { is: raise.to });
+        return Err(BaseError::UnsupportedLevel { level: raise.to });
     }
     let rises = raise.to > change.feature_level();
     if rises {
         change.set_feature_level(raise.to);
     }
-    Ok(Reply::Switched(rises))
+    Ok(Reply::Changed(rises))
 }

@@ -10,19 +10,19 @@ use crate::machine::change::Change;
 use crate::machine::command::{Fingerprint, RequestKey};
 use crate::machine::key::Key;
 use crate::machine::limits::CLIENT_WINDOW;
-use crate::machine::reply::{Refusal, Reply};
-use crate::machine::row::{Answer, AnswerRow, ClientRow, RequestRow, Row};
+use crate::machine::reply::{Rejection, Reply};
+use crate::machine::row::{ClientRow, RequestRow, Row, SessionReplyRow, StoredReply};
 use crate::machine::rows::Rows;
 
 /// The granularity with which the last use of a client session is recorded.
 const LAST_USED_STEP: Millis = Millis::from_secs(60);
 
 /// Replays the stored response if the fingerprints match, and rejects the request otherwise.
-fn again(first: Answer, asked: Fingerprint, asks: Fingerprint) -> Reply {
-    if asked == asks {
-        Reply::Again(Box::new(first.into()))
+fn replay(first: StoredReply, stored_fingerprint: Fingerprint, fingerprint: Fingerprint) -> Reply {
+    if stored_fingerprint == fingerprint {
+        Reply::Duplicate(Box::new(first.into()))
     } else {
-        Reply::Refused(Refusal::RequestMismatch)
+        Reply::Rejected(Rejection::RequestMismatch)
     }
 }
 
@@ -33,100 +33,106 @@ impl Rows<'_> {
     /// # Errors
     /// Fails if the base store cannot be read.
     pub fn first_reply(&self, request: &RequestKey) -> Result<Option<Reply>, BaseError> {
-        let (key, asks) = match request {
+        let (key, fingerprint) = match request {
             RequestKey::None => return Ok(None),
-            RequestKey::Session { client, sequence, asks } => (Key::Answer(*client, *sequence), *asks),
-            RequestKey::Id { id, asks } => (Key::Request(id.clone()), *asks),
+            RequestKey::Session { client, sequence, fingerprint } => {
+                (Key::SessionReply(*client, *sequence), *fingerprint)
+            }
+            RequestKey::Id { id, fingerprint } => (Key::Request(id.clone()), *fingerprint),
         };
         Ok(match self.get(&key)? {
-            Some(Row::Answer(known)) => Some(again(known.answer, known.asks, asks)),
-            Some(Row::Request(known)) => Some(again(known.answer, known.asks, asks)),
+            Some(Row::SessionReply(stored)) => Some(replay(stored.reply, stored.fingerprint, fingerprint)),
+            Some(Row::Request(stored)) => Some(replay(stored.reply, stored.fingerprint, fingerprint)),
             _ => None,
         })
     }
 }
 
 /// Replays the response to a duplicate request. Executes a new request and stores its response.
-pub(super) fn once(
+pub(super) fn deduplicate(
     change: &mut Change<'_>,
     request: &RequestKey,
-    execute: impl FnOnce(&mut Change<'_>) -> Result<Answer, BaseError>,
+    execute: impl FnOnce(&mut Change<'_>) -> Result<StoredReply, BaseError>,
 ) -> Result<Reply, BaseError> {
     match request {
         RequestKey::None => execute(change).map(Reply::from),
-        RequestKey::Session { client, sequence, asks } => {
-            by_session(change, Numbered { client: *client, sequence: *sequence, asks: *asks }, execute)
-        }
-        RequestKey::Id { id, asks } => {
-            if let Some(known) = change.request(id)? {
-                return Ok(again(known.answer, known.asks, *asks));
+        RequestKey::Session { client, sequence, fingerprint } => deduplicate_in_session(
+            change,
+            SessionRequest { client: *client, sequence: *sequence, fingerprint: *fingerprint },
+            execute,
+        ),
+        RequestKey::Id { id, fingerprint } => {
+            if let Some(stored) = change.request(id)? {
+                return Ok(replay(stored.reply, stored.fingerprint, *fingerprint));
             }
-            let answer = execute(change)?;
-            let row = RequestRow { at: change.now(), asks: *asks, answer: answer.clone() };
+            let response = execute(change)?;
+            let row = RequestRow { at: change.now(), fingerprint: *fingerprint, reply: response.clone() };
             change.put_request(id, row)?;
-            Ok(answer.into())
+            Ok(response.into())
         }
     }
 }
 
-struct Numbered {
+struct SessionRequest {
     client: ClientId,
     sequence: u64,
-    asks: Fingerprint,
+    fingerprint: Fingerprint,
 }
 
-fn by_session(
+fn deduplicate_in_session(
     change: &mut Change<'_>,
-    request: Numbered,
-    execute: impl FnOnce(&mut Change<'_>) -> Result<Answer, BaseError>,
+    request: SessionRequest,
+    execute: impl FnOnce(&mut Change<'_>) -> Result<StoredReply, BaseError>,
 ) -> Result<Reply, BaseError> {
-    let Numbered { client, sequence, asks } = request;
-    let Some(row) = change.client(client)? else { return Ok(Reply::Refused(Refusal::UnknownClient(client))) };
+    let SessionRequest { client, sequence, fingerprint } = request;
+    let Some(row) = change.client(client)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownClient(client)));
+    };
     // A sequence number above the highest one seen cannot be a retry, so the lookup is skipped.
-    if sequence <= row.high
-        && let Some(known) = change.answer(client, sequence)?
+    if sequence <= row.highest_sequence
+        && let Some(stored) = change.session_reply(client, sequence)?
     {
-        return Ok(again(known.answer, known.asks, asks));
+        return Ok(replay(stored.reply, stored.fingerprint, fingerprint));
     }
-    if row.high.saturating_sub(sequence) >= CLIENT_WINDOW {
-        return Ok(Reply::Refused(Refusal::RequestTooOld { client, sequence }));
+    if row.highest_sequence.saturating_sub(sequence) >= CLIENT_WINDOW {
+        return Ok(Reply::Rejected(Rejection::RequestTooOld { client, sequence }));
     }
-    let answer = execute(change)?;
-    change.put_answer(client, sequence, AnswerRow { asks, answer: answer.clone() })?;
-    let high = row.high.max(sequence);
-    forget(change, client, row.high, high)?;
-    let last_used = minute(change.now());
-    if high != row.high || last_used != row.last_used {
-        change.put_client(client, ClientRow { high, last_used })?;
+    let response = execute(change)?;
+    change.put_session_reply(client, sequence, SessionReplyRow { fingerprint, reply: response.clone() })?;
+    let highest_sequence = row.highest_sequence.max(sequence);
+    slide_window(change, client, row.highest_sequence, highest_sequence)?;
+    let last_used = round_to_minute(change.now());
+    if highest_sequence != row.highest_sequence || last_used != row.last_used {
+        change.put_client(client, ClientRow { highest_sequence, last_used })?;
     }
-    Ok(answer.into())
+    Ok(response.into())
 }
 
 /// Deletes the responses that fall out of the window. It deletes at most one window, however far the sequence
 /// number jumps.
-fn forget(change: &mut Change<'_>, client: ClientId, from: u64, to: u64) -> Result<(), BaseError> {
+fn slide_window(change: &mut Change<'_>, client: ClientId, from: u64, to: u64) -> Result<(), BaseError> {
     let first = from.saturating_add(1).saturating_sub(CLIENT_WINDOW);
     let last = to.saturating_add(1).saturating_sub(CLIENT_WINDOW).min(first.saturating_add(CLIENT_WINDOW));
-    (first..last).try_for_each(|sequence| change.delete(Key::Answer(client, sequence)))
+    (first..last).try_for_each(|sequence| change.delete(Key::SessionReply(client, sequence)))
 }
 
-pub(super) fn minute(at: Timestamp) -> Timestamp {
+pub(super) fn round_to_minute(at: Timestamp) -> Timestamp {
     Timestamp::from_millis(at.as_millis() / LAST_USED_STEP.get() * LAST_USED_STEP.get())
 }
 
-impl From<Answer> for Reply {
-    fn from(answer: Answer) -> Reply {
-        match answer {
-            Answer::Submitted(answers) => Reply::Submitted(answers),
-            Answer::Cancelled(answer) => Reply::Cancelled(answer),
-            Answer::Terminating(execution) => Reply::Terminating(execution),
-            Answer::Retried(run) => Reply::Retried(run),
-            Answer::Acted(answer) => Reply::Acted(answer),
-            Answer::Refused(refusal) => Reply::Refused(refusal),
-            Answer::Updated(answer) => Reply::Updated(answer),
-            Answer::Done => Reply::Done,
-            Answer::Switched(changed) => Reply::Switched(changed),
-            Answer::FeedbackMoved(count) => Reply::FeedbackMoved(count),
+impl From<StoredReply> for Reply {
+    fn from(response: StoredReply) -> Reply {
+        match response {
+            StoredReply::Submitted(results) => Reply::Submitted(results),
+            StoredReply::Cancelled(response) => Reply::Cancelled(response),
+            StoredReply::Terminating(execution) => Reply::Terminating(execution),
+            StoredReply::Retried(run) => Reply::Retried(run),
+            StoredReply::Operation(response) => Reply::Operation(response),
+            StoredReply::Rejected(rejection) => Reply::Rejected(rejection),
+            StoredReply::Updated(response) => Reply::Updated(response),
+            StoredReply::Done => Reply::Done,
+            StoredReply::Changed(changed) => Reply::Changed(changed),
+            StoredReply::FeedbackMoved(count) => Reply::FeedbackMoved(count),
         }
     }
 }

@@ -9,9 +9,9 @@ use crate::machine::reply::Reply;
 
 pub(super) fn apply(change: &mut Change<'_>, resume: &ResumeQueue) -> Result<Reply, BaseError> {
     if change.paused(&resume.node_group)?.is_none() {
-        return Ok(Reply::Switched(false));
+        return Ok(Reply::Changed(false));
     }
     change.delete(Key::Paused(resume.node_group.clone()))?;
     change.effect(Effect::Ready(resume.node_group.clone()));
-    Ok(Reply::Switched(true))
+    Ok(Reply::Changed(true))
 }

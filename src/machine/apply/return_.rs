@@ -8,10 +8,10 @@ use crate::machine::command::Return;
 use crate::machine::queue::take_back;
 use crate::machine::reply::Reply;
 
-pub(super) fn apply(change: &mut Change<'_>, give_back: &Return) -> Result<Reply, BaseError> {
-    for execution in &give_back.executions {
+pub(super) fn apply(change: &mut Change<'_>, returned: &Return) -> Result<Reply, BaseError> {
+    for execution in &returned.executions {
         if let Some((run, _)) = change.indexes().execution(*execution) {
-            take_back::give_back(change, run, give_back.began)?;
+            take_back::return_execution(change, run, returned.started)?;
         }
     }
     Ok(Reply::Done)

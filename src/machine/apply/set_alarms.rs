@@ -13,10 +13,10 @@ use crate::machine::reply::Reply;
 use crate::machine::row::Row;
 
 pub(super) fn apply(change: &mut Change<'_>, set: &SetAlarms) -> Result<Reply, BaseError> {
-    for one in &set.changes {
-        match &one.to {
-            AlarmState::Raised(reading) => raise(change, one.rule, &one.subject, reading)?,
-            AlarmState::Recovered => recover(change, one.rule, &one.subject)?,
+    for alarm in &set.changes {
+        match &alarm.to {
+            AlarmState::Raised(reading) => raise(change, alarm.rule, &alarm.subject, reading)?,
+            AlarmState::Recovered => recover(change, alarm.rule, &alarm.subject)?,
         }
     }
     Ok(Reply::Done)
@@ -28,19 +28,19 @@ fn raise(
     subject: &AlarmSubject,
     reading: &AlarmReading,
 ) -> Result<(), BaseError> {
-    let known = change.alarm(rule, subject)?;
-    if known.is_none() && !has_room(change, rule)? {
+    let existing = change.alarm(rule, subject)?;
+    if existing.is_none() && !make_room(change, rule)? {
         return Ok(());
     }
-    let id = match known.as_deref().filter(|row| row.is_raised()) {
+    let id = match existing.as_deref().filter(|row| row.is_raised()) {
         Some(row) => row.id,
         None => AlarmId(change.new_id()),
     };
-    let row = AlarmRow::raise(known.as_deref(), id, reading.clone(), change.now());
-    change.put_plain(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row)))
+    let row = AlarmRow::raise(existing.as_deref(), id, reading.clone(), change.now());
+    change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row)))
 }
 
-fn has_room(change: &mut Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {
+fn make_room(change: &mut Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {
     let (from, to) = Key::alarms_of(rule);
     let rows = change.scan(&from, &to, ALARM_SUBJECTS_MAX)?;
     if rows.len() < ALARM_SUBJECTS_MAX {
@@ -56,10 +56,10 @@ fn has_room(change: &mut Change<'_>, rule: AlarmRule) -> Result<bool, BaseError>
 }
 
 fn recover(change: &mut Change<'_>, rule: AlarmRule, subject: &AlarmSubject) -> Result<(), BaseError> {
-    let Some(known) = change.alarm(rule, subject)? else { return Ok(()) };
-    let hushed = change.is_silenced(rule, subject)?;
-    match known.recover(change.now(), hushed) {
-        Some(row) => change.put_plain(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row))),
+    let Some(existing) = change.alarm(rule, subject)? else { return Ok(()) };
+    let is_silenced = change.is_silenced(rule, subject)?;
+    match existing.recover(change.now(), is_silenced) {
+        Some(row) => change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row))),
         None => Ok(()),
     }
 }

@@ -3,15 +3,15 @@
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::SetLimits;
-use crate::machine::reply::{Refusal, Reply};
+use crate::machine::reply::{Rejection, Reply};
 
 #[expect(clippy::unnecessary_wraps, reason = "all command handlers have the same signature")]
 pub(super) fn apply(change: &mut Change<'_>, set: &SetLimits) -> Result<Reply, BaseError> {
-    if let Err(wrong) = set.limits.check() {
-        return Ok(Reply::Refused(Refusal::from(wrong)));
+    if let Err(error) = set.limits.check() {
+        return Ok(Reply::Rejected(Rejection::from(error)));
     }
-    if set.instead_of.as_deref().is_some_and(|expected| expected != change.limits()) {
-        return Ok(Reply::Refused(Refusal::LimitsChanged));
+    if set.expected.as_deref().is_some_and(|expected| expected != change.limits()) {
+        return Ok(Reply::Rejected(Rejection::LimitsChanged));
     }
     change.set_limits(set.limits);
     Ok(Reply::Done)

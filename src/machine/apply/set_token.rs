@@ -11,12 +11,12 @@ use crate::machine::token::{SetToken, TokenRow};
 /// The reply reports whether anything changed.
 pub(super) fn apply(change: &mut Change<'_>, set: &SetToken) -> Result<Reply, BaseError> {
     let (SetToken::Create(id, _) | SetToken::Revoke(id) | SetToken::Used(id)) = set;
-    let (key, known) = (Key::Token(id.clone()), change.token(id)?);
+    let (key, existing) = (Key::Token(id.clone()), change.token(id)?);
     let now = change.now();
-    let changes = match (set, known) {
+    let changed = match (set, existing) {
         (SetToken::Create(_, token), None) => {
             let row = TokenRow { token: token.clone(), created: now, used: None };
-            change.put_plain(key, Row::Token(Box::new(row)))?;
+            change.put_untyped(key, Row::Token(Box::new(row)))?;
             true
         }
         (SetToken::Revoke(_), Some(_)) => {
@@ -24,10 +24,10 @@ pub(super) fn apply(change: &mut Change<'_>, set: &SetToken) -> Result<Reply, Ba
             true
         }
         (SetToken::Used(_), Some(row)) => {
-            change.put_plain(key, Row::Token(Box::new(TokenRow { used: Some(now), ..*row })))?;
+            change.put_untyped(key, Row::Token(Box::new(TokenRow { used: Some(now), ..*row })))?;
             true
         }
         (SetToken::Create(..), Some(_)) | (SetToken::Revoke(_) | SetToken::Used(_), None) => false,
     };
-    Ok(Reply::Switched(changes))
+    Ok(Reply::Changed(changed))
 }

@@ -14,7 +14,7 @@ pub(super) fn apply(change: &mut Change<'_>, silence: &SilenceAlarm) -> Result<R
     match silence.until.filter(|until| *until > change.now()) {
         Some(until) => {
             let row = SilenceRow { since: change.now(), until, by: silence.by.clone() };
-            change.put_plain(key, Row::Silence(Box::new(row)))?;
+            change.put_untyped(key, Row::Silence(Box::new(row)))?;
         }
         None => change.delete(key)?,
     }

@@ -14,16 +14,16 @@ use crate::machine::row::Row;
 use crate::machine::stats::{GroupStats, MINUTE, SAMPLES_MAX, minute_of};
 
 pub(super) fn apply(change: &mut Change<'_>, stats: &Stats) -> Result<Reply, BaseError> {
-    let minute = ended(change);
+    let minute = last_complete_minute(change);
     for sample in stats.groups.iter().take(SAMPLES_MAX) {
-        group(change, sample)?;
+        store_group_sample(change, sample)?;
     }
     for sample in stats.trackers.iter().take(SAMPLES_MAX) {
-        if !is_of_now(change, sample) {
+        if !has_plausible_time(change, sample) {
             continue;
         }
-        let (group, who) = (sample.node_group.clone(), sample.identity.clone());
-        let key = Key::TrackerStats(minute_of(sample.minute), group, who);
+        let (group, identity) = (sample.node_group.clone(), sample.identity.clone());
+        let key = Key::TrackerStats(minute_of(sample.minute), group, identity);
         change.put_stats(key, Row::TrackerStats(Box::new(sample.stats)))?;
     }
     for sample in stats.jobtrackers.iter().take(SAMPLES_MAX) {
@@ -34,13 +34,13 @@ pub(super) fn apply(change: &mut Change<'_>, stats: &Stats) -> Result<Reply, Bas
 }
 
 /// Stores the sample of a node group. A group without a row never had a job, so its sample is ignored.
-fn group(change: &mut Change<'_>, sample: &GroupSample) -> Result<(), BaseError> {
-    let (group, minute) = (&sample.node_group, ended(change));
+fn store_group_sample(change: &mut Change<'_>, sample: &GroupSample) -> Result<(), BaseError> {
+    let (group, minute) = (&sample.node_group, last_complete_minute(change));
     let Some(counts) = change.group_row(group)? else { return Ok(()) };
     let mut row = change.group_stats(minute, group)?.map_or_else(GroupStats::default, |row| *row);
     let before = change.sampled(group)?.unwrap_or_default();
     row.counts = counts.since(&before).plus(&row.counts);
-    change.put_plain(Key::Sampled(group.clone()), Row::Sampled(counts))?;
+    change.put_untyped(Key::Sampled(group.clone()), Row::Sampled(counts))?;
     (row.waiting, row.ready, row.executing) = (sample.waiting, sample.ready, sample.executing);
     row.oldest_ready = sample.oldest_ready;
     row.wait.merge(&sample.wait);
@@ -50,13 +50,13 @@ fn group(change: &mut Change<'_>, sample: &GroupSample) -> Result<(), BaseError>
 }
 
 /// Returns the last complete minute, to which the command's samples belong.
-fn ended(change: &Change<'_>) -> Timestamp {
+fn last_complete_minute(change: &Change<'_>) -> Timestamp {
     minute_of(change.now() - MINUTE)
 }
 
 /// Whether the sample's time is plausible. A TaskTracker with a wrong clock must not create rows more than a
 /// minute in the future, or rows that would be purged at once.
-fn is_of_now(change: &Change<'_>, sample: &TrackerSample) -> bool {
+fn has_plausible_time(change: &Change<'_>, sample: &TrackerSample) -> bool {
     let now = change.now();
     sample.minute <= now + MINUTE && sample.minute >= now - change.limits().stats_kept
 }

@@ -10,66 +10,75 @@ use crate::machine::change::Change;
 use crate::machine::command::Submit;
 use crate::machine::key::Key;
 use crate::machine::level::EXTENSIONS;
-use crate::machine::queue::end::{self, End};
+use crate::machine::queue::end::{self, RunEnd};
 use crate::machine::queue::{alive, instant, revision, start};
-use crate::machine::reply::{Reply, SubmitAnswer};
-use crate::machine::row::{Answer, Fate, JobAct, JobRow, LiveRun, LiveState, Rhythm, SkipReason, Why};
+use crate::machine::reply::{Reply, SubmitReply};
+use crate::machine::row::{
+    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
+    StoredReply,
+};
 use crate::planted::{self, Bug};
 
 pub(super) fn apply(change: &mut Change<'_>, submit: &Submit) -> Result<Reply, BaseError> {
-    request::once(change, &submit.request, |change| all(change, submit).map(Answer::Submitted))
+    request::deduplicate(change, &submit.request, |change| {
+        submit_batch(change, submit).map(StoredReply::Submitted)
+    })
 }
 
 /// Returns one result for each element of the request, including those that were rejected before the command
 /// was proposed.
-fn all(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitAnswer>, BaseError> {
-    let (mut jobs, mut refused) = (submit.jobs.iter(), submit.refused.iter().peekable());
-    let mut answers = Vec::with_capacity(submit.jobs.len() + submit.refused.len());
+fn submit_batch(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitReply>, BaseError> {
+    let (mut jobs, mut rejected) = (submit.jobs.iter(), submit.rejected.iter().peekable());
+    let mut results = Vec::with_capacity(submit.jobs.len() + submit.rejected.len());
     loop {
-        let place = answers.len() as u64;
-        if refused.next_if(|refused| u64::from(**refused) == place).is_some() {
-            answers.push(SubmitAnswer::Refused);
+        let index = results.len() as u64;
+        if rejected.next_if(|rejected| u64::from(**rejected) == index).is_some() {
+            results.push(SubmitReply::Rejected);
         } else if let Some(spec) = jobs.next() {
             let is_last = jobs.len() == 0 && submit.jobs.len() > 1;
-            answers.push(match planted::is(Bug::HalfABatch) && is_last {
-                true => SubmitAnswer::Accepted(JobId(change.new_id())),
-                false => recorded(change, submit, spec)?,
+            results.push(match planted::is(Bug::HalfABatch) && is_last {
+                true => SubmitReply::Accepted(JobId(change.new_id())),
+                false => submit_and_log(change, submit, spec)?,
             });
         } else {
-            return Ok(answers);
+            return Ok(results);
         }
     }
 }
 
 /// Submits one job. A replacement is recorded in the job log and the audit log, like an update.
-fn recorded(
+fn submit_and_log(
     change: &mut Change<'_>,
     submit: &Submit,
     sent: &Arc<JobSpec>,
-) -> Result<SubmitAnswer, BaseError> {
+) -> Result<SubmitReply, BaseError> {
     let actor = sent.extension.actor.as_deref();
-    let answer = match actor {
-        Some(_) => one(change, &Arc::new(sent.without_actor()))?,
-        None => one(change, sent)?,
+    let result = match actor {
+        Some(_) => submit_job(change, &Arc::new(sent.without_actor()))?,
+        None => submit_job(change, sent)?,
     };
-    if let SubmitAnswer::Replaced(job, revision) = answer
+    if let SubmitReply::Replaced(job, revision) = result
         && change.feature_level() >= EXTENSIONS
     {
-        change.log_job(job, JobAct::Updated(revision), Why::of(&submit.request, "replaced by a submit"))?;
+        change.log_job(
+            job,
+            LoggedOperation::Updated(revision),
+            Requester::of(&submit.request, "replaced by a submit"),
+        )?;
         if let Some(actor) = actor {
             audit::write_replacement(change, actor, (job, sent.as_ref()), revision);
         }
     }
-    Ok(answer)
+    Ok(result)
 }
 
-fn one(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, BaseError> {
-    match alive::holder(change, &spec.node_group, &spec.task_id)? {
+fn submit_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
+    match alive::task_key_holder(change, &spec.node_group, &spec.task_id)? {
         Some(job) => match spec.on_conflict {
-            OnConflict::Ignore => Ok(SubmitAnswer::Exists(job)),
-            OnConflict::Reject => Ok(SubmitAnswer::Conflict(job)),
+            OnConflict::Ignore => Ok(SubmitReply::Exists(job)),
+            OnConflict::Reject => Ok(SubmitReply::Conflict(job)),
             OnConflict::Replace => match unchanged_revision(change, job, spec)? {
-                Some(revision) => Ok(SubmitAnswer::Unchanged(job, revision)),
+                Some(revision) => Ok(SubmitReply::Unchanged(job, revision)),
                 None => replace_or_accept(change, job, spec),
             },
         },
@@ -84,11 +93,11 @@ fn unchanged_revision(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<
         return Ok(None);
     }
     let (Some(job), Some(row)) = (change.job(id)?, change.periodic(id)?) else { return Ok(None) };
-    let is_scheduled = !matches!(row.rhythm, Rhythm::Stopped { .. });
+    let is_scheduled = !matches!(row.recurrence, Recurrence::Stopped { .. });
     Ok((is_scheduled && spec.is_equivalent_to(&job.spec, change.now())).then_some(job.revision))
 }
 
-fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, BaseError> {
+fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
     let (job, now) = (JobId(change.new_id()), change.now());
     let next_number = u64::from(!spec.is_periodic());
     change.put_new_job(
@@ -99,7 +108,7 @@ fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, 
             updated: now,
             next_number,
             suspended: None,
-            end_marked: None,
+            end_marker: None,
             schedule_revision: 1,
             schedule_since: now,
             spec: Arc::clone(spec),
@@ -107,8 +116,8 @@ fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, 
     );
     change.put_task_key(spec, job)?;
     change.count(&spec.node_group, |group| group.submitted += 1)?;
-    start::job(change, job, spec, start::From::the_beginning())?;
-    Ok(SubmitAnswer::Accepted(job))
+    start::start_schedule(change, job, spec, start::StartingPoint::new_job())?;
+    Ok(SubmitReply::Accepted(job))
 }
 
 /// Settles the due occurrences of the existing job first. That can end the job, in which case the submission
@@ -117,9 +126,9 @@ fn replace_or_accept(
     change: &mut Change<'_>,
     job: JobId,
     spec: &Arc<JobSpec>,
-) -> Result<SubmitAnswer, BaseError> {
-    instant::settle_before_the_end(change, job)?;
-    match alive::holder(change, &spec.node_group, &spec.task_id)? {
+) -> Result<SubmitReply, BaseError> {
+    instant::settle_all_due(change, job)?;
+    match alive::task_key_holder(change, &spec.node_group, &spec.task_id)? {
         Some(job) => replace(change, job, spec),
         None => accept(change, spec),
     }
@@ -127,7 +136,7 @@ fn replace_or_accept(
 
 /// Replaces a job with its next revision. Waiting runs are superseded, and executing runs are allowed to
 /// finish.
-fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<SubmitAnswer, BaseError> {
+fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
     let Some(old) = change.job(job)? else { return accept(change, spec) };
     let number = match change.periodic(job)? {
         Some(row) => row.next_number,
@@ -154,16 +163,16 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
             ..JobRow::clone(&old)
         },
     )?;
-    let (schedule_revision, live, suspended) = (revision, executing, suspended.is_some());
-    let from = start::From { revision, schedule_revision, number, live, suspended };
+    let (schedule_revision, active_runs, suspended) = (revision, executing, suspended.is_some());
+    let from = start::StartingPoint { revision, schedule_revision, number, active_runs, suspended };
     if executing > 0 && !spec.is_periodic() {
         // If runs of older revisions are still executing, a one-shot revision starts after they have ended.
-        let rhythm = Rhythm::Stopped { restart: true };
-        change.put_periodic(job, start::periodic(change.now(), spec, rhythm, from))?;
+        let recurrence = Recurrence::Stopped { restart: true };
+        change.put_periodic(job, start::new_periodic_row(change.now(), spec, recurrence, from))?;
     } else if !planted::is(Bug::ReplaceStartsNothing) {
-        start::job(change, job, spec, from)?;
+        start::start_schedule(change, job, spec, from)?;
     }
-    Ok(SubmitAnswer::Replaced(job, revision))
+    Ok(SubmitReply::Replaced(job, revision))
 }
 
 /// Ends the runs that are not executing and marks the executing ones as superseded. Returns the number of
@@ -173,16 +182,22 @@ fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, B
     // the job.
     change.delete(Key::Periodic(job))?;
     let mut executing = 0;
-    for (run, live) in change.live_runs(job)? {
-        if matches!(live.state, LiveState::Executing { .. }) {
+    for (run, live) in change.active_runs(job)? {
+        if matches!(live.state, ActiveState::Executing { .. }) {
             executing += 1;
-            revision::keep_body(change, job, old, &live)?;
-            change.put_live(run, LiveRun { superseded: true, periodic: true, ..LiveRun::clone(&live) })?;
+            revision::retain_spec(change, job, old, &live)?;
+            change
+                .put_active(run, ActiveRun { superseded: true, periodic: true, ..ActiveRun::clone(&live) })?;
         } else {
-            let skipped = Fate::Skipped { reason: SkipReason::Superseded, last: live.due, count: 1 };
-            let fate = if live.executions == 0 { skipped } else { Fate::Failed };
-            let live = LiveRun { periodic: true, ..LiveRun::clone(&live) };
-            end::run(change, run, live, End::without_result(fate, "a newer revision of the job came"))?;
+            let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: live.due, count: 1 };
+            let final_state = if live.executions == 0 { skipped } else { FinalState::Failed };
+            let live = ActiveRun { periodic: true, ..ActiveRun::clone(&live) };
+            end::end_run(
+                change,
+                run,
+                live,
+                RunEnd::without_result(final_state, "a newer revision of the job came"),
+            )?;
         }
     }
     Ok(executing)

@@ -9,52 +9,56 @@ use crate::domain::JobId;
 use crate::machine::apply::{on_job, request};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::command::OnJob;
-use crate::machine::queue::alive::is_alive;
+use crate::machine::command::JobOperation;
+use crate::machine::queue::alive::is_active;
 use crate::machine::queue::{hold, instant};
-use crate::machine::reply::{ActAnswer, Reply};
-use crate::machine::row::{Answer, JobAct, JobRow, LiveRun, PeriodicRow, Rhythm, Why};
+use crate::machine::reply::{OperationReply, Reply};
+use crate::machine::row::{
+    ActiveRun, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+};
 use crate::planted::{self, Bug};
 
-pub(super) fn apply(change: &mut Change<'_>, act: &OnJob) -> Result<Reply, BaseError> {
-    request::once(change, &act.request, |change| match on_job::expected(change, act)? {
-        Ok((id, _)) => suspend(change, id, act).map(Answer::Acted),
-        Err(answer) => Ok(answer),
+pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    request::deduplicate(change, &command.request, |change| {
+        match on_job::find_with_revision(change, command)? {
+            Ok((id, _)) => suspend(change, id, command).map(StoredReply::Operation),
+            Err(result) => Ok(result),
+        }
     })
 }
 
-fn suspend(change: &mut Change<'_>, id: JobId, act: &OnJob) -> Result<ActAnswer, BaseError> {
-    instant::settle_before_the_end(change, id)?;
-    let Some(job) = change.job(id)? else { return Ok(ActAnswer::NotFound) };
-    if !is_alive(change, id)? {
-        return Ok(ActAnswer::AlreadyFinished(id, on_job::last_fate(change, id)?));
+fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result<OperationReply, BaseError> {
+    instant::settle_all_due(change, id)?;
+    let Some(job) = change.job(id)? else { return Ok(OperationReply::NotFound) };
+    if !is_active(change, id)? {
+        return Ok(OperationReply::AlreadyFinished(id, on_job::last_final_state(change, id)?));
     }
     if on_job::is_being_cancelled(change, id)? {
-        return Ok(ActAnswer::CancelRequested(id));
+        return Ok(OperationReply::CancelRequested(id));
     }
     if job.suspended.is_some() {
-        return Ok(ActAnswer::AlreadySuspended(id));
+        return Ok(OperationReply::AlreadySuspended(id));
     }
     let suspended = Some(change.now());
     change.put_job(id, JobRow { suspended, ..JobRow::clone(&job) })?;
-    change.log_job(id, JobAct::Suspended, Why::of(&act.request, &act.reason))?;
+    change.log_job(id, LoggedOperation::Suspended, Requester::of(&command.request, &command.reason))?;
     stop_planning(change, id)?;
-    for (run, live) in change.live_runs(id)? {
-        let live = LiveRun { despite_suspend: false, ..LiveRun::clone(&live) };
+    for (run, live) in change.active_runs(id)? {
+        let live = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&live) };
         if live.execution().is_some() {
-            change.put_live(run, live)?;
+            change.put_active(run, live)?;
         } else if !planted::is(Bug::SuspendLeavesReady) {
-            hold::run(change, run, live)?;
+            hold::suspend_run(change, run, live)?;
         }
     }
-    Ok(if is_alive(change, id)? { ActAnswer::Suspended(id) } else { ActAnswer::Ended(id) })
+    Ok(if is_active(change, id)? { OperationReply::Suspended(id) } else { OperationReply::Ended(id) })
 }
 
 /// Discards the look-ahead of a cron job. The leader plans it again when the job is resumed.
 fn stop_planning(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let Some(row) = change.periodic(id)? else { return Ok(()) };
     let mut row = PeriodicRow { suspended: true, resumed: None, ..PeriodicRow::clone(&row) };
-    if let Rhythm::Planned { ahead, ended, stalled } = &mut row.rhythm {
+    if let Recurrence::Planned { ahead, ended, stalled } = &mut row.recurrence {
         *ended &= ahead.is_empty();
         ahead.clear();
         *stalled = false;

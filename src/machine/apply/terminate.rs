@@ -6,25 +6,25 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::Terminate;
 use crate::machine::effect::Effect;
-use crate::machine::reply::{Refusal, Reply};
-use crate::machine::row::{Answer, JobAct, LiveRun, Stop, Why};
+use crate::machine::reply::{Rejection, Reply};
+use crate::machine::row::{ActiveRun, LoggedOperation, Requester, StopReason, StoredReply};
 
 pub(super) fn apply(change: &mut Change<'_>, terminate: &Terminate) -> Result<Reply, BaseError> {
     let run = terminate.run;
-    request::once(change, &terminate.request, |change| {
-        let Some(live) = change.live(run)? else {
-            let known = change.ledger(run)?.is_some() && change.job(run.job)?.is_some();
-            let refusal = if known { Refusal::NotExecuting(run) } else { Refusal::UnknownRun(run) };
-            return Ok(Answer::Refused(refusal));
+    request::deduplicate(change, &terminate.request, |change| {
+        let Some(live) = change.active_run(run)? else {
+            let known = change.history_row(run)?.is_some() && change.job(run.job)?.is_some();
+            let rejection = if known { Rejection::NotExecuting(run) } else { Rejection::UnknownRun(run) };
+            return Ok(StoredReply::Rejected(rejection));
         };
         let Some((execution, session)) = live.execution() else {
-            return Ok(Answer::Refused(Refusal::NotExecuting(run)));
+            return Ok(StoredReply::Rejected(Rejection::NotExecuting(run)));
         };
         change.effect(Effect::Terminate { session, execution, run });
-        let stop = live.stop.or(Some(Stop::Terminate));
-        let why = Why::of(&terminate.request, &terminate.reason);
-        change.log_act(run, JobAct::Terminated(execution), why)?;
-        change.put_live(run, LiveRun { stop, ..LiveRun::clone(&live) })?;
-        Ok(Answer::Terminating(execution))
+        let stop = live.stop.or(Some(StopReason::Terminate));
+        let why = Requester::of(&terminate.request, &terminate.reason);
+        change.log_operation(run, LoggedOperation::Terminated(execution), why)?;
+        change.put_active(run, ActiveRun { stop, ..ActiveRun::clone(&live) })?;
+        Ok(StoredReply::Terminating(execution))
     })
 }

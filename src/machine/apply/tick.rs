@@ -6,47 +6,47 @@ use crate::domain::{Millis, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::index::Waiter;
-use crate::machine::limits::RIPEN_MAX;
+use crate::machine::limits::DUE_PER_ENTRY_MAX;
 use crate::machine::queue::{end, instant, ripen};
 use crate::machine::reply::Reply;
-use crate::machine::row::LiveRun;
+use crate::machine::row::ActiveRun;
 use crate::planted::{self, Bug};
 
 pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
-    let mut budget = RIPEN_MAX;
+    let mut budget = DUE_PER_ENTRY_MAX;
     let too_late: Vec<RunId> = change.indexes().too_late(change.now()).take(budget).collect();
     for run in too_late {
-        give_up(change, run)?;
+        skip_overdue_run(change, run)?;
         budget -= 1;
     }
     let early = Millis::from_secs(u64::from(planted::is(Bug::RipensEarly)));
     let due: Vec<Waiter> = change.indexes().due(change.now() + early).take(budget).collect();
     let runs = due.iter().filter_map(|waiter| if let Waiter::Run(run) = waiter { Some(*run) } else { None });
-    change.read_runs_ahead(runs)?;
+    change.prefetch_runs(runs)?;
     for waiter in due {
         if budget == 0 {
             break;
         }
         match waiter {
             Waiter::Run(run) => {
-                ripen(change, run)?;
+                process_due_run(change, run)?;
                 budget -= 1;
             }
-            Waiter::Instant(job) => budget -= instant::settle(change, job, budget)?.min(budget),
+            Waiter::Occurrence(job) => budget -= instant::settle(change, job, budget)?.min(budget),
         }
     }
     Ok(Reply::Done)
 }
 
 /// Skips a ready run that was not dispatched before its start deadline.
-fn give_up(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
-    let Some(live) = change.live(run)? else { return Ok(()) };
-    end::without_a_start(change, run, LiveRun::clone(&live))
+fn skip_overdue_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let Some(live) = change.active_run(run)? else { return Ok(()) };
+    end::skip_after_deadline(change, run, ActiveRun::clone(&live))
 }
 
-fn ripen(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
-    match change.live(run)? {
-        Some(live) => ripen::run(change, run, LiveRun::clone(&live)),
+fn process_due_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    match change.active_run(run)? {
+        Some(live) => ripen::make_ready_or_skip(change, run, ActiveRun::clone(&live)),
         None => Ok(()),
     }
 }

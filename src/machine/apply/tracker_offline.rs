@@ -5,16 +5,22 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::{OfflineReason, ReclaimReason, TrackerOffline};
 use crate::machine::queue::take_back;
-use crate::machine::reply::{Refusal, Reply};
+use crate::machine::reply::{Rejection, Reply};
 use crate::machine::row::{NodeEvent, TrackerRow, TrackerState};
 
 pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result<Reply, BaseError> {
-    let Some((group, who, row)) = change.online(offline.session)? else {
-        return Ok(Reply::Refused(Refusal::UnknownSession(offline.session)));
+    let Some((group, identity, row)) = change.online(offline.session)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownSession(offline.session)));
     };
     let (state, since) = (TrackerState::Offline(offline.reason), change.now());
-    change.put_tracker(&group, &who, TrackerRow { state, since, ..TrackerRow::clone(&row) })?;
-    tracker_online::write_event(change, &group, &who, offline.session, NodeEvent::Offline(offline.reason));
+    change.put_tracker(&group, &identity, TrackerRow { state, since, ..TrackerRow::clone(&row) })?;
+    tracker_online::write_event(
+        change,
+        &group,
+        &identity,
+        offline.session,
+        NodeEvent::Offline(offline.reason),
+    );
     let reason = match offline.reason {
         OfflineReason::Silent => ReclaimReason::TrackerSilent,
         OfflineReason::Left => ReclaimReason::TrackerLeft,

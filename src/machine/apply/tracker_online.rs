@@ -14,34 +14,34 @@ use crate::machine::node_history;
 use crate::machine::queue::take_back;
 use crate::machine::reply::Reply;
 use crate::machine::row::{
-    Drained, LiveRun, LiveState, NodeEvent, NodeEventRow, NodeType, TrackerRow, TrackerState,
+    ActiveRun, ActiveState, Drained, NodeEvent, NodeEventRow, NodeType, TrackerRow, TrackerState,
 };
 use crate::planted::{self, Bug};
 
 pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<Reply, BaseError> {
-    let known = change.tracker(&online.node_group, &online.identity)?;
-    let same = known.as_ref().filter(|row| row.is_online() && row.start == online.start);
+    let existing = change.tracker(&online.node_group, &online.identity)?;
+    let same = existing.as_ref().filter(|row| row.is_online() && row.incarnation == online.incarnation);
     let session = match same {
         Some(row) => row.session,
         None => SessionId(change.new_id()),
     };
     let since = same.map_or(change.now(), |row| row.since);
     if same.is_none() {
-        write_events(change, online, known.as_deref(), session);
+        write_events(change, online, existing.as_deref(), session);
     }
-    if let Some(old) = known.as_ref().filter(|old| old.session != session) {
+    if let Some(old) = existing.as_ref().filter(|old| old.session != session) {
         take_over(change, old.session, session, online)?;
     }
-    let (start, state) = (online.start, TrackerState::Online);
+    let (incarnation, state) = (online.incarnation, TrackerState::Online);
     let (capacity, kinds) = (online.capacity, online.kinds.clone());
-    let (drained, slots) = known.as_ref().map_or((None, None), |row| (row.drained.clone(), row.slots));
+    let (drained, slots) = existing.as_ref().map_or((None, None), |row| (row.drained.clone(), row.slots));
     // A request to exit applies only to the process that received it. A restarted process stays online, but
     // remains drained.
     let leave = same.is_some();
     let drained = drained.map(|drained| Drained { leave: drained.leave && leave, ..drained });
-    let row = TrackerRow { session, start, state, since, capacity, kinds, drained, slots };
+    let row = TrackerRow { session, incarnation, state, since, capacity, kinds, drained, slots };
     if same.is_some_and(|same| same.capacity != row.capacity) {
-        change.effect(Effect::Held(session));
+        change.effect(Effect::SlotsChanged(session));
     }
     change.put_tracker(&online.node_group, &online.identity, row)?;
     Ok(Reply::Online(session))
@@ -52,20 +52,20 @@ pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<R
 fn write_events(
     change: &mut Change<'_>,
     online: &TrackerOnline,
-    known: Option<&TrackerRow>,
+    existing: Option<&TrackerRow>,
     session: SessionId,
 ) {
-    let (group, who) = (&online.node_group, &online.identity);
-    if let Some(old) = known.filter(|old| old.is_online() && !planted::is(Bug::ReplacedSessionHasNoEnd)) {
-        write_event(change, group, who, old.session, NodeEvent::Offline(OfflineReason::Replaced));
+    let (group, identity) = (&online.node_group, &online.identity);
+    if let Some(old) = existing.filter(|old| old.is_online() && !planted::is(Bug::ReplacedSessionHasNoEnd)) {
+        write_event(change, group, identity, old.session, NodeEvent::Offline(OfflineReason::Replaced));
     }
-    write_event(change, group, who, session, NodeEvent::Online);
+    write_event(change, group, identity, session, NodeEvent::Online);
 }
 
 pub(super) fn write_event(
     change: &mut Change<'_>,
     group: &NodeGroup,
-    who: &Identity,
+    identity: &Identity,
     session: SessionId,
     event: NodeEvent,
 ) {
@@ -73,7 +73,7 @@ pub(super) fn write_event(
         at: change.now(),
         node_type: NodeType::TaskTracker,
         node_group: Some(group.clone()),
-        identity: who.clone(),
+        identity: identity.clone(),
         id: session.as_u64(),
         event,
     };
@@ -89,16 +89,16 @@ fn take_over(
     let executions: Vec<_> = change.indexes().executions_of(old).collect();
     for execution in executions {
         let Some((run, _)) = change.indexes().execution(execution) else { continue };
-        if planted::is(Bug::OwedResultsReclaimed) || !online.holds.contains(&execution) {
+        if planted::is(Bug::OwedResultsReclaimed) || !online.held_executions.contains(&execution) {
             take_back::reclaim(change, run, ReclaimReason::TrackerRestarted)?;
             continue;
         }
-        let Some(live) = change.live(run)? else { continue };
-        let mut live = LiveRun::clone(&live);
-        if let LiveState::Executing { session, .. } = &mut live.state {
+        let Some(live) = change.active_run(run)? else { continue };
+        let mut live = ActiveRun::clone(&live);
+        if let ActiveState::Executing { session, .. } = &mut live.state {
             *session = new;
         }
-        change.put_live(run, live)?;
+        change.put_active(run, live)?;
     }
     Ok(())
 }

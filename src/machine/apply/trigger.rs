@@ -7,71 +7,84 @@ use crate::domain::{JobId, RunId};
 use crate::machine::apply::{on_job, request};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::command::OnJob;
+use crate::machine::command::JobOperation;
 use crate::machine::effect::Effect;
-use crate::machine::extension::LiveExtension;
+use crate::machine::extension::ActiveRunExtension;
 use crate::machine::level::EXTENSIONS;
 use crate::machine::queue::{by_hand, rerun};
-use crate::machine::reply::{ActAnswer, Refusal, Reply};
-use crate::machine::row::{Answer, Fate, JobAct, JobRow, LiveRun, LiveState, Rhythm, Why};
+use crate::machine::reply::{OperationReply, Rejection, Reply};
+use crate::machine::row::{
+    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, StoredReply,
+};
 
-pub(super) fn apply(change: &mut Change<'_>, act: &OnJob) -> Result<Reply, BaseError> {
-    request::once(change, &act.request, |change| {
-        let (id, job) = match on_job::expected(change, act)? {
+pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    request::deduplicate(change, &command.request, |change| {
+        let (id, job) = match on_job::find_with_revision(change, command)? {
             Ok(found) => found,
-            Err(answer) => return Ok(answer),
+            Err(result) => return Ok(result),
         };
-        let answer = trigger(change, id, &job)?;
-        if let Answer::Acted(ActAnswer::Triggered(run)) = answer {
-            change.log_job(id, JobAct::Triggered(run), Why::of(&act.request, &act.reason))?;
+        let result = trigger(change, id, &job)?;
+        if let StoredReply::Operation(OperationReply::Triggered(run)) = result {
+            change.log_job(
+                id,
+                LoggedOperation::Triggered(run),
+                Requester::of(&command.request, &command.reason),
+            )?;
         }
-        Ok(answer)
+        Ok(result)
     })
 }
 
-fn trigger(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Answer, BaseError> {
-    let waits_for_older = |rhythm: &Rhythm| matches!(rhythm, Rhythm::Stopped { restart: true });
+fn trigger(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<StoredReply, BaseError> {
+    let waits_for_older =
+        |recurrence: &Recurrence| matches!(recurrence, Recurrence::Stopped { restart: true });
     let has_one_run = match change.periodic(id)? {
-        Some(row) => waits_for_older(&row.rhythm),
+        Some(row) => waits_for_older(&row.recurrence),
         None => true,
     };
-    match change.live_runs(id)?.into_iter().next().filter(|_| has_one_run) {
-        Some((run, live)) => one_shot(change, run, LiveRun::clone(&live)).map(Answer::Acted),
+    match change.active_runs(id)?.into_iter().next().filter(|_| has_one_run) {
+        Some((run, live)) => {
+            trigger_existing_run(change, run, ActiveRun::clone(&live)).map(StoredReply::Operation)
+        }
         None => {
-            let made = new_run(change, id, job)?;
-            Ok(made.map_or_else(Answer::Refused, |run| ActAnswer::Triggered(run).into()))
+            let created = new_run(change, id, job)?;
+            Ok(created.map_or_else(StoredReply::Rejected, |run| OperationReply::Triggered(run).into()))
         }
     }
 }
 
 /// Triggering a dead one-shot job repeats its work, so the new run counts as the retry of the dead one.
-fn new_run(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Result<RunId, Refusal>, BaseError> {
+fn new_run(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Result<RunId, Rejection>, BaseError> {
     let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
     if change.feature_level() >= EXTENSIONS
         && !job.spec.is_periodic()
         && change.periodic(id)?.is_none()
-        && let Some(dead) = change.ledger(last)?.filter(|row| row.fate == Fate::Dead)
+        && let Some(dead) = change.history_row(last)?.filter(|row| row.final_state == FinalState::Dead)
     {
         return rerun::create(change, job, (last, dead), None);
     }
-    by_hand::run(change, id, job, LiveExtension::default())
+    by_hand::create(change, id, job, ActiveRunExtension::default())
 }
 
 /// Triggers an existing run: the only run of a one-shot job, or a run of an older revision that blocks the
 /// newest one.
-fn one_shot(change: &mut Change<'_>, run: RunId, mut live: LiveRun) -> Result<ActAnswer, BaseError> {
+fn trigger_existing_run(
+    change: &mut Change<'_>,
+    run: RunId,
+    mut live: ActiveRun,
+) -> Result<OperationReply, BaseError> {
     let now = change.now();
     match live.state {
-        LiveState::Ready { .. } => return Ok(ActAnswer::AlreadyReady(run)),
-        LiveState::Executing { .. } => return Ok(ActAnswer::AlreadyRunning(run)),
-        LiveState::Suspended { .. } => live.despite_suspend = true,
-        LiveState::Waiting { .. } => {}
+        ActiveState::Ready { .. } => return Ok(OperationReply::AlreadyReady(run)),
+        ActiveState::Executing { .. } => return Ok(OperationReply::AlreadyRunning(run)),
+        ActiveState::Suspended { .. } => live.despite_suspend = true,
+        ActiveState::Waiting { .. } => {}
     }
-    live.state = LiveState::Ready { since: now };
+    live.state = ActiveState::Ready { since: now };
     live.due = live.due.min(now);
     // The caller wants the run to start now, so its start deadline no longer applies.
     live.start_by = None;
     change.effect(Effect::Ready(live.node_group.clone()));
-    change.put_live(run, live)?;
-    Ok(ActAnswer::Triggered(run))
+    change.put_active(run, live)?;
+    Ok(OperationReply::Triggered(run))
 }

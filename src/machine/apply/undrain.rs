@@ -5,19 +5,19 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::Undrain;
 use crate::machine::effect::Effect;
-use crate::machine::reply::{Refusal, Reply};
+use crate::machine::reply::{Rejection, Reply};
 use crate::machine::row::TrackerRow;
 
 pub(super) fn apply(change: &mut Change<'_>, undrain: &Undrain) -> Result<Reply, BaseError> {
-    let (group, who) = (&undrain.node_group, &undrain.identity);
-    let Some(row) = change.tracker(group, who)? else {
-        return Ok(Reply::Refused(Refusal::UnknownTracker(group.clone(), who.clone())));
+    let (group, identity) = (&undrain.node_group, &undrain.identity);
+    let Some(row) = change.tracker(group, identity)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownTracker(group.clone(), identity.clone())));
     };
     if row.drained.is_none() {
-        return Ok(Reply::Switched(false));
+        return Ok(Reply::Changed(false));
     }
-    change.put_tracker(group, who, TrackerRow { drained: None, ..TrackerRow::clone(&row) })?;
-    change.effect(Effect::Held(row.session));
+    change.put_tracker(group, identity, TrackerRow { drained: None, ..TrackerRow::clone(&row) })?;
+    change.effect(Effect::SlotsChanged(row.session));
     change.effect(Effect::Ready(group.clone()));
-    Ok(Reply::Switched(true))
+    Ok(Reply::Changed(true))
 }

@@ -18,73 +18,80 @@ use crate::machine::change::Change;
 use crate::machine::command::Update;
 use crate::machine::effect::Effect;
 use crate::machine::key::Key;
-use crate::machine::queue::alive::{self, is_alive};
+use crate::machine::queue::alive::{self, is_active};
 use crate::machine::queue::{end, hold, instant, revision, start};
-use crate::machine::reply::{Reply, UpdateAnswer};
-use crate::machine::row::{Answer, JobAct, JobRow, LiveRun, LiveState, PeriodicRow, Rhythm, Why};
+use crate::machine::reply::{Reply, UpdateReply};
+use crate::machine::row::{
+    ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+};
 
 pub(super) fn apply(change: &mut Change<'_>, update: &Update) -> Result<Reply, BaseError> {
-    request::once(change, &update.request, |change| {
-        let answer = match (on_job::find(change, &update.job)?, &update.patch) {
-            (Some(job), Some(patch)) => one(change, job, update, patch)?,
-            (Some(job), None) if change.job(job)?.is_some() => UpdateAnswer::Refused,
-            (Some(_) | None, _) => UpdateAnswer::NotFound,
+    request::deduplicate(change, &update.request, |change| {
+        let result = match (on_job::find(change, &update.job)?, &update.patch) {
+            (Some(job), Some(patch)) => update_job(change, job, update, patch)?,
+            (Some(job), None) if change.job(job)?.is_some() => UpdateReply::Rejected,
+            (Some(_) | None, _) => UpdateReply::NotFound,
         };
-        Ok(Answer::Updated(answer))
+        Ok(StoredReply::Updated(result))
     })
 }
 
-fn one(
+fn update_job(
     change: &mut Change<'_>,
     id: JobId,
     update: &Update,
     patch: &JobPatch,
-) -> Result<UpdateAnswer, BaseError> {
-    let Some(old) = change.job(id)? else { return Ok(UpdateAnswer::NotFound) };
-    if !is_alive(change, id)? {
-        return Ok(UpdateAnswer::AlreadyFinished(id, on_job::last_fate(change, id)?));
+) -> Result<UpdateReply, BaseError> {
+    let Some(old) = change.job(id)? else { return Ok(UpdateReply::NotFound) };
+    if !is_active(change, id)? {
+        return Ok(UpdateReply::AlreadyFinished(id, on_job::last_final_state(change, id)?));
     }
     if ![0, old.revision].contains(&update.expected_revision) {
-        return Ok(UpdateAnswer::RevisionConflict(id, old.revision));
+        return Ok(UpdateReply::RevisionConflict(id, old.revision));
     }
     let spec = match patch.applied_to(&old.spec) {
         Ok(spec) => Arc::new(spec),
-        Err(PatchError::TypeDiffers) => return Ok(UpdateAnswer::TypeDiffers(id)),
-        Err(PatchError::Wrong(wrong)) => {
-            let problems: Vec<String> = wrong.iter().map(ToString::to_string).collect();
-            return Ok(UpdateAnswer::Wrong(problems.join("; ")));
+        Err(PatchError::TypeDiffers) => return Ok(UpdateReply::TypeDiffers(id)),
+        Err(PatchError::Wrong(errors)) => {
+            let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            return Ok(UpdateReply::Invalid(problems.join("; ")));
         }
     };
-    if let Some(holder) = holder(change, id, &spec)? {
-        return Ok(UpdateAnswer::KeyTaken(holder));
+    if let Some(holder) = conflicting_job(change, id, &spec)? {
+        return Ok(UpdateReply::KeyTaken(holder));
     }
-    settle(change, id, &old, &spec)?;
-    if !is_alive(change, id)? {
-        return Ok(UpdateAnswer::AlreadyFinished(id, on_job::last_fate(change, id)?));
+    settle_due_occurrences(change, id, &old, &spec)?;
+    if !is_active(change, id)? {
+        return Ok(UpdateReply::AlreadyFinished(id, on_job::last_final_state(change, id)?));
     }
-    let act = JobAct::Updated(old.revision + 1);
-    change.log_job(id, act, Why::of(&update.request, &update.reason))?;
+    let operation = LoggedOperation::Updated(old.revision + 1);
+    change.log_job(id, operation, Requester::of(&update.request, &update.reason))?;
     revise(change, id, &old, &spec)?;
-    Ok(UpdateAnswer::Updated(id, old.revision + 1))
+    Ok(UpdateReply::Updated(id, old.revision + 1))
 }
 
 /// Returns the other active job, if any, that holds the task id in the job's new node group.
-fn holder(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<JobId>, BaseError> {
-    Ok(alive::holder(change, &spec.node_group, &spec.task_id)?.filter(|holder| *holder != id))
+fn conflicting_job(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<JobId>, BaseError> {
+    Ok(alive::task_key_holder(change, &spec.node_group, &spec.task_id)?.filter(|holder| *holder != id))
 }
 
 /// Settles the due occurrences under the old revision. If the schedule is unchanged, occurrences may keep
 /// waiting for the next plan or for a resume.
-fn settle(change: &mut Change<'_>, id: JobId, old: &JobRow, new: &JobSpec) -> Result<(), BaseError> {
+fn settle_due_occurrences(
+    change: &mut Change<'_>,
+    id: JobId,
+    old: &JobRow,
+    new: &JobSpec,
+) -> Result<(), BaseError> {
     if old.spec.schedule == new.schedule {
         return instant::settle(change, id, usize::MAX).map(drop);
     }
-    instant::settle_before_the_end(change, id)?;
+    instant::settle_all_due(change, id)?;
     match change.periodic(id)? {
         Some(row) if row.suspended => {
             let mut row = PeriodicRow::clone(&row);
             instant::skip_suspended(change, id, &old.spec, &mut row)?;
-            end::settle_or_end(change, id, row)
+            end::store_or_end_recurrence(change, id, row)
         }
         Some(_) | None => Ok(()),
     }
@@ -112,12 +119,12 @@ fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>)
         change.delete(Key::TaskKey(old.spec.node_group.clone(), TaskId::clone(&old.spec.task_id)))?;
         change.put_task_key(spec, id)?;
     }
-    for (run, live) in change.live_runs(id)? {
+    for (run, live) in change.active_runs(id)? {
         match live.state {
-            LiveState::Executing { .. } => revision::keep_body(change, id, old, &live)?,
-            LiveState::Waiting { .. } | LiveState::Ready { .. } | LiveState::Suspended { .. } => {
-                let waits = is_rescheduled && live.executions == 0 && !live.by_hand;
-                revise_run(change, run, LiveRun::clone(&live), (&new, waits))?;
+            ActiveState::Executing { .. } => revision::retain_spec(change, id, old, &live)?,
+            ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => {
+                let follows_schedule = is_rescheduled && live.executions == 0 && !live.manual;
+                revise_run(change, run, ActiveRun::clone(&live), (&new, follows_schedule))?;
             }
         }
     }
@@ -125,12 +132,13 @@ fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>)
     change.put_job(id, new)?;
     match change.periodic(id)? {
         Some(row) => {
-            let row = revised(&row, schedule_revision, (&old.spec.schedule, &spec.schedule), now);
+            let row =
+                revised_periodic_row(&row, schedule_revision, (&old.spec.schedule, &spec.schedule), now);
             let row = PeriodicRow { node_group: spec.node_group.clone(), ..row };
             if row.needs_plan() {
                 change.effect(Effect::NeedsPlan(id));
             }
-            end::settle_or_end(change, id, row)
+            end::store_or_end_recurrence(change, id, row)
         }
         None => Ok(()),
     }
@@ -141,29 +149,29 @@ fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>)
 fn revise_run(
     change: &mut Change<'_>,
     run: RunId,
-    mut live: LiveRun,
-    (job, waits): (&JobRow, bool),
+    mut live: ActiveRun,
+    (job, follows_schedule): (&JobRow, bool),
 ) -> Result<(), BaseError> {
     let now = change.now();
-    if waits
+    if follows_schedule
         && job.spec.job_type() == JobType::TriggerTime
         && let Some(due) = job.spec.one_shot_due(now)
     {
-        (live.due, live.state) = (due, start::state_at(now, due));
+        (live.due, live.state) = (due, start::initial_state(now, due));
         if job.suspended.is_some() {
-            (live.despite_suspend, live.state) = (false, hold::held(&live.state));
+            (live.despite_suspend, live.state) = (false, hold::suspended_state(&live.state));
         }
         live.schedule_revision = job.schedule_revision;
     }
     revision::adopt(&mut live, &job.spec, job.revision);
-    if matches!(live.state, LiveState::Ready { .. }) {
+    if matches!(live.state, ActiveState::Ready { .. }) {
         change.effect(Effect::Ready(live.node_group.clone()));
     }
-    change.put_live(run, live)
+    change.put_active(run, live)
 }
 
 /// Returns the periodic row for the new schedule.
-fn revised(
+fn revised_periodic_row(
     row: &PeriodicRow,
     schedule_revision: u32,
     (old, new): (&Schedule, &Schedule),
@@ -176,13 +184,15 @@ fn revised(
     row.revision = schedule_revision;
     // Later skips belong to another schedule revision, so they must not extend the previous skipped range.
     row.last_skip = None;
-    if old == new || matches!(row.rhythm, Rhythm::Stopped { .. }) {
+    if old == new || matches!(row.recurrence, Recurrence::Stopped { .. }) {
         return row;
     }
     match (new, old) {
-        (Schedule::Repeat(new), Schedule::Repeat(old)) => row.rhythm = grid(&row, old, new, now),
+        (Schedule::Repeat(new), Schedule::Repeat(old)) => {
+            row.recurrence = revised_interval(&row, old, new, now)
+        }
         _ => {
-            row.rhythm = Rhythm::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
+            row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
             (row.settled, row.resumed) = (now, None);
         }
     }
@@ -193,10 +203,15 @@ fn revised(
 /// and a new first time counts from that time. The next occurrence is never in the past. The new count
 /// includes the occurrences that are already settled, unless the old schedule was endless and therefore did
 /// not count them.
-fn grid(row: &PeriodicRow, old: &RepeatSchedule, new: &RepeatSchedule, now: Timestamp) -> Rhythm {
-    let (next, left) = match row.rhythm {
-        Rhythm::Grid { next, remaining, .. } => (next, remaining),
-        Rhythm::Planned { .. } | Rhythm::Stopped { .. } => (row.settled + old.interval, old.count),
+fn revised_interval(
+    row: &PeriodicRow,
+    old: &RepeatSchedule,
+    new: &RepeatSchedule,
+    now: Timestamp,
+) -> Recurrence {
+    let (next, left) = match row.recurrence {
+        Recurrence::Grid { next, remaining, .. } => (next, remaining),
+        Recurrence::Planned { .. } | Recurrence::Stopped { .. } => (row.settled + old.interval, old.count),
     };
     let is_after_another = next == row.settled + old.interval;
     let next = match new.first {
@@ -209,5 +224,5 @@ fn grid(row: &PeriodicRow, old: &RepeatSchedule, new: &RepeatSchedule, now: Time
         (Some(new), Some(old), Some(left)) => Some(new.saturating_sub(old.saturating_sub(left))),
         (new, ..) => new,
     };
-    Rhythm::Grid { next, interval: new.interval, remaining }
+    Recurrence::Grid { next, interval: new.interval, remaining }
 }

@@ -7,7 +7,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 /// The number of ids per chunk. A lookup scans one chunk.
-const CHUNK: usize = 256;
+const CHUNK_LEN: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::machine) struct IdSet {
@@ -19,12 +19,12 @@ pub(in crate::machine) struct IdSet {
 #[derive(Debug, PartialEq, Eq)]
 struct Chunk {
     /// The differences between consecutive ids as varints: seven bits per byte, least significant first.
-    steps: Box<[u8]>,
+    deltas: Box<[u8]>,
     last: u64,
     len: usize,
 }
 
-fn put_step(steps: &mut Vec<u8>, mut step: u64) {
+fn put_delta(steps: &mut Vec<u8>, mut step: u64) {
     while step > 0x7f {
         steps.push((step & 0x7f) as u8 | 0x80);
         step >>= 7;
@@ -36,21 +36,21 @@ impl Chunk {
     /// Encodes sorted ids.
     fn of(ids: &[u64]) -> Chunk {
         let mut steps = Vec::with_capacity(3 * ids.len());
-        ids.windows(2).for_each(|pair| put_step(&mut steps, pair[1] - pair[0]));
-        Chunk { steps: steps.into(), last: ids[ids.len() - 1], len: ids.len() }
+        ids.windows(2).for_each(|pair| put_delta(&mut steps, pair[1] - pair[0]));
+        Chunk { deltas: steps.into(), last: ids[ids.len() - 1], len: ids.len() }
     }
 
     /// Returns this chunk with `next` appended. `first` is the first id of `next`.
     fn followed_by(&self, first: u64, next: &Chunk) -> Chunk {
-        let mut steps = Vec::with_capacity(self.steps.len() + 10 + next.steps.len());
-        steps.extend_from_slice(&self.steps);
-        put_step(&mut steps, first - self.last);
-        steps.extend_from_slice(&next.steps);
-        Chunk { steps: steps.into(), last: next.last, len: self.len + next.len }
+        let mut steps = Vec::with_capacity(self.deltas.len() + 10 + next.deltas.len());
+        steps.extend_from_slice(&self.deltas);
+        put_delta(&mut steps, first - self.last);
+        steps.extend_from_slice(&next.deltas);
+        Chunk { deltas: steps.into(), last: next.last, len: self.len + next.len }
     }
 
     fn ids(&self, first: u64) -> impl Iterator<Item = u64> + '_ {
-        let (mut steps, mut last) = (self.steps.iter(), first);
+        let (mut steps, mut last) = (self.deltas.iter(), first);
         let rest = iter::from_fn(move || {
             let (mut step, mut bits) = (0, 0);
             loop {
@@ -69,7 +69,7 @@ impl Chunk {
 
 impl IdSet {
     /// Builds a set from sorted ids without duplicates.
-    pub(in crate::machine) fn of_sorted(ids: &[u64]) -> IdSet {
+    pub(in crate::machine) fn from_sorted(ids: &[u64]) -> IdSet {
         let mut set = IdSet::default();
         set.put(ids);
         set
@@ -86,7 +86,7 @@ impl IdSet {
     }
 
     /// Returns the smallest id that is greater than or equal to `id`.
-    pub(in crate::machine) fn next_at(&self, id: u64) -> Option<u64> {
+    pub(in crate::machine) fn ceiling(&self, id: u64) -> Option<u64> {
         let here = self.chunks.range(..=id).next_back();
         let here = here.and_then(|(first, chunk)| chunk.ids(*first).find(|one| *one >= id));
         let after = (Bound::Excluded(id), Bound::Unbounded);
@@ -94,7 +94,7 @@ impl IdSet {
     }
 
     /// Returns the greatest id that is less than or equal to `id`.
-    pub(in crate::machine) fn last_at(&self, id: u64) -> Option<u64> {
+    pub(in crate::machine) fn floor(&self, id: u64) -> Option<u64> {
         let (first, chunk) = self.chunks.range(..=id).next_back()?;
         chunk.ids(*first).take_while(|one| *one <= id).last()
     }
@@ -104,7 +104,7 @@ impl IdSet {
         for (first, chunk) in &other.chunks {
             match self.chunks.last_entry() {
                 Some(last) if last.get().last >= *first => self.add(&chunk.ids(*first).collect::<Vec<_>>()),
-                Some(mut last) if last.get().len + chunk.len <= CHUNK => {
+                Some(mut last) if last.get().len + chunk.len <= CHUNK_LEN => {
                     let both = last.get().followed_by(*first, chunk);
                     last.insert(Arc::new(both));
                 }
@@ -117,10 +117,10 @@ impl IdSet {
     pub(super) fn add(&mut self, mut new: &[u64]) {
         while let Some(id) = new.first() {
             // Ids that are smaller than all existing ones go into the first chunk.
-            let place = self.chunks.range(..=*id).next_back().or_else(|| self.chunks.first_key_value());
-            let place = place.map(|(first, _)| *first);
-            let (here, rest) = new.split_at(self.count_up_to_next(place, new));
-            let mut ids: Vec<u64> = self.take(place).collect();
+            let chunk_key = self.chunks.range(..=*id).next_back().or_else(|| self.chunks.first_key_value());
+            let chunk_key = chunk_key.map(|(first, _)| *first);
+            let (here, rest) = new.split_at(self.count_up_to_next(chunk_key, new));
+            let mut ids: Vec<u64> = self.take(chunk_key).collect();
             let is_sorted = ids.last() < here.first();
             ids.extend(here);
             if !is_sorted {
@@ -160,20 +160,20 @@ impl IdSet {
     }
 
     /// Returns how many of `ids` come before the chunk that follows the one at `chunk_key`.
-    fn count_up_to_next(&self, place: Option<u64>, ids: &[u64]) -> usize {
-        let next =
-            place.and_then(|place| self.chunks.range((Bound::Excluded(place), Bound::Unbounded)).next());
+    fn count_up_to_next(&self, chunk_key: Option<u64>, ids: &[u64]) -> usize {
+        let next = chunk_key
+            .and_then(|chunk_key| self.chunks.range((Bound::Excluded(chunk_key), Bound::Unbounded)).next());
         next.map_or(ids.len(), |(next, _)| ids.partition_point(|id| id < next))
     }
 
-    fn take(&mut self, place: Option<u64>) -> impl Iterator<Item = u64> + use<> {
-        let chunk = place.and_then(|first| Some((first, self.chunks.remove(&first)?)));
+    fn take(&mut self, chunk_key: Option<u64>) -> impl Iterator<Item = u64> + use<> {
+        let chunk = chunk_key.and_then(|first| Some((first, self.chunks.remove(&first)?)));
         let ids: Vec<u64> = chunk.map(|(first, chunk)| chunk.ids(first).collect()).unwrap_or_default();
         ids.into_iter()
     }
 
     fn put(&mut self, ids: &[u64]) {
-        for chunk in ids.chunks(CHUNK) {
+        for chunk in ids.chunks(CHUNK_LEN) {
             self.chunks.insert(chunk[0], Arc::new(Chunk::of(chunk)));
         }
     }
@@ -189,7 +189,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_like_a_tree_whatever_comes_and_goes(
+        fn behaves_like_a_btree_set(
             steps in prop::collection::vec(
                 (prop::collection::btree_set(0_u64..3_000, 0..400), 0..5),
                 1..12,
@@ -201,12 +201,12 @@ mod tests {
             // apart.
             let spread = |id: u64| if wide { id << 20 } else { id };
             let (mut set, mut tree) = (IdSet::default(), BTreeSet::new());
-            for (ids, what) in steps {
+            for (ids, operation) in steps {
                 let ids: Vec<u64> = ids.into_iter().map(spread).collect();
-                if what < 2 {
-                    if what == 0 { set.add(&ids) } else { set.add_all(&IdSet::of_sorted(&ids)) }
+                if operation < 2 {
+                    if operation == 0 { set.add(&ids) } else { set.add_all(&IdSet::from_sorted(&ids)) }
                     tree.extend(ids);
-                } else if what == 2 {
+                } else if operation == 2 {
                     let ends: Vec<u64> = ids.into_iter().step_by(apart).collect();
                     let ranges: Vec<(u64, u64)> = ends.chunks_exact(2).map(|ends| (ends[0], ends[1])).collect();
                     set.remove_between(&ranges);
@@ -219,20 +219,20 @@ mod tests {
                 prop_assert_eq!(set.is_empty(), tree.is_empty());
             }
             for id in (0..3_100).step_by(61).map(spread) {
-                prop_assert_eq!(set.next_at(id), tree.range(id..).next().copied());
-                prop_assert_eq!(set.last_at(id), tree.range(..=id).next_back().copied());
+                prop_assert_eq!(set.ceiling(id), tree.range(id..).next().copied());
+                prop_assert_eq!(set.floor(id), tree.range(..=id).next_back().copied());
             }
         }
     }
 
     #[test]
-    fn what_comes_in_order_takes_a_few_bytes() {
+    fn ascending_ids_take_a_few_bytes_each() {
         let (mut together, mut apart) = (IdSet::default(), IdSet::default());
         for entry in 0..1_000_u64 {
             together.add(&(0..10).map(|ordinal| (entry << 20) + ordinal).collect::<Vec<_>>());
             apart.add(&[entry << 20]);
         }
-        let bytes = |set: &IdSet| set.chunks.values().map(|chunk| chunk.steps.len()).sum::<usize>();
+        let bytes = |set: &IdSet| set.chunks.values().map(|chunk| chunk.deltas.len()).sum::<usize>();
         assert!(bytes(&together) <= 13_000 && bytes(&apart) <= 4_000, "{}", bytes(&together));
         assert_eq!((together.chunks.len(), apart.chunks.len()), (40, 4));
     }

@@ -14,33 +14,33 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::base::{Base, BaseError};
-use super::layer::Layer;
+use super::base::{BaseError, BaseStore};
+use super::layer::WriteBuffer;
 
-pub(super) use found::Found;
+pub(super) use found::SegmentBuilder;
 pub(super) use id_set::IdSet;
-pub(super) use signs::{Outcome, Sign, Signs};
+pub(super) use signs::{FinalStateKind, IndexKey, IndexSegment};
 
 #[derive(Debug, Default)]
-pub struct Catalogue {
+pub struct SecondaryIndex {
     /// Replaced as a whole, so that a reader can keep a snapshot.
-    now: Mutex<Known>,
+    state: Mutex<IndexState>,
     /// The last log index that the index covers. Writers hold this lock; readers never do.
-    last: Mutex<u64>,
+    last_index: Mutex<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Known {
-    signs: Arc<Signs>,
+struct IndexState {
+    segment: Arc<IndexSegment>,
     /// Whether the index includes the rows that were on disk when the state machine was opened.
-    is_whole: bool,
+    is_complete: bool,
 }
 
-impl Catalogue {
+impl SecondaryIndex {
     /// Returns the complete index of an empty disk.
-    pub(super) fn empty() -> Catalogue {
-        let known = Known { is_whole: true, ..Known::default() };
-        Catalogue { now: Mutex::new(known), last: Mutex::default() }
+    pub(super) fn empty() -> SecondaryIndex {
+        let state = IndexState { is_complete: true, ..IndexState::default() };
+        SecondaryIndex { state: Mutex::new(state), last_index: Mutex::default() }
     }
 
     /// Adds a write buffer that is being flushed. Buffers must be added in order; one that was already added
@@ -48,19 +48,19 @@ impl Catalogue {
     ///
     /// # Errors
     /// Fails if the disk fails.
-    pub fn take_in(&self, layer: &Layer, base: &dyn Base) -> Result<(), BaseError> {
-        let mut last = self.last.lock();
-        if layer.last_index() <= *last {
+    pub fn add_buffer(&self, buffer: &WriteBuffer, base: &dyn BaseStore) -> Result<(), BaseError> {
+        let mut last = self.last_index.lock();
+        if buffer.last_index() <= *last {
             return Ok(());
         }
-        let known = self.now.lock().clone();
-        let mut signs = Signs::clone(&known.signs);
-        signs.add(layer.signs());
-        if known.is_whole {
-            signs.forget(base)?;
+        let state = self.state.lock().clone();
+        let mut segment = IndexSegment::clone(&state.segment);
+        segment.merge(buffer.index_segment());
+        if state.is_complete {
+            segment.remove_purged(base)?;
         }
-        self.now.lock().signs = Arc::new(signs);
-        *last = layer.last_index();
+        self.state.lock().segment = Arc::new(segment);
+        *last = buffer.last_index();
         Ok(())
     }
 
@@ -69,22 +69,22 @@ impl Catalogue {
     ///
     /// # Errors
     /// Fails if the disk fails, or as soon as `is_wanted` returns false.
-    pub fn fill(&self, base: &dyn Base, is_wanted: &dyn Fn() -> bool) -> Result<(), BaseError> {
-        if self.now.lock().is_whole {
+    pub fn build(&self, base: &dyn BaseStore, is_wanted: &dyn Fn() -> bool) -> Result<(), BaseError> {
+        if self.state.lock().is_complete {
             return Ok(());
         }
-        let mut signs = Signs::read(base, is_wanted)?;
-        let _last = self.last.lock();
-        let since = Arc::clone(&self.now.lock().signs);
-        signs.add(&since);
-        signs.forget(base)?;
-        *self.now.lock() = Known { signs: Arc::new(signs), is_whole: true };
+        let mut segment = IndexSegment::read(base, is_wanted)?;
+        let _last = self.last_index.lock();
+        let since = Arc::clone(&self.state.lock().segment);
+        segment.merge(&since);
+        segment.remove_purged(base)?;
+        *self.state.lock() = IndexState { segment: Arc::new(segment), is_complete: true };
         Ok(())
     }
 
     /// Returns a snapshot of the index, or `None` if it is not complete yet.
-    pub(super) fn whole(&self) -> Option<Arc<Signs>> {
-        let known = self.now.lock();
-        known.is_whole.then(|| Arc::clone(&known.signs))
+    pub(super) fn complete_snapshot(&self) -> Option<Arc<IndexSegment>> {
+        let state = self.state.lock();
+        state.is_complete.then(|| Arc::clone(&state.segment))
     }
 }

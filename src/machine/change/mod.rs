@@ -10,25 +10,26 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::alarm::{AlarmRow, SilenceRow};
-use super::audit::{AuditRow, AuditSpan};
+use super::audit::{AuditRange, AuditRow};
 use super::base::BaseError;
-use super::before::Before;
+use super::before::ReadCache;
 use super::effect::Effect;
-use super::finished::Finished;
+use super::finished::FinishedBatch;
 use super::index::Indexes;
 use super::job_log;
-use super::kept_runs::KeptRuns;
+use super::kept_runs::RetainedRuns;
 use super::key::Key;
 use super::limits::{JOB_LINES_MAX, Limits};
 use super::row::{
-    AnswerRow, BodyRow, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, Hold, JobAct, JobLogKind,
-    JobLogRow, JobRow, LedgerRow, LiveRun, MetaRow, PeriodicRow, RequestRow, Row, TrackerRow, Why,
+    ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow,
+    JobRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row, SessionReplyRow,
+    TrackerRow,
 };
 use super::rows::Rows;
 use super::stats::GroupStats;
 use super::tables::Tables;
 use super::token::TokenRow;
-use super::writes::{Write, Writes};
+use super::writes::{Write, WriteSet};
 use crate::domain::{
     AlarmRule, AlarmSubject, ClientId, Identity, JobId, JobSpec, Millis, NodeGroup, Position, RequestId,
     RunId, SessionId, TaskId, Timestamp, TokenId,
@@ -38,15 +39,15 @@ use crate::planted::{self, Bug};
 /// Generates the ids of one log entry from its index plus the id base, and an ordinal that counts the ids
 /// within the entry.
 #[derive(Debug)]
-pub(super) struct Ids {
+pub(super) struct IdGenerator {
     index: u64,
     next_ordinal: u32,
 }
 
-impl Ids {
-    pub(super) fn of_entry(id_base: u64, index: u64) -> Ids {
+impl IdGenerator {
+    pub(super) fn of_entry(id_base: u64, index: u64) -> IdGenerator {
         let index = if planted::is(Bug::IdsRestart) { index % 500 } else { index };
-        Ids { index: id_base + index, next_ordinal: 0 }
+        IdGenerator { index: id_base + index, next_ordinal: 0 }
     }
 
     fn next(&mut self) -> Position {
@@ -60,46 +61,46 @@ impl Ids {
 #[derive(Debug)]
 pub(super) struct Change<'a> {
     tables: &'a Tables,
-    before: Before<'a>,
-    ids: &'a mut Ids,
+    read_cache: ReadCache<'a>,
+    ids: &'a mut IdGenerator,
     effects: &'a mut Vec<Effect>,
-    writes: &'a mut Writes,
+    writes: &'a mut WriteSet,
     meta: MetaRow,
     /// The position in the write set of the most recently started row of finished runs.
     finished: Option<usize>,
     /// The position in the write set of the most recently changed group counters.
-    counted: Option<usize>,
+    counters_position: Option<usize>,
 }
 
 impl<'a> Change<'a> {
     /// Starts a change. `writes` must be empty.
     pub(super) fn new(
         tables: &'a Tables,
-        ids: &'a mut Ids,
+        ids: &'a mut IdGenerator,
         effects: &'a mut Vec<Effect>,
-        writes: &'a mut Writes,
+        writes: &'a mut WriteSet,
     ) -> Change<'a> {
         Change {
             tables,
-            before: Before::new(tables),
+            read_cache: ReadCache::new(tables),
             ids,
             effects,
             writes,
             meta: *tables.meta(),
             finished: None,
-            counted: None,
+            counters_position: None,
         }
     }
 
     /// Returns the meta row if the command changed it, and the rows that were read from disk.
     pub(super) fn finish(self) -> (Option<MetaRow>, impl Iterator<Item = (Key, Row)> + use<>) {
-        (Some(self.meta).filter(|meta| meta != self.tables.meta()), self.before.finish())
+        (Some(self.meta).filter(|meta| meta != self.tables.meta()), self.read_cache.finish())
     }
 
     /// Cluster time: the greatest `at` of all entries so far, this one included.
     pub(super) fn now(&self) -> Timestamp {
         if planted::is(Bug::ApplySeesLocalState) {
-            return self.tables.meta().now + Millis::new(self.tables.sealed_layers() as u64);
+            return self.tables.meta().now + Millis::new(self.tables.sealed_buffers() as u64);
         }
         self.tables.meta().now
     }
@@ -132,7 +133,7 @@ impl<'a> Change<'a> {
     }
 
     /// The range of retained audit records.
-    pub(super) fn audit(&mut self) -> &mut AuditSpan {
+    pub(super) fn audit(&mut self) -> &mut AuditRange {
         &mut self.meta.audit
     }
 
@@ -166,8 +167,8 @@ impl<'a> Change<'a> {
     }
 
     /// The retained run counts of each node group.
-    pub(super) fn kept_runs(&self) -> &'a KeptRuns {
-        &self.tables.kept_runs
+    pub(super) fn retained_runs(&self) -> &'a RetainedRuns {
+        &self.tables.retained_runs
     }
 
     /// Returns the end time of the group's first run that finished at or after `from`, or the current time if
@@ -179,7 +180,7 @@ impl<'a> Change<'a> {
     /// Returns the rows before this command if their write buffers hold all changes after the entry `index`.
     /// That differs between replicas, so the caller may use it to avoid a disk read but must not let it
     /// change a result.
-    pub(super) fn layers_since(&self, index: u64) -> Option<&'a Rows<'static>> {
+    pub(super) fn buffers_since(&self, index: u64) -> Option<&'a Rows<'static>> {
         (self.tables.on_disk_up_to() <= index).then_some(&self.tables.rows)
     }
 
@@ -208,8 +209,8 @@ impl<'a> Change<'a> {
     fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
         match self.writes.get(key) {
             Some(write) => Ok(write.new.clone()),
-            None if self.writes.clears(key) => Ok(None),
-            None => self.before.get(key),
+            None if self.writes.is_range_deleted(key) => Ok(None),
+            None => self.read_cache.get(key),
         }
     }
 
@@ -218,23 +219,23 @@ impl<'a> Change<'a> {
     }
 
     /// Prefetches the rows of these runs and their jobs.
-    pub(super) fn read_runs_ahead(&self, runs: impl Iterator<Item = RunId>) -> Result<(), BaseError> {
+    pub(super) fn prefetch_runs(&self, runs: impl Iterator<Item = RunId>) -> Result<(), BaseError> {
         let old = runs.filter(|run| self.tables.may_be_on_disk(run.job));
-        self.read_ahead(old.flat_map(|run| [Key::Job(run.job), Key::Live(run)]))
+        self.prefetch(old.flat_map(|run| [Key::Job(run.job), Key::Active(run)]))
     }
 
     /// Prefetches these rows.
-    pub(super) fn read_ahead(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
-        self.before.read_ahead(keys)
+    pub(super) fn prefetch(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
+        self.read_cache.prefetch(keys)
     }
 
     /// Returns the first `limit` rows of a range, including this command's own writes.
     pub(super) fn scan(&self, from: &Key, to: &Key, limit: usize) -> Result<Vec<(Key, Row)>, BaseError> {
-        self.scan_weighed(from, to, limit, |_| 1)
+        self.scan_weighted(from, to, limit, |_| 1)
     }
 
     /// Like [`Change::scan`], but stops when the total weight of the rows reaches `limit`.
-    fn scan_weighed(
+    fn scan_weighted(
         &self,
         from: &Key,
         to: &Key,
@@ -255,7 +256,7 @@ impl<'a> Change<'a> {
                 write.new.clone().map(|row| (key.clone(), row))
             } else {
                 let Some(row) = stored.next() else { break };
-                Some(row?).filter(|(key, _)| !self.writes.clears(key))
+                Some(row?).filter(|(key, _)| !self.writes.is_range_deleted(key))
             };
             weighed += row.as_ref().map_or(0, |(_, row)| weight(row));
             rows.extend(row);
@@ -273,14 +274,14 @@ impl<'a> Change<'a> {
 
     /// Deletes all rows in the range `from..to`. Both keys must be in the same table, and that table must not
     /// be indexed.
-    pub(super) fn clear(&mut self, from: Key, to: Key) {
-        debug_assert!(from.tag() == to.tag() && !Indexes::watches(&from), "{from:?} to {to:?}");
-        self.writes.clear(from, to);
+    pub(super) fn delete_range(&mut self, from: Key, to: Key) {
+        debug_assert!(from.tag() == to.tag() && !Indexes::is_indexed(&from), "{from:?} to {to:?}");
+        self.writes.delete_range(from, to);
     }
 
     fn write(&mut self, key: Key, new: Option<Row>) -> Result<(), BaseError> {
         self.writes.put(key, new, |key, new| {
-            let old = self.before.watched(key)?;
+            let old = self.read_cache.old_indexed_row(key)?;
             Ok(Write { new, old, is_new: false })
         })
     }
@@ -295,8 +296,11 @@ impl<'a> Change<'a> {
 }
 
 /// The error for a row that is stored under a key of a different table.
-fn mixed_up(key: &Key) -> BaseError {
-    BaseError::Corrupt { key: format!("{key:?}"), problem: "the row belongs to a different table than its key".to_owned() }
+fn wrong_table(key: &Key) -> BaseError {
+    BaseError::Corrupt {
+        key: format!("{key:?}"),
+        problem: "the row belongs to a different table than its key".to_owned(),
+    }
 }
 
 /// Defines a typed getter for one table.
@@ -306,7 +310,7 @@ macro_rules! table {
             let key = $key;
             match self.get(&key)? {
                 Some(Row::$variant(row)) => Ok(Some(row)),
-                Some(_) => Err(mixed_up(&key)),
+                Some(_) => Err(wrong_table(&key)),
                 None => Ok(None),
             }
         }
@@ -315,17 +319,17 @@ macro_rules! table {
 
 impl Change<'_> {
     table!(Arc<JobRow> as Job, get job(job: JobId) by Key::Job(job));
-    table!(BodyRow as Body, get body(job: JobId, revision: u32) by Key::Body(job, revision));
+    table!(OldSpecRow as OldSpec, get old_spec(job: JobId, revision: u32) by Key::OldSpec(job, revision));
     table!(JobId as TaskKey, get task_key(group: &NodeGroup, task: &TaskId) by Key::TaskKey(group.clone(), task.clone()));
-    table!(Arc<LiveRun> as Live, get live(run: RunId) by Key::Live(run));
+    table!(Arc<ActiveRun> as Active, get active_run(run: RunId) by Key::Active(run));
     table!(Arc<PeriodicRow> as Periodic, get periodic(job: JobId) by Key::Periodic(job));
-    table!(Arc<LedgerRow> as Ledger, get ledger(run: RunId) by Key::Ledger(run));
-    table!(Arc<TrackerRow> as Tracker, get tracker(group: &NodeGroup, who: &Identity) by Key::Tracker(group.clone(), who.clone()));
+    table!(Arc<HistoryRow> as History, get history_row(run: RunId) by Key::History(run));
+    table!(Arc<TrackerRow> as Tracker, get tracker(group: &NodeGroup, identity: &Identity) by Key::Tracker(group.clone(), identity.clone()));
     table!(Box<GroupRow> as Group, get group_row(group: &NodeGroup) by Key::Group(group.clone()));
     table!(Box<GroupRow> as Sampled, get sampled(group: &NodeGroup) by Key::Sampled(group.clone()));
     table!(Box<GroupStats> as GroupStats, get group_stats(minute: Timestamp, group: &NodeGroup) by Key::GroupStats(minute, group.clone()));
     table!(ClientRow as Client, get client(client: ClientId) by Key::Client(client));
-    table!(Box<AnswerRow> as Answer, get answer(client: ClientId, sequence: u64) by Key::Answer(client, sequence));
+    table!(Box<SessionReplyRow> as SessionReply, get session_reply(client: ClientId, sequence: u64) by Key::SessionReply(client, sequence));
     table!(Box<Hold> as Paused, get paused(group: &NodeGroup) by Key::Paused(group.clone()));
     table!(Box<RequestRow> as Request, get request(request: &RequestId) by Key::Request(request.clone()));
     table!(Box<AlarmRow> as Alarm, get alarm(rule: AlarmRule, subject: &AlarmSubject) by Key::Alarm(rule, subject.clone()));
@@ -351,42 +355,47 @@ impl Change<'_> {
         self.put_new(Key::Job(job), Row::Job(Arc::new(row)));
     }
 
-    pub(super) fn put_body(&mut self, job: JobId, revision: u32, row: BodyRow) -> Result<(), BaseError> {
-        self.put(Key::Body(job, revision), Row::Body(row))
+    pub(super) fn put_old_spec(
+        &mut self,
+        job: JobId,
+        revision: u32,
+        row: OldSpecRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::OldSpec(job, revision), Row::OldSpec(row))
     }
 
     pub(super) fn put_task_key(&mut self, spec: &JobSpec, job: JobId) -> Result<(), BaseError> {
         self.put(Key::TaskKey(spec.node_group.clone(), spec.task_id.clone()), Row::TaskKey(job))
     }
 
-    pub(super) fn put_live(&mut self, run: RunId, row: LiveRun) -> Result<(), BaseError> {
-        self.put(Key::Live(run), Row::Live(Arc::new(row)))
+    pub(super) fn put_active(&mut self, run: RunId, row: ActiveRun) -> Result<(), BaseError> {
+        self.put(Key::Active(run), Row::Active(Arc::new(row)))
     }
 
     /// Writes a run whose number has never been used.
-    pub(super) fn put_new_live(&mut self, run: RunId, row: LiveRun) {
-        self.put_new(Key::Live(run), Row::Live(Arc::new(row)));
+    pub(super) fn put_new_active(&mut self, run: RunId, row: ActiveRun) {
+        self.put_new(Key::Active(run), Row::Active(Arc::new(row)));
     }
 
     pub(super) fn put_periodic(&mut self, job: JobId, row: PeriodicRow) -> Result<(), BaseError> {
         self.put(Key::Periodic(job), Row::Periodic(Arc::new(row)))
     }
 
-    pub(super) fn put_ledger(&mut self, run: RunId, row: LedgerRow) -> Result<(), BaseError> {
-        self.put(Key::Ledger(run), Row::Ledger(Arc::new(row)))
+    pub(super) fn put_history(&mut self, run: RunId, row: HistoryRow) -> Result<(), BaseError> {
+        self.put(Key::History(run), Row::History(Arc::new(row)))
     }
 
     /// Updates the history row of a run that finished earlier. Passing the old row lets the job log feed emit
     /// only the new lines.
-    pub(super) fn put_ledger_again(
+    pub(super) fn update_history(
         &mut self,
         run: RunId,
-        old: Arc<LedgerRow>,
-        row: LedgerRow,
+        old: Arc<HistoryRow>,
+        row: HistoryRow,
     ) -> Result<(), BaseError> {
-        self.put_ledger(run, row)?;
-        if let Some(write) = self.writes.get_mut(&Key::Ledger(run)) {
-            write.old.get_or_insert(Row::Ledger(old));
+        self.put_history(run, row)?;
+        if let Some(write) = self.writes.get_mut(&Key::History(run)) {
+            write.old.get_or_insert(Row::History(old));
         }
         Ok(())
     }
@@ -394,10 +403,10 @@ impl Change<'_> {
     pub(super) fn put_tracker(
         &mut self,
         group: &NodeGroup,
-        who: &Identity,
+        identity: &Identity,
         row: TrackerRow,
     ) -> Result<(), BaseError> {
-        self.put(Key::Tracker(group.clone(), who.clone()), Row::Tracker(Arc::new(row)))
+        self.put(Key::Tracker(group.clone(), identity.clone()), Row::Tracker(Arc::new(row)))
     }
 
     pub(super) fn put_paused(&mut self, group: &NodeGroup, row: Hold) -> Result<(), BaseError> {
@@ -408,13 +417,13 @@ impl Change<'_> {
         self.put(Key::Client(client), Row::Client(row))
     }
 
-    pub(super) fn put_answer(
+    pub(super) fn put_session_reply(
         &mut self,
         client: ClientId,
         sequence: u64,
-        row: AnswerRow,
+        row: SessionReplyRow,
     ) -> Result<(), BaseError> {
-        self.put(Key::Answer(client, sequence), Row::Answer(Box::new(row)))
+        self.put(Key::SessionReply(client, sequence), Row::SessionReply(Box::new(row)))
     }
 
     pub(super) fn put_request(&mut self, request: &RequestId, row: RequestRow) -> Result<(), BaseError> {
@@ -435,41 +444,52 @@ impl Change<'_> {
         let key = Key::JobLog(run, position);
         match self.get(&key)? {
             Some(Row::JobLog(row)) => Ok(Some(row)),
-            Some(_) => Err(mixed_up(&key)),
+            Some(_) => Err(wrong_table(&key)),
             None => Ok(None),
         }
     }
 
     /// Writes a row of a table that has no typed setter, such as the expiry index or the job log.
-    pub(super) fn put_plain(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
+    pub(super) fn put_untyped(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
         self.put(key, row)
     }
 
     /// Logs an operation on a job. If the job already has the maximum number of lines, its oldest line is
     /// deleted.
-    pub(super) fn log_job(&mut self, job: JobId, act: JobAct, why: Why) -> Result<(), BaseError> {
+    pub(super) fn log_job(
+        &mut self,
+        job: JobId,
+        operation: LoggedOperation,
+        requester: Requester,
+    ) -> Result<(), BaseError> {
         let about = RunId::of_whole(job);
         let (from, to) = (Key::JobLog(about, Position::MIN), Key::JobLog(about, Position::MAX));
         if self.scan(&from, &to, JOB_LINES_MAX)?.len() == JOB_LINES_MAX {
-            job_log::forget(self, about, Position::MIN, Position::MAX, 1)?;
+            job_log::purge(self, about, Position::MIN, Position::MAX, 1)?;
         }
-        self.log_act(about, act, why)
+        self.log_operation(about, operation, requester)
     }
 
     /// Logs an operation on a run, or on a job if `about` is a [`RunId::of_whole`].
     #[expect(clippy::unnecessary_wraps, reason = "it has the same signature as the other write methods")]
-    pub(super) fn log_act(&mut self, about: RunId, act: JobAct, why: Why) -> Result<(), BaseError> {
-        let execution = match act {
-            JobAct::Terminated(execution) => Some(execution),
-            JobAct::Updated(_)
-            | JobAct::Cancelled
-            | JobAct::Suspended
-            | JobAct::Resumed
-            | JobAct::Triggered(_)
-            | JobAct::Retried(_)
-            | JobAct::Dismissed => None,
+    pub(super) fn log_operation(
+        &mut self,
+        about: RunId,
+        operation: LoggedOperation,
+        requester: Requester,
+    ) -> Result<(), BaseError> {
+        let execution = match operation {
+            LoggedOperation::Terminated(execution) => Some(execution),
+            LoggedOperation::Updated(_)
+            | LoggedOperation::Cancelled
+            | LoggedOperation::Suspended
+            | LoggedOperation::Resumed
+            | LoggedOperation::Triggered(_)
+            | LoggedOperation::Retried(_)
+            | LoggedOperation::Dismissed => None,
         };
-        let row = JobLogRow { at: self.now(), execution, what: JobLogKind::Act { act, why } };
+        let row =
+            JobLogRow { at: self.now(), execution, kind: JobLogKind::Operation { operation, requester } };
         job_log::write(self, about, row);
         Ok(())
     }
@@ -481,12 +501,12 @@ impl Change<'_> {
         change: impl FnOnce(&mut GroupRow),
     ) -> Result<(), BaseError> {
         // Fast path: a batch updates the same counters several times per job.
-        let last = self.counted.and_then(|place| self.writes.at(place));
+        let last = self.counters_position.and_then(|position| self.writes.at(position));
         if !matches!(last, Some((Key::Group(last), _)) if last == group) {
-            self.counted = self.writes.place(&Key::Group(group.clone()));
+            self.counters_position = self.writes.position(&Key::Group(group.clone()));
         }
-        if let Some(place) = self.counted
-            && let Some((_, Write { new: Some(Row::Group(row)), .. })) = self.writes.at(place)
+        if let Some(position) = self.counters_position
+            && let Some((_, Write { new: Some(Row::Group(row)), .. })) = self.writes.at(position)
         {
             change(row);
             return Ok(());
@@ -495,7 +515,7 @@ impl Change<'_> {
         change(&mut row);
         let key = Key::Group(group.clone());
         self.put(key.clone(), Row::Group(row))?;
-        self.counted = self.writes.place(&key);
+        self.counters_position = self.writes.position(&key);
         Ok(())
     }
 
@@ -529,15 +549,15 @@ impl Change<'_> {
         if newest.revision == revision {
             return Ok(Arc::clone(&newest.spec));
         }
-        self.body(job, revision)?.map(|old| old.spec).ok_or_else(missing)
+        self.old_spec(job, revision)?.map(|old| old.spec).ok_or_else(missing)
     }
 
     /// Adds a run that has just finished to the index of finished runs.
     pub(super) fn put_finished(&mut self, group: &NodeGroup, run: RunId) -> Result<(), BaseError> {
         // A batch finishes many runs of one group, and they share a row.
-        if let Some(place) = self.finished
+        if let Some(position) = self.finished
             && let Some((Key::Finished(begun, _, first), Write { new: Some(Row::Finished(runs)), .. })) =
-                self.writes.at(place)
+                self.writes.at(position)
             && begun == group
         {
             if runs.is_empty() {
@@ -548,7 +568,7 @@ impl Change<'_> {
         }
         let key = Key::Finished(group.clone(), self.now(), run);
         self.put(key.clone(), Row::Finished(Vec::new()))?;
-        self.finished = self.writes.place(&key);
+        self.finished = self.writes.position(&key);
         Ok(())
     }
 
@@ -560,36 +580,41 @@ impl Change<'_> {
         from: Timestamp,
         to: Timestamp,
         limit: usize,
-    ) -> Result<Vec<Finished>, BaseError> {
+    ) -> Result<Vec<FinishedBatch>, BaseError> {
         let at = |at| Key::Finished(group.clone(), at, RunId::default());
         let runs = |row: &Row| if let Row::Finished(runs) = row { runs.len().max(1) } else { 1 };
-        let rows = self.scan_weighed(&at(from), &at(to), limit, runs)?;
-        Ok(rows.into_iter().filter_map(Finished::read).collect())
+        let rows = self.scan_weighted(&at(from), &at(to), limit, runs)?;
+        Ok(rows.into_iter().filter_map(FinishedBatch::read).collect())
     }
 
     /// Rewrites a row of finished runs with the runs that remain in it, or deletes it if none do.
-    pub(super) fn keep_finished(&mut self, group: &NodeGroup, left: Finished) -> Result<(), BaseError> {
+    pub(super) fn rewrite_finished(
+        &mut self,
+        group: &NodeGroup,
+        left: FinishedBatch,
+    ) -> Result<(), BaseError> {
         let key = Key::Finished(group.clone(), left.at, left.first);
         if left.runs.is_empty() { self.delete(key) } else { self.put(key, Row::Finished(left.runs)) }
     }
 
     /// Whether the node group has any job, active or finished.
-    pub(super) fn knows_a_job_of(&self, group: &NodeGroup) -> Result<bool, BaseError> {
-        let (from, to) = Key::task_keys_of(group);
+    pub(super) fn has_job_in(&self, group: &NodeGroup) -> Result<bool, BaseError> {
+        let (from, to) = Key::task_key_range(group);
         let finished = |at| Key::Finished(group.clone(), at, RunId::default());
         Ok(!self.scan(&from, &to, 1)?.is_empty()
             || !self.scan(&finished(Timestamp::ZERO), &finished(Timestamp::MAX), 1)?.is_empty())
     }
 
     /// Returns the active runs of a job.
-    pub(super) fn live_runs(&self, job: JobId) -> Result<Vec<(RunId, Arc<LiveRun>)>, BaseError> {
-        let (from, to) = (Key::Live(RunId { job, number: 0 }), Key::Live(RunId { job, number: u64::MAX }));
+    pub(super) fn active_runs(&self, job: JobId) -> Result<Vec<(RunId, Arc<ActiveRun>)>, BaseError> {
+        let (from, to) =
+            (Key::Active(RunId { job, number: 0 }), Key::Active(RunId { job, number: u64::MAX }));
         let rows = self.scan(&from, &to, usize::MAX)?;
-        let live = |(key, row)| match (key, row) {
-            (Key::Live(run), Row::Live(live)) => Ok((run, live)),
-            (key, _) => Err(mixed_up(&key)),
+        let active = |(key, row)| match (key, row) {
+            (Key::Active(run), Row::Active(active)) => Ok((run, active)),
+            (key, _) => Err(wrong_table(&key)),
         };
-        rows.into_iter().map(live).collect()
+        rows.into_iter().map(active).collect()
     }
 
     /// Returns the TaskTracker whose current session this is, if it is online.
@@ -597,8 +622,8 @@ impl Change<'_> {
         &self,
         session: SessionId,
     ) -> Result<Option<(NodeGroup, Identity, Arc<TrackerRow>)>, BaseError> {
-        let Some((group, who)) = self.indexes().session(session) else { return Ok(None) };
-        let row = self.tracker(group, who)?.filter(|row| row.session == session && row.is_online());
-        Ok(row.map(|row| (group.clone(), who.clone(), row)))
+        let Some((group, identity)) = self.indexes().session(session) else { return Ok(None) };
+        let row = self.tracker(group, identity)?.filter(|row| row.session == session && row.is_online());
+        Ok(row.map(|row| (group.clone(), identity.clone(), row)))
     }
 }

@@ -5,12 +5,12 @@ use std::ops::Bound;
 
 use super::Change;
 use crate::domain::{JobId, NodeGroup, TaskId};
-use crate::machine::base::{BaseError, after};
+use crate::machine::base::{BaseError, successor_key};
 use crate::machine::codec::{self, CodecError};
 use crate::machine::key::Key;
 use crate::machine::row::{JobHead, Row};
-use crate::machine::scan::Newest;
-use crate::machine::tables::{no_key, read_key, unreadable};
+use crate::machine::scan::ScannedRow;
+use crate::machine::tables::{invalid_key, read_key, unreadable};
 
 impl Change<'_> {
     /// Returns the first `limit` jobs in the id range `from..to`, with the fields that decide whether they
@@ -33,7 +33,7 @@ impl Change<'_> {
         range: (&Key, &Key),
         limit: usize,
     ) -> Result<Vec<(TaskId, JobId)>, BaseError> {
-        let group_bytes = Key::task_keys(group).0.len();
+        let group_bytes = Key::encoded_task_key_range(group).0.len();
         let id = |key: &[u8]| Key::task_id_of(key, group_bytes);
         let holder = |row: &Row| if let Row::TaskKey(job) = row { Some(*job) } else { None };
         self.parts_of_rows(range, limit, id, (codec::decode_task_holder, holder))
@@ -50,7 +50,7 @@ impl Change<'_> {
     ) -> Result<Vec<(K, T)>, BaseError> {
         let in_memory = |key: &Key, row: &Row| Some((id(&key.to_bytes())?, part(row)?));
         let stored = |key: &[u8], row: &[u8]| match read(row) {
-            Ok(part) => Ok((id(key).ok_or_else(|| no_key(key))?, part)),
+            Ok(part) => Ok((id(key).ok_or_else(|| invalid_key(key))?, part)),
             Err(error) => Err(unreadable(&read_key(key)?, &error)),
         };
         if !self.writes.range(from, to).is_empty() {
@@ -58,37 +58,37 @@ impl Change<'_> {
             return Ok(rows.iter().filter_map(|(key, row)| in_memory(key, row)).collect());
         }
         let mut parts = Vec::with_capacity(limit);
-        let Some(left) = self.tables.left_on_disk(from, to) else {
-            for row in self.tables.newest(Bound::Included(from), to).take(limit) {
+        let Some(left) = self.tables.unchanged_disk_ranges(from, to) else {
+            for row in self.tables.scan_undecoded(Bound::Included(from), to).take(limit) {
                 match row? {
-                    (key, Newest::InLayer(row)) => parts.extend(in_memory(&key, row)),
-                    (key, Newest::OnDisk(row)) => parts.push(stored(&key.to_bytes(), &row)?),
+                    (key, ScannedRow::InBuffer(row)) => parts.extend(in_memory(&key, row)),
+                    (key, ScannedRow::OnDisk(row)) => parts.push(stored(&key.to_bytes(), &row)?),
                 }
             }
             return Ok(parts);
         };
-        let gone = self.tables.gone(from, to);
-        let mut gone = gone.iter().map(Vec::as_slice).peekable();
+        let deleted = self.tables.deleted_keys(from, to);
+        let mut deleted = deleted.iter().map(Vec::as_slice).peekable();
         for (from, to) in left {
             let (mut from, to) = (from.to_bytes(), to.to_bytes());
             while parts.len() < limit {
                 let wanted = limit - parts.len();
-                let (mut told, mut last) = (0, Vec::new());
-                self.tables.base().some(&from, &to, wanted, &mut |key, row| {
-                    told += 1;
-                    if told == wanted {
+                let (mut visited, mut last) = (0, Vec::new());
+                self.tables.base().for_each_limited(&from, &to, wanted, &mut |key, row| {
+                    visited += 1;
+                    if visited == wanted {
                         last = key.to_vec();
                     }
-                    while gone.next_if(|gone| *gone < key).is_some() {}
-                    if gone.peek() != Some(&key) {
+                    while deleted.next_if(|deleted| *deleted < key).is_some() {}
+                    if deleted.peek() != Some(&key) {
                         parts.push(stored(key, row)?);
                     }
                     Ok(())
                 })?;
-                if told < wanted {
+                if visited < wanted {
                     break;
                 }
-                from = after(last);
+                from = successor_key(last);
             }
         }
         Ok(parts)

@@ -3,16 +3,16 @@
 use bytes::Bytes;
 
 use super::extension_block::{frame_tag, put_extended};
-use super::frame::{Frame, Sink, put_frame, put_grown};
+use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
 use crate::domain::{Actor, RequestId, SecretParams};
-use crate::machine::command::{By, Command, Fingerprint, Guarded, Once, SetLimits, Update};
+use crate::machine::command::{Audited, Command, Deduplicated, Fingerprint, Guarded, SetLimits, Update};
 use crate::machine::command_table::CommandKind as Kind;
 use crate::machine::guard::Guard;
 use crate::machine::limits::AddedLimits;
 
 /// The commands that have a second frame version.
-const GROWN_TAGS: &[u8] = &[Kind::Submit as u8, Kind::Update as u8, Kind::SetLimits as u8];
+const V2_TAGS: &[u8] = &[Kind::Submit as u8, Kind::Update as u8, Kind::SetLimits as u8];
 
 pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
     let tag = command.kind() as u8;
@@ -35,16 +35,16 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::BizLog(c) => put_frame(out, tag, c, &[]),
         Command::Expire => put_frame(out, tag, &(), &[]),
         Command::SetLimits(c) => put_extended(out, c, |out| {
-            match (c.limits.added(), c.instead_of.as_ref().and_then(|limits| limits.added())) {
+            match (c.limits.added(), c.expected.as_ref().and_then(|limits| limits.added())) {
                 (None, None) => put_frame(out, tag, c, &[]),
-                added => put_grown(out, tag, &(c, added)),
+                added => put_frame_v2(out, tag, &(c, added)),
             }
         }),
         Command::Suspend(c) => put_frame(out, tag, c, &[]),
         Command::Resume(c) => put_frame(out, tag, c, &[]),
         Command::Trigger(c) => put_frame(out, tag, c, &[]),
         Command::Delete(c) => put_frame(out, tag, c, &[]),
-        Command::FeedbackHeard(c) => put_frame(out, tag, c, &[]),
+        Command::AckFeedback(c) => put_frame(out, tag, c, &[]),
         Command::FeedbackFailed(c) => put_frame(out, tag, c, &[]),
         Command::FeedbackRetry(c) => put_frame(out, tag, c, &[]),
         Command::FeedbackDrop(c) => put_frame(out, tag, c, &[]),
@@ -52,7 +52,7 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::Update(c) => put_extended(out, c, |out| {
             match c.patch.as_ref().and_then(|patch| patch.secret_params.as_ref()) {
                 None => put_frame(out, tag, c, &[]),
-                Some(secrets) => put_grown(out, tag, &(c, secrets)),
+                Some(secrets) => put_frame_v2(out, tag, &(c, secrets)),
             }
         }),
         Command::PauseQueue(c) => put_frame(out, tag, c, &[]),
@@ -62,26 +62,30 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::SetSlots(c) => put_frame(out, tag, c, &[]),
         Command::Stats(c) => put_frame(out, tag, c, &[]),
         Command::SetAlarms(c) => put_frame(out, tag, c, &[]),
-        Command::AlarmsTold(c) => put_frame(out, tag, c, &[]),
+        Command::AlarmsNotified(c) => put_frame(out, tag, c, &[]),
         Command::SilenceAlarm(c) => put_frame(out, tag, c, &[]),
         Command::RaiseLevel(c) => put_frame(out, tag, c, &[]),
         Command::SetToken(c) => put_frame(out, tag, c, &[]),
-        Command::Once(Once { id, asks, act }) => {
-            put_frame(out, tag, &(id, asks, encode_command(act)), &[]);
+        Command::Deduplicated(Deduplicated { id, fingerprint, inner }) => {
+            put_frame(out, tag, &(id, fingerprint, encode_command(inner)), &[]);
         }
-        Command::By(By { actor, act }) => put_frame(out, tag, &(actor, encode_command(act)), &[]),
-        Command::Guarded(Guarded { guard, act }) => put_frame(out, tag, &(guard, encode_command(act)), &[]),
+        Command::Audited(Audited { actor, inner }) => {
+            put_frame(out, tag, &(actor, encode_command(inner)), &[])
+        }
+        Command::Guarded(Guarded { guard, inner }) => {
+            put_frame(out, tag, &(guard, encode_command(inner)), &[])
+        }
         Command::Note(c) => put_frame(out, tag, c, &[]),
-        Command::Forget(c) => put_frame(out, tag, c, &[]),
+        Command::Purge(c) => put_frame(out, tag, c, &[]),
     }
 }
 
-pub(super) fn take_command<'a>(rest: &mut &'a [u8], whole: &'a Bytes) -> Result<Command, CodecError> {
-    let frame = Frame::take(rest, GROWN_TAGS)?;
+pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result<Command, CodecError> {
+    let frame = Frame::take(rest, V2_TAGS)?;
     let tag = frame.tag;
     Ok(match Kind::from_tag(tag).ok_or(CodecError::Tag(tag))? {
         Kind::ClientOpen => Command::ClientOpen(frame.body()?),
-        Kind::Submit => Command::Submit(frame.submit(whole)?),
+        Kind::Submit => Command::Submit(frame.submit(source)?),
         Kind::Cancel => Command::Cancel(frame.body()?),
         Kind::Terminate => Command::Terminate(frame.body()?),
         Kind::Retry => Command::Retry(frame.body()?),
@@ -97,13 +101,13 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], whole: &'a Bytes) -> Result<
         Kind::Tick => frame.body::<()>().map(|()| Command::Tick)?,
         Kind::BizLog => Command::BizLog(frame.body()?),
         Kind::Expire => frame.body::<()>().map(|()| Command::Expire)?,
-        Kind::Forget => Command::Forget(frame.body()?),
+        Kind::Purge => Command::Purge(frame.body()?),
         Kind::SetLimits => Command::SetLimits(frame.extended(take_limits)?),
         Kind::Suspend => Command::Suspend(frame.body()?),
         Kind::Resume => Command::Resume(frame.body()?),
         Kind::Trigger => Command::Trigger(frame.body()?),
         Kind::Delete => Command::Delete(frame.body()?),
-        Kind::FeedbackHeard => Command::FeedbackHeard(frame.body()?),
+        Kind::AckFeedback => Command::AckFeedback(frame.body()?),
         Kind::FeedbackFailed => Command::FeedbackFailed(frame.body()?),
         Kind::FeedbackRetry => Command::FeedbackRetry(frame.body()?),
         Kind::FeedbackDrop => Command::FeedbackDrop(frame.body()?),
@@ -116,60 +120,70 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], whole: &'a Bytes) -> Result<
         Kind::SetSlots => Command::SetSlots(frame.body()?),
         Kind::Stats => Command::Stats(frame.body()?),
         Kind::SetAlarms => Command::SetAlarms(frame.body()?),
-        Kind::AlarmsTold => Command::AlarmsTold(frame.body()?),
+        Kind::AlarmsNotified => Command::AlarmsNotified(frame.body()?),
         Kind::SilenceAlarm => Command::SilenceAlarm(frame.body()?),
         Kind::RaiseLevel => Command::RaiseLevel(frame.body()?),
         Kind::SetToken => Command::SetToken(frame.body()?),
-        Kind::Once => {
-            let (id, asks, act): (RequestId, Fingerprint, Bytes) = frame.body()?;
+        Kind::Deduplicated => {
+            let (id, fingerprint, act): (RequestId, Fingerprint, Bytes) = frame.body()?;
             // Checked before decoding, which bounds the depth of the recursion.
             if frame_tag(&act)? == Some(tag) {
-                return Err(CodecError::Body { tag, problem: "a deduplication wrapper inside another".into() });
+                return Err(CodecError::Body {
+                    tag,
+                    problem: "a deduplication wrapper inside another".into(),
+                });
             }
             let act = decode_command(act)?;
-            if !act.takes_once() {
-                return Err(CodecError::Body { tag, problem: "a deduplication wrapper around a command that does not allow one".into() });
+            if !act.is_deduplicated_by_wrapper() {
+                return Err(CodecError::Body {
+                    tag,
+                    problem: "a deduplication wrapper around a command that does not allow one".into(),
+                });
             }
-            Command::Once(Once { id, asks, act: Box::new(act) })
+            Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(act) })
         }
-        Kind::By => {
+        Kind::Audited => {
             let (actor, act): (Actor, Bytes) = frame.body()?;
             if frame_tag(&act)? == Some(tag) {
                 return Err(CodecError::Body { tag, problem: "an audit wrapper inside another".into() });
             }
             let act = decode_command(act)?;
             if !act.is_auditable() {
-                return Err(CodecError::Body { tag, problem: "an audit wrapper around a command that is not audited".into() });
+                return Err(CodecError::Body {
+                    tag,
+                    problem: "an audit wrapper around a command that is not audited".into(),
+                });
             }
-            Command::By(By { actor, act: Box::new(act) })
+            Command::Audited(Audited { actor, inner: Box::new(act) })
         }
         Kind::Guarded => {
             let (guard, act): (Guard, Bytes) = frame.body()?;
             // Checked before decoding, which bounds the depth of the recursion.
-            if frame_tag(&act)?.is_some_and(|inner| [tag, Kind::By as u8, Kind::Once as u8].contains(&inner))
+            if frame_tag(&act)?
+                .is_some_and(|inner| [tag, Kind::Audited as u8, Kind::Deduplicated as u8].contains(&inner))
             {
                 return Err(CodecError::Body { tag, problem: "a guard around another wrapper".into() });
             }
-            Command::Guarded(Guarded { guard, act: Box::new(decode_command(act)?) })
+            Command::Guarded(Guarded { guard, inner: Box::new(decode_command(act)?) })
         }
         Kind::Note => Command::Note(frame.body()?),
     })
 }
 
 fn take_limits(frame: Frame<'_>) -> Result<SetLimits, CodecError> {
-    if !frame.is_grown {
+    if !frame.is_v2 {
         return frame.body();
     }
     type Added = (Option<AddedLimits>, Option<AddedLimits>);
-    let (set, (limits, instead_of)): (SetLimits, Added) = frame.body()?;
+    let (set, (limits, expected)): (SetLimits, Added) = frame.body()?;
     Ok(SetLimits {
-        limits: set.limits.with(limits.unwrap_or_default()),
-        instead_of: set.instead_of.map(|limits| Box::new(limits.with(instead_of.unwrap_or_default()))),
+        limits: set.limits.with_added(limits.unwrap_or_default()),
+        expected: set.expected.map(|limits| Box::new(limits.with_added(expected.unwrap_or_default()))),
     })
 }
 
 fn take_update(frame: Frame<'_>) -> Result<Update, CodecError> {
-    if !frame.is_grown {
+    if !frame.is_v2 {
         return frame.body();
     }
     let (mut update, secrets): (Update, SecretParams) = frame.body()?;

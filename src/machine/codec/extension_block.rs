@@ -11,11 +11,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::CodecError;
-use super::frame::{Sink, decode_within, ended, length, need, put_value};
+use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
 use crate::domain::JobSpec;
 use crate::domain::extension::{Extension, FieldReader, FieldWriter};
 use crate::machine::command::{SetLimits, Submit, Update};
-use crate::machine::row::{LedgerRow, LiveRun, MetaRow};
+use crate::machine::row::{ActiveRun, HistoryRow, MetaRow};
 
 /// No command, reply or row has this tag.
 const BLOCK_TAG: u8 = u8::MAX;
@@ -76,7 +76,7 @@ pub(super) fn fill(value: &mut impl Extended, tag: u8, block: &[u8]) -> Result<(
     }
     let mut reader = BlockReader { tag, rest: block };
     value.fill(&mut reader)?;
-    ended(reader.rest)
+    expect_end(reader.rest)
 }
 
 struct AnyUsed(bool);
@@ -168,16 +168,16 @@ impl Extended for Update {
 impl Extended for SetLimits {
     fn visit(&self, visitor: &mut impl Visitor) {
         visitor.section(&self.limits.extension);
-        self.instead_of.iter().for_each(|limits| visitor.section(&limits.extension));
+        self.expected.iter().for_each(|limits| visitor.section(&limits.extension));
     }
 
     fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
         block.section(&mut self.limits.extension)?;
-        self.instead_of.iter_mut().try_for_each(|limits| block.section(&mut limits.extension))
+        self.expected.iter_mut().try_for_each(|limits| block.section(&mut limits.extension))
     }
 }
 
-impl Extended for LiveRun {
+impl Extended for ActiveRun {
     fn visit(&self, visitor: &mut impl Visitor) {
         visitor.section(&self.extension);
     }
@@ -187,7 +187,7 @@ impl Extended for LiveRun {
     }
 }
 
-impl Extended for LedgerRow {
+impl Extended for HistoryRow {
     fn visit(&self, visitor: &mut impl Visitor) {
         visitor.section(&self.extension);
     }

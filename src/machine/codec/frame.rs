@@ -12,12 +12,12 @@ use super::CodecError;
 use super::extension_block::{self, Extended};
 use crate::domain::{JobSpec, SecretParams};
 use crate::machine::command::Submit;
-use crate::machine::row::{BodyRow, JobRow};
+use crate::machine::row::{JobRow, OldSpecRow};
 
 /// The format version of an entry and of its frames.
 pub(super) const VERSION: u8 = 1;
 /// The second frame version, in which added fields follow the fields of the first version.
-const GROWN: u8 = 2;
+const VERSION_2: u8 = 2;
 /// The maximum size of a frame's body. A batch of 10,000 jobs with long names fits.
 const BODY_BYTES_MAX: usize = 16 << 20;
 pub(super) const HEADER_BYTES: usize = 10;
@@ -68,16 +68,16 @@ pub(super) fn put_frame(out: &mut impl Sink, tag: u8, body: &impl Serialize, pay
     let start = out.position();
     put_value(out, body);
     let body_bytes = out.position() - start;
-    let has_grown = payloads.iter().any(|spec| spec.has_grown());
+    let needs_v2 = payloads.iter().any(|spec| spec.uses_level_4_fields());
     for spec in payloads {
         out.append(&length(spec.payload.len()));
         out.append(&spec.payload);
-        if has_grown {
+        if needs_v2 {
             put_added(out, spec);
         }
     }
-    if has_grown {
-        out.overwrite(header + 1, &[GROWN]);
+    if needs_v2 {
+        out.overwrite(header + 1, &[VERSION_2]);
     }
     let tail_bytes = out.position() - start - body_bytes;
     out.overwrite(header + 2, &length(body_bytes));
@@ -93,14 +93,14 @@ fn put_added(out: &mut impl Sink, spec: &JobSpec) {
 }
 
 /// Like [`put_frame`], but writes a frame of the second version.
-pub(super) fn put_grown(out: &mut impl Sink, tag: u8, body: &impl Serialize) {
+pub(super) fn put_frame_v2(out: &mut impl Sink, tag: u8, body: &impl Serialize) {
     let header = out.position();
     put_frame(out, tag, body, &[]);
-    out.overwrite(header + 1, &[GROWN]);
+    out.overwrite(header + 1, &[VERSION_2]);
 }
 
 pub(super) fn put_value(out: &mut impl Sink, value: &impl Serialize) {
-    bincode::serde::encode_into_writer(value, Out(out), bincode::config::standard())
+    bincode::serde::encode_into_writer(value, SinkWriter(out), bincode::config::standard())
         .expect("bincode can encode every stored type, and writing to memory cannot fail");
 }
 
@@ -109,9 +109,9 @@ pub(super) fn length(bytes: usize) -> [u8; 4] {
 }
 
 /// Adapts a [`Sink`] to bincode. bincode writes one number at a time, so `write` is inlined.
-struct Out<'a, S>(&'a mut S);
+struct SinkWriter<'a, S>(&'a mut S);
 
-impl<S: Sink> Writer for Out<'_, S> {
+impl<S: Sink> Writer for SinkWriter<'_, S> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.0.append(bytes);
@@ -124,7 +124,7 @@ impl<S: Sink> Writer for Out<'_, S> {
 pub(super) struct Frame<'a> {
     pub(super) tag: u8,
     /// Whether the frame has the second version.
-    pub(super) is_grown: bool,
+    pub(super) is_v2: bool,
     pub(super) body: &'a [u8],
     tail: &'a [u8],
     /// Empty if the frame has no extension block.
@@ -133,36 +133,36 @@ pub(super) struct Frame<'a> {
 
 impl<'a> Frame<'a> {
     /// Takes the first frame from `rest`. Only the tags in `v2_tags` may have the second version.
-    pub(super) fn take(rest: &mut &'a [u8], grown: &[u8]) -> Result<Frame<'a>, CodecError> {
+    pub(super) fn take(rest: &mut &'a [u8], v2_tags: &[u8]) -> Result<Frame<'a>, CodecError> {
         let extensions = extension_block::take(rest)?;
         need(rest, HEADER_BYTES)?;
         let (tag, version) = (rest.get_u8(), rest.get_u8());
-        let is_grown = version == GROWN && grown.contains(&tag);
-        if version != VERSION && !is_grown {
+        let is_v2 = version == VERSION_2 && v2_tags.contains(&tag);
+        if version != VERSION && !is_v2 {
             return Err(CodecError::Version(version));
         }
         let (body, tail) = (rest.get_u32_le() as usize, rest.get_u32_le() as usize);
         if body > BODY_BYTES_MAX {
-            return Err(CodecError::TooLarge { what: "the body length", is: body, max: BODY_BYTES_MAX });
+            return Err(CodecError::TooLarge { field: "the body length", actual: body, max: BODY_BYTES_MAX });
         }
         need(rest, body.saturating_add(tail))?;
         let (body, after_body) = rest.split_at(body);
         let (tail, after) = after_body.split_at(tail);
         *rest = after;
-        Ok(Frame { tag, is_grown, body, tail, extensions })
+        Ok(Frame { tag, is_v2, body, tail, extensions })
     }
 
     /// Parses bytes that must contain exactly one frame.
-    pub(super) fn only(mut bytes: &'a [u8], grown: &[u8]) -> Result<Frame<'a>, CodecError> {
-        let frame = Frame::take(&mut bytes, grown)?;
-        ended(bytes).map(|()| frame)
+    pub(super) fn only(mut bytes: &'a [u8], v2_tags: &[u8]) -> Result<Frame<'a>, CodecError> {
+        let frame = Frame::take(&mut bytes, v2_tags)?;
+        expect_end(bytes).map(|()| frame)
     }
 
     /// Decodes a body whose type has no payloads.
     pub(super) fn body<T: DeserializeOwned>(self) -> Result<T, CodecError> {
         let body = self.decode()?;
-        ended(self.tail)?;
-        ended(self.extensions).map(|()| body)
+        expect_end(self.tail)?;
+        expect_end(self.extensions).map(|()| body)
     }
 
     /// Decodes the frame with `decode`, then fills the value's extensions from the frame's block.
@@ -176,31 +176,31 @@ impl<'a> Frame<'a> {
         Ok(value)
     }
 
-    pub(super) fn submit(self, whole: &Bytes) -> Result<Submit, CodecError> {
+    pub(super) fn submit(self, source: &Bytes) -> Result<Submit, CodecError> {
         let mut submit: Submit = self.decode()?;
-        self.fill(submit.jobs.iter_mut(), whole)?;
+        self.fill(submit.jobs.iter_mut(), source)?;
         extension_block::fill(&mut submit, self.tag, self.extensions).map(|()| submit)
     }
 
-    pub(super) fn job(self, whole: &Bytes) -> Result<JobRow, CodecError> {
+    pub(super) fn job(self, source: &Bytes) -> Result<JobRow, CodecError> {
         let mut job: JobRow = self.decode()?;
-        self.fill(std::iter::once(&mut job.spec), whole)?;
+        self.fill(std::iter::once(&mut job.spec), source)?;
         extension_block::fill(&mut job.spec, self.tag, self.extensions).map(|()| job)
     }
 
-    pub(super) fn old_body(self, whole: &Bytes) -> Result<BodyRow, CodecError> {
-        let mut old: BodyRow = self.decode()?;
-        self.fill(std::iter::once(&mut old.spec), whole)?;
+    pub(super) fn old_spec(self, source: &Bytes) -> Result<OldSpecRow, CodecError> {
+        let mut old: OldSpecRow = self.decode()?;
+        self.fill(std::iter::once(&mut old.spec), source)?;
         extension_block::fill(&mut old.spec, self.tag, self.extensions).map(|()| old)
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<T, CodecError> {
-        let (body, used) = self.decode_first()?;
-        ended(&self.body[used..]).map(|()| body)
+        let (body, used) = self.decode_prefix()?;
+        expect_end(&self.body[used..]).map(|()| body)
     }
 
     /// Decodes the leading fields of the body and returns them with their encoded length.
-    pub(super) fn decode_first<T: DeserializeOwned>(&self) -> Result<(T, usize), CodecError> {
+    pub(super) fn decode_prefix<T: DeserializeOwned>(&self) -> Result<(T, usize), CodecError> {
         // Decoding may allocate eight bytes per encoded byte, because a one-byte varint can be a u64. The
         // limit scales with the body's length, so that a short body cannot cause a large allocation.
         let decoded = match self.body.len() {
@@ -211,8 +211,8 @@ impl<'a> Frame<'a> {
             0x4_0001..=0x20_0000 => decode_within::<0x100_0000, T>(self.body),
             _ => decode_within::<{ 8 * BODY_BYTES_MAX }, T>(self.body),
         };
-        let wrong = |error: DecodeError| CodecError::Body { tag: self.tag, problem: error.to_string() };
-        decoded.map_err(wrong)
+        let invalid = |error: DecodeError| CodecError::Body { tag: self.tag, problem: error.to_string() };
+        decoded.map_err(invalid)
     }
 
     /// Attaches each job specification's payload. The payload shares the source bytes instead of copying
@@ -220,7 +220,7 @@ impl<'a> Frame<'a> {
     fn fill<'s>(
         mut self,
         specs: impl Iterator<Item = &'s mut Arc<JobSpec>>,
-        whole: &Bytes,
+        source: &Bytes,
     ) -> Result<(), CodecError> {
         for spec in specs {
             need(self.tail, 4)?;
@@ -228,13 +228,13 @@ impl<'a> Frame<'a> {
             need(self.tail, length)?;
             let (payload, after) = self.tail.split_at(length);
             let spec = Arc::get_mut(spec).expect("a freshly decoded specification is not shared");
-            spec.payload = whole.slice_ref(payload);
+            spec.payload = source.slice_ref(payload);
             self.tail = after;
-            if self.is_grown {
+            if self.is_v2 {
                 (spec.secret_params, spec.submitted_by) = self.added()?;
             }
         }
-        ended(self.tail)
+        expect_end(self.tail)
     }
 }
 
@@ -248,9 +248,9 @@ impl Frame<'_> {
         self.tail = after;
         // This limit is far above the sizes that the API accepts.
         let decoded = decode_within::<0x10_0000, _>(added);
-        let wrong = |error: DecodeError| CodecError::Body { tag: self.tag, problem: error.to_string() };
-        let (added_fields, used) = decoded.map_err(wrong)?;
-        ended(&added[used..]).map(|()| added_fields)
+        let invalid = |error: DecodeError| CodecError::Body { tag: self.tag, problem: error.to_string() };
+        let (added_fields, used) = decoded.map_err(invalid)?;
+        expect_end(&added[used..]).map(|()| added_fields)
     }
 }
 
@@ -265,6 +265,6 @@ pub(super) fn need(rest: &[u8], need: usize) -> Result<(), CodecError> {
     if have >= need { Ok(()) } else { Err(CodecError::Truncated { have, need }) }
 }
 
-pub(super) fn ended(rest: &[u8]) -> Result<(), CodecError> {
+pub(super) fn expect_end(rest: &[u8]) -> Result<(), CodecError> {
     if rest.is_empty() { Ok(()) } else { Err(CodecError::Trailing(rest.len())) }
 }

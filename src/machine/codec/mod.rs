@@ -21,11 +21,13 @@ use super::command::{Command, LogEntry};
 use super::command_table::CommandKind;
 use super::key::tag;
 use super::reply::Reply;
-use super::row::{AddedToMeta, JobFields, JobHead, LedgerRow, LiveHead, LiveRun, LiveState, MetaRow, Row};
+use super::row::{
+    ActiveRun, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, Row,
+};
 use crate::domain::{Actor, JobId, NodeGroup, Timestamp};
 use commands::{put_command, take_command};
 use extension_block::put_extended;
-use frame::{ByteCount, Frame, HEADER_BYTES, VERSION, ended, need, put_frame, put_grown};
+use frame::{ByteCount, Frame, HEADER_BYTES, VERSION, expect_end, need, put_frame, put_frame_v2};
 
 /// The maximum command count that a decoded entry may declare. It is far above the limit of admission
 /// control.
@@ -44,8 +46,8 @@ pub enum CodecError {
     Body { tag: u8, problem: String },
     #[error("{0} unexpected trailing bytes")]
     Trailing(usize),
-    #[error("{what} is {is}, but the maximum is {max}")]
-    TooLarge { what: &'static str, is: usize, max: usize },
+    #[error("{field} is {actual}, but the maximum is {max}")]
+    TooLarge { field: &'static str, actual: usize, max: usize },
 }
 
 /// The tags of replies, which are sent between JobTrackers and never stored.
@@ -58,12 +60,12 @@ mod reply_tag {
     pub(super) const RETRIED: u8 = 6;
     pub(super) const ONLINE: u8 = 7;
     pub(super) const COMPLETED: u8 = 9;
-    pub(super) const REFUSED: u8 = 10;
-    pub(super) const AGAIN: u8 = 11;
-    pub(super) const ACTED: u8 = 20;
+    pub(super) const REJECTED: u8 = 10;
+    pub(super) const DUPLICATE: u8 = 11;
+    pub(super) const OPERATION: u8 = 20;
     pub(super) const FEEDBACK_MOVED: u8 = 26;
     pub(super) const UPDATED: u8 = 34;
-    pub(super) const SWITCHED: u8 = 35;
+    pub(super) const CHANGED: u8 = 35;
 }
 
 /// Encodes an entry for the log and for replication.
@@ -94,13 +96,17 @@ pub fn decode_entry(bytes: Bytes) -> Result<LogEntry, CodecError> {
     let at = Timestamp::from_millis(rest.get_u64_le());
     let count = rest.get_u32_le() as usize;
     if count > COMMANDS_MAX {
-        return Err(CodecError::TooLarge { what: "the number of commands", is: count, max: COMMANDS_MAX });
+        return Err(CodecError::TooLarge {
+            field: "the number of commands",
+            actual: count,
+            max: COMMANDS_MAX,
+        });
     }
     let mut commands = Vec::with_capacity(count.min(rest.len() / HEADER_BYTES));
     for _ in 0..count {
         commands.push(take_command(&mut rest, &bytes)?);
     }
-    ended(rest).map(|()| LogEntry { at, commands })
+    expect_end(rest).map(|()| LogEntry { at, commands })
 }
 
 /// Encodes one command, for forwarding to the leader.
@@ -124,13 +130,13 @@ pub fn encoded_len(command: &Command) -> usize {
 pub fn decode_command(bytes: Bytes) -> Result<Command, CodecError> {
     let mut rest = &bytes[..];
     let command = take_command(&mut rest, &bytes)?;
-    ended(rest).map(|()| command)
+    expect_end(rest).map(|()| command)
 }
 
 /// Encodes the caller of a forwarded command.
 pub fn encode_actor(actor: &Actor) -> Bytes {
     let mut out = BytesMut::with_capacity(64);
-    put_frame(&mut out, CommandKind::By as u8, actor, &[]);
+    put_frame(&mut out, CommandKind::Audited as u8, actor, &[]);
     out.freeze()
 }
 
@@ -155,14 +161,14 @@ pub fn encode_reply(reply: &Reply) -> Bytes {
         Reply::Cancelled(r) => put_frame(&mut out, t::CANCELLED, r, &[]),
         Reply::Terminating(r) => put_frame(&mut out, t::TERMINATING, r, &[]),
         Reply::Retried(r) => put_frame(&mut out, t::RETRIED, r, &[]),
-        Reply::Acted(r) => put_frame(&mut out, t::ACTED, r, &[]),
+        Reply::Operation(r) => put_frame(&mut out, t::OPERATION, r, &[]),
         Reply::Online(r) => put_frame(&mut out, t::ONLINE, r, &[]),
         Reply::Completed(r) => put_frame(&mut out, t::COMPLETED, r, &[]),
-        Reply::Refused(r) => put_frame(&mut out, t::REFUSED, r, &[]),
+        Reply::Rejected(r) => put_frame(&mut out, t::REJECTED, r, &[]),
         Reply::FeedbackMoved(r) => put_frame(&mut out, t::FEEDBACK_MOVED, r, &[]),
         Reply::Updated(r) => put_frame(&mut out, t::UPDATED, r, &[]),
-        Reply::Switched(r) => put_frame(&mut out, t::SWITCHED, r, &[]),
-        Reply::Again(first) => put_frame(&mut out, t::AGAIN, &encode_reply(first), &[]),
+        Reply::Changed(r) => put_frame(&mut out, t::CHANGED, r, &[]),
+        Reply::Duplicate(first) => put_frame(&mut out, t::DUPLICATE, &encode_reply(first), &[]),
     }
     out.freeze()
 }
@@ -181,18 +187,21 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
         t::CANCELLED => Reply::Cancelled(frame.body()?),
         t::TERMINATING => Reply::Terminating(frame.body()?),
         t::RETRIED => Reply::Retried(frame.body()?),
-        t::ACTED => Reply::Acted(frame.body()?),
+        t::OPERATION => Reply::Operation(frame.body()?),
         t::ONLINE => Reply::Online(frame.body()?),
         t::COMPLETED => Reply::Completed(frame.body()?),
-        t::REFUSED => Reply::Refused(frame.body()?),
+        t::REJECTED => Reply::Rejected(frame.body()?),
         t::FEEDBACK_MOVED => Reply::FeedbackMoved(frame.body()?),
         t::UPDATED => Reply::Updated(frame.body()?),
-        t::SWITCHED => Reply::Switched(frame.body()?),
-        t::AGAIN => match decode_reply(frame.body()?)? {
-            Reply::Again(_) => {
-                return Err(CodecError::Body { tag: t::AGAIN, problem: "a duplicate reply inside another".into() });
+        t::CHANGED => Reply::Changed(frame.body()?),
+        t::DUPLICATE => match decode_reply(frame.body()?)? {
+            Reply::Duplicate(_) => {
+                return Err(CodecError::Body {
+                    tag: t::DUPLICATE,
+                    problem: "a duplicate reply inside another".into(),
+                });
             }
-            first => Reply::Again(Box::new(first)),
+            first => Reply::Duplicate(Box::new(first)),
         },
         unknown => return Err(CodecError::Tag(unknown)),
     })
@@ -211,14 +220,14 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Job(r) => {
             put_extended(out, &r.spec, |out| put_frame(out, tag::JOB, r, std::slice::from_ref(&r.spec)))
         }
-        Row::Body(r) => {
-            put_extended(out, &r.spec, |out| put_frame(out, tag::BODY, r, std::slice::from_ref(&r.spec)))
+        Row::OldSpec(r) => {
+            put_extended(out, &r.spec, |out| put_frame(out, tag::OLD_SPEC, r, std::slice::from_ref(&r.spec)))
         }
         // Older releases stored whether the job is active in this flag. It is now always true and never read.
         Row::TaskKey(job) => put_frame(out, tag::TASK_KEY, &(*job, true), &[]),
-        Row::Live(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::LIVE, r, &[])),
+        Row::Active(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::ACTIVE, r, &[])),
         Row::Periodic(r) => put_frame(out, tag::PERIODIC, r, &[]),
-        Row::Ledger(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::LEDGER, r, &[])),
+        Row::History(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::HISTORY, r, &[])),
         // An empty body is the original format, in which each run had its own row.
         Row::Finished(r) if r.is_empty() => put_frame(out, tag::FINISHED, &(), &[]),
         Row::Finished(r) => put_frame(out, tag::FINISHED, r, &[]),
@@ -226,7 +235,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Tracker(r) => put_frame(out, tag::TRACKER, r, &[]),
         Row::Group(r) => put_frame(out, tag::GROUP, r.as_ref(), &[]),
         Row::Client(r) => put_frame(out, tag::CLIENT, r, &[]),
-        Row::Answer(r) => put_frame(out, tag::ANSWER, r.as_ref(), &[]),
+        Row::SessionReply(r) => put_frame(out, tag::SESSION_REPLY, r.as_ref(), &[]),
         Row::Request(r) => put_frame(out, tag::REQUEST, r.as_ref(), &[]),
         Row::RequestAge => put_frame(out, tag::REQUEST_AGE, &(), &[]),
         Row::DeadRun => put_frame(out, tag::DEAD_RUN, &(), &[]),
@@ -244,9 +253,9 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Audit(r) => put_frame(out, tag::AUDIT, r.as_ref(), &[]),
         Row::Meta(r) => put_extended(out, r.as_ref(), |out| match r.added() {
             None => put_frame(out, tag::META, r.as_ref(), &[]),
-            Some(added) => put_grown(out, tag::META, &(r.as_ref(), added)),
+            Some(added) => put_frame_v2(out, tag::META, &(r.as_ref(), added)),
         }),
-        Row::Mark(r) => put_frame(out, tag::MARK, r, &[]),
+        Row::RaftMeta(r) => put_frame(out, tag::RAFT_META, r, &[]),
         Row::Feedback(r) => put_frame(out, tag::FEEDBACK, r, &[]),
         Row::FeedbackGroup(r) => put_frame(out, tag::FEEDBACK_GROUP, r.as_ref(), &[]),
     }
@@ -257,21 +266,21 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
 /// # Errors
 /// Fails unless the bytes are exactly one row that this version knows.
 pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
-    let frame = Frame::only(&bytes, &[tag::META, tag::JOB, tag::BODY])?;
+    let frame = Frame::only(&bytes, &[tag::META, tag::JOB, tag::OLD_SPEC])?;
     Ok(match frame.tag {
         tag::JOB => Row::Job(Arc::new(frame.job(&bytes)?)),
-        tag::BODY => Row::Body(frame.old_body(&bytes)?),
+        tag::OLD_SPEC => Row::OldSpec(frame.old_spec(&bytes)?),
         tag::TASK_KEY => Row::TaskKey(frame.body::<(JobId, bool)>()?.0),
-        tag::LIVE => Row::Live(Arc::new(frame.extended(Frame::body::<LiveRun>)?)),
+        tag::ACTIVE => Row::Active(Arc::new(frame.extended(Frame::body::<ActiveRun>)?)),
         tag::PERIODIC => Row::Periodic(Arc::new(frame.body()?)),
-        tag::LEDGER => Row::Ledger(Arc::new(frame.extended(Frame::body::<LedgerRow>)?)),
+        tag::HISTORY => Row::History(Arc::new(frame.extended(Frame::body::<HistoryRow>)?)),
         tag::FINISHED if frame.body.is_empty() => frame.body::<()>().map(|()| Row::Finished(Vec::new()))?,
         tag::FINISHED => Row::Finished(frame.body()?),
         tag::JOB_LOG => Row::JobLog(Box::new(frame.body()?)),
         tag::TRACKER => Row::Tracker(Arc::new(frame.body()?)),
         tag::GROUP => Row::Group(Box::new(frame.body()?)),
         tag::CLIENT => Row::Client(frame.body()?),
-        tag::ANSWER => Row::Answer(Box::new(frame.body()?)),
+        tag::SESSION_REPLY => Row::SessionReply(Box::new(frame.body()?)),
         tag::REQUEST => Row::Request(Box::new(frame.body()?)),
         tag::REQUEST_AGE => frame.body::<()>().map(|()| Row::RequestAge)?,
         tag::DEAD_RUN => frame.body::<()>().map(|()| Row::DeadRun)?,
@@ -288,7 +297,7 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::TOKEN => Row::Token(Box::new(frame.body()?)),
         tag::AUDIT => Row::Audit(Box::new(frame.body()?)),
         tag::META => Row::Meta(Box::new(frame.extended(take_meta)?)),
-        tag::MARK => Row::Mark(frame.body()?),
+        tag::RAFT_META => Row::RaftMeta(frame.body()?),
         tag::FEEDBACK => Row::Feedback(Arc::new(frame.body()?)),
         tag::FEEDBACK_GROUP => Row::FeedbackGroup(Box::new(frame.body()?)),
         unknown => return Err(CodecError::Tag(unknown)),
@@ -296,23 +305,23 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
 }
 
 fn take_meta(frame: Frame<'_>) -> Result<MetaRow, CodecError> {
-    if !frame.is_grown {
+    if !frame.is_v2 {
         return frame.body();
     }
     let (meta, added): (MetaRow, AddedToMeta) = frame.body()?;
-    Ok(meta.with(added))
+    Ok(meta.with_added(added))
 }
 
 /// Decodes only the node group, priority and state of an active run, which are among its leading fields.
 ///
 /// # Errors
 /// Fails if the bytes are not an active run.
-pub(super) fn decode_live_head(row: &[u8]) -> Result<(NodeGroup, i32, LiveState), CodecError> {
+pub(super) fn decode_active_head(row: &[u8]) -> Result<(NodeGroup, i32, ActiveState), CodecError> {
     let frame = Frame::only(row, &[])?;
-    if frame.tag != tag::LIVE {
+    if frame.tag != tag::ACTIVE {
         return Err(CodecError::Tag(frame.tag));
     }
-    let ((node_group, _, priority, .., state), _) = frame.decode_first::<LiveHead>()?;
+    let ((node_group, _, priority, .., state), _) = frame.decode_prefix::<ActiveRunHead>()?;
     Ok((node_group, priority, state))
 }
 
@@ -325,7 +334,7 @@ pub(super) fn decode_job_head(row: &[u8]) -> Result<JobHead, CodecError> {
     if frame.tag != tag::JOB {
         return Err(CodecError::Tag(frame.tag));
     }
-    let ((revision, _, _, next_number, .., spec), _) = frame.decode_first::<JobFields>()?;
+    let ((revision, _, _, next_number, .., spec), _) = frame.decode_prefix::<JobFields>()?;
     let (task_id, node_group, .., schedule) = spec;
     Ok(JobHead { revision, next_number, task_id, node_group, job_type: schedule.job_type() })
 }

@@ -37,15 +37,15 @@ impl<'a> Source<'a> {
         usize::from(self.byte()) % n.max(1)
     }
 
-    pub(crate) fn of<T: Copy>(&mut self, from: &[T]) -> T {
+    pub(crate) fn pick<T: Copy>(&mut self, from: &[T]) -> T {
         from[self.below(from.len())]
     }
 
     /// Usually picks one of the `known` values. Otherwise returns the value that `unknown` builds from an
     /// arbitrary number.
-    pub(crate) fn known<T: Copy>(&mut self, known: &[T], stranger: impl FnOnce(u64) -> T) -> T {
+    pub(crate) fn known_or<T: Copy>(&mut self, known: &[T], unknown: impl FnOnce(u64) -> T) -> T {
         if known.is_empty() || self.byte() >= 240 {
-            return stranger(self.number());
+            return unknown(self.number());
         }
         // Pick among the most recent values.
         let back = self.below(known.len().min(32));
@@ -53,8 +53,8 @@ impl<'a> Source<'a> {
     }
 
     /// Generates up to `max` items.
-    pub(crate) fn some<T>(&mut self, max: usize, mut one: impl FnMut(&mut Self) -> T) -> Vec<T> {
-        (0..self.below(max + 1)).map(|_| one(self)).collect()
+    pub(crate) fn up_to<T>(&mut self, max: usize, mut generate: impl FnMut(&mut Self) -> T) -> Vec<T> {
+        (0..self.below(max + 1)).map(|_| generate(self)).collect()
     }
 
     /// Returns the next `length` bytes, or all remaining bytes if there are fewer.

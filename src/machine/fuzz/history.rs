@@ -5,24 +5,24 @@
 
 use bytes::Bytes;
 
-use super::{Source, apply, machine};
+use super::{Source, apply, new_state_machine};
 use crate::domain::{
     Action, AlarmId, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
     ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,
     MisfirePolicy, NodeGroup, OnConflict, Outcome, RepeatSchedule, RequestId, RunId, Schedule, SchedulePatch,
     SessionId, TaskId, Timestamp,
 };
-use crate::machine::alarm::{AlarmNews, AlarmReading};
+use crate::machine::alarm::{AlarmReading, AlarmTransition};
 use crate::machine::command::{
-    AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, Cancel, ClientOpen, Complete, Completion,
-    Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure, FeedbackHeard,
-    FeedbackRetry, FeedbackWhich, Fingerprint, GroupSample, JobPlan, JobRef, OfflineReason, OnJob, Once,
-    PauseQueue, Plan, Reclaim, ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, SetAlarms,
-    SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline,
-    TrackerSample, Undrain, Update,
+    AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, BizLog, Cancel, ClientOpen,
+    Complete, Completion, Deduplicated, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
+    FeedbackFailure, FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample, JobOperation, JobPlan,
+    JobRef, OfflineReason, PauseQueue, Plan, Reclaim, ReclaimReason, RequestKey, ResumeQueue, Retry,
+    RetryTarget, Return, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit,
+    Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
 use crate::machine::limits::{CAPACITY_MAX, FIELDS, Limits};
-use crate::machine::reply::{ActAnswer, SubmitAnswer};
+use crate::machine::reply::{OperationReply, SubmitReply};
 use crate::machine::stats::{Histogram, TrackerStats};
 use crate::machine::{Command, LogEntry, Reply, codec};
 
@@ -36,7 +36,7 @@ const COMMANDS_MAX: usize = 4;
 /// rows.
 pub(crate) fn log(data: &[u8]) -> usize {
     let mut source = Source::new(data);
-    let mut machine = machine();
+    let mut machine = new_state_machine();
     for index in 1..=ENTRIES_MAX {
         if source.is_empty() {
             break;
@@ -45,7 +45,7 @@ pub(crate) fn log(data: &[u8]) -> usize {
         let bytes = Bytes::copy_from_slice(source.slice(length.into()));
         let Ok(mut entry) = codec::decode_entry(bytes) else { continue };
         // Replicas trust this command, because only the leader's own search creates it.
-        entry.commands.retain(|command| !matches!(command, Command::Forget(_)));
+        entry.commands.retain(|command| !matches!(command, Command::Purge(_)));
         apply(&mut machine, index, &entry);
     }
     machine.active_bytes()
@@ -55,25 +55,26 @@ pub(crate) fn log(data: &[u8]) -> usize {
 /// and must reach the same state. Returns the size of the resulting rows.
 pub(crate) fn history(data: &[u8]) -> usize {
     let mut source = Source::new(data);
-    let (mut machine, mut replica) = (machine(), machine());
-    let (mut seen, mut at, mut index) = (Seen::default(), 1_000_000, 0);
+    let (mut machine, mut replica) = (new_state_machine(), new_state_machine());
+    let (mut known_ids, mut at, mut index) = (KnownIds::default(), 1_000_000, 0);
     while !source.is_empty() && index < ENTRIES_MAX {
         index += 1;
-        at = time(&mut source, at);
-        let first = seen.command(&mut source, at);
-        let more = source.some(COMMANDS_MAX - 1, |source| seen.command(source, at));
+        at = next_time(&mut source, at);
+        let first = known_ids.command(&mut source, at);
+        let more = source.up_to(COMMANDS_MAX - 1, |source| known_ids.command(source, at));
         let commands = std::iter::once(first).chain(more).collect();
         let entry = LogEntry { at: Timestamp::from_millis(at), commands };
         let replies = apply(&mut machine, index, &entry);
-        replies.iter().for_each(|reply| seen.learn(reply));
-        let stored = codec::decode_entry(codec::encode_entry(&entry)).expect("an entry that was just encoded can be decoded");
+        replies.iter().for_each(|reply| known_ids.record_ids(reply));
+        let stored = codec::decode_entry(codec::encode_entry(&entry))
+            .expect("an entry that was just encoded can be decoded");
         replica.apply(index, &stored).expect("an in-memory state machine has no I/O errors");
         assert_eq!(machine.digest(), replica.digest(), "after {index}, {entry:?}");
     }
     machine.active_bytes()
 }
 
-fn time(source: &mut Source<'_>, at: u64) -> u64 {
+fn next_time(source: &mut Source<'_>, at: u64) -> u64 {
     match source.byte() {
         step @ 0..=199 => at.saturating_add(u64::from(step) * 10),
         200..=247 => at.saturating_add(source.number().saturating_mul(1000)),
@@ -83,7 +84,7 @@ fn time(source: &mut Source<'_>, at: u64) -> u64 {
 
 /// The ids that appeared in replies, so that later commands can refer to existing objects.
 #[derive(Default)]
-struct Seen {
+struct KnownIds {
     jobs: Vec<JobId>,
     runs: Vec<RunId>,
     executions: Vec<(ExecutionId, RunId)>,
@@ -91,12 +92,12 @@ struct Seen {
     clients: Vec<ClientId>,
 }
 
-impl Seen {
-    fn learn(&mut self, reply: &Reply) {
-        match reply.answer() {
-            Reply::Submitted(answers) => {
-                for answer in answers {
-                    if let SubmitAnswer::Accepted(job) = answer {
+impl KnownIds {
+    fn record_ids(&mut self, reply: &Reply) {
+        match reply.original() {
+            Reply::Submitted(results) => {
+                for result in results {
+                    if let SubmitReply::Accepted(job) = result {
                         self.jobs.push(*job);
                         self.runs.extend((0..4).map(|number| RunId { job: *job, number }));
                     }
@@ -108,45 +109,45 @@ impl Seen {
             }
             Reply::Online(session) => self.sessions.push(*session),
             Reply::ClientOpened(client) => self.clients.push(*client),
-            Reply::Retried(run) | Reply::Acted(ActAnswer::Triggered(run)) => self.runs.push(*run),
-            Reply::Acted(_)
+            Reply::Retried(run) | Reply::Operation(OperationReply::Triggered(run)) => self.runs.push(*run),
+            Reply::Operation(_)
             | Reply::Done
             | Reply::Updated(_)
-            | Reply::Switched(_)
+            | Reply::Changed(_)
             | Reply::Cancelled(_)
             | Reply::Terminating(_)
             | Reply::Completed(_)
-            | Reply::Refused(_)
+            | Reply::Rejected(_)
             | Reply::FeedbackMoved(_)
-            | Reply::Again(_) => {}
+            | Reply::Duplicate(_) => {}
         }
     }
 
     fn command(&self, source: &mut Source<'_>, at: u64) -> Command {
-        let which = source.byte();
-        if which >= 216 {
-            return self.act(source, which);
+        let choice = source.byte();
+        if choice >= 216 {
+            return self.job_command(source, choice);
         }
-        match which % 22 {
+        match choice % 22 {
             0..=2 => Command::Submit(Submit {
                 request: self.request(source),
-                jobs: source.some(3, |source| job(source, at).into()),
-                refused: source.some(1, |source| u32::from(source.byte() % 4)),
+                jobs: source.up_to(3, |source| job(source, at).into()),
+                rejected: source.up_to(1, |source| u32::from(source.byte() % 4)),
             }),
             3 | 4 => Command::TrackerOnline(TrackerOnline {
                 node_group: group(source),
                 identity: identity(source),
-                start: u64::from(source.byte() % 3),
+                incarnation: u64::from(source.byte() % 3),
                 capacity: 1 + u32::from(source.byte()) % CAPACITY_MAX,
-                kinds: source.some(2, kind),
-                holds: self.executions(source),
+                kinds: source.up_to(2, kind),
+                held_executions: self.executions(source),
             }),
             5..=7 => {
-                Command::Dispatch(Dispatch { session: self.session(source), want: source.byte().into() })
+                Command::Dispatch(Dispatch { session: self.session(source), runs_max: source.byte().into() })
             }
-            8..=10 => Command::Complete(Complete { results: source.some(3, |source| self.result(source)) }),
+            8..=10 => Command::Complete(Complete { results: source.up_to(3, |source| self.result(source)) }),
             11 => Command::Tick,
-            12 => Command::Plan(Plan { jobs: source.some(2, |source| self.plan(source, at)) }),
+            12 => Command::Plan(Plan { jobs: source.up_to(2, |source| self.plan(source, at)) }),
             13 => Command::Cancel(Cancel {
                 request: self.request(source),
                 job: self.job_ref(source),
@@ -154,7 +155,7 @@ impl Seen {
             }),
             14 => Command::Reclaim(Reclaim {
                 executions: self.executions(source),
-                reason: source.of(&[
+                reason: source.pick(&[
                     ReclaimReason::TrackerSilent,
                     ReclaimReason::TrackerLeft,
                     ReclaimReason::TrackerRestarted,
@@ -162,12 +163,12 @@ impl Seen {
                     ReclaimReason::TimedOut,
                 ]),
             }),
-            15 => Command::Return(Return { executions: self.executions(source), began: source.flag() }),
+            15 => Command::Return(Return { executions: self.executions(source), started: source.flag() }),
             16 => Command::Retry(Retry {
                 request: self.request(source),
-                of: match source.flag() {
-                    true => RetryOf::Run(self.run(source)),
-                    false => RetryOf::LastDead(self.job_ref(source)),
+                target: match source.flag() {
+                    true => RetryTarget::Run(self.run(source)),
+                    false => RetryTarget::LastDead(self.job_ref(source)),
                 },
                 reason: String::new(),
             }),
@@ -176,46 +177,46 @@ impl Seen {
                 run: self.run(source),
                 reason: String::new(),
             }),
-            18 => self.rarely(source, at),
+            18 => self.rare_command(source, at),
             19 => Command::Update(self.update(source, at)),
-            20 => self.held(source),
+            20 => self.flow_control_command(source),
             _ => Command::Expire,
         }
     }
 
-    fn act(&self, source: &mut Source<'_>, which: u8) -> Command {
-        let act = OnJob {
+    fn job_command(&self, source: &mut Source<'_>, choice: u8) -> Command {
+        let command = JobOperation {
             request: self.request(source),
             job: self.job_ref(source),
             expected_revision: u32::from(source.byte() % 3),
             reason: String::new(),
         };
-        match which % 4 {
-            0 => Command::Suspend(act),
-            1 => Command::Resume(act),
-            2 => Command::Trigger(act),
-            _ => Command::Delete(act),
+        match choice % 4 {
+            0 => Command::Suspend(command),
+            1 => Command::Resume(command),
+            2 => Command::Trigger(command),
+            _ => Command::Delete(command),
         }
     }
 
-    fn rarely(&self, source: &mut Source<'_>, at: u64) -> Command {
+    fn rare_command(&self, source: &mut Source<'_>, at: u64) -> Command {
         match source.byte() % 8 {
             0 => Command::ClientOpen(ClientOpen { identity: identity(source) }),
             1 => Command::TrackerOffline(TrackerOffline {
                 session: self.session(source),
-                reason: source.of(&[OfflineReason::Silent, OfflineReason::Left, OfflineReason::Replaced]),
+                reason: source.pick(&[OfflineReason::Silent, OfflineReason::Left, OfflineReason::Replaced]),
             }),
-            2 => Command::BizLog(BizLog { lines: source.some(2, |source| self.lines(source)) }),
+            2 => Command::BizLog(BizLog { lines: source.up_to(2, |source| self.lines(source)) }),
             3 => alarm(source, at),
             4 | 5 => self.feedback(source),
             6 => Command::Stats(Stats {
-                groups: source.some(2, group_sample),
-                trackers: source.some(2, |source| tracker_sample(source, at)),
+                groups: source.up_to(2, group_sample),
+                trackers: source.up_to(2, |source| tracker_sample(source, at)),
                 jobtrackers: Vec::new(),
             }),
             _ => Command::SetLimits(SetLimits {
                 limits: limits(source),
-                instead_of: (source.byte() & 1 == 1).then(|| Box::new(limits(source))),
+                expected: (source.byte() & 1 == 1).then(|| Box::new(limits(source))),
             }),
         }
     }
@@ -223,27 +224,33 @@ impl Seen {
     fn feedback(&self, source: &mut Source<'_>) -> Command {
         let client_group = group(source);
         match source.byte() % 6 {
-            0 | 1 => Command::FeedbackHeard(FeedbackHeard { client_group, runs: self.some_runs(source) }),
+            0 | 1 => Command::AckFeedback(AckFeedback { client_group, runs: self.some_runs(source) }),
             2 | 3 => {
                 let failure = |run| FeedbackFailure { run, attempt: 1, error: "e".into() };
                 let failures = self.some_runs(source).into_iter().map(failure).collect();
                 Command::FeedbackFailed(FeedbackFailed { client_group, failures })
             }
-            4 => Command::FeedbackRetry(FeedbackRetry { client_group, which: self.which(source) }),
-            _ => Command::FeedbackDrop(FeedbackDrop { client_group, which: self.which(source) }),
+            4 => Command::FeedbackRetry(FeedbackRetry {
+                client_group,
+                selector: self.feedback_selection(source),
+            }),
+            _ => Command::FeedbackDrop(FeedbackDrop {
+                client_group,
+                selector: self.feedback_selection(source),
+            }),
         }
     }
 
-    fn which(&self, source: &mut Source<'_>) -> FeedbackWhich {
+    fn feedback_selection(&self, source: &mut Source<'_>) -> FeedbackSelector {
         match source.byte() % 3 {
-            0 => FeedbackWhich::Runs(self.some_runs(source)),
-            1 => FeedbackWhich::Dead,
-            _ => FeedbackWhich::Pending,
+            0 => FeedbackSelector::Runs(self.some_runs(source)),
+            1 => FeedbackSelector::Dead,
+            _ => FeedbackSelector::Pending,
         }
     }
 
     fn some_runs(&self, source: &mut Source<'_>) -> Vec<RunId> {
-        source.some(3, |source| self.run(source))
+        source.up_to(3, |source| self.run(source))
     }
 
     fn update(&self, source: &mut Source<'_>, at: u64) -> Update {
@@ -281,16 +288,21 @@ impl Seen {
         Update { request, job, expected_revision, patch, reason: String::new() }
     }
 
-    fn held(&self, source: &mut Source<'_>) -> Command {
-        let act = self.held_at_once(source);
+    fn flow_control_command(&self, source: &mut Source<'_>) -> Command {
+        let command = self.unwrapped_flow_control_command(source);
         if !source.byte().is_multiple_of(4) {
-            return act;
+            return command;
         }
-        let id = RequestId::new(format!("once{}", source.byte() & 3)).expect("the request id is alphanumeric");
-        Command::Once(Once { id, asks: Fingerprint::of("fuzz", &[source.byte() & 3]), act: Box::new(act) })
+        let id =
+            RequestId::new(format!("once{}", source.byte() & 3)).expect("the request id is alphanumeric");
+        Command::Deduplicated(Deduplicated {
+            id,
+            fingerprint: Fingerprint::of("fuzz", &[source.byte() & 3]),
+            inner: Box::new(command),
+        })
     }
 
-    fn held_at_once(&self, source: &mut Source<'_>) -> Command {
+    fn unwrapped_flow_control_command(&self, source: &mut Source<'_>) -> Command {
         let (node_group, identity) = (group(source), identity(source));
         let (by, reason) = ("ann".to_owned(), "r".repeat(source.below(4)));
         match source.byte() % 5 {
@@ -306,50 +318,50 @@ impl Seen {
     }
 
     fn request(&self, source: &mut Source<'_>) -> RequestKey {
-        let asks = Fingerprint::of("fuzz", &[source.byte() & 3]);
+        let fingerprint = Fingerprint::of("fuzz", &[source.byte() & 3]);
         match source.byte() % 4 {
             0 | 1 => RequestKey::None,
             2 => RequestKey::Session {
-                client: source.known(&self.clients, ClientId::from_u64),
+                client: source.known_or(&self.clients, ClientId::from_u64),
                 sequence: source.number(),
-                asks,
+                fingerprint,
             },
             _ => RequestKey::Id {
-                id: RequestId::new(source.of(&["r1", "r2", "r3"])).expect("the request id is valid"),
-                asks,
+                id: RequestId::new(source.pick(&["r1", "r2", "r3"])).expect("the request id is valid"),
+                fingerprint,
             },
         }
     }
 
     fn job_ref(&self, source: &mut Source<'_>) -> JobRef {
         if source.flag() {
-            JobRef::Id(source.known(&self.jobs, JobId::from_u64))
+            JobRef::Id(source.known_or(&self.jobs, JobId::from_u64))
         } else {
             JobRef::Key(group(source), task(source))
         }
     }
 
     fn run(&self, source: &mut Source<'_>) -> RunId {
-        source.known(&self.runs, |number| RunId { job: JobId::from_u64(number), number })
+        source.known_or(&self.runs, |number| RunId { job: JobId::from_u64(number), number })
     }
 
     fn session(&self, source: &mut Source<'_>) -> SessionId {
-        source.known(&self.sessions, SessionId::from_u64)
+        source.known_or(&self.sessions, SessionId::from_u64)
     }
 
     fn execution(&self, source: &mut Source<'_>) -> (ExecutionId, RunId) {
-        source.known(&self.executions, |number| (ExecutionId::from_u64(number), RunId::default()))
+        source.known_or(&self.executions, |number| (ExecutionId::from_u64(number), RunId::default()))
     }
 
     fn executions(&self, source: &mut Source<'_>) -> Vec<ExecutionId> {
-        source.some(4, |source| self.execution(source).0)
+        source.up_to(4, |source| self.execution(source).0)
     }
 
     fn result(&self, source: &mut Source<'_>) -> Completion {
         let (execution, run) = self.execution(source);
         let run = if source.byte() >= 240 { self.run(source) } else { run };
         let retry_after = source.flag().then(|| Millis::new(source.number()));
-        let (action, error) = (source.of(&Action::ALL), "e".repeat(source.below(4)));
+        let (action, error) = (source.pick(&Action::ALL), "e".repeat(source.below(4)));
         Completion {
             execution,
             run,
@@ -374,13 +386,13 @@ impl Seen {
         };
         let (suspended, skipped) = (range(source), range(source));
         JobPlan {
-            job: source.known(&self.jobs, JobId::from_u64),
+            job: source.known_or(&self.jobs, JobId::from_u64),
             revision: u32::from(source.byte() % 3),
             after,
             resumed: source.flag().then_some(Timestamp::from_millis(at)),
             suspended,
             skipped,
-            instants: source.some(6, later),
+            scheduled_times: source.up_to(6, later),
             ended: source.flag(),
         }
     }
@@ -388,22 +400,22 @@ impl Seen {
     fn lines(&self, source: &mut Source<'_>) -> ExecutionLines {
         let line = |source: &mut Source<'_>| BizLogLine {
             at: Timestamp::from_millis(source.number()),
-            level: source.of(&[BizLogLevel::Debug, BizLogLevel::Error]),
+            level: source.pick(&[BizLogLevel::Debug, BizLogLevel::Error]),
             text: "x".repeat(source.below(100)),
         };
         ExecutionLines {
             execution: self.execution(source).0,
             first: source.number(),
-            lines: source.some(3, line),
+            lines: source.up_to(3, line),
         }
     }
 }
 
 fn group_sample(source: &mut Source<'_>) -> GroupSample {
-    let spans = |source: &mut Source<'_>| {
-        let mut spans = Histogram::default();
-        source.some(2, Source::number).into_iter().for_each(|span| spans.add(Millis::new(span)));
-        spans
+    let durations = |source: &mut Source<'_>| {
+        let mut durations = Histogram::default();
+        source.up_to(2, Source::number).into_iter().for_each(|duration| durations.add(Millis::new(duration)));
+        durations
     };
     GroupSample {
         node_group: group(source),
@@ -411,9 +423,9 @@ fn group_sample(source: &mut Source<'_>) -> GroupSample {
         ready: source.number(),
         executing: source.number(),
         oldest_ready: Millis::new(source.number()),
-        wait: spans(source),
-        run: spans(source),
-        cron_lateness: spans(source),
+        wait: durations(source),
+        run: durations(source),
+        cron_lateness: durations(source),
     }
 }
 
@@ -428,19 +440,19 @@ fn tracker_sample(source: &mut Source<'_>, at: u64) -> TrackerSample {
 }
 
 fn group(source: &mut Source<'_>) -> NodeGroup {
-    NodeGroup::new(source.of(&["g1", "g1", "g2"])).expect("the node group name is valid")
+    NodeGroup::new(source.pick(&["g1", "g1", "g2"])).expect("the node group name is valid")
 }
 
 fn task(source: &mut Source<'_>) -> TaskId {
-    TaskId::new(source.of(&["t1", "t2", "t3", "t4"])).expect("the task id is valid")
+    TaskId::new(source.pick(&["t1", "t2", "t3", "t4"])).expect("the task id is valid")
 }
 
 fn kind(source: &mut Source<'_>) -> Kind {
-    Kind::new(source.of(&["k1", "k2"])).expect("the kind is valid")
+    Kind::new(source.pick(&["k1", "k2"])).expect("the kind is valid")
 }
 
 fn identity(source: &mut Source<'_>) -> Identity {
-    Identity::new(source.of(&["w1", "w2"])).expect("the identity is valid")
+    Identity::new(source.pick(&["w1", "w2"])).expect("the identity is valid")
 }
 
 /// Generates a job that passes validation. The API rejects all other jobs before they reach the state
@@ -466,7 +478,7 @@ fn job(source: &mut Source<'_>, at: u64) -> JobSpec {
         _ => MisfirePolicy::CatchUp(1 + u32::from(source.byte())),
     };
     job.misfire_after = Millis::new(source.number());
-    job.on_conflict = source.of(&[OnConflict::Ignore, OnConflict::Replace, OnConflict::Reject]);
+    job.on_conflict = source.pick(&[OnConflict::Ignore, OnConflict::Replace, OnConflict::Reject]);
     if source.flag() {
         (job.submit_node_group, job.need_feedback) = (Some(group(source)), true);
     }
@@ -501,25 +513,29 @@ fn limits(source: &mut Source<'_>) -> Limits {
 }
 
 fn alarm(source: &mut Source<'_>, at: u64) -> Command {
-    let rule = source.of(&[AlarmRule::DeadRun, AlarmRule::BacklogAge]);
-    let subject = AlarmSubject::new(source.of(&["trade", "stock"])).expect("the alarm subject is valid");
+    let rule = source.pick(&[AlarmRule::DeadRun, AlarmRule::BacklogAge]);
+    let subject = AlarmSubject::new(source.pick(&["trade", "stock"])).expect("the alarm subject is valid");
     match source.byte() % 4 {
         0 => {
             let by = Identity::new("somebody").expect("the identity is valid");
-            let until = source.flag().then(|| Timestamp::from_millis(time(source, at)));
+            let until = source.flag().then(|| Timestamp::from_millis(next_time(source, at)));
             Command::SilenceAlarm(SilenceAlarm { rule, subject: source.flag().then_some(subject), until, by })
         }
         1 => {
-            let target = AlarmTarget::new(source.of(&["ops", "mail"])).expect("the alarm target is valid");
-            let (id, news) =
-                (AlarmId::from_u64(source.number()), source.of(&[AlarmNews::Raised, AlarmNews::Recovered]));
-            Command::AlarmsTold(AlarmsTold { told: vec![AlarmTold { rule, subject, id, target, news }] })
+            let target = AlarmTarget::new(source.pick(&["ops", "mail"])).expect("the alarm target is valid");
+            let (id, event) = (
+                AlarmId::from_u64(source.number()),
+                source.pick(&[AlarmTransition::Raised, AlarmTransition::Recovered]),
+            );
+            Command::AlarmsNotified(AlarmsNotified {
+                deliveries: vec![AlarmDelivery { rule, subject, id, target, transition: event }],
+            })
         }
-        way => {
+        choice => {
             let value = i64::from(source.byte());
             let reading =
                 AlarmReading { severity: AlarmSeverity::Warning, value, threshold: 5, text: String::new() };
-            let to = if way == 2 { AlarmState::Recovered } else { AlarmState::Raised(reading) };
+            let to = if choice == 2 { AlarmState::Recovered } else { AlarmState::Raised(reading) };
             Command::SetAlarms(SetAlarms { changes: vec![AlarmChange { rule, subject, to }] })
         }
     }

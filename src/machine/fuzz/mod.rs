@@ -13,29 +13,29 @@ use ::bytes::Bytes;
 
 use super::codec;
 use super::key::Key;
-use super::{LogEntry, Machine, NoBase};
+use super::{EmptyBaseStore, LogEntry, StateMachine};
 
 pub(crate) use self::bytes::Source;
 pub(crate) use self::history::{history, log};
 
 /// Fuzzes the decoding of a stored log entry.
 pub(crate) fn entry(data: &[u8]) {
-    there_and_back(data, codec::decode_entry, codec::encode_entry);
+    check_round_trip(data, codec::decode_entry, codec::encode_entry);
 }
 
 /// Fuzzes the decoding of a command that a follower forwards.
 pub(crate) fn command(data: &[u8]) {
-    there_and_back(data, codec::decode_command, codec::encode_command);
+    check_round_trip(data, codec::decode_command, codec::encode_command);
 }
 
 /// Fuzzes the decoding of the reply to a forwarded command.
 pub(crate) fn reply(data: &[u8]) {
-    there_and_back(data, codec::decode_reply, codec::encode_reply);
+    check_round_trip(data, codec::decode_reply, codec::encode_reply);
 }
 
 /// Fuzzes the decoding of a stored row.
 pub(crate) fn row(data: &[u8]) {
-    there_and_back(data, codec::decode_row, codec::encode_row);
+    check_round_trip(data, codec::decode_row, codec::encode_row);
 }
 
 /// Fuzzes the decoding of a stored key. Keys are ordered by their bytes, so each key must have exactly one
@@ -47,7 +47,7 @@ pub(crate) fn key(data: &[u8]) {
 }
 
 /// Checks that a decodable value survives encoding and decoding. The encoded bytes may differ from the input.
-fn there_and_back<T: PartialEq + Debug, E: Debug>(
+fn check_round_trip<T: PartialEq + Debug, E: Debug>(
     data: &[u8],
     decode: impl Fn(Bytes) -> Result<T, E>,
     encode: impl Fn(&T) -> Bytes,
@@ -58,15 +58,16 @@ fn there_and_back<T: PartialEq + Debug, E: Debug>(
 }
 
 /// Returns an empty in-memory state machine.
-fn machine() -> Machine {
-    Machine::open(std::sync::Arc::new(NoBase)).expect("an in-memory state machine has no I/O errors")
+fn new_state_machine() -> StateMachine {
+    StateMachine::open(std::sync::Arc::new(EmptyBaseStore))
+        .expect("an in-memory state machine has no I/O errors")
 }
 
 /// Applies an entry and checks all invariants.
-fn apply(machine: &mut Machine, index: u64, entry: &LogEntry) -> Vec<super::Reply> {
+fn apply(machine: &mut StateMachine, index: u64, entry: &LogEntry) -> Vec<super::Reply> {
     let applied = machine.apply(index, entry).expect("an in-memory state machine has no I/O errors");
     assert_eq!(applied.replies.len(), entry.commands.len(), "each command must get exactly one reply");
-    let broken = machine.check().expect("an in-memory state machine has no I/O errors");
-    assert!(broken.is_empty(), "after {index}, {entry:?}: {broken:?}");
+    let violations = machine.check().expect("an in-memory state machine has no I/O errors");
+    assert!(violations.is_empty(), "after {index}, {entry:?}: {violations:?}");
     applied.replies
 }

@@ -1,9 +1,9 @@
 //! Lists the audit log, newest record first.
 
 use super::SCANNED_MAX;
-use super::filter::Span;
-use crate::domain::{NodeGroup, Who};
-use crate::machine::audit::{AuditRow, Deed};
+use super::filter::TimeRange;
+use crate::domain::{NodeGroup, Principal};
+use crate::machine::audit::{AuditEvent, AuditRow};
 use crate::machine::base::BaseError;
 use crate::machine::key::Key;
 use crate::machine::query::Page;
@@ -14,14 +14,14 @@ use crate::machine::rows::Rows;
 #[derive(Clone, Debug, Default)]
 pub struct AuditFilter {
     /// The name or id of a token, or `owner` or `anybody`.
-    pub by: Option<String>,
+    pub actor: Option<String>,
     /// The CLI subcommand of the operation, or one word of it.
-    pub what: Option<String>,
+    pub operation: Option<String>,
     pub node_group: Option<NodeGroup>,
     /// The target of the operation: a job (including its runs), a task id, a TaskTracker, a token's id or
     /// name, or a JobTracker.
     pub target: Option<String>,
-    pub at: Span,
+    pub at: TimeRange,
 }
 
 /// An audit record with its sequence number.
@@ -67,31 +67,35 @@ impl Rows<'_> {
 
 impl AuditFilter {
     fn matches(&self, row: &AuditRow) -> bool {
-        let is_by = |by: &String| match &row.actor.who {
-            Who::Token { id, name, .. } => name == by || id.as_str() == by,
-            who @ (Who::Anybody | Who::Owner) => who.to_string() == *by,
+        let matches_actor = |by: &String| match &row.actor.who {
+            Principal::Token { id, name, .. } => name == by || id.as_str() == by,
+            who @ (Principal::Anybody | Principal::Owner) => who.to_string() == *by,
         };
-        let is_what = |what: &String| {
-            let words = row.deed.words();
-            words == what || words.split(' ').any(|word| word == what)
+        let matches_operation = |operation: &String| {
+            let subcommand = row.event.action_name();
+            subcommand == operation || subcommand.split(' ').any(|word| word == operation)
         };
-        self.by.as_ref().is_none_or(is_by)
-            && self.what.as_ref().is_none_or(is_what)
-            && (self.node_group.is_none() || self.node_group.as_ref() == row.deed.node_group())
-            && self.target.as_ref().is_none_or(|target| is_on(&row.deed, target))
+        self.actor.as_ref().is_none_or(matches_actor)
+            && self.operation.as_ref().is_none_or(matches_operation)
+            && (self.node_group.is_none() || self.node_group.as_ref() == row.event.node_group())
+            && self.target.as_ref().is_none_or(|target| has_target(&row.event, target))
             && self.at.contains(row.at)
     }
 }
 
-fn is_on(deed: &Deed, on: &str) -> bool {
-    use crate::machine::audit::TokenDeed::{Created, Revoked};
-    deed.target() == on
-        || match deed {
-            Deed::Job(job, _) => job.id.to_string() == on || job.task_id.as_str() == on,
-            Deed::Token(_, Created { name, .. } | Revoked { name }) => name.as_str() == on,
-            Deed::Alarm(rule, subject, _) => {
-                rule.to_string() == on || subject.as_ref().is_some_and(|subject| subject.as_str() == on)
+fn has_target(event: &AuditEvent, target: &str) -> bool {
+    use crate::machine::audit::TokenAuditEvent::{Created, Revoked};
+    event.target() == target
+        || match event {
+            AuditEvent::Job(job, _) => job.id.to_string() == target || job.task_id.as_str() == target,
+            AuditEvent::Token(_, Created { name, .. } | Revoked { name }) => name.as_str() == target,
+            AuditEvent::Alarm(rule, subject, _) => {
+                rule.to_string() == target
+                    || subject.as_ref().is_some_and(|subject| subject.as_str() == target)
             }
-            Deed::Group(..) | Deed::TaskTracker(..) | Deed::Limits(_) | Deed::Note(_) => false,
+            AuditEvent::Group(..)
+            | AuditEvent::TaskTracker(..)
+            | AuditEvent::Limits(_)
+            | AuditEvent::Note(_) => false,
         }
 }

@@ -20,7 +20,7 @@ const READY_GROUPS_MAX: usize = 1_000;
 
 /// The numbers of executing and ready runs.
 #[derive(Clone, Debug, Default)]
-pub struct Busy {
+pub struct LoadSnapshot {
     /// Executing runs per session. Idle sessions are omitted.
     executing: BTreeMap<SessionId, usize>,
     ready: Option<BTreeMap<NodeGroup, usize>>,
@@ -28,8 +28,8 @@ pub struct Busy {
 
 /// The numbers of active runs in each node group.
 #[derive(Clone, Debug, Default)]
-pub struct Counted {
-    pub(super) busy: Busy,
+pub struct CountsSnapshot {
+    pub(super) load: LoadSnapshot,
     /// The counts per group, without the executing runs.
     pub(super) groups: BTreeMap<NodeGroup, GroupCounts>,
 }
@@ -45,23 +45,26 @@ pub struct TrackerView {
 
 impl Tables {
     /// Captures the current numbers of executing and ready runs.
-    pub fn busy(&self) -> Busy {
+    pub fn load_snapshot(&self) -> LoadSnapshot {
         let groups = self.indexes().ready_groups().take(READY_GROUPS_MAX + 1);
         let ready: BTreeMap<_, _> = groups.map(|(group, ready)| (group.clone(), ready.len())).collect();
-        Busy {
+        LoadSnapshot {
             executing: self.indexes().executing_by_session().collect(),
             ready: (ready.len() <= READY_GROUPS_MAX).then_some(ready),
         }
     }
 
     /// Captures the current counts of all groups.
-    pub fn counted(&self) -> Counted {
-        let counts = |group: &NodeGroup| (group.clone(), self.indexes().group_but_for_executing(group));
-        Counted { busy: self.busy(), groups: self.indexes().groups().into_iter().map(counts).collect() }
+    pub fn counts_snapshot(&self) -> CountsSnapshot {
+        let counts = |group: &NodeGroup| (group.clone(), self.indexes().group_without_executing(group));
+        CountsSnapshot {
+            load: self.load_snapshot(),
+            groups: self.indexes().groups().into_iter().map(counts).collect(),
+        }
     }
 }
 
-impl Busy {
+impl LoadSnapshot {
     /// Returns the number of ready runs in a group, if the snapshot contains ready counts.
     pub fn ready(&self, group: &NodeGroup) -> Option<usize> {
         self.ready.as_ref().map(|ready| ready.get(group).copied().unwrap_or_default())
@@ -73,21 +76,26 @@ impl Rows<'_> {
     ///
     /// # Errors
     /// Fails if the base store cannot be read, as do the other reads in this module.
-    pub fn trackers(&self, busy: &Busy) -> Result<Vec<TrackerView>, BaseError> {
-        self.trackers_between(&Key::first_tracker(), &Key::first_group(), busy)
+    pub fn trackers(&self, load: &LoadSnapshot) -> Result<Vec<TrackerView>, BaseError> {
+        self.trackers_between(&Key::first_tracker(), &Key::first_group(), load)
     }
 
     /// Returns the known TaskTrackers of one group.
-    pub fn trackers_of(&self, group: &NodeGroup, busy: &Busy) -> Result<Vec<TrackerView>, BaseError> {
+    pub fn trackers_of(&self, group: &NodeGroup, load: &LoadSnapshot) -> Result<Vec<TrackerView>, BaseError> {
         let (from, to) = Key::trackers_of(group);
-        self.trackers_between(&from, &to, busy)
+        self.trackers_between(&from, &to, load)
     }
 
-    fn trackers_between(&self, from: &Key, to: &Key, busy: &Busy) -> Result<Vec<TrackerView>, BaseError> {
+    fn trackers_between(
+        &self,
+        from: &Key,
+        to: &Key,
+        load: &LoadSnapshot,
+    ) -> Result<Vec<TrackerView>, BaseError> {
         let mut trackers = Vec::new();
         for row in self.scan(Bound::Included(from), to) {
             if let (Key::Tracker(node_group, identity), Row::Tracker(row)) = row? {
-                let executing = busy.executing.get(&row.session).copied().unwrap_or_default();
+                let executing = load.executing.get(&row.session).copied().unwrap_or_default();
                 trackers.push(TrackerView { node_group, identity, row, executing });
             }
         }

@@ -6,23 +6,23 @@ use crate::machine::row::JobRow;
 
 /// The half-open time range `from..to`. A bound that is not set is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Span {
+pub struct TimeRange {
     pub from: Option<Timestamp>,
     pub to: Option<Timestamp>,
 }
 
-impl Span {
+impl TimeRange {
     pub fn contains(self, at: Timestamp) -> bool {
         self.from.is_none_or(|from| at >= from) && self.to.is_none_or(|to| at < to)
     }
 
-    pub fn is_open(self) -> bool {
+    pub fn is_unbounded(self) -> bool {
         self.from.is_none() && self.to.is_none()
     }
 
     /// Whether an optional time is in the range. A missing time matches only an unbounded range.
-    fn admits(self, at: Option<Timestamp>) -> bool {
-        self.is_open() || at.is_some_and(|at| self.contains(at))
+    fn contains_optional(self, at: Option<Timestamp>) -> bool {
+        self.is_unbounded() || at.is_some_and(|at| self.contains(at))
     }
 }
 
@@ -44,15 +44,15 @@ pub struct JobFilter {
     pub states: Vec<JobState>,
     /// The TaskTracker that is executing the job or executed it last.
     pub tracker: Option<Identity>,
-    pub created: Span,
-    pub updated: Span,
-    pub due: Span,
-    pub ended: Span,
+    pub created: TimeRange,
+    pub updated: TimeRange,
+    pub due: TimeRange,
+    pub ended: TimeRange,
 }
 
 /// The filterable attributes of a list entry that are not in its job row.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct About<'a> {
+pub(super) struct EntryAttributes<'a> {
     pub(super) due: Option<Timestamp>,
     pub(super) ended: Option<Timestamp>,
     pub(super) tracker: Option<&'a Identity>,
@@ -60,19 +60,19 @@ pub(super) struct About<'a> {
 
 impl JobFilter {
     /// Whether the filter matches all jobs.
-    pub(super) fn is_open(&self) -> bool {
+    pub(super) fn matches_all(&self) -> bool {
         *self == JobFilter::default()
     }
 
     /// Whether the filter selects only states of active jobs.
-    pub(super) fn is_of_living(&self) -> bool {
-        let lives = |state: &JobState| !matches!(state, JobState::Ended(_));
-        !self.states.is_empty() && self.states.iter().all(lives)
+    pub(super) fn selects_only_active(&self) -> bool {
+        let is_active = |state: &JobState| !matches!(state, JobState::Ended(_));
+        !self.states.is_empty() && self.states.iter().all(is_active)
     }
 
     /// Whether the filter has no condition other than the node group.
-    pub(super) fn is_open_but_for_group(&self) -> bool {
-        JobFilter { node_group: None, ..self.clone() }.is_open()
+    pub(super) fn filters_only_by_group(&self) -> bool {
+        JobFilter { node_group: None, ..self.clone() }.matches_all()
     }
 
     /// Checks the conditions that depend only on the job row.
@@ -91,18 +91,18 @@ impl JobFilter {
     }
 
     /// Checks the conditions that depend on the entry's state and run.
-    pub(super) fn matches_entry(&self, state: JobState, about: About<'_>) -> bool {
+    pub(super) fn matches_entry(&self, state: JobState, attributes: EntryAttributes<'_>) -> bool {
         self.matches_state(state)
-            && self.tracker.as_ref().is_none_or(|tracker| about.tracker == Some(tracker))
-            && self.due.admits(about.due)
-            && self.ended.admits(about.ended)
+            && self.tracker.as_ref().is_none_or(|tracker| attributes.tracker == Some(tracker))
+            && self.due.contains_optional(attributes.due)
+            && self.ended.contains_optional(attributes.ended)
     }
 
     fn matches_state(&self, state: JobState) -> bool {
         let same = |wanted: &JobState| std::mem::discriminant(wanted) == std::mem::discriminant(&state);
         let matches = |wanted: &JobState| match (wanted, &state) {
-            (JobState::Ended(wanted), JobState::Ended(is)) => {
-                std::mem::discriminant(wanted) == std::mem::discriminant(is)
+            (JobState::Ended(wanted), JobState::Ended(actual)) => {
+                std::mem::discriminant(wanted) == std::mem::discriminant(actual)
             }
             (wanted, _) => same(wanted),
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::counted::Counted;
+use super::counted::CountsSnapshot;
 use crate::domain::NodeGroup;
 use crate::machine::base::BaseError;
 use crate::machine::index::GroupCounts;
@@ -32,12 +32,12 @@ impl Rows<'_> {
     ///
     /// # Errors
     /// Fails if the base store cannot be read.
-    pub fn groups(&self, counted: &Counted) -> Result<Vec<GroupView>, BaseError> {
+    pub fn groups(&self, counts: &CountsSnapshot) -> Result<Vec<GroupView>, BaseError> {
         let mut found = BTreeMap::<NodeGroup, GroupView>::new();
         let mut view = |group: NodeGroup, change: &dyn Fn(&mut GroupView)| {
             change(found.entry(group).or_insert_with_key(|group| GroupView::new(group.clone())));
         };
-        for (group, live) in &counted.groups {
+        for (group, live) in &counts.groups {
             view(group.clone(), &|view| view.live = *live);
         }
         for row in self.scan(Bound::Included(&Key::first_group()), &Key::first_client()) {
@@ -50,15 +50,15 @@ impl Rows<'_> {
                 view(group, &|view| view.paused = Some(Hold::clone(&hold)));
             }
         }
-        for tracker in self.trackers(&counted.busy)? {
-            let Some(of) = found.get_mut(&tracker.node_group) else { continue };
-            of.live.executing += tracker.executing as u64;
+        for tracker in self.trackers(&counts.load)? {
+            let Some(group_view) = found.get_mut(&tracker.node_group) else { continue };
+            group_view.live.executing += tracker.executing as u64;
             match tracker.row.is_online() {
                 true => {
-                    of.trackers_online += 1;
-                    of.slots += u64::from(tracker.row.slots());
+                    group_view.trackers_online += 1;
+                    group_view.slots += u64::from(tracker.row.slots());
                 }
-                false => of.trackers_offline += 1,
+                false => group_view.trackers_offline += 1,
             }
         }
         Ok(found.into_values().collect())

@@ -4,19 +4,19 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::candidates::Candidates;
-use super::ended::EndPlace;
-use super::filter::{About, JobFilter};
-use super::noted::Noted;
-use super::place::Place;
+use super::ended::EndCursor;
+use super::filter::{EntryAttributes, JobFilter};
+use super::noted::ListSnapshot;
+use super::place::ListCursor;
 use super::{Order, SCANNED_MAX};
 use crate::domain::{JobId, JobType, Position, RunId, Timestamp};
 use crate::machine::base::BaseError;
-use crate::machine::catalogue::Outcome;
+use crate::machine::catalogue::FinalStateKind;
 use crate::machine::index::Waiter;
 use crate::machine::job_view::{JobState, JobView};
 use crate::machine::key::Key;
 use crate::machine::query::{Page, RunState, RunView};
-use crate::machine::row::{Fate, JobRow, LiveState, Row};
+use crate::machine::row::{ActiveState, FinalState, JobRow, Row};
 use crate::machine::rows::Rows;
 use crate::machine::tables::Tables;
 use crate::planted::{self, Bug};
@@ -46,28 +46,28 @@ pub enum Queue {
 
 /// A request for one page of a listing.
 #[derive(Clone, Debug, Default)]
-pub struct JobList {
+pub struct JobListRequest {
     pub queue: Queue,
     pub filter: JobFilter,
     /// Applies only to the queues that are ordered by id or by execution start.
     pub order: Order,
     /// The cursor of the previous page. A cursor of another queue type restarts the listing, so the code that
     /// issues page tokens must prevent such a mismatch.
-    pub after: Option<Place>,
+    pub after: Option<ListCursor>,
     pub limit: usize,
 }
 
 /// An entry of a listing: a job and, in a queue of runs, one of its runs.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub struct ListEntry {
     pub view: JobView,
     /// Whether the entry stands for the run in `view`. Otherwise it stands for the job, and the run is only
     /// the job's newest one.
-    pub of_run: bool,
+    pub is_run: bool,
 }
 
 /// The number of candidates per batch. Batching lets rows that are adjacent on disk be read together.
-const BATCH: std::ops::RangeInclusive<usize> = 16..=256;
+const BATCH_SIZE: std::ops::RangeInclusive<usize> = 16..=256;
 /// The cost of a point lookup, in units of one sequentially scanned row.
 const LOOKUP_COST: usize = 4;
 /// The cost of loading a job with its runs, in the same units.
@@ -78,11 +78,11 @@ const ENTRY_COST: usize = 2 * LOOKUP_COST + VIEW_COST;
 /// MiB.
 const PAGE_BYTES: usize = 2 << 20;
 
-impl JobList {
+impl JobListRequest {
     /// Returns the cursor to continue from and the number of entries to read.
-    pub(super) fn reach(&self) -> (Option<&Place>, usize) {
+    pub(super) fn cursor_and_limit(&self) -> (Option<&ListCursor>, usize) {
         match &self.after {
-            Some(Place::Offset(rows)) => (None, rows.saturating_add(self.limit)),
+            Some(ListCursor::Offset(rows)) => (None, rows.saturating_add(self.limit)),
             after => (after.as_ref(), self.limit),
         }
     }
@@ -93,8 +93,8 @@ impl Tables {
     ///
     /// # Errors
     /// Fails if the base store cannot be read.
-    pub fn list(&self, list: &JobList) -> Result<Page<Entry, Place>, BaseError> {
-        self.frozen(self.base().frozen()).list(list, self.noted(list))
+    pub fn list(&self, list: &JobListRequest) -> Result<Page<ListEntry, ListCursor>, BaseError> {
+        self.snapshot(self.base().snapshot()).list(list, self.list_snapshot(list))
     }
 }
 
@@ -105,12 +105,16 @@ impl Rows<'_> {
     ///
     /// # Errors
     /// Fails if the base store cannot be read.
-    pub fn list(&self, list: &JobList, noted: Noted) -> Result<Page<Entry, Place>, BaseError> {
-        let mut page = Reader::new(self, list).read(noted)?;
+    pub fn list(
+        &self,
+        list: &JobListRequest,
+        snapshot: ListSnapshot,
+    ) -> Result<Page<ListEntry, ListCursor>, BaseError> {
+        let mut page = PageReader::new(self, list).read(snapshot)?;
         if planted::is(Bug::ListPagesByOffset) {
-            let skipped = if let Some(Place::Offset(rows)) = list.after { rows } else { 0 };
+            let skipped = if let Some(ListCursor::Offset(rows)) = list.after { rows } else { 0 };
             page.rows.drain(..skipped.min(page.rows.len()));
-            page.next = page.next.map(|_| Place::Offset(skipped + page.rows.len()));
+            page.next = page.next.map(|_| ListCursor::Offset(skipped + page.rows.len()));
         }
         Ok(page)
     }
@@ -118,62 +122,62 @@ impl Rows<'_> {
 
 /// A possible entry, with the data that has been read for it so far.
 #[derive(Clone, Debug)]
-enum Found {
+enum Candidate {
     Job(JobId),
     Stored(JobId, Arc<JobRow>),
     Live(RunId),
     /// The next occurrence of a periodic job, which has no run yet.
-    Instant(JobId, Timestamp),
+    Occurrence(JobId, Timestamp),
     Ended(RunId),
 }
 
-impl Found {
+impl Candidate {
     /// The cost of the reads that are needed to filter this candidate, excluding its job view.
     fn cost(&self) -> usize {
         match self {
-            Found::Stored(..) => 1,
-            Found::Job(_) | Found::Instant(..) => LOOKUP_COST,
-            Found::Live(_) | Found::Ended(_) => 2 * LOOKUP_COST,
+            Candidate::Stored(..) => 1,
+            Candidate::Job(_) | Candidate::Occurrence(..) => LOOKUP_COST,
+            Candidate::Live(_) | Candidate::Ended(_) => 2 * LOOKUP_COST,
         }
     }
 
     fn job(&self) -> JobId {
         match self {
-            Found::Job(job) | Found::Stored(job, _) | Found::Instant(job, _) => *job,
-            Found::Live(run) | Found::Ended(run) => run.job,
+            Candidate::Job(job) | Candidate::Stored(job, _) | Candidate::Occurrence(job, _) => *job,
+            Candidate::Live(run) | Candidate::Ended(run) => run.job,
         }
     }
 }
 
 /// Builds one page within a read budget.
-struct Reader<'a> {
+struct PageReader<'a> {
     rows: &'a Rows<'a>,
-    list: &'a JobList,
-    after: Option<&'a Place>,
+    list: &'a JobListRequest,
+    after: Option<&'a ListCursor>,
     limit: usize,
     budget: usize,
-    bytes: usize,
-    page: Page<Entry, Place>,
+    payload_bytes: usize,
+    page: Page<ListEntry, ListCursor>,
 }
 
-impl<'a> Reader<'a> {
-    fn new(rows: &'a Rows<'a>, list: &'a JobList) -> Reader<'a> {
-        let (after, limit) = list.reach();
+impl<'a> PageReader<'a> {
+    fn new(rows: &'a Rows<'a>, list: &'a JobListRequest) -> PageReader<'a> {
+        let (after, limit) = list.cursor_and_limit();
         let page = Page { rows: Vec::new(), next: None };
         // The budget covers a full page of matches, so only candidates that do not match can shorten a page.
         let budget = limit.saturating_mul(ENTRY_COST).saturating_add(SCANNED_MAX);
-        Reader { rows, list, after, limit, budget, bytes: 0, page }
+        PageReader { rows, list, after, limit, budget, payload_bytes: 0, page }
     }
 
-    fn read(mut self, noted: Noted) -> Result<Page<Entry, Place>, BaseError> {
-        let is_over = match self.list.queue {
-            Queue::Jobs if !self.list.filter.ids.is_empty() => self.named(),
-            Queue::Jobs => self.jobs(&noted),
-            Queue::Waiting | Queue::Ready | Queue::Executing => self.noted(noted),
-            Queue::Cron | Queue::Repeat => self.periodic(),
-            Queue::Finished | Queue::Dead => self.ended(),
+    fn read(mut self, snapshot: ListSnapshot) -> Result<Page<ListEntry, ListCursor>, BaseError> {
+        let reached_end = match self.list.queue {
+            Queue::Jobs if !self.list.filter.ids.is_empty() => self.read_given_ids(),
+            Queue::Jobs => self.read_jobs(&snapshot),
+            Queue::Waiting | Queue::Ready | Queue::Executing => self.read_queue_snapshot(snapshot),
+            Queue::Cron | Queue::Repeat => self.read_periodic_jobs(),
+            Queue::Finished | Queue::Dead => self.read_finished_runs(),
         }?;
-        if is_over {
+        if reached_end {
             self.page.next = None;
         }
         Ok(self.page)
@@ -181,97 +185,100 @@ impl<'a> Reader<'a> {
 }
 
 /// Each of these methods returns whether it reached the end of the listing.
-impl Reader<'_> {
-    fn named(&mut self) -> Result<bool, BaseError> {
+impl PageReader<'_> {
+    fn read_given_ids(&mut self) -> Result<bool, BaseError> {
         let mut ids = self.list.filter.ids.clone();
         ids.sort();
         ids.dedup();
         if self.list.order == Order::Newest {
             ids.reverse();
         }
-        if let Some(Place::Job(last)) = self.after {
-            let passed = ids.iter().position(|id| self.is_beyond(*id, *last)).unwrap_or(ids.len());
+        if let Some(ListCursor::Job(last)) = self.after {
+            let passed = ids.iter().position(|id| self.follows(*id, *last)).unwrap_or(ids.len());
             ids.drain(..passed);
         }
-        self.go_over(ids.into_iter().map(|id| Ok((Place::Job(id), Found::Job(id)))))
+        self.fill_page(ids.into_iter().map(|id| Ok((ListCursor::Job(id), Candidate::Job(id)))))
     }
 
-    fn is_beyond(&self, id: JobId, last: JobId) -> bool {
+    fn follows(&self, id: JobId, last: JobId) -> bool {
         match self.list.order {
             Order::Oldest => id > last,
             Order::Newest => id < last,
         }
     }
 
-    fn jobs(&mut self, noted: &Noted) -> Result<bool, BaseError> {
-        let (list, signs) = (self.list, self.rows.signs());
-        let last = if let Some(Place::Job(job)) = self.after { Some(*job) } else { None };
-        let found = |id| (Place::Job(id), Found::Job(id));
-        if let Some(some) = signs.and_then(|signs| Candidates::new(&signs, &list.filter, noted, list.order)) {
-            return self.go_over(some.after(last).map(|id| Ok(found(id))));
+    fn read_jobs(&mut self, snapshot: &ListSnapshot) -> Result<bool, BaseError> {
+        let (list, index_keys) = (self.list, self.rows.index_segments());
+        let last = if let Some(ListCursor::Job(job)) = self.after { Some(*job) } else { None };
+        let candidate = |id| (ListCursor::Job(id), Candidate::Job(id));
+        if let Some(candidates) =
+            index_keys.and_then(|index_keys| Candidates::new(&index_keys, &list.filter, snapshot, list.order))
+        {
+            return self.fill_page(candidates.after(last).map(|id| Ok(candidate(id))));
         }
-        if list.filter.is_of_living() {
-            let living = self.rows.living(list.order, last);
-            return self.go_over(living.map(|id| id.map(found)));
+        if list.filter.selects_only_active() {
+            let active = self.rows.active_jobs(list.order, last);
+            return self.fill_page(active.map(|id| id.map(candidate)));
         }
-        let rows = by_id(self.rows, Key::Job, list.order, self.after);
-        self.go_over(rows.filter_map(|row| match row {
-            Ok((Key::Job(id), Row::Job(row))) => Some(Ok((Place::Job(id), Found::Stored(id, row)))),
+        let rows = scan_by_job_id(self.rows, Key::Job, list.order, self.after);
+        self.fill_page(rows.filter_map(|row| match row {
+            Ok((Key::Job(id), Row::Job(row))) => Some(Ok((ListCursor::Job(id), Candidate::Stored(id, row)))),
             Ok(_) => None,
             Err(error) => Some(Err(error)),
         }))
     }
 
-    fn periodic(&mut self) -> Result<bool, BaseError> {
-        let rows = by_id(self.rows, Key::Periodic, self.list.order, self.after);
-        self.go_over(rows.filter_map(|row| match row {
-            Ok((Key::Periodic(id), _)) => Some(Ok((Place::Job(id), Found::Job(id)))),
+    fn read_periodic_jobs(&mut self) -> Result<bool, BaseError> {
+        let rows = scan_by_job_id(self.rows, Key::Periodic, self.list.order, self.after);
+        self.fill_page(rows.filter_map(|row| match row {
+            Ok((Key::Periodic(id), _)) => Some(Ok((ListCursor::Job(id), Candidate::Job(id)))),
             Ok(_) => None,
             Err(error) => Some(Err(error)),
         }))
     }
 
-    fn noted(&mut self, noted: Noted) -> Result<bool, BaseError> {
-        let found = |(place, waiter)| {
-            let found = match (&place, waiter) {
-                (Place::Waiting(at, ..), Waiter::Instant(job)) => Found::Instant(job, *at),
-                (_, waiter @ Waiter::Instant(_)) => Found::Job(waiter.job()),
-                (_, Waiter::Run(run)) => Found::Live(run),
+    fn read_queue_snapshot(&mut self, snapshot: ListSnapshot) -> Result<bool, BaseError> {
+        let candidate = |(position, waiter)| {
+            let candidate = match (&position, waiter) {
+                (ListCursor::Waiting(at, ..), Waiter::Occurrence(job)) => Candidate::Occurrence(job, *at),
+                (_, waiter @ Waiter::Occurrence(_)) => Candidate::Job(waiter.job()),
+                (_, Waiter::Run(run)) => Candidate::Live(run),
             };
-            Ok((place, found))
+            Ok((position, candidate))
         };
-        Ok(self.go_over(noted.next.into_iter().map(found))? && noted.is_rest)
+        Ok(self.fill_page(snapshot.next.into_iter().map(candidate))? && snapshot.reaches_end)
     }
 
-    fn ended(&mut self) -> Result<bool, BaseError> {
+    fn read_finished_runs(&mut self) -> Result<bool, BaseError> {
         let filter = &self.list.filter;
         let before = match self.after {
-            Some(Place::Ended(place)) => *place,
-            Some(_) | None => EndPlace::start_of(filter.ended.to.unwrap_or(Timestamp::MAX)),
+            Some(ListCursor::Ended(position)) => *position,
+            Some(_) | None => EndCursor::start_of(filter.ended.to.unwrap_or(Timestamp::MAX)),
         };
         let (only, from) = (filter.node_group.as_ref(), filter.ended.from.unwrap_or_default());
-        let found = |place: Result<EndPlace, BaseError>| {
-            place.map(|place| (Place::Ended(place), Found::Ended(place.run)))
+        let candidate = |position: Result<EndCursor, BaseError>| {
+            position.map(|position| (ListCursor::Ended(position), Candidate::Ended(position.run)))
         };
         if let Some(outcomes) = self.outcomes() {
-            let has_dead = outcomes.contains(&Outcome::Dead);
+            let has_dead = outcomes.contains(&FinalStateKind::Dead);
             let dead_groups = if has_dead { self.rows.groups_with_history(only)? } else { Vec::new() };
             if let Some(ended) =
-                self.rows.ended_so_before(&outcomes, (only, dead_groups.as_slice()), from, before)
+                self.rows.ended_with_outcome_before(&outcomes, (only, dead_groups.as_slice()), from, before)
             {
-                return self.go_over(ended.map(found));
+                return self.fill_page(ended.map(candidate));
             }
         }
         let groups = self.rows.groups_with_history(only)?;
-        self.go_over(self.rows.ended_before(&groups, from, before).map(found))
+        self.fill_page(self.rows.ended_before(&groups, from, before).map(candidate))
     }
 
     /// Returns the final states that the request selects, or `None` if it selects all.
-    fn outcomes(&self) -> Option<Vec<Outcome>> {
-        let ended =
-            |state: &JobState| if let JobState::Ended(fate) = state { Some((*fate).into()) } else { None };
+    fn outcomes(&self) -> Option<Vec<FinalStateKind>> {
+        let ended = |state: &JobState| {
+            if let JobState::Ended(final_state) = state { Some((*final_state).into()) } else { None }
+        };
         match (self.list.queue, &self.list.filter.states[..]) {
-            (Queue::Dead, _) => Some(vec![Outcome::Dead]),
+            (Queue::Dead, _) => Some(vec![FinalStateKind::Dead]),
             (_, []) => None,
             (_, states) => Some(states.iter().filter_map(ended).collect()),
         }
@@ -279,14 +286,14 @@ impl Reader<'_> {
 }
 
 /// Scans a table that is keyed by job id, starting after the cursor.
-fn by_id<'a>(
+fn scan_by_job_id<'a>(
     rows: &'a Rows<'_>,
     key: impl Fn(JobId) -> Key,
     order: Order,
-    after: Option<&Place>,
+    after: Option<&ListCursor>,
 ) -> Box<dyn Iterator<Item = Result<(Key, Row), BaseError>> + 'a> {
     let (first, end) = (key(JobId(Position::MIN)), key(JobId(Position::MAX)));
-    let after = if let Some(Place::Job(job)) = after { Some(key(*job)) } else { None };
+    let after = if let Some(ListCursor::Job(job)) = after { Some(key(*job)) } else { None };
     match order {
         Order::Oldest => {
             Box::new(rows.scan(after.as_ref().map_or(Bound::Included(&first), Bound::Excluded), &end))
@@ -295,27 +302,28 @@ fn by_id<'a>(
     }
 }
 
-impl Reader<'_> {
+impl PageReader<'_> {
     /// Adds matching candidates until the page is full or the budget is used up. Returns whether all
     /// candidates were examined.
-    fn go_over(
+    fn fill_page(
         &mut self,
-        candidates: impl Iterator<Item = Result<(Place, Found), BaseError>>,
+        candidates: impl Iterator<Item = Result<(ListCursor, Candidate), BaseError>>,
     ) -> Result<bool, BaseError> {
         let mut candidates = candidates.peekable();
-        let mut most = self.limit.clamp(*BATCH.start(), *BATCH.end());
+        let mut batch_size = self.limit.clamp(*BATCH_SIZE.start(), *BATCH_SIZE.end());
         loop {
-            let batch = candidates.by_ref().take(most).collect::<Result<Vec<_>, _>>()?;
+            let batch = candidates.by_ref().take(batch_size).collect::<Result<Vec<_>, _>>()?;
             if batch.is_empty() {
                 return Ok(true);
             }
-            self.budget = self.budget.saturating_sub(batch.iter().map(|(_, found)| found.cost()).sum());
-            let (places, batch): (Vec<Place>, Vec<Found>) = batch.into_iter().unzip();
-            let mut entries = places.into_iter().zip(self.entries(batch)?);
-            for (place, entry) in entries.by_ref() {
-                self.page.next = Some(place);
+            self.budget =
+                self.budget.saturating_sub(batch.iter().map(|(_, candidate)| candidate.cost()).sum());
+            let (positions, batch): (Vec<ListCursor>, Vec<Candidate>) = batch.into_iter().unzip();
+            let mut entries = positions.into_iter().zip(self.entries(batch)?);
+            for (position, entry) in entries.by_ref() {
+                self.page.next = Some(position);
                 if let Some(entry) = entry {
-                    self.bytes += bytes(&entry);
+                    self.payload_bytes += payload_bytes(&entry);
                     self.page.rows.push(entry);
                 }
                 if self.is_full() {
@@ -325,140 +333,154 @@ impl Reader<'_> {
             if self.is_full() || self.budget == 0 {
                 return Ok(entries.next().is_none() && candidates.peek().is_none());
             }
-            most = *BATCH.end();
+            batch_size = *BATCH_SIZE.end();
         }
     }
 
     fn is_full(&self) -> bool {
-        self.page.rows.len() >= self.limit || self.bytes >= PAGE_BYTES
+        self.page.rows.len() >= self.limit || self.payload_bytes >= PAGE_BYTES
     }
 
     /// Returns the entry for each candidate, or `None` for a candidate that does not match.
-    fn entries(&mut self, candidates: Vec<Found>) -> Result<Vec<Option<Entry>>, BaseError> {
+    fn entries(&mut self, candidates: Vec<Candidate>) -> Result<Vec<Option<ListEntry>>, BaseError> {
         let (runs, rows) = (self.runs(&candidates)?, self.job_rows(&candidates)?);
-        let mut entries: Vec<Option<Entry>> = candidates.iter().map(|_| None).collect();
-        let (mut of_runs, mut wholes) = (Vec::new(), Vec::new());
-        for (place, ((found, run), row)) in candidates.iter().zip(runs).zip(rows).enumerate() {
-            let id = found.job();
+        let mut entries: Vec<Option<ListEntry>> = candidates.iter().map(|_| None).collect();
+        let (mut run_entries, mut job_entries) = (Vec::new(), Vec::new());
+        for (position, ((candidate, run), row)) in candidates.iter().zip(runs).zip(rows).enumerate() {
+            let id = candidate.job();
             let Some(row) = row.filter(|row| self.list.filter.matches_job(id, row)) else { continue };
-            match (found, run) {
-                (Found::Job(_) | Found::Stored(..), _) => wholes.push((place, (id, row))),
-                (Found::Instant(_, at), _) if self.wants_instant(*at) => {
-                    of_runs.push((place, id, row, None, JobState::Waiting));
+            match (candidate, run) {
+                (Candidate::Job(_) | Candidate::Stored(..), _) => job_entries.push((position, (id, row))),
+                (Candidate::Occurrence(_, at), _) if self.matches_occurrence(*at) => {
+                    run_entries.push((position, id, row, None, JobState::Waiting));
                 }
                 (_, Some(run)) => {
                     let state = state_of(&run);
-                    if self.wants_run(&run, state) {
-                        of_runs.push((place, id, row, Some(run), state));
+                    if self.matches_run(&run, state) {
+                        run_entries.push((position, id, row, Some(run), state));
                     }
                 }
-                (Found::Instant(..) | Found::Live(_) | Found::Ended(_), None) => {}
+                (Candidate::Occurrence(..) | Candidate::Live(_) | Candidate::Ended(_), None) => {}
             }
         }
-        self.budget = self.budget.saturating_sub(VIEW_COST * (wholes.len() + of_runs.len()));
-        let periodic = self.rows.periodic_rows(of_runs.iter().map(|(_, id, ..)| *id))?;
-        for ((place, id, row, run, state), periodic) in of_runs.into_iter().zip(periodic) {
-            entries[place] = Some(Entry { view: JobView { id, row, state, periodic, run }, of_run: true });
+        self.budget = self.budget.saturating_sub(VIEW_COST * (job_entries.len() + run_entries.len()));
+        let periodic = self.rows.periodic_rows(run_entries.iter().map(|(_, id, ..)| *id))?;
+        for ((position, id, row, run, state), periodic) in run_entries.into_iter().zip(periodic) {
+            entries[position] =
+                Some(ListEntry { view: JobView { id, row, state, periodic, run }, is_run: true });
         }
-        let (places, jobs): (Vec<usize>, Vec<_>) = wholes.into_iter().unzip();
-        for (place, view) in places.into_iter().zip(self.rows.job_views(jobs)?) {
-            entries[place] = self.wants_job(&view).then_some(Entry { view, of_run: false });
+        let (positions, jobs): (Vec<usize>, Vec<_>) = job_entries.into_iter().unzip();
+        for (position, view) in positions.into_iter().zip(self.rows.job_views(jobs)?) {
+            entries[position] = self.matches_job(&view).then_some(ListEntry { view, is_run: false });
         }
         Ok(entries)
     }
 
     /// Loads the run of each candidate that refers to an existing run.
-    fn runs(&self, candidates: &[Found]) -> Result<Vec<Option<RunView>>, BaseError> {
+    fn runs(&self, candidates: &[Candidate]) -> Result<Vec<Option<RunView>>, BaseError> {
         let mut runs = vec![None; candidates.len()];
-        let key = |found: &Found| match found {
-            Found::Live(run) => Some(Key::Live(*run)),
-            Found::Ended(run) => Some(Key::Ledger(*run)),
-            Found::Job(_) | Found::Stored(..) | Found::Instant(..) => None,
+        let key = |candidate: &Candidate| match candidate {
+            Candidate::Live(run) => Some(Key::Active(*run)),
+            Candidate::Ended(run) => Some(Key::History(*run)),
+            Candidate::Job(_) | Candidate::Stored(..) | Candidate::Occurrence(..) => None,
         };
-        let (places, keys): (Vec<usize>, Vec<Key>) =
-            candidates.iter().enumerate().filter_map(|(place, found)| Some((place, key(found)?))).unzip();
-        let rows = self.rows.get_together(&keys)?;
-        for (place, (key, row)) in places.into_iter().zip(keys.into_iter().zip(rows)) {
-            runs[place] = row.and_then(|row| RunView::of((key, row)));
+        let (positions, keys): (Vec<usize>, Vec<Key>) = candidates
+            .iter()
+            .enumerate()
+            .filter_map(|(position, candidate)| Some((position, key(candidate)?)))
+            .unzip();
+        let rows = self.rows.get_many(&keys)?;
+        for (position, (key, row)) in positions.into_iter().zip(keys.into_iter().zip(rows)) {
+            runs[position] = row.and_then(|row| RunView::of((key, row)));
         }
         Ok(runs)
     }
 
     /// Loads the job row of each candidate.
-    fn job_rows(&self, candidates: &[Found]) -> Result<Vec<Option<Arc<JobRow>>>, BaseError> {
-        let is_known = |found: &Found| matches!(found, Found::Stored(..));
-        let keys: Vec<Key> =
-            candidates.iter().filter(|found| !is_known(found)).map(|found| Key::Job(found.job())).collect();
-        let mut rows = self.rows.get_together(&keys)?.into_iter();
-        let row = |found: &Found| match found {
-            Found::Stored(_, row) => Some(Arc::clone(row)),
-            Found::Job(_) | Found::Live(_) | Found::Instant(..) | Found::Ended(_) => match rows.next() {
-                Some(Some(Row::Job(row))) => Some(row),
-                Some(_) | None => None,
-            },
+    fn job_rows(&self, candidates: &[Candidate]) -> Result<Vec<Option<Arc<JobRow>>>, BaseError> {
+        let is_known = |candidate: &Candidate| matches!(candidate, Candidate::Stored(..));
+        let keys: Vec<Key> = candidates
+            .iter()
+            .filter(|candidate| !is_known(candidate))
+            .map(|candidate| Key::Job(candidate.job()))
+            .collect();
+        let mut rows = self.rows.get_many(&keys)?.into_iter();
+        let row = |candidate: &Candidate| match candidate {
+            Candidate::Stored(_, row) => Some(Arc::clone(row)),
+            Candidate::Job(_) | Candidate::Live(_) | Candidate::Occurrence(..) | Candidate::Ended(_) => {
+                match rows.next() {
+                    Some(Some(Row::Job(row))) => Some(row),
+                    Some(_) | None => None,
+                }
+            }
         };
         Ok(candidates.iter().map(row).collect())
     }
 
-    fn wants_instant(&self, at: Timestamp) -> bool {
-        let about = About { due: Some(at), ..About::default() };
-        self.list.filter.matches_entry(JobState::Waiting, about)
+    fn matches_occurrence(&self, at: Timestamp) -> bool {
+        let attributes = EntryAttributes { due: Some(at), ..EntryAttributes::default() };
+        self.list.filter.matches_entry(JobState::Waiting, attributes)
     }
 
-    fn wants_run(&self, run: &RunView, state: JobState) -> bool {
-        let is_unresolved = matches!(&run.state, RunState::Ended(row) if row.fate == Fate::Dead && row.resolution().is_none());
-        let is_of_queue = self.list.queue != Queue::Dead || is_unresolved;
-        is_of_queue && self.list.filter.matches_entry(state, about(Some(run), None))
+    fn matches_run(&self, run: &RunView, state: JobState) -> bool {
+        let is_unresolved = matches!(&run.state, RunState::Ended(row) if row.final_state == FinalState::Dead && row.resolution().is_none());
+        let is_in_queue = self.list.queue != Queue::Dead || is_unresolved;
+        is_in_queue && self.list.filter.matches_entry(state, entry_attributes(Some(run), None))
     }
 
-    fn wants_job(&self, view: &JobView) -> bool {
-        let is_of_queue = match self.list.queue {
+    fn matches_job(&self, view: &JobView) -> bool {
+        let is_in_queue = match self.list.queue {
             Queue::Cron => view.row.spec.job_type() == JobType::Cron,
             Queue::Repeat => view.row.spec.job_type() == JobType::Repeat,
             _ => true,
         };
-        let live = |run: &RunView| matches!(&run.state, RunState::Live(live) if live.retries > 0);
+        let live = |run: &RunView| matches!(&run.state, RunState::Active(live) if live.retries > 0);
         let is_retry = view.run.as_ref().is_some_and(live);
         let missed = planted::is(Bug::ListMissesWaiting) && !self.list.filter.states.is_empty() && is_retry;
-        let about = about(view.run.as_ref(), view.periodic.as_ref().and_then(|row| row.next_instant()));
-        let ended = about.ended.filter(|_| view.periodic.is_none());
-        is_of_queue && self.list.filter.matches_entry(view.state, About { ended, ..about }) && !missed
+        let attributes = entry_attributes(
+            view.run.as_ref(),
+            view.periodic.as_ref().and_then(|row| row.next_scheduled_time()),
+        );
+        let ended = attributes.ended.filter(|_| view.periodic.is_none());
+        is_in_queue
+            && self.list.filter.matches_entry(view.state, EntryAttributes { ended, ..attributes })
+            && !missed
     }
 }
 
 fn state_of(run: &RunView) -> JobState {
     match &run.state {
-        RunState::Live(live) => JobState::of_live(live),
-        RunState::Ended(row) => JobState::Ended(row.fate),
+        RunState::Active(live) => JobState::of_active(live),
+        RunState::Ended(row) => JobState::Ended(row.final_state),
     }
 }
 
 /// Returns the size of the entry's potentially large fields.
-fn bytes(entry: &Entry) -> usize {
+fn payload_bytes(entry: &ListEntry) -> usize {
     match entry.view.run.as_ref().map(|run| &run.state) {
         Some(RunState::Ended(row)) => row.result.len() + row.error.len(),
-        Some(RunState::Live(_)) | None => 0,
+        Some(RunState::Active(_)) | None => 0,
     }
 }
 
 /// Returns the filterable attributes of a run. `next` is the job's next occurrence.
-fn about(run: Option<&RunView>, next: Option<Timestamp>) -> About<'_> {
+fn entry_attributes(run: Option<&RunView>, next: Option<Timestamp>) -> EntryAttributes<'_> {
     match run.map(|run| &run.state) {
-        Some(RunState::Live(live)) => {
+        Some(RunState::Active(live)) => {
             let last = live.attempts.last().map(|attempt| &attempt.tracker);
             let (due, tracker) = match &live.state {
-                LiveState::Waiting { .. } if live.is_queued() => (live.due, last),
-                LiveState::Waiting { until } => (*until, last),
-                LiveState::Executing { tracker, .. } => (live.due, Some(tracker)),
-                LiveState::Ready { .. } | LiveState::Suspended { .. } => (live.due, last),
+                ActiveState::Waiting { .. } if live.is_queued() => (live.due, last),
+                ActiveState::Waiting { until } => (*until, last),
+                ActiveState::Executing { tracker, .. } => (live.due, Some(tracker)),
+                ActiveState::Ready { .. } | ActiveState::Suspended { .. } => (live.due, last),
             };
-            About { due: Some(due), tracker, ended: None }
+            EntryAttributes { due: Some(due), tracker, ended: None }
         }
-        Some(RunState::Ended(row)) => About {
+        Some(RunState::Ended(row)) => EntryAttributes {
             due: next.or(Some(row.due)),
             ended: Some(row.ended),
             tracker: row.attempts.last().map(|attempt| &attempt.tracker),
         },
-        None => About { due: next, ..About::default() },
+        None => EntryAttributes { due: next, ..EntryAttributes::default() },
     }
 }

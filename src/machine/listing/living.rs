@@ -10,18 +10,18 @@ use crate::machine::key::Key;
 use crate::machine::row::Row;
 use crate::machine::rows::Rows;
 
-type Keys<'a> = Box<dyn Iterator<Item = Result<(Key, Row), BaseError>> + 'a>;
+type RowIter<'a> = Box<dyn Iterator<Item = Result<(Key, Row), BaseError>> + 'a>;
 
 impl Rows<'_> {
     /// Returns the active jobs that follow `last`.
-    pub(super) fn living(
+    pub(super) fn active_jobs(
         &self,
         order: Order,
         last: Option<JobId>,
     ) -> impl Iterator<Item = Result<JobId, BaseError>> {
         let (first, end) = (JobId(Position::MIN), JobId(Position::MAX));
-        let run = |job, number| Key::Live(RunId { job, number });
-        let [live, periodic]: [Keys<'_>; 2] = match order {
+        let run = |job, number| Key::Active(RunId { job, number });
+        let [live, periodic]: [RowIter<'_>; 2] = match order {
             Order::Oldest => {
                 let after = last.map(|last| [run(last, u64::MAX), Key::Periodic(last)]);
                 let [live, periodic] = after.unwrap_or([run(first, 0), Key::Periodic(first)]);
@@ -36,7 +36,7 @@ impl Rows<'_> {
             }
         };
         let job = |row: Result<(Key, Row), BaseError>| match row {
-            Ok((Key::Live(run), _)) => Some(Ok(run.job)),
+            Ok((Key::Active(run), _)) => Some(Ok(run.job)),
             Ok((Key::Periodic(job), _)) => Some(Ok(job)),
             Ok(_) => None,
             Err(error) => Some(Err(error)),

@@ -22,14 +22,14 @@ mod noted;
 mod place;
 
 pub use audit::{AuditFilter, AuditView};
-pub use counted::{Busy, Counted, TrackerView};
-pub use filter::{JobFilter, Span};
+pub use counted::{CountsSnapshot, LoadSnapshot, TrackerView};
+pub use filter::{JobFilter, TimeRange};
 pub use groups::GroupView;
-pub use jobs::{Entry, JobList, Queue};
-pub use log::{LogFilter, LogLine, LogOf, LogPlace};
+pub use jobs::{JobListRequest, ListEntry, Queue};
+pub use log::{LogCursor, LogFilter, LogLine, LogScope};
 pub use nodes::{NodeEventFilter, NodeEventView};
-pub use noted::Noted;
-pub use place::Place;
+pub use noted::ListSnapshot;
+pub use place::ListCursor;
 
 /// The maximum number of rows that one page scans sequentially.
 const SCANNED_MAX: usize = 6_000;

@@ -1,7 +1,7 @@
 //! Lists the node history, newest first: when nodes connected and disconnected.
 
 use super::SCANNED_MAX;
-use super::filter::Span;
+use super::filter::TimeRange;
 use crate::domain::{Identity, NodeGroup, Position};
 use crate::machine::base::BaseError;
 use crate::machine::key::Key;
@@ -17,7 +17,7 @@ pub struct NodeEventFilter {
     pub identity: Option<Identity>,
     /// Selects only connections (`true`) or only disconnections (`false`).
     pub online: Option<bool>,
-    pub at: Span,
+    pub at: TimeRange,
 }
 
 /// A node event with its position in the Raft log.

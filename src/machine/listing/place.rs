@@ -4,18 +4,18 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::ended::EndPlace;
+use super::ended::EndCursor;
 use crate::domain::{ExecutionId, JobId, NodeGroup, Timestamp};
 use crate::machine::index::{ReadyRank, Waiter};
 
 /// The last key of a page. The variant depends on how the queue is ordered.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum ListCursor {
     Job(JobId),
     Waiting(Timestamp, i32, Waiter),
     Ready(NodeGroup, ReadyRank),
     Executing(ExecutionId),
-    Ended(EndPlace),
+    Ended(EndCursor),
     /// A row offset. Used only by [`crate::planted::Bug::ListPagesByOffset`].
     Offset(usize),
 }
@@ -23,58 +23,62 @@ pub enum Place {
 /// The text is not a valid cursor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid pagination cursor")]
-pub struct ParsePlaceError;
+pub struct ParseCursorError;
 
-impl fmt::Display for Place {
+impl fmt::Display for ListCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |at: &Timestamp| at.as_millis();
         match self {
-            Place::Job(job) => write!(f, "j {job}"),
-            Place::Waiting(at, priority, Waiter::Run(run)) => write!(f, "w {} {priority} {run}", ms(at)),
-            Place::Waiting(at, priority, Waiter::Instant(job)) => {
+            ListCursor::Job(job) => write!(f, "j {job}"),
+            ListCursor::Waiting(at, priority, Waiter::Run(run)) => write!(f, "w {} {priority} {run}", ms(at)),
+            ListCursor::Waiting(at, priority, Waiter::Occurrence(job)) => {
                 write!(f, "w {} {priority} {job}", ms(at))
             }
-            Place::Ready(group, (priority, due, run)) => {
+            ListCursor::Ready(group, (priority, due, run)) => {
                 write!(f, "r {priority} {} {run} {group}", ms(due))
             }
-            Place::Executing(execution) => write!(f, "x {execution}"),
-            Place::Ended(place) => write!(f, "e {place}"),
-            Place::Offset(rows) => write!(f, "o {rows}"),
+            ListCursor::Executing(execution) => write!(f, "x {execution}"),
+            ListCursor::Ended(cursor) => write!(f, "e {cursor}"),
+            ListCursor::Offset(rows) => write!(f, "o {rows}"),
         }
     }
 }
 
-impl FromStr for Place {
-    type Err = ParsePlaceError;
-    fn from_str(text: &str) -> Result<Place, ParsePlaceError> {
-        let words: Vec<&str> = text.splitn(5, ' ').collect();
-        match words[..] {
-            ["j", job] => Ok(Place::Job(read(job)?)),
-            ["w", at, priority, run] if run.contains('/') => {
-                Ok(Place::Waiting(time(at)?, read(priority)?, Waiter::Run(read(run)?)))
-            }
-            ["w", at, priority, job] => {
-                Ok(Place::Waiting(time(at)?, read(priority)?, Waiter::Instant(read(job)?)))
-            }
+impl FromStr for ListCursor {
+    type Err = ParseCursorError;
+    fn from_str(text: &str) -> Result<ListCursor, ParseCursorError> {
+        let fields: Vec<&str> = text.splitn(5, ' ').collect();
+        match fields[..] {
+            ["j", job] => Ok(ListCursor::Job(parse_field(job)?)),
+            ["w", at, priority, run] if run.contains('/') => Ok(ListCursor::Waiting(
+                parse_time(at)?,
+                parse_field(priority)?,
+                Waiter::Run(parse_field(run)?),
+            )),
+            ["w", at, priority, job] => Ok(ListCursor::Waiting(
+                parse_time(at)?,
+                parse_field(priority)?,
+                Waiter::Occurrence(parse_field(job)?),
+            )),
             ["r", priority, due, run, group] => {
-                let group = NodeGroup::new(group).map_err(|_| ParsePlaceError)?;
-                Ok(Place::Ready(group, (read(priority)?, time(due)?, read(run)?)))
+                let group = NodeGroup::new(group).map_err(|_| ParseCursorError)?;
+                Ok(ListCursor::Ready(group, (parse_field(priority)?, parse_time(due)?, parse_field(run)?)))
             }
-            ["x", execution] => Ok(Place::Executing(read(execution)?)),
-            ["e", at, first, run] => Ok(Place::Ended(EndPlace::parse(at, first, run)?)),
-            ["o", rows] => Ok(Place::Offset(read(rows)?)),
-            _ => Err(ParsePlaceError),
+            ["x", execution] => Ok(ListCursor::Executing(parse_field(execution)?)),
+            ["e", at, first, run] => Ok(ListCursor::Ended(EndCursor::parse(at, first, run)?)),
+            ["o", rows] => Ok(ListCursor::Offset(parse_field(rows)?)),
+            _ => Err(ParseCursorError),
         }
     }
 }
 
-pub(super) fn read<T: FromStr>(text: &str) -> Result<T, ParsePlaceError> {
-    text.parse().map_err(|_| ParsePlaceError)
+pub(super) fn parse_field<T: FromStr>(text: &str) -> Result<T, ParseCursorError> {
+    text.parse().map_err(|_| ParseCursorError)
 }
 
-pub(super) fn time(text: &str) -> Result<Timestamp, ParsePlaceError> {
-    let ms: u64 = read(text)?;
-    if ms <= Timestamp::MAX.as_millis() { Ok(Timestamp::from_millis(ms)) } else { Err(ParsePlaceError) }
+pub(super) fn parse_time(text: &str) -> Result<Timestamp, ParseCursorError> {
+    let ms: u64 = parse_field(text)?;
+    if ms <= Timestamp::MAX.as_millis() { Ok(Timestamp::from_millis(ms)) } else { Err(ParseCursorError) }
 }
 
 #[cfg(test)]
@@ -83,22 +87,22 @@ mod tests {
     use crate::domain::{Position, RunId};
 
     #[test]
-    fn a_place_reads_back_from_its_text_and_nothing_else_does() {
+    fn cursor_round_trips_and_invalid_text_is_rejected() {
         let job = JobId(Position::new(42, 1));
         let run = RunId { job, number: 7 };
         let at = Timestamp::from_millis(1_000);
-        let places = [
-            Place::Job(job),
-            Place::Waiting(at, -3, Waiter::Run(run)),
-            Place::Waiting(at, 0, Waiter::Instant(job)),
-            Place::Ready(NodeGroup::new("a group / of words").unwrap(), (i32::MIN, at, run)),
-            Place::Executing(ExecutionId(Position::new(43, 0))),
-            Place::Ended(EndPlace { at: Timestamp::MAX, first: RunId { job, number: 0 }, run }),
+        let cursors = [
+            ListCursor::Job(job),
+            ListCursor::Waiting(at, -3, Waiter::Run(run)),
+            ListCursor::Waiting(at, 0, Waiter::Occurrence(job)),
+            ListCursor::Ready(NodeGroup::new("a group / of words").unwrap(), (i32::MIN, at, run)),
+            ListCursor::Executing(ExecutionId(Position::new(43, 0))),
+            ListCursor::Ended(EndCursor { at: Timestamp::MAX, first: RunId { job, number: 0 }, run }),
         ];
-        for place in places {
-            assert_eq!(place.to_string().parse(), Ok(place));
+        for cursor in cursors {
+            assert_eq!(cursor.to_string().parse(), Ok(cursor));
         }
-        for wrong in [
+        for invalid in [
             "",
             "j",
             "j 42",
@@ -108,7 +112,7 @@ mod tests {
             "e 1 42.0/1",
             "e 99999999999999999999 42.0/1 42.0/1",
         ] {
-            assert!(wrong.parse::<Place>().is_err(), "{wrong:?}");
+            assert!(invalid.parse::<ListCursor>().is_err(), "{invalid:?}");
         }
     }
 }

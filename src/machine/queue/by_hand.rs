@@ -5,32 +5,32 @@ use crate::domain::{JobId, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
-use crate::machine::extension::LiveExtension;
-use crate::machine::limits::LIVE_RUNS_MAX;
+use crate::machine::extension::ActiveRunExtension;
+use crate::machine::limits::ACTIVE_RUNS_MAX;
 use crate::machine::queue::{alive, start};
-use crate::machine::reply::Refusal;
-use crate::machine::row::{JobRow, LiveState, PeriodicRow};
+use crate::machine::reply::Rejection;
+use crate::machine::row::{ActiveState, JobRow, PeriodicRow};
 
 /// Creates the run and thereby makes the job active. The run is ready, unless it is a retry that must wait
 /// for earlier runs. A one-shot job must have no active run.
-pub(in crate::machine) fn run(
+pub(in crate::machine) fn create(
     change: &mut Change<'_>,
     id: JobId,
     job: &JobRow,
-    extension: LiveExtension,
-) -> Result<Result<RunId, Refusal>, BaseError> {
-    let holder = alive::holder(change, &job.spec.node_group, &job.spec.task_id)?;
+    extension: ActiveRunExtension,
+) -> Result<Result<RunId, Rejection>, BaseError> {
+    let holder = alive::task_key_holder(change, &job.spec.node_group, &job.spec.task_id)?;
     if let Some(other) = holder.filter(|holder| *holder != id) {
-        return Ok(Err(Refusal::KeyTaken(other)));
+        return Ok(Err(Rejection::KeyTaken(other)));
     }
     let periodic = change.periodic(id)?;
-    if periodic.as_ref().is_some_and(|row| row.live >= LIVE_RUNS_MAX) {
-        return Ok(Err(Refusal::TooManyLive(id)));
+    if periodic.as_ref().is_some_and(|row| row.active_runs >= ACTIVE_RUNS_MAX) {
+        return Ok(Err(Rejection::TooManyActive(id)));
     }
     let number = match &periodic {
         Some(row) => {
-            let (next_number, live) = (row.next_number + 1, row.live + 1);
-            change.put_periodic(id, PeriodicRow { next_number, live, ..PeriodicRow::clone(row) })?;
+            let (next_number, active_runs) = (row.next_number + 1, row.active_runs + 1);
+            change.put_periodic(id, PeriodicRow { next_number, active_runs, ..PeriodicRow::clone(row) })?;
             row.next_number
         }
         None => {
@@ -41,13 +41,15 @@ pub(in crate::machine) fn run(
     change.put_task_key(&job.spec, id)?;
     let (run, now) = (RunId { job: id, number }, change.now());
     let revisions = (job.revision, job.schedule_revision);
-    let overlaps = job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.live > 0);
+    let overlaps =
+        job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.active_runs > 0);
     let is_queued = overlaps && extension.planned.is_some();
-    let state = if is_queued { LiveState::QUEUED } else { LiveState::Ready { since: now } };
-    let mut live = start::live_run(now, &job.spec, revisions, now, state);
-    (live.periodic, live.extension) = (periodic.is_some(), extension);
-    (live.start_by, live.by_hand, live.despite_suspend) = (None, true, job.suspended.is_some());
-    change.put_new_live(run, live);
+    let state = if is_queued { ActiveState::QUEUED } else { ActiveState::Ready { since: now } };
+    let mut active_runs = start::new_run(now, &job.spec, revisions, now, state);
+    (active_runs.periodic, active_runs.extension) = (periodic.is_some(), extension);
+    (active_runs.start_by, active_runs.manual, active_runs.despite_suspend) =
+        (None, true, job.suspended.is_some());
+    change.put_new_active(run, active_runs);
     if !is_queued {
         change.effect(Effect::Ready(job.spec.node_group.clone()));
     }

@@ -8,7 +8,7 @@ use crate::domain::{NodeGroup, RunId, Timestamp};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::key::Key;
-use crate::machine::row::{LedgerRow, Row};
+use crate::machine::row::{HistoryRow, Row};
 
 /// Adds a run that has just become dead to the dead-run table.
 pub(in crate::machine) fn protect(change: &mut Change<'_>, group: &NodeGroup, run: RunId) {
@@ -22,14 +22,14 @@ pub(in crate::machine) fn protect(change: &mut Change<'_>, group: &NodeGroup, ru
 pub(in crate::machine) fn release(
     change: &mut Change<'_>,
     run: RunId,
-    old: Arc<LedgerRow>,
-    new: LedgerRow,
+    old: Arc<HistoryRow>,
+    new: HistoryRow,
 ) -> Result<(), BaseError> {
     let ended = old.ended;
-    change.put_ledger_again(run, old, new)?;
+    change.update_history(run, old, new)?;
     let Some(group) = remove(change, run, ended)? else { return Ok(()) };
-    change.kept_runs().include(&group, ended);
-    change.put_plain(Key::Finished(group, ended, run), Row::Finished(Vec::new()))
+    change.retained_runs().include(&group, ended);
+    change.put_untyped(Key::Finished(group, ended, run), Row::Finished(Vec::new()))
 }
 
 /// Removes a run from the dead-run table. Returns its node group if it was there.

@@ -9,11 +9,11 @@
 use crate::domain::{NodeGroup, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::command::FeedbackWhich;
+use crate::machine::command::FeedbackSelector;
 use crate::machine::effect::Effect;
 use crate::machine::key::Key;
 use crate::machine::limits::FEEDBACK_BATCH_MAX;
-use crate::machine::row::{Fate, FeedbackRow, FeedbackState, LedgerRow};
+use crate::machine::row::{FeedbackRow, FeedbackState, FinalState, HistoryRow};
 use crate::planted::{self, Bug};
 
 /// Writes the feedback of a finished run for a group of JobClients.
@@ -21,16 +21,18 @@ pub(in crate::machine) fn write(
     change: &mut Change<'_>,
     client_group: &NodeGroup,
     run: RunId,
-    ended: &LedgerRow,
+    ended: &HistoryRow,
 ) -> Result<(), BaseError> {
-    if !is_told(ended) || planted::is(Bug::FeedbackOfSuccessOnly) && ended.fate != Fate::Succeeded {
+    if !produces_feedback(ended)
+        || planted::is(Bug::FeedbackOfSuccessOnly) && ended.final_state != FinalState::Succeeded
+    {
         return Ok(());
     }
     let pending_max = change.limits().feedback_max;
     let mut has_room = false;
     change.count_feedback(client_group, |counts| {
         has_room = counts.pending < pending_max;
-        counts.made += 1;
+        counts.created += 1;
         counts.pending += u64::from(has_room);
         counts.dropped += u64::from(!has_room);
     })?;
@@ -46,7 +48,7 @@ pub(in crate::machine) fn write(
         revision: ended.revision,
         due: ended.planned(),
         ended: ended.ended,
-        fate: ended.fate,
+        final_state: ended.final_state,
         executions: ended.executions,
         execution: ended.attempts.last().map(|attempt| attempt.execution),
         result: ended.result.clone(),
@@ -59,16 +61,16 @@ pub(in crate::machine) fn write(
     change.put_feedback(client_group, run, row)
 }
 
-fn is_told(ended: &LedgerRow) -> bool {
-    match ended.fate {
-        Fate::Succeeded | Fate::Failed | Fate::Dead => true,
-        Fate::Cancelled => ended.executions > 0,
-        Fate::Skipped { .. } => false,
+fn produces_feedback(ended: &HistoryRow) -> bool {
+    match ended.final_state {
+        FinalState::Succeeded | FinalState::Failed | FinalState::Dead => true,
+        FinalState::Cancelled => ended.executions > 0,
+        FinalState::Skipped { .. } => false,
     }
 }
 
 /// Removes a feedback item. The caller must count the reason (acknowledged, expired and so on).
-pub(in crate::machine) fn forget(
+pub(in crate::machine) fn remove(
     change: &mut Change<'_>,
     client_group: &NodeGroup,
     run: RunId,
@@ -83,18 +85,18 @@ pub(in crate::machine) fn forget(
 
 /// Returns the runs that an operator's selection covers, up to the batch limit. It reads the index, which
 /// shows the state before this command.
-pub(in crate::machine) fn chosen(
+pub(in crate::machine) fn selected_runs(
     change: &Change<'_>,
     client_group: &NodeGroup,
-    which: &FeedbackWhich,
+    selection: &FeedbackSelector,
 ) -> Vec<RunId> {
-    let of_group = change.indexes().feedback(client_group);
-    let chosen: Box<dyn Iterator<Item = RunId> + '_> = match which {
-        FeedbackWhich::Runs(runs) => Box::new(runs.iter().copied()),
-        FeedbackWhich::Dead => Box::new(of_group.into_iter().flat_map(|it| it.dead())),
-        FeedbackWhich::Pending => {
-            Box::new(of_group.into_iter().flat_map(|it| it.pending()).map(|(_, run)| run))
+    let group_index = change.indexes().feedback(client_group);
+    let selected: Box<dyn Iterator<Item = RunId> + '_> = match selection {
+        FeedbackSelector::Runs(runs) => Box::new(runs.iter().copied()),
+        FeedbackSelector::Dead => Box::new(group_index.into_iter().flat_map(|it| it.dead())),
+        FeedbackSelector::Pending => {
+            Box::new(group_index.into_iter().flat_map(|it| it.pending()).map(|(_, run)| run))
         }
     };
-    chosen.take(FEEDBACK_BATCH_MAX).collect()
+    selected.take(FEEDBACK_BATCH_MAX).collect()
 }

@@ -14,9 +14,9 @@ use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::command::SkippedRange;
 use crate::machine::effect::Effect;
-use crate::machine::extension::LedgerExtension;
-use crate::machine::limits::LIVE_RUNS_MAX;
-use crate::machine::row::{Fate, JobRow, LedgerRow, LiveState, PeriodicRow, Rhythm, SkipReason};
+use crate::machine::extension::HistoryExtension;
+use crate::machine::limits::ACTIVE_RUNS_MAX;
+use crate::machine::row::{ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason};
 use crate::planted::{self, Bug};
 
 /// Settles a job's due occurrences in at most `budget` steps, each of which creates a run or skips a range.
@@ -27,29 +27,29 @@ pub(in crate::machine) fn settle(
     budget: usize,
 ) -> Result<usize, BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(0) };
-    let mut settling = Settling::of(id, &job, &row);
+    let mut settler = Settler::new(id, &job, &row);
     let mut steps = 0;
-    while steps < budget && settling.step(change)? {
+    while steps < budget && settler.step(change)? {
         steps += 1;
     }
-    if settling.row.needs_plan() {
+    if settler.row.needs_plan() {
         change.effect(Effect::NeedsPlan(id));
     }
-    end::settle_or_end(change, id, settling.row)?;
+    end::store_or_end_recurrence(change, id, settler.row)?;
     Ok(steps)
 }
 
 /// Settles all due occurrences before the caller stops the recurrence. No further plan will arrive, so the
 /// misfire policy must decide without waiting for one.
-pub(in crate::machine) fn settle_before_the_end(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+pub(in crate::machine) fn settle_all_due(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
-    let mut settling = Settling::of(id, &job, &row);
-    while settling.step(change)? {}
-    if settling.decide_without_a_plan() {
-        while settling.step(change)? {}
-        settling.expect_a_plan();
+    let mut settler = Settler::new(id, &job, &row);
+    while settler.step(change)? {}
+    if settler.assume_no_more_plans() {
+        while settler.step(change)? {}
+        settler.expect_more_plans();
     }
-    end::settle_or_end(change, id, settling.row)
+    end::store_or_end_recurrence(change, id, settler.row)
 }
 
 /// Skips, as one range, the occurrences of a repeat job that fell due while the job was suspended.
@@ -59,8 +59,8 @@ pub(in crate::machine) fn skip_suspended(
     spec: &JobSpec,
     row: &mut PeriodicRow,
 ) -> Result<(), BaseError> {
-    let Rhythm::Grid { next: first, interval, remaining } = row.rhythm else { return Ok(()) };
-    let count = grid_count(first, interval, remaining, change.now() + Millis::new(1));
+    let Recurrence::Grid { next: first, interval, remaining } = row.recurrence else { return Ok(()) };
+    let count = count_intervals(first, interval, remaining, change.now() + Millis::new(1));
     if count == 0 {
         return Ok(());
     }
@@ -88,24 +88,24 @@ pub(in crate::machine) fn skip(
     row.next_number += 1;
     row.last_skip = Some((run.number, reason));
     let now = change.now();
-    let ledger = LedgerRow {
+    let history = HistoryRow {
         revision: change.job(id)?.map_or(row.revision, |job| job.revision),
         schedule_revision: row.revision,
-        by_hand: false,
+        manual: false,
         due: range.first,
         ended: now,
-        fate: Fate::Skipped { reason, last: range.last, count: range.count },
+        final_state: FinalState::Skipped { reason, last: range.last, count: range.count },
         retries: 0,
         reclaims: 0,
         executions: 0,
         attempts: Vec::new(),
         result: bytes::Bytes::new(),
         error: String::new(),
-        extension: LedgerExtension::default(),
+        extension: HistoryExtension::default(),
     };
-    change.count(&spec.node_group, |group| group.kept += 1)?;
+    change.count(&spec.node_group, |group| group.retained += 1)?;
     change.put_finished(&spec.node_group, run)?;
-    change.put_ledger(run, ledger)
+    change.put_history(run, history)
 }
 
 /// How long a skipped range may keep growing. Retention cleanup measures the age of a range from when its row
@@ -114,18 +114,18 @@ const RANGE_MAX: Millis = Millis::from_secs(3600);
 
 /// Extends an earlier skipped range. Returns false if its row has been purged or is too old.
 fn extend(change: &mut Change<'_>, run: RunId, range: SkippedRange) -> Result<bool, BaseError> {
-    let Some(row) = change.ledger(run)? else { return Ok(false) };
-    let Fate::Skipped { reason, count, .. } = row.fate else { return Ok(false) };
+    let Some(row) = change.history_row(run)? else { return Ok(false) };
+    let FinalState::Skipped { reason, count, .. } = row.final_state else { return Ok(false) };
     if change.now().since(row.ended) > RANGE_MAX {
         return Ok(false);
     }
-    let fate = Fate::Skipped { reason, last: range.last, count: count + range.count };
-    change.put_ledger(run, LedgerRow { fate, ..LedgerRow::clone(&row) })?;
+    let final_state = FinalState::Skipped { reason, last: range.last, count: count + range.count };
+    change.put_history(run, HistoryRow { final_state, ..HistoryRow::clone(&row) })?;
     Ok(true)
 }
 
 /// Settles the occurrences of one job on a working copy of its periodic row.
-struct Settling {
+struct Settler {
     id: JobId,
     /// The job's newest revision.
     revision: u32,
@@ -134,28 +134,28 @@ struct Settling {
 }
 
 /// The decision for the next occurrences.
-enum Verdict {
+enum Decision {
     Run,
     Skip(u64, SkipReason),
     /// The look-ahead ends before the misfire policy can decide.
     Stall,
 }
 
-impl Settling {
-    fn of(id: JobId, job: &JobRow, row: &PeriodicRow) -> Settling {
-        Settling { id, revision: job.revision, spec: Arc::clone(&job.spec), row: row.clone() }
+impl Settler {
+    fn new(id: JobId, job: &JobRow, row: &PeriodicRow) -> Settler {
+        Settler { id, revision: job.revision, spec: Arc::clone(&job.spec), row: row.clone() }
     }
 
     /// Settles the next occurrences that share a decision. Returns false if none is due or the decision needs
     /// another plan.
     fn step(&mut self, change: &mut Change<'_>) -> Result<bool, BaseError> {
-        let Some(instant) = self.row.ripens_at().filter(|instant| *instant <= change.now()) else {
+        let Some(scheduled) = self.row.due_at().filter(|scheduled| *scheduled <= change.now()) else {
             return Ok(false);
         };
-        match self.verdict(instant, change.now()) {
-            Verdict::Run => self.run(change, instant),
-            Verdict::Skip(count, reason) => self.skip(change, instant, count, reason)?,
-            Verdict::Stall => {
+        match self.decide(scheduled, change.now()) {
+            Decision::Run => self.create_run(change, scheduled),
+            Decision::Skip(count, reason) => self.skip(change, scheduled, count, reason)?,
+            Decision::Stall => {
                 self.stall();
                 return Ok(false);
             }
@@ -163,69 +163,70 @@ impl Settling {
         Ok(true)
     }
 
-    fn verdict(&self, instant: Timestamp, now: Timestamp) -> Verdict {
-        if now.since(instant) > self.spec.misfire_after && !planted::is(Bug::MisfiresAllRun) {
-            let missed = self.missed(now - self.spec.misfire_after);
-            let kept = kept(self.spec.misfire);
-            if missed.count > kept {
-                return Verdict::Skip(missed.count - kept, SkipReason::Misfired);
+    fn decide(&self, scheduled: Timestamp, now: Timestamp) -> Decision {
+        if now.since(scheduled) > self.spec.misfire_after && !planted::is(Bug::MisfiresAllRun) {
+            let missed = self.count_missed(now - self.spec.misfire_after);
+            let catch_up = misfires_to_run(self.spec.misfire);
+            if missed.count > catch_up {
+                return Decision::Skip(missed.count - catch_up, SkipReason::Misfired);
             }
-            if missed.may_go_on && kept > 0 {
-                return Verdict::Stall;
+            if missed.may_have_more && catch_up > 0 {
+                return Decision::Stall;
             }
         }
-        if let Some(deadline) = self.spec.start_deadline.filter(|deadline| now.since(instant) > *deadline) {
-            return Verdict::Skip(self.missed(now - deadline).count, SkipReason::DeadlinePassed);
+        if let Some(deadline) = self.spec.start_deadline.filter(|deadline| now.since(scheduled) > *deadline) {
+            return Decision::Skip(self.count_missed(now - deadline).count, SkipReason::DeadlinePassed);
         }
         let relies = self.spec.rely_on_previous_cycle && !planted::is(Bug::PreviousCycleIgnored);
-        if relies && self.row.live > 0 {
-            return Verdict::Skip(self.due(now), SkipReason::PreviousStillLive);
+        if relies && self.row.active_runs > 0 {
+            return Decision::Skip(self.count_due(now), SkipReason::PreviousStillActive);
         }
-        if self.row.live >= LIVE_RUNS_MAX {
-            return Verdict::Skip(self.due(now), SkipReason::TooManyLive);
+        if self.row.active_runs >= ACTIVE_RUNS_MAX {
+            return Decision::Skip(self.count_due(now), SkipReason::TooManyActive);
         }
-        Verdict::Run
+        Decision::Run
     }
 
     /// Counts the occurrences before `limit`, and reports whether there may be more beyond the look-ahead.
-    fn missed(&self, limit: Timestamp) -> Missed {
-        match &self.row.rhythm {
-            Rhythm::Planned { ahead, ended, .. } => {
-                let count = ahead.iter().take_while(|instant| **instant < limit).count();
-                Missed { count: count as u64, may_go_on: count == ahead.len() && !ended }
+    fn count_missed(&self, limit: Timestamp) -> MissedCount {
+        match &self.row.recurrence {
+            Recurrence::Planned { ahead, ended, .. } => {
+                let count = ahead.iter().take_while(|scheduled| **scheduled < limit).count();
+                MissedCount { count: count as u64, may_have_more: count == ahead.len() && !ended }
             }
-            Rhythm::Grid { next, interval, remaining } => {
-                Missed { count: grid_count(*next, *interval, *remaining, limit), may_go_on: false }
-            }
-            Rhythm::Stopped { .. } => Missed { count: 0, may_go_on: false },
+            Recurrence::Grid { next, interval, remaining } => MissedCount {
+                count: count_intervals(*next, *interval, *remaining, limit),
+                may_have_more: false,
+            },
+            Recurrence::Stopped { .. } => MissedCount { count: 0, may_have_more: false },
         }
     }
 
     /// Returns how many due occurrences, starting with the next one, can be skipped in one step.
-    fn due(&self, now: Timestamp) -> u64 {
-        match &self.row.rhythm {
-            Rhythm::Planned { .. } | Rhythm::Stopped { .. } => 1,
-            Rhythm::Grid { next, interval, remaining } => {
-                grid_count(*next, *interval, *remaining, now + Millis::new(1)).max(1)
+    fn count_due(&self, now: Timestamp) -> u64 {
+        match &self.row.recurrence {
+            Recurrence::Planned { .. } | Recurrence::Stopped { .. } => 1,
+            Recurrence::Grid { next, interval, remaining } => {
+                count_intervals(*next, *interval, *remaining, now + Millis::new(1)).max(1)
             }
         }
     }
 
-    fn run(&mut self, change: &mut Change<'_>, instant: Timestamp) {
+    fn create_run(&mut self, change: &mut Change<'_>, scheduled: Timestamp) {
         if planted::is(Bug::RunsNamedByTheSecond)
-            && instant.as_millis() / 1000 == self.row.settled.as_millis() / 1000
+            && scheduled.as_millis() / 1000 == self.row.settled.as_millis() / 1000
         {
             self.row.next_number = self.row.next_number.saturating_sub(1);
         }
         let run = RunId { job: self.id, number: self.row.next_number };
         advance(&mut self.row, 1);
-        self.row.settled = instant;
+        self.row.settled = scheduled;
         self.row.next_number += 1;
-        self.row.live += 1;
+        self.row.active_runs += 1;
         self.row.last_skip = None;
-        let state = LiveState::Ready { since: change.now() };
+        let state = ActiveState::Ready { since: change.now() };
         let revisions = (self.revision, self.row.revision);
-        change.put_new_live(run, start::live_run(change.now(), &self.spec, revisions, instant, state));
+        change.put_new_active(run, start::new_run(change.now(), &self.spec, revisions, scheduled, state));
         change.effect(Effect::Ready(self.spec.node_group.clone()));
     }
 
@@ -241,25 +242,25 @@ impl Settling {
     }
 
     fn stall(&mut self) {
-        if let Rhythm::Planned { stalled, .. } = &mut self.row.rhythm {
+        if let Recurrence::Planned { stalled, .. } = &mut self.row.recurrence {
             *stalled = true;
         }
     }
 
     /// Lets a stalled recurrence be decided as if it ended with its look-ahead. Returns false if it was not
     /// stalled.
-    fn decide_without_a_plan(&mut self) -> bool {
-        match &mut self.row.rhythm {
-            Rhythm::Planned { ended, stalled, .. } if *stalled => {
+    fn assume_no_more_plans(&mut self) -> bool {
+        match &mut self.row.recurrence {
+            Recurrence::Planned { ended, stalled, .. } if *stalled => {
                 (*ended, *stalled) = (true, false);
                 true
             }
-            Rhythm::Planned { .. } | Rhythm::Grid { .. } | Rhythm::Stopped { .. } => false,
+            Recurrence::Planned { .. } | Recurrence::Grid { .. } | Recurrence::Stopped { .. } => false,
         }
     }
 
-    fn expect_a_plan(&mut self) {
-        if let Rhythm::Planned { ended, .. } = &mut self.row.rhythm {
+    fn expect_more_plans(&mut self) {
+        if let Recurrence::Planned { ended, .. } = &mut self.row.recurrence {
             *ended = false;
         }
     }
@@ -267,12 +268,12 @@ impl Settling {
 
 /// Advances past the next `count` occurrences and returns the last of them.
 fn advance(row: &mut PeriodicRow, count: u64) -> Timestamp {
-    match &mut row.rhythm {
-        Rhythm::Planned { ahead, .. } => advance_planned(ahead, count),
-        Rhythm::Grid { next, interval, remaining } => {
+    match &mut row.recurrence {
+        Recurrence::Planned { ahead, .. } => advance_planned(ahead, count),
+        Recurrence::Grid { next, interval, remaining } => {
             let last = *next + Millis::new(interval.get().saturating_mul(count - 1));
             *next = last + *interval;
-            *remaining = if last.has_after(*interval) {
+            *remaining = if last.can_add(*interval) {
                 remaining.map(|left| left.saturating_sub(count))
             } else {
                 // The next occurrence would exceed the largest timestamp. Saturating would repeat that
@@ -281,7 +282,7 @@ fn advance(row: &mut PeriodicRow, count: u64) -> Timestamp {
             };
             last
         }
-        Rhythm::Stopped { .. } => row.settled,
+        Recurrence::Stopped { .. } => row.settled,
     }
 }
 
@@ -290,20 +291,20 @@ fn advance_planned(ahead: &mut VecDeque<Timestamp>, count: u64) -> Timestamp {
     ahead.drain(..count).next_back().expect("the look-ahead contains the occurrences that are being settled")
 }
 
-struct Missed {
+struct MissedCount {
     count: u64,
-    may_go_on: bool,
+    may_have_more: bool,
 }
 
 /// Counts the occurrences of a fixed-interval schedule before `limit`.
-fn grid_count(next: Timestamp, interval: Millis, remaining: Option<u64>, limit: Timestamp) -> u64 {
-    let span = limit.since(next).get();
-    let count = span.div_ceil(interval.get().max(1));
+fn count_intervals(next: Timestamp, interval: Millis, remaining: Option<u64>, limit: Timestamp) -> u64 {
+    let duration = limit.since(next).get();
+    let count = duration.div_ceil(interval.get().max(1));
     remaining.map_or(count, |left| left.min(count))
 }
 
 /// Returns how many of the misfired occurrences the policy runs late.
-pub(in crate::machine) fn kept(policy: MisfirePolicy) -> u64 {
+pub(in crate::machine) fn misfires_to_run(policy: MisfirePolicy) -> u64 {
     match policy {
         MisfirePolicy::RunOnceLate => 1,
         MisfirePolicy::Skip => 0,

@@ -11,53 +11,55 @@ use crate::domain::{JobId, RunId, Timestamp};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
-use crate::machine::extension::LiveExtension;
+use crate::machine::extension::ActiveRunExtension;
 use crate::machine::key::Key;
-use crate::machine::reply::Refusal;
-use crate::machine::row::{Fate, JobRow, LedgerRow, LiveRun, LiveState, PeriodicRow, Rhythm, Row};
+use crate::machine::reply::Rejection;
+use crate::machine::row::{
+    ActiveRun, ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, Row,
+};
 
 /// Creates the run that repeats `original`: a retry if `planned` is given, and a trigger otherwise.
 pub(in crate::machine) fn create(
     change: &mut Change<'_>,
     job: &JobRow,
-    (run, original): (RunId, Arc<LedgerRow>),
+    (run, original): (RunId, Arc<HistoryRow>),
     planned: Option<Timestamp>,
-) -> Result<Result<RunId, Refusal>, BaseError> {
+) -> Result<Result<RunId, Rejection>, BaseError> {
     let resolves = change.rows_before().resolution(run)?.is_none().then_some(run.number);
-    let created = by_hand::run(change, run.job, job, LiveExtension { planned, resolves })?;
+    let created = by_hand::create(change, run.job, job, ActiveRunExtension { planned, resolves })?;
     if let Ok(retry) = created {
-        let mut row = LedgerRow::clone(&original);
+        let mut row = HistoryRow::clone(&original);
         row.extension.retried_by = Some(retry.number);
-        change.put_ledger_again(run, original, row)?;
+        change.update_history(run, original, row)?;
     }
     Ok(created)
 }
 
 /// Updates the run that `retry` was to resolve, now that `retry` has ended.
-pub(in crate::machine) fn ended(
+pub(in crate::machine) fn on_retry_ended(
     change: &mut Change<'_>,
     retry: RunId,
     resolves: u64,
     executions: u32,
 ) -> Result<(), BaseError> {
     let run = RunId { number: resolves, ..retry };
-    let Some(original) = change.ledger(run)? else { return Ok(()) };
-    let mut row = LedgerRow::clone(&original);
+    let Some(original) = change.history_row(run)? else { return Ok(()) };
+    let mut row = HistoryRow::clone(&original);
     if executions > 0 || row.extension.retried_by != Some(retry.number) {
         return dead::release(change, run, original, row);
     }
     (row.extension.retried_by, row.extension.retry_withdrawn) = (None, true);
-    change.put_ledger_again(run, original, row)
+    change.update_history(run, original, row)
 }
 
 /// Makes the job's first active run ready if it is a queued retry.
 pub(in crate::machine) fn start_next(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
-    let (from, to) = (Key::Live(RunId { job, number: 0 }), Key::Live(RunId::of_whole(job)));
+    let (from, to) = (Key::Active(RunId { job, number: 0 }), Key::Active(RunId::of_whole(job)));
     match change.scan(&from, &to, 1)?.pop() {
-        Some((Key::Live(run), Row::Live(live))) if live.is_queued() => {
+        Some((Key::Active(run), Row::Active(live))) if live.is_queued() => {
             change.effect(Effect::Ready(live.node_group.clone()));
-            let state = LiveState::Ready { since: change.now() };
-            change.put_live(run, LiveRun { state, ..LiveRun::clone(&live) })
+            let state = ActiveState::Ready { since: change.now() };
+            change.put_active(run, ActiveRun { state, ..ActiveRun::clone(&live) })
         }
         Some(_) | None => Ok(()),
     }
@@ -65,46 +67,50 @@ pub(in crate::machine) fn start_next(change: &mut Change<'_>, job: JobId) -> Res
 
 /// Lets a periodic job whose schedule has ended have several active runs, by recreating the periodic row that
 /// counts them.
-pub(in crate::machine) fn allow_several(
+pub(in crate::machine) fn allow_several_runs(
     change: &mut Change<'_>,
     id: JobId,
     job: &JobRow,
 ) -> Result<(), BaseError> {
-    let mut live = 0;
-    for (run, row) in change.live_runs(id)? {
-        change.put_live(run, LiveRun { periodic: true, ..LiveRun::clone(&row) })?;
-        live += 1;
+    let mut active_runs = 0;
+    for (run, row) in change.active_runs(id)? {
+        change.put_active(run, ActiveRun { periodic: true, ..ActiveRun::clone(&row) })?;
+        active_runs += 1;
     }
     let (revision, schedule_revision, number) = (job.revision, job.schedule_revision, job.next_number);
-    let from = start::From { revision, schedule_revision, number, live, suspended: false };
-    let row = start::periodic(change.now(), &job.spec, Rhythm::Stopped { restart: false }, from);
+    let from = start::StartingPoint { revision, schedule_revision, number, active_runs, suspended: false };
+    let row = start::new_periodic_row(change.now(), &job.spec, Recurrence::Stopped { restart: false }, from);
     let settled = last_occurrence(change, id)?.unwrap_or(row.settled);
     change.put_periodic(id, PeriodicRow { settled, ..row })
 }
 
 /// Returns the last scheduled time in the job's retained history.
 fn last_occurrence(change: &Change<'_>, job: JobId) -> Result<Option<Timestamp>, BaseError> {
-    let (from, to) = (Key::Ledger(RunId { job, number: 0 }), Key::Ledger(RunId::of_whole(job)));
+    let (from, to) = (Key::History(RunId { job, number: 0 }), Key::History(RunId::of_whole(job)));
     for row in change.rows_before().scan_back(&from, &to) {
-        if let (_, Row::Ledger(row)) = row?
-            && !row.by_hand
+        if let (_, Row::History(row)) = row?
+            && !row.manual
         {
-            return Ok(Some(if let Fate::Skipped { last, .. } = row.fate { last } else { row.due }));
+            return Ok(Some(if let FinalState::Skipped { last, .. } = row.final_state {
+                last
+            } else {
+                row.due
+            }));
         }
     }
     Ok(None)
 }
 
-impl LiveState {
+impl ActiveState {
     /// The state of a queued retry. Cluster time never reaches this timestamp, so only [`start_next`] ends
     /// the wait.
-    pub const QUEUED: LiveState = LiveState::Waiting { until: Timestamp::MAX };
+    pub const QUEUED: ActiveState = ActiveState::Waiting { until: Timestamp::MAX };
 }
 
-impl LiveRun {
+impl ActiveRun {
     /// Whether this is a manual retry that waits for the earlier runs of its job.
     pub fn is_queued(&self) -> bool {
-        self.by_hand && self.executions == 0 && self.state == LiveState::QUEUED
+        self.manual && self.executions == 0 && self.state == ActiveState::QUEUED
     }
 
     /// The scheduled time that the run stands for. It differs from the due time only for a manual retry.
@@ -113,8 +119,8 @@ impl LiveRun {
     }
 }
 
-impl LedgerRow {
-    /// See [`LiveRun::planned`].
+impl HistoryRow {
+    /// See [`ActiveRun::planned`].
     pub fn planned(&self) -> Timestamp {
         self.extension.planned.unwrap_or(self.due)
     }

@@ -7,47 +7,47 @@ use crate::domain::{JobId, JobSpec, RunId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::key::Key;
-use crate::machine::row::{BodyRow, JobRow, LiveRun};
+use crate::machine::row::{ActiveRun, JobRow, OldSpecRow};
 
 /// Retains the specification of `old` before a newer revision replaces it. The executing run needs it if its
 /// push is resent.
-pub(in crate::machine) fn keep_body(
+pub(in crate::machine) fn retain_spec(
     change: &mut Change<'_>,
     job: JobId,
     old: &JobRow,
-    live: &LiveRun,
+    live: &ActiveRun,
 ) -> Result<(), BaseError> {
     if live.revision != old.revision {
         return Ok(());
     }
-    let users = change.body(job, live.revision)?.map_or(0, |body| body.users);
-    change.put_body(job, live.revision, BodyRow { users: users + 1, spec: Arc::clone(&old.spec) })
+    let users = change.old_spec(job, live.revision)?.map_or(0, |body| body.users);
+    change.put_old_spec(job, live.revision, OldSpecRow { users: users + 1, spec: Arc::clone(&old.spec) })
 }
 
 /// Decrements the reference count of an old specification, and deletes it when the count reaches zero.
-pub(in crate::machine) fn release_body(
+pub(in crate::machine) fn release_spec(
     change: &mut Change<'_>,
     job: JobId,
     revision: u32,
 ) -> Result<(), BaseError> {
-    match change.body(job, revision)? {
+    match change.old_spec(job, revision)? {
         Some(mut old) if old.users > 1 => {
             old.users -= 1;
-            change.put_body(job, revision, old)
+            change.put_old_spec(job, revision, old)
         }
-        Some(_) => change.delete(Key::Body(job, revision)),
+        Some(_) => change.delete(Key::OldSpec(job, revision)),
         None => Ok(()),
     }
 }
 
 /// Moves a run to the newest revision after its execution has ended and before it is dispatched again.
-pub(in crate::machine) fn take_newest(
+pub(in crate::machine) fn adopt_newest(
     change: &mut Change<'_>,
     run: RunId,
-    live: &mut LiveRun,
+    live: &mut ActiveRun,
 ) -> Result<(), BaseError> {
     let Some(job) = change.job(run.job)?.filter(|job| job.revision != live.revision) else { return Ok(()) };
-    release_body(change, run.job, live.revision)?;
+    release_spec(change, run.job, live.revision)?;
     adopt(live, &job.spec, job.revision);
     Ok(())
 }
@@ -55,7 +55,7 @@ pub(in crate::machine) fn take_newest(
 /// Copies the fields that a run caches from a specification. The due time does not change. Neither does the
 /// node group once the run has executed, so that a run is counted and retried in the group in which it was
 /// dispatched.
-pub(in crate::machine) fn adopt(live: &mut LiveRun, spec: &JobSpec, revision: u32) {
+pub(in crate::machine) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     live.revision = revision;
     if live.executions == 0 {
         live.node_group = spec.node_group.clone();
@@ -63,5 +63,5 @@ pub(in crate::machine) fn adopt(live: &mut LiveRun, spec: &JobSpec, revision: u3
     live.kind = spec.kind.clone();
     live.priority = spec.priority;
     live.feedback_to = spec.feedback_group().cloned();
-    live.start_by = spec.start_deadline.filter(|_| !live.by_hand).map(|deadline| live.due + deadline);
+    live.start_by = spec.start_deadline.filter(|_| !live.manual).map(|deadline| live.due + deadline);
 }

@@ -4,33 +4,38 @@ use crate::domain::RunId;
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
-use crate::machine::queue::end::{self, End};
+use crate::machine::queue::end::{self, RunEnd};
 use crate::machine::queue::instant;
-use crate::machine::row::{Fate, LiveRun, LiveState, SkipReason};
+use crate::machine::row::{ActiveRun, ActiveState, FinalState, SkipReason};
 
-pub(in crate::machine) fn run(
+pub(in crate::machine) fn make_ready_or_skip(
     change: &mut Change<'_>,
     id: RunId,
-    mut live: LiveRun,
+    mut live: ActiveRun,
 ) -> Result<(), BaseError> {
     if live.executions == 0
-        && let Some(reason) = too_late(change, id, &live)?
+        && let Some(reason) = skip_reason(change, id, &live)?
     {
-        let fate = Fate::Skipped { reason, last: live.due, count: 1 };
-        return end::run(change, id, live, End::without_result(fate, "it was due too long ago"));
+        let final_state = FinalState::Skipped { reason, last: live.due, count: 1 };
+        return end::end_run(
+            change,
+            id,
+            live,
+            RunEnd::without_result(final_state, "it was due too long ago"),
+        );
     }
-    live.state = LiveState::Ready { since: change.now() };
+    live.state = ActiveState::Ready { since: change.now() };
     change.effect(Effect::Ready(live.node_group.clone()));
-    change.put_live(id, live)
+    change.put_active(id, live)
 }
 
 /// Returns the reason to skip a run that is processed too late: a passed start deadline or a misfire.
-fn too_late(change: &Change<'_>, run: RunId, live: &LiveRun) -> Result<Option<SkipReason>, BaseError> {
+fn skip_reason(change: &Change<'_>, run: RunId, live: &ActiveRun) -> Result<Option<SkipReason>, BaseError> {
     let now = change.now();
     if live.is_too_late(now) {
         return Ok(Some(SkipReason::DeadlinePassed));
     }
     let spec = change.spec_of(run.job, live.revision)?;
-    let misfired = now.since(live.due) > spec.misfire_after && instant::kept(spec.misfire) == 0;
+    let misfired = now.since(live.due) > spec.misfire_after && instant::misfires_to_run(spec.misfire) == 0;
     Ok(misfired.then_some(SkipReason::Misfired))
 }

@@ -6,101 +6,107 @@ use crate::domain::{CronSchedule, JobId, JobSpec, JobType, RepeatSchedule, RunId
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::effect::Effect;
-use crate::machine::extension::LiveExtension;
+use crate::machine::extension::ActiveRunExtension;
 use crate::machine::queue::hold;
-use crate::machine::row::{LiveRun, LiveState, PeriodicRow, Rhythm};
+use crate::machine::row::{ActiveRun, ActiveState, PeriodicRow, Recurrence};
 use crate::planted::{self, Bug};
 
 /// The state from which a job's schedule starts.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::machine) struct From {
+pub(in crate::machine) struct StartingPoint {
     pub(in crate::machine) revision: u32,
     pub(in crate::machine) schedule_revision: u32,
     pub(in crate::machine) number: u64,
     /// The number of runs of older revisions that are still executing.
-    pub(in crate::machine) live: u32,
+    pub(in crate::machine) active_runs: u32,
     /// Whether the job is suspended, so that none of its runs may be dispatched.
     pub(in crate::machine) suspended: bool,
 }
 
-impl From {
-    pub(in crate::machine) fn the_beginning() -> From {
-        From { revision: 1, schedule_revision: 1, number: 0, live: 0, suspended: false }
+impl StartingPoint {
+    pub(in crate::machine) fn new_job() -> StartingPoint {
+        StartingPoint { revision: 1, schedule_revision: 1, number: 0, active_runs: 0, suspended: false }
     }
 }
 
 /// Starts a job's schedule now. A one-shot job must have no active run.
-pub(in crate::machine) fn job(
+pub(in crate::machine) fn start_schedule(
     change: &mut Change<'_>,
     id: JobId,
     spec: &JobSpec,
-    from: From,
+    from: StartingPoint,
 ) -> Result<(), BaseError> {
     let now = change.now();
-    let rhythm = match &spec.schedule {
+    let recurrence = match &spec.schedule {
         Schedule::RealTime | Schedule::TriggerTime(_) => {
             let due = spec.one_shot_due(now).unwrap_or(now);
-            one_shot(change, RunId { job: id, number: from.number }, spec, due, from);
+            create_one_shot_run(change, RunId { job: id, number: from.number }, spec, due, from);
             return Ok(());
         }
         Schedule::Cron(CronSchedule { .. }) => {
             if !planted::is(Bug::NewCronNotPlanned) && !from.suspended {
                 change.effect(Effect::NeedsPlan(id));
             }
-            Rhythm::Planned { ahead: VecDeque::new(), ended: false, stalled: false }
+            Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false }
         }
         Schedule::Repeat(RepeatSchedule { interval, count, first }) => {
-            Rhythm::Grid { next: first.unwrap_or(now).max(now), interval: *interval, remaining: *count }
+            Recurrence::Grid { next: first.unwrap_or(now).max(now), interval: *interval, remaining: *count }
         }
     };
-    change.put_periodic(id, periodic(now, spec, rhythm, from))
+    change.put_periodic(id, new_periodic_row(now, spec, recurrence, from))
 }
 
 /// Returns the periodic row of a recurrence that has no settled occurrences yet.
-pub(in crate::machine) fn periodic(
+pub(in crate::machine) fn new_periodic_row(
     now: Timestamp,
     spec: &JobSpec,
-    rhythm: Rhythm,
-    from: From,
+    recurrence: Recurrence,
+    from: StartingPoint,
 ) -> PeriodicRow {
     PeriodicRow {
         node_group: spec.node_group.clone(),
         revision: from.schedule_revision,
-        rhythm,
+        recurrence,
         settled: now,
         next_number: from.number,
-        live: from.live,
+        active_runs: from.active_runs,
         last_skip: None,
         suspended: from.suspended,
         resumed: None,
     }
 }
 
-fn one_shot(change: &mut Change<'_>, run: RunId, spec: &JobSpec, due: Timestamp, from: From) {
-    let state = state_at(change.now(), due);
-    let state = if from.suspended { hold::held(&state) } else { state };
-    if matches!(state, LiveState::Ready { .. }) {
+fn create_one_shot_run(
+    change: &mut Change<'_>,
+    run: RunId,
+    spec: &JobSpec,
+    due: Timestamp,
+    from: StartingPoint,
+) {
+    let state = initial_state(change.now(), due);
+    let state = if from.suspended { hold::suspended_state(&state) } else { state };
+    if matches!(state, ActiveState::Ready { .. }) {
         change.effect(Effect::Ready(spec.node_group.clone()));
     }
     let revisions = (from.revision, from.schedule_revision);
-    change.put_new_live(run, live_run(change.now(), spec, revisions, due, state));
+    change.put_new_active(run, new_run(change.now(), spec, revisions, due, state));
 }
 
 /// Returns the initial state of a run: ready if it is due, otherwise waiting.
-pub(in crate::machine) fn state_at(now: Timestamp, due: Timestamp) -> LiveState {
-    if due <= now { LiveState::Ready { since: now } } else { LiveState::Waiting { until: due } }
+pub(in crate::machine) fn initial_state(now: Timestamp, due: Timestamp) -> ActiveState {
+    if due <= now { ActiveState::Ready { since: now } } else { ActiveState::Waiting { until: due } }
 }
 
 /// Returns a run that has not been executed yet. `schedule_revision` is the revision that introduced its
 /// schedule.
-pub(in crate::machine) fn live_run(
+pub(in crate::machine) fn new_run(
     now: Timestamp,
     spec: &JobSpec,
     (revision, schedule_revision): (u32, u32),
     due: Timestamp,
-    state: LiveState,
-) -> LiveRun {
-    LiveRun {
+    state: ActiveState,
+) -> ActiveRun {
+    ActiveRun {
         node_group: spec.node_group.clone(),
         kind: spec.kind.clone(),
         priority: spec.priority,
@@ -110,7 +116,7 @@ pub(in crate::machine) fn live_run(
         created: now,
         start_by: spec.start_deadline.map(|deadline| due + deadline),
         periodic: matches!(spec.job_type(), JobType::Cron | JobType::Repeat),
-        by_hand: false,
+        manual: false,
         superseded: false,
         feedback_to: spec.feedback_group().cloned(),
         state,
@@ -123,6 +129,6 @@ pub(in crate::machine) fn live_run(
         log_lines: 0,
         log_bytes: 0,
         log_dropped: None,
-        extension: LiveExtension::default(),
+        extension: ActiveRunExtension::default(),
     }
 }

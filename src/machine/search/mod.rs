@@ -14,31 +14,31 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 
-use super::Machine;
-use super::base::{Base, BaseError};
-use super::command::Forget;
-use super::finished::Finished;
+use super::StateMachine;
+use super::base::{BaseError, BaseStore};
+use super::command::Purge;
+use super::finished::FinishedBatch;
 use super::key::Key;
-use super::limits::{EXPIRE_MAX, FORGET_MAX};
+use super::limits::{EXPIRE_MAX, PURGE_MAX};
 use super::tables::Tables;
 use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
-use neighbours::Around;
+use neighbours::AdjacentRows;
 
 /// The number of attempts. A flush invalidates a search, but flushes happen about once a second and a search
 /// takes milliseconds.
-const TRIES: usize = 3;
+const ATTEMPTS: usize = 3;
 
 /// Returns a command that purges the expired jobs, or `None` if `Expire` would be just as efficient.
 ///
 /// # Errors
 /// Fails if the disk fails.
-pub fn search(machine: &RwLock<Machine>) -> Result<Option<Forget>, BaseError> {
-    for _ in 0..TRIES {
-        let oldest = machine.read().tables().oldest()?;
-        let Some(read) = oldest.read()? else { return Ok(None) };
+pub fn find_purge(machine: &RwLock<StateMachine>) -> Result<Option<Purge>, BaseError> {
+    for _ in 0..ATTEMPTS {
+        let expired = machine.read().tables().expired_runs()?;
+        let Some(candidates) = expired.read()? else { return Ok(None) };
         let machine = machine.read();
-        if !read.is_overtaken(machine.tables()) {
-            return read.found(machine.tables());
+        if !candidates.is_stale(machine.tables()) {
+            return candidates.to_command(machine.tables());
         }
     }
     Ok(None)
@@ -46,8 +46,8 @@ pub fn search(machine: &RwLock<Machine>) -> Result<Option<Forget>, BaseError> {
 
 /// The runs to purge.
 #[derive(Debug)]
-pub(super) struct Oldest {
-    base: Arc<dyn Base>,
+pub(super) struct ExpiredRuns {
+    base: Arc<dyn BaseStore>,
     on_disk_up_to: u64,
     of_groups: Vec<(NodeGroup, u32)>,
     /// The jobs whose first run is to be purged. That may have been their only run.
@@ -56,9 +56,9 @@ pub(super) struct Oldest {
 
 /// The runs to purge, with the related rows read from disk.
 #[derive(Debug)]
-pub(super) struct Read {
-    oldest: Oldest,
-    around: Around,
+pub(super) struct PurgeCandidates {
+    expired: ExpiredRuns,
+    adjacent: AdjacentRows,
 }
 
 impl Tables {
@@ -66,22 +66,23 @@ impl Tables {
     pub fn has_old_runs(&self) -> bool {
         let limits = &self.meta.limits;
         let (too_old, runs_max) = (self.meta.now - limits.finished_kept, limits.finished_runs_max);
-        !self.kept_runs.to_forget(too_old, runs_max, self.indexes.dead_runs()).is_empty()
+        !self.retained_runs.groups_to_purge(too_old, runs_max, self.indexes.dead_runs()).is_empty()
     }
 
-    pub(super) fn oldest(&self) -> Result<Oldest, BaseError> {
+    pub(super) fn expired_runs(&self) -> Result<ExpiredRuns, BaseError> {
         let limits = &self.meta.limits;
         let (too_old, runs_max) = (self.meta.now - limits.finished_kept, limits.finished_runs_max);
-        let (mut of_groups, mut first_runs, mut left) = (Vec::new(), Vec::new(), FORGET_MAX);
-        for group in self.kept_runs.to_forget(too_old, runs_max, self.indexes.dead_runs()) {
+        let (mut of_groups, mut first_runs, mut left) = (Vec::new(), Vec::new(), PURGE_MAX);
+        for group in self.retained_runs.groups_to_purge(too_old, runs_max, self.indexes.dead_runs()) {
             let too_many = self.finished_runs(&group).saturating_sub(runs_max);
             let too_many = usize::try_from(too_many).unwrap_or(usize::MAX);
             let at = |at| Key::Finished(group.clone(), at, RunId::default());
             let mut taken = 0;
-            for row in self.scan(Bound::Included(&at(self.kept_runs.since(&group))), &at(Timestamp::MAX)) {
-                let Some(row) = Finished::read(row?) else { continue };
-                let may_go = if row.at < too_old { left } else { left.min(too_many) };
-                let runs = &row.runs[..row.runs.len().min(may_go.saturating_sub(taken))];
+            for row in self.scan(Bound::Included(&at(self.retained_runs.since(&group))), &at(Timestamp::MAX))
+            {
+                let Some(row) = FinishedBatch::read(row?) else { continue };
+                let purgeable = if row.at < too_old { left } else { left.min(too_many) };
+                let runs = &row.runs[..row.runs.len().min(purgeable.saturating_sub(taken))];
                 first_runs.extend(runs.iter().filter(|run| run.number == 0).map(|run| run.job));
                 taken += runs.len();
                 if runs.len() < row.runs.len() {
@@ -92,52 +93,54 @@ impl Tables {
             of_groups.extend(u32::try_from(taken).ok().filter(|runs| *runs > 0).map(|runs| (group, runs)));
         }
         let (base, on_disk_up_to) = (Arc::clone(self.base()), self.on_disk_up_to());
-        Ok(Oldest { base, on_disk_up_to, of_groups, first_runs })
+        Ok(ExpiredRuns { base, on_disk_up_to, of_groups, first_runs })
     }
 }
 
-impl Oldest {
+impl ExpiredRuns {
     /// Reads the related rows from disk. Returns `None` if too few of the jobs are simple enough to purge by
     /// range.
-    pub(super) fn read(mut self) -> Result<Option<Read>, BaseError> {
-        if !self.is_worth(self.first_runs.len()) {
+    pub(super) fn read(mut self) -> Result<Option<PurgeCandidates>, BaseError> {
+        if !self.is_worthwhile(self.first_runs.len()) {
             return Ok(None);
         }
         self.first_runs.sort_unstable();
-        let around = Around::read(&*self.base, &self.first_runs)?;
-        Ok(around.map(|around| Read { oldest: self, around }))
+        let adjacent = AdjacentRows::read(&*self.base, &self.first_runs)?;
+        Ok(adjacent.map(|adjacent| PurgeCandidates { expired: self, adjacent }))
     }
 
     /// Whether purging this many simple jobs by range leaves few enough runs for the replicas to look up
     /// themselves.
-    fn is_worth(&self, plain: usize) -> bool {
+    fn is_worthwhile(&self, simple: usize) -> bool {
         let runs: usize = self.of_groups.iter().map(|(_, runs)| *runs as usize).sum();
-        plain > 0 && runs.saturating_sub(plain) <= EXPIRE_MAX
+        simple > 0 && runs.saturating_sub(simple) <= EXPIRE_MAX
     }
 }
 
-impl Read {
+impl PurgeCandidates {
     /// Whether a write buffer was flushed during the search. Its changes can then no longer be checked.
-    pub(super) fn is_overtaken(&self, tables: &Tables) -> bool {
-        tables.on_disk_up_to() != self.oldest.on_disk_up_to || !Arc::ptr_eq(tables.base(), &self.oldest.base)
+    pub(super) fn is_stale(&self, tables: &Tables) -> bool {
+        tables.on_disk_up_to() != self.expired.on_disk_up_to
+            || !Arc::ptr_eq(tables.base(), &self.expired.base)
     }
 
     /// Builds the command from the current tables. The search must [not be stale](Self::is_stale).
-    pub(super) fn found(&self, tables: &Tables) -> Result<Option<Forget>, BaseError> {
+    pub(super) fn to_command(&self, tables: &Tables) -> Result<Option<Purge>, BaseError> {
         let (from, to) = (Key::Deleted(JobId(Position::MIN)), Key::Deleted(JobId(Position::MAX)));
-        let jobs = stretches::of_jobs(tables, &self.around.jobs);
-        let plain = jobs.iter().map(|stretch| stretch.jobs as usize).sum();
+        let jobs = stretches::job_ranges(tables, &self.adjacent.jobs);
+        let simple = jobs.iter().map(|range| range.jobs as usize).sum();
         // The remaining rows of a deleted job have no job row, so the search cannot see them. Leave them to
         // `Expire`.
-        if !self.oldest.is_worth(plain)
+        if !self.expired.is_worthwhile(simple)
             || tables.scan(Bound::Included(&from), &to).next().transpose()?.is_some()
         {
             return Ok(None);
         }
-        let (seen, runs) = (tables.meta.applied, self.oldest.of_groups.clone());
-        let mut found = Forget { seen, runs, jobs, tasks: Vec::new() };
-        let tasks = self.around.tasks.iter();
-        found.tasks = tasks.map(|(group, keys)| stretches::of_tasks(tables, &found, group, keys)).collect();
-        Ok(Some(found))
+        let (as_of_index, runs) = (tables.meta.applied, self.expired.of_groups.clone());
+        let mut purge = Purge { as_of_index, runs, jobs, tasks: Vec::new() };
+        let tasks = self.adjacent.tasks.iter();
+        purge.tasks =
+            tasks.map(|(group, keys)| stretches::task_key_ranges(tables, &purge, group, keys)).collect();
+        Ok(Some(purge))
     }
 }

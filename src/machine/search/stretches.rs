@@ -2,72 +2,77 @@
 //! into account. A row that was deleted in the meantime does not split a range, and a range in which a row
 //! was changed is left out.
 
-use super::neighbours::{Jobs, Tasks};
+use super::neighbours::{JobRows, TaskKeyRows};
 use crate::domain::{NodeGroup, TaskId};
-use crate::machine::command::{Forget, FreeTasks, Stretch};
+use crate::machine::command::{JobIdRange, Purge, PurgedTaskKeys};
 use crate::machine::key::Key;
-use crate::machine::limits::TOGETHER_MIN;
+use crate::machine::limits::RANGE_DELETE_ROWS_MIN;
 use crate::machine::row::Row;
 use crate::machine::rows::Rows;
 
-pub(super) fn of_jobs(rows: &Rows<'_>, on_disk: &[Jobs]) -> Vec<Stretch> {
-    let mut stretches = Vec::new();
+pub(super) fn job_ranges(rows: &Rows<'_>, on_disk: &[JobRows]) -> Vec<JobIdRange> {
+    let mut ranges = Vec::new();
     for jobs in on_disk {
-        let mut open: Option<Stretch> = None;
-        for &(id, is_plain) in &jobs.rows {
-            if is_plain {
-                let stretch = open.get_or_insert(Stretch { from: id, to: id, jobs: 0 });
-                (stretch.to, stretch.jobs) = (id.next(), stretch.jobs + 1);
-            } else if !is_gone(rows, &Key::Job(id)) {
+        let mut open: Option<JobIdRange> = None;
+        for &(id, is_simple) in &jobs.rows {
+            if is_simple {
+                let range = open.get_or_insert(JobIdRange { from: id, to: id, jobs: 0 });
+                (range.to, range.jobs) = (id.next(), range.jobs + 1);
+            } else if !is_deleted(rows, &Key::Job(id)) {
                 // Extend the range up to the next existing job, so that the ranges of successive commands
                 // merge.
-                stretches.extend(open.take().map(|stretch| Stretch { to: id, ..stretch }));
+                ranges.extend(open.take().map(|range| JobIdRange { to: id, ..range }));
             }
         }
-        stretches.extend(open.map(|stretch| Stretch { to: jobs.end.unwrap_or(stretch.to), ..stretch }));
+        ranges.extend(open.map(|range| JobIdRange { to: jobs.end.unwrap_or(range.to), ..range }));
     }
-    stretches.retain(|stretch| !rows.adds_to_jobs(stretch));
-    stretches
+    ranges.retain(|range| !rows.has_job_upserts(range));
+    ranges
 }
 
 /// Returns the task keys of a node group that are held by the purged jobs.
-pub(super) fn of_tasks(rows: &Rows<'_>, found: &Forget, group: &NodeGroup, on_disk: &[Tasks]) -> FreeTasks {
+pub(super) fn task_key_ranges(
+    rows: &Rows<'_>,
+    purge: &Purge,
+    group: &NodeGroup,
+    on_disk: &[TaskKeyRows],
+) -> PurgedTaskKeys {
     let key = |task: &TaskId| Key::TaskKey(group.clone(), task.clone());
-    let (mut ranges, mut within, mut alone) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut ranges, mut within, mut single_keys) = (Vec::new(), Vec::new(), Vec::new());
     for keys in on_disk {
         let mut free: Vec<&TaskId> = Vec::new();
         let mut end_at = |free: &mut Vec<_>, end: Option<&TaskId>| match (free.first().copied(), end) {
-            (Some(first), Some(end)) if free.len() >= TOGETHER_MIN => {
+            (Some(first), Some(end)) if free.len() >= RANGE_DELETE_ROWS_MIN => {
                 ranges.push((TaskId::clone(first), end.clone()));
                 within.push(std::mem::take(free));
             }
-            _ => alone.append(free),
+            _ => single_keys.append(free),
         };
         for (task, holder) in &keys.rows {
-            if found.has(*holder) {
+            if purge.contains_job(*holder) {
                 free.push(task);
-            } else if !free.is_empty() && !is_gone(rows, &key(task)) {
+            } else if !free.is_empty() && !is_deleted(rows, &key(task)) {
                 end_at(&mut free, Some(task));
             }
         }
         // If the next key is unknown, the last key ends the range and is deleted individually.
         let last = if keys.end.is_none() { free.pop() } else { None };
         end_at(&mut free, keys.end.as_ref().or(last));
-        alone.extend(last);
+        single_keys.extend(last);
     }
-    let mut free = FreeTasks { node_group: group.clone(), ranges: Vec::new(), alone: Vec::new() };
-    let changed = rows.adds_to_tasks(group, &ranges);
+    let mut free = PurgedTaskKeys { node_group: group.clone(), ranges: Vec::new(), single_keys: Vec::new() };
+    let changed = rows.task_key_upserts(group, &ranges);
     for ((range, tasks), is_changed) in ranges.into_iter().zip(within).zip(changed) {
-        if is_changed { alone.extend(tasks) } else { free.ranges.push(range) }
+        if is_changed { single_keys.extend(tasks) } else { free.ranges.push(range) }
     }
-    let is_still_theirs = |task: &&TaskId| match rows.in_layers(&key(task)) {
-        Some(row) => matches!(row, Some(Row::TaskKey(holder)) if found.has(*holder)),
+    let is_still_theirs = |task: &&TaskId| match rows.in_buffers(&key(task)) {
+        Some(row) => matches!(row, Some(Row::TaskKey(holder)) if purge.contains_job(*holder)),
         None => true,
     };
-    free.alone = alone.into_iter().filter(is_still_theirs).cloned().collect();
+    free.single_keys = single_keys.into_iter().filter(is_still_theirs).cloned().collect();
     free
 }
 
-fn is_gone(rows: &Rows<'_>, key: &Key) -> bool {
-    matches!(rows.in_layers(key), Some(None))
+fn is_deleted(rows: &Rows<'_>, key: &Key) -> bool {
+    matches!(rows.in_buffers(key), Some(None))
 }

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use crate::domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Timestamp};
-use crate::machine::alarm::AlarmNews;
-use crate::machine::command::{AlarmChange, AlarmState, AlarmTold, SilenceAlarm};
+use crate::machine::alarm::AlarmTransition;
+use crate::machine::command::{AlarmChange, AlarmDelivery, AlarmState, SilenceAlarm};
 use crate::machine::row::Row;
-use crate::machine::{Key, Machine};
+use crate::machine::{Key, StateMachine};
 
 const WEEK: Millis = Millis::from_secs(7 * 24 * 3600);
 
@@ -23,63 +23,73 @@ struct Alarm {
     id: AlarmId,
     since: Timestamp,
     value: i64,
-    over: Option<Timestamp>,
-    hushed: bool,
+    recovered: Option<Timestamp>,
+    silenced: bool,
     /// The targets that were notified that the alarm was raised, and those that were notified of its
     /// recovery.
-    heard: BTreeSet<String>,
-    heard_the_end: BTreeSet<String>,
+    notified_raised: BTreeSet<String>,
+    notified_recovered: BTreeSet<String>,
 }
 
 impl Alarms {
     /// Applies an alarm change. Returns whether it consumed `id`.
     pub(super) fn change(&mut self, now: Timestamp, id: AlarmId, change: &AlarmChange) -> bool {
-        let place = (change.rule, change.subject.clone());
-        let known = self.alarms.get_mut(&place).filter(|alarm| alarm.over.is_none());
-        match (&change.to, known) {
-            (AlarmState::Raised(reading), Some(known)) => {
-                known.value = reading.value;
+        let key = (change.rule, change.subject.clone());
+        let existing = self.alarms.get_mut(&key).filter(|alarm| alarm.recovered.is_none());
+        match (&change.to, existing) {
+            (AlarmState::Raised(reading), Some(existing)) => {
+                existing.value = reading.value;
                 false
             }
             (AlarmState::Raised(reading), None) => {
-                let (heard, heard_the_end) = (BTreeSet::new(), BTreeSet::new());
+                let (notified_raised, notified_recovered) = (BTreeSet::new(), BTreeSet::new());
                 let value = reading.value;
-                let alarm = Alarm { id, since: now, value, over: None, hushed: false, heard, heard_the_end };
-                self.alarms.insert(place, alarm);
+                let alarm = Alarm {
+                    id,
+                    since: now,
+                    value,
+                    recovered: None,
+                    silenced: false,
+                    notified_raised,
+                    notified_recovered,
+                };
+                self.alarms.insert(key, alarm);
                 true
             }
-            (AlarmState::Recovered, Some(known)) => {
+            (AlarmState::Recovered, Some(existing)) => {
                 let covers = |subject: Option<AlarmSubject>| {
                     self.silences.get(&(change.rule, subject)).is_some_and(|until| *until > now)
                 };
-                known.hushed = covers(None) || covers(Some(change.subject.clone()));
-                known.over = Some(now);
+                existing.silenced = covers(None) || covers(Some(change.subject.clone()));
+                existing.recovered = Some(now);
                 false
             }
             (AlarmState::Recovered, None) => false,
         }
     }
 
-    pub(super) fn told(&mut self, told: &AlarmTold) {
-        let place = (told.rule, told.subject.clone());
-        let Some(alarm) = self.alarms.get_mut(&place).filter(|alarm| alarm.id == told.id) else { return };
-        let ears = match told.news {
-            AlarmNews::Raised => &mut alarm.heard,
-            AlarmNews::Recovered => &mut alarm.heard_the_end,
+    pub(super) fn record_notification(&mut self, notification: &AlarmDelivery) {
+        let key = (notification.rule, notification.subject.clone());
+        let Some(alarm) = self.alarms.get_mut(&key).filter(|alarm| alarm.id == notification.id) else {
+            return;
         };
-        ears.insert(told.target.to_string());
+        let targets = match notification.transition {
+            AlarmTransition::Raised => &mut alarm.notified_raised,
+            AlarmTransition::Recovered => &mut alarm.notified_recovered,
+        };
+        targets.insert(notification.target.to_string());
     }
 
     pub(super) fn silence(&mut self, now: Timestamp, silence: &SilenceAlarm) {
-        let place = (silence.rule, silence.subject.clone());
+        let key = (silence.rule, silence.subject.clone());
         match silence.until {
-            Some(until) if until > now => self.silences.insert(place, until),
-            Some(_) | None => self.silences.remove(&place),
+            Some(until) if until > now => self.silences.insert(key, until),
+            Some(_) | None => self.silences.remove(&key),
         };
     }
 
     pub(super) fn expire(&mut self, now: Timestamp) {
-        self.alarms.retain(|_, alarm| alarm.over.is_none_or(|over| over >= now - WEEK));
+        self.alarms.retain(|_, alarm| alarm.recovered.is_none_or(|recovered| recovered >= now - WEEK));
         self.silences.retain(|_, until| *until > now);
     }
 
@@ -90,9 +100,9 @@ impl Alarms {
     pub(super) fn view(&self) -> String {
         let mut text = String::new();
         for ((rule, subject), alarm) in &self.alarms {
-            let Alarm { id, since, value, over, hushed, heard, heard_the_end } = alarm;
-            let only_the_beginning: BTreeSet<_> = heard.difference(heard_the_end).collect();
-            writeln!(text, "{rule} {subject} {id} {since} {value} {over:?} {hushed} {only_the_beginning:?} {heard_the_end:?}")
+            let Alarm { id, since, value, recovered, silenced, notified_raised, notified_recovered } = alarm;
+            let only_raised: BTreeSet<_> = notified_raised.difference(notified_recovered).collect();
+            writeln!(text, "{rule} {subject} {id} {since} {value} {recovered:?} {silenced} {only_raised:?} {notified_recovered:?}")
                 .unwrap();
         }
         for ((rule, subject), until) in &self.silences {
@@ -103,25 +113,26 @@ impl Alarms {
 }
 
 /// Formats the state machine's alarm rows like [`Alarms::view`].
-pub(super) fn view_of(machine: &Machine) -> String {
+pub(super) fn view_of(machine: &StateMachine) -> String {
     let mut text = String::new();
     let ((from, _), (_, end)) = (Key::alarms(), Key::silences());
     for row in machine.tables().scan(std::ops::Bound::Included(&from), &end) {
         match row.unwrap() {
             (Key::Alarm(rule, subject), Row::Alarm(row)) => {
-                let notified = |news| -> BTreeSet<String> {
-                    row.told
+                let notified = |event| -> BTreeSet<String> {
+                    row.notified
                         .iter()
-                        .filter(|told| told.news == news)
-                        .map(|told| told.target.to_string())
+                        .filter(|notification| notification.transition == event)
+                        .map(|notification| notification.target.to_string())
                         .collect()
                 };
                 let (id, since, value) = (row.id, row.raised, row.reading.value);
-                let (over, hushed) = (row.recovered, row.hushed);
-                let (beginning, end) = (notified(AlarmNews::Raised), notified(AlarmNews::Recovered));
+                let (recovered, silenced) = (row.recovered, row.silenced);
+                let (raised_targets, end) =
+                    (notified(AlarmTransition::Raised), notified(AlarmTransition::Recovered));
                 writeln!(
                     text,
-                    "{rule} {subject} {id} {since} {value} {over:?} {hushed} {beginning:?} {end:?}"
+                    "{rule} {subject} {id} {since} {value} {recovered:?} {silenced} {raised_targets:?} {end:?}"
                 )
                 .unwrap();
             }

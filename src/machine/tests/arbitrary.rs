@@ -10,33 +10,34 @@ use proptest::prelude::*;
 use crate::domain::{
     Action, Actor, AlarmId, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel,
     BizLogLine, ClientId, ContentType, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch,
-    JobSpec, Kind, Millis, MisfirePolicy, NodeGroup, OnConflict, Outcome, Position, RepeatSchedule,
-    RequestId, RetryPolicy, Role, RunId, Schedule, SchedulePatch, Scope, SecretParams, SessionId, TaskId,
-    Timestamp, TokenId, TraceContext, Who,
+    JobSpec, Kind, Millis, MisfirePolicy, NodeGroup, OnConflict, Outcome, Position, Principal,
+    RepeatSchedule, RequestId, RetryPolicy, Role, RunId, Schedule, SchedulePatch, Scope, SecretParams,
+    SessionId, TaskId, Timestamp, TokenId, TraceContext,
 };
-use crate::machine::alarm::{AlarmNews, AlarmReading, AlarmRow, SilenceRow, Told};
+use crate::machine::alarm::{AlarmReading, AlarmRow, AlarmTransition, LastNotification, SilenceRow};
 use crate::machine::audit::{
-    AuditRow, AuditSpan, AuditedJob, Deed, GroupDeed, JobDeed, LimitSet, Note, NoteOf, TaskTrackerDeed,
-    TokenDeed,
+    AuditEvent, AuditRange, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent, Note,
+    NoteKind, TaskTrackerAuditEvent, TokenAuditEvent,
 };
 use crate::machine::command::{
-    AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, By, Cancel, ClientOpen, Command, Complete,
-    Completion, DeleteGroup, Dispatch, DispatchOnly, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed,
-    FeedbackFailure, FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, Forget, FreeTasks,
-    GroupSample, JobPlan, JobRef, JobTrackerSample, LogEntry, OfflineReason, OnJob, Once, PauseQueue, Plan,
-    RaiseLevel, Reclaim, ReclaimReason, RequestKey, ResumeQueue, Retry, RetryOf, Return, RunClass, SetAlarms,
-    SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Stretch, Submit, Terminate, TrackerOffline,
-    TrackerOnline, TrackerSample, Undrain, Update,
+    AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, Audited, BizLog, Cancel, ClientOpen,
+    Command, Complete, Completion, Deduplicated, DeleteGroup, Dispatch, DispatchOnly, Drain, ExecutionLines,
+    FeedbackDrop, FeedbackFailed, FeedbackFailure, FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample,
+    JobIdRange, JobOperation, JobPlan, JobRef, JobTrackerSample, LogEntry, OfflineReason, PauseQueue, Plan,
+    Purge, PurgedTaskKeys, RaiseLevel, Reclaim, ReclaimReason, RequestKey, ResumeQueue, Retry, RetryTarget,
+    Return, RunClass, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit, Terminate,
+    TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
 };
 use crate::machine::limits::Limits;
 use crate::machine::reply::{
-    ActAnswer, CancelAnswer, CompleteAnswer, Refusal, Reply, SubmitAnswer, UpdateAnswer,
+    CancelReply, CompleteReply, OperationReply, Rejection, Reply, SubmitReply, UpdateReply,
 };
 use crate::machine::row::{
-    Answer, AnswerRow, Attempt, AttemptEnd, BodyRow, ClientRow, Drained, Fate, FeedbackGroupRow, FeedbackRow,
-    FeedbackState, GroupRow, Hold, JobAct, JobLogKind, JobLogRow, JobRow, LedgerRow, LiveRun, LiveState,
-    LogAgeRow, MetaRow, NodeEvent, NodeEventRow, NodeType, PeriodicRow, RequestRow, Rhythm, Row, SkipReason,
-    Stop, TrackerRow, TrackerState, Why,
+    ActiveRun, ActiveState, Attempt, AttemptEnd, ClientRow, Drained, FeedbackGroupRow, FeedbackRow,
+    FeedbackState, FinalState, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow, JobRow, LogAgeRow,
+    LoggedOperation, MetaRow, NodeEvent, NodeEventRow, NodeType, OldSpecRow, PeriodicRow, Recurrence,
+    RequestRow, Requester, Row, SessionReplyRow, SkipReason, StopReason, StoredReply, TrackerRow,
+    TrackerState,
 };
 use crate::machine::stats::{GroupStats, Histogram, JobTrackerStats, ProcessStats, TrackerStats};
 use crate::machine::token::{NewToken, SetToken, TokenRow};
@@ -65,11 +66,11 @@ fn request_id() -> BoxedStrategy<RequestId> {
     name(|text| RequestId::new(text).unwrap()).boxed()
 }
 
-fn at() -> BoxedStrategy<Timestamp> {
+fn timestamp() -> BoxedStrategy<Timestamp> {
     prop_oneof![0..u64::MAX, 0..100_000u64, Just(u64::MAX)].prop_map(Timestamp::from_millis).boxed()
 }
 
-fn span() -> BoxedStrategy<Millis> {
+fn duration() -> BoxedStrategy<Millis> {
     prop_oneof![any::<u64>(), 0..100_000u64].prop_map(Millis::new).boxed()
 }
 
@@ -114,10 +115,10 @@ fn schedule() -> BoxedStrategy<Schedule> {
         DstRule::ShiftBoth,
     ]);
     let cron = (text(), text(), dst);
-    let repeat = (span(), option::of(any::<u64>()), option::of(at()));
+    let repeat = (duration(), option::of(any::<u64>()), option::of(timestamp()));
     prop_oneof![
         Just(Schedule::RealTime),
-        at().prop_map(Schedule::TriggerTime),
+        timestamp().prop_map(Schedule::TriggerTime),
         cron.prop_map(|(expression, time_zone, dst)| {
             Schedule::Cron(CronSchedule { expression, time_zone, dst })
         }),
@@ -131,9 +132,9 @@ fn schedule() -> BoxedStrategy<Schedule> {
 }
 
 fn retry() -> BoxedStrategy<RetryPolicy> {
-    let exponential = (span(), span(), any::<u8>());
+    let exponential = (duration(), duration(), any::<u8>());
     let backoff = prop_oneof![
-        span().prop_map(Backoff::Fixed),
+        duration().prop_map(Backoff::Fixed),
         exponential.prop_map(|(initial, max, jitter_percent)| Backoff::Exponential {
             initial,
             max,
@@ -145,7 +146,7 @@ fn retry() -> BoxedStrategy<RetryPolicy> {
 
 pub(super) fn spec() -> BoxedStrategy<Arc<JobSpec>> {
     let names = (group(), task(), kind(), payload(), btree_map(text(), text(), 0..3));
-    let when = (schedule(), retry(), option::of(span()), option::of(span()), span());
+    let when = (schedule(), retry(), option::of(duration()), option::of(duration()), duration());
     let misfire = prop_oneof![
         Just(MisfirePolicy::RunOnceLate),
         Just(MisfirePolicy::Skip),
@@ -177,17 +178,17 @@ pub(super) fn spec() -> BoxedStrategy<Arc<JobSpec>> {
 fn request() -> BoxedStrategy<RequestKey> {
     prop_oneof![
         Just(RequestKey::None),
-        (client(), any::<u64>(), asks()).prop_map(|(client, sequence, asks)| RequestKey::Session {
+        (client(), any::<u64>(), fingerprint()).prop_map(|(client, sequence, asks)| RequestKey::Session {
             client,
             sequence,
-            asks
+            fingerprint: asks
         }),
-        (request_id(), asks()).prop_map(|(id, asks)| RequestKey::Id { id, asks }),
+        (request_id(), fingerprint()).prop_map(|(id, asks)| RequestKey::Id { id, fingerprint: asks }),
     ]
     .boxed()
 }
 
-fn asks() -> BoxedStrategy<Fingerprint> {
+fn fingerprint() -> BoxedStrategy<Fingerprint> {
     any::<u64>().prop_map(|sent| Fingerprint::of("call", &sent.to_le_bytes())).boxed()
 }
 
@@ -196,7 +197,7 @@ fn action() -> BoxedStrategy<Action> {
 }
 
 fn outcome() -> BoxedStrategy<Outcome> {
-    (action(), payload(), text(), option::of(span()))
+    (action(), payload(), text(), option::of(duration()))
         .prop_map(|(action, result, error, retry_after)| Outcome { action, result, error, retry_after })
         .boxed()
 }
@@ -216,11 +217,11 @@ fn reclaim_reason() -> BoxedStrategy<ReclaimReason> {
 }
 
 pub(super) fn limits() -> BoxedStrategy<Limits> {
-    let feedback = (any::<u64>(), span(), any::<u32>());
+    let feedback = (any::<u64>(), duration(), any::<u32>());
     let new = Limits::default();
-    let audit = prop_oneof![Just((new.audit_kept, new.audit_max)), (span(), any::<u64>())];
-    let spans = [span(), span(), span(), span(), span(), span(), span()];
-    (any::<(u32, u64, u32, u64, u64, u64)>(), spans, feedback, audit)
+    let audit = prop_oneof![Just((new.audit_kept, new.audit_max)), (duration(), any::<u64>())];
+    let durations = [duration(), duration(), duration(), duration(), duration(), duration(), duration()];
+    (any::<(u32, u64, u32, u64, u64, u64)>(), durations, feedback, audit)
         .prop_map(
             move |(
                 (
@@ -272,25 +273,28 @@ pub(super) fn limits() -> BoxedStrategy<Limits> {
 }
 
 fn plan() -> BoxedStrategy<JobPlan> {
-    let range =
-        (at(), at(), any::<u64>()).prop_map(|(first, last, count)| SkippedRange { first, last, count });
-    let ranges = (option::of(at()), option::of(range.clone()), option::of(range));
-    (job(), any::<u32>(), at(), ranges, vec(at(), 0..5), any::<bool>())
-        .prop_map(|(job, revision, after, (resumed, suspended, skipped), instants, ended)| JobPlan {
+    let range = (timestamp(), timestamp(), any::<u64>()).prop_map(|(first, last, count)| SkippedRange {
+        first,
+        last,
+        count,
+    });
+    let ranges = (option::of(timestamp()), option::of(range.clone()), option::of(range));
+    (job(), any::<u32>(), timestamp(), ranges, vec(timestamp(), 0..5), any::<bool>())
+        .prop_map(|(job, revision, after, (resumed, suspended, skipped), scheduled_times, ended)| JobPlan {
             job,
             revision,
             after,
             resumed,
             suspended,
             skipped,
-            instants,
+            scheduled_times,
             ended,
         })
         .boxed()
 }
 
 fn execution_lines() -> BoxedStrategy<ExecutionLines> {
-    let line = (at(), level(), text()).prop_map(|(at, level, text)| BizLogLine { at, level, text });
+    let line = (timestamp(), level(), text()).prop_map(|(at, level, text)| BizLogLine { at, level, text });
     (execution(), any::<u64>(), vec(line, 0..4))
         .prop_map(|(execution, first, lines)| ExecutionLines { execution, first, lines })
         .boxed()
@@ -298,28 +302,28 @@ fn execution_lines() -> BoxedStrategy<ExecutionLines> {
 
 fn online() -> BoxedStrategy<TrackerOnline> {
     (group(), identity(), any::<u64>(), any::<u32>(), vec(kind(), 0..3), vec(execution(), 0..3))
-        .prop_map(|(node_group, identity, start, capacity, kinds, holds)| TrackerOnline {
+        .prop_map(|(node_group, identity, incarnation, capacity, kinds, held_executions)| TrackerOnline {
             node_group,
             identity,
-            start,
+            incarnation,
             capacity,
             kinds,
-            holds,
+            held_executions,
         })
         .boxed()
 }
 
 fn histogram() -> BoxedStrategy<Histogram> {
-    let spans = |spans: Vec<Millis>| {
+    let durations = |durations: Vec<Millis>| {
         let mut histogram = Histogram::default();
-        spans.into_iter().for_each(|span| histogram.add(span));
+        durations.into_iter().for_each(|span| histogram.add(span));
         histogram
     };
-    vec(span(), 0..4).prop_map(spans).boxed()
+    vec(duration(), 0..4).prop_map(durations).boxed()
 }
 
 fn process_stats() -> BoxedStrategy<ProcessStats> {
-    (any::<[u64; 4]>(), span())
+    (any::<[u64; 4]>(), duration())
         .prop_map(|([memory_bytes, threads, tasks, open_files], cpu)| ProcessStats {
             memory_bytes,
             cpu,
@@ -331,7 +335,7 @@ fn process_stats() -> BoxedStrategy<ProcessStats> {
 }
 
 fn tracker_stats() -> BoxedStrategy<TrackerStats> {
-    (any::<[u64; 7]>(), span(), process_stats())
+    (any::<[u64; 7]>(), duration(), process_stats())
         .prop_map(|(n, running_time, process)| TrackerStats {
             exe_success: n[0],
             exe_failed: n[1],
@@ -360,7 +364,7 @@ fn jobtracker_stats() -> BoxedStrategy<JobTrackerStats> {
 }
 
 fn group_stats() -> BoxedStrategy<GroupStats> {
-    (group_row(), any::<[u64; 3]>(), span(), [histogram(), histogram(), histogram()])
+    (group_row(), any::<[u64; 3]>(), duration(), [histogram(), histogram(), histogram()])
         .prop_map(|(counts, [waiting, ready, executing], oldest_ready, [wait, run, cron_lateness])| {
             GroupStats { counts, waiting, ready, executing, oldest_ready, wait, run, cron_lateness }
         })
@@ -368,20 +372,19 @@ fn group_stats() -> BoxedStrategy<GroupStats> {
 }
 
 fn stats() -> BoxedStrategy<Stats> {
-    let of_group = (group(), group_stats()).prop_map(|(node_group, of)| GroupSample {
+    let of_group = (group(), group_stats()).prop_map(|(node_group, source)| GroupSample {
         node_group,
-        waiting: of.waiting,
-        ready: of.ready,
-        executing: of.executing,
-        oldest_ready: of.oldest_ready,
-        wait: of.wait,
-        run: of.run,
-        cron_lateness: of.cron_lateness,
+        waiting: source.waiting,
+        ready: source.ready,
+        executing: source.executing,
+        oldest_ready: source.oldest_ready,
+        wait: source.wait,
+        run: source.run,
+        cron_lateness: source.cron_lateness,
     });
-    let of_tracker =
-        (at(), group(), identity(), tracker_stats()).prop_map(|(minute, node_group, identity, stats)| {
-            TrackerSample { minute, node_group, identity, stats }
-        });
+    let of_tracker = (timestamp(), group(), identity(), tracker_stats()).prop_map(
+        |(minute, node_group, identity, stats)| TrackerSample { minute, node_group, identity, stats },
+    );
     let of_jobtracker =
         (identity(), jobtracker_stats()).prop_map(|(name, stats)| JobTrackerSample { name, stats });
     (vec(of_group, 0..2), vec(of_tracker, 0..2), vec(of_jobtracker, 0..2))
@@ -406,8 +409,8 @@ fn alarm_id() -> BoxedStrategy<AlarmId> {
     position().prop_map(AlarmId).boxed()
 }
 
-fn news() -> BoxedStrategy<AlarmNews> {
-    prop::sample::select(vec![AlarmNews::Raised, AlarmNews::Recovered]).boxed()
+fn alarm_event() -> BoxedStrategy<AlarmTransition> {
+    prop::sample::select(vec![AlarmTransition::Raised, AlarmTransition::Recovered]).boxed()
 }
 
 fn reading() -> BoxedStrategy<AlarmReading> {
@@ -421,30 +424,36 @@ fn alarm_command() -> BoxedStrategy<Command> {
     let to = prop_oneof![reading().prop_map(AlarmState::Raised), Just(AlarmState::Recovered)];
     let change =
         (alarm_rule(), subject(), to).prop_map(|(rule, subject, to)| AlarmChange { rule, subject, to });
-    let told = (alarm_rule(), subject(), alarm_id(), target(), news())
-        .prop_map(|(rule, subject, id, target, news)| AlarmTold { rule, subject, id, target, news });
-    let silence = (alarm_rule(), option::of(subject()), option::of(at()), identity())
+    let notified = (alarm_rule(), subject(), alarm_id(), target(), alarm_event()).prop_map(
+        |(rule, subject, id, target, event)| AlarmDelivery { rule, subject, id, target, transition: event },
+    );
+    let silence = (alarm_rule(), option::of(subject()), option::of(timestamp()), identity())
         .prop_map(|(rule, subject, until, by)| SilenceAlarm { rule, subject, until, by });
     prop_oneof![
         vec(change, 0..3).prop_map(|changes| Command::SetAlarms(SetAlarms { changes })),
-        vec(told, 0..3).prop_map(|told| Command::AlarmsTold(AlarmsTold { told })),
+        vec(notified, 0..3)
+            .prop_map(|notified| Command::AlarmsNotified(AlarmsNotified { deliveries: notified })),
         silence.prop_map(Command::SilenceAlarm),
     ]
     .boxed()
 }
 
 fn alarm_row() -> BoxedStrategy<Row> {
-    let told = (target(), news(), at(), any::<u32>()).prop_map(|(target, news, at, times)| Told {
-        target,
-        news,
-        at,
-        times,
+    let notified = (target(), alarm_event(), timestamp(), any::<u32>())
+        .prop_map(|(target, event, at, times)| LastNotification { target, transition: event, at, times });
+    let alarm = (
+        alarm_id(),
+        timestamp(),
+        option::of(timestamp()),
+        timestamp(),
+        reading(),
+        any::<bool>(),
+        vec(notified, 0..3),
+    );
+    let alarm = alarm.prop_map(|(id, raised, recovered, seen, reading, silenced, notified)| {
+        Row::Alarm(Box::new(AlarmRow { id, raised, recovered, seen, reading, silenced, notified }))
     });
-    let alarm = (alarm_id(), at(), option::of(at()), at(), reading(), any::<bool>(), vec(told, 0..3));
-    let alarm = alarm.prop_map(|(id, raised, recovered, seen, reading, hushed, told)| {
-        Row::Alarm(Box::new(AlarmRow { id, raised, recovered, seen, reading, hushed, told }))
-    });
-    let silence = (at(), at(), identity())
+    let silence = (timestamp(), timestamp(), identity())
         .prop_map(|(since, until, by)| Row::Silence(Box::new(SilenceRow { since, until, by })));
     prop_oneof![alarm, silence].boxed()
 }
@@ -457,9 +466,9 @@ fn job_ref() -> BoxedStrategy<JobRef> {
     .boxed()
 }
 
-fn on_job() -> BoxedStrategy<OnJob> {
+fn on_job() -> BoxedStrategy<JobOperation> {
     (request(), job_ref(), any::<u32>(), text())
-        .prop_map(|(request, job, expected_revision, reason)| OnJob {
+        .prop_map(|(request, job, expected_revision, reason)| JobOperation {
             request,
             job,
             expected_revision,
@@ -469,10 +478,11 @@ fn on_job() -> BoxedStrategy<OnJob> {
 }
 
 fn schedule_patch() -> BoxedStrategy<SchedulePatch> {
-    let repeat = (option::of(span()), option::of(option::of(any::<u64>())), option::of(option::of(at())));
+    let repeat =
+        (option::of(duration()), option::of(option::of(any::<u64>())), option::of(option::of(timestamp())));
     prop_oneof![
         Just(SchedulePatch::RealTime),
-        at().prop_map(SchedulePatch::TriggerTime),
+        timestamp().prop_map(SchedulePatch::TriggerTime),
         (option::of(text()), option::of(text()), option::of(Just(DstRule::ShiftBoth)))
             .prop_map(|(expression, time_zone, dst)| SchedulePatch::Cron { expression, time_zone, dst }),
         repeat.prop_map(|(interval, count, first)| SchedulePatch::Repeat { interval, count, first }),
@@ -481,9 +491,9 @@ fn schedule_patch() -> BoxedStrategy<SchedulePatch> {
 }
 
 fn patch() -> BoxedStrategy<JobPatch> {
-    let what = (spec(), any::<[bool; 7]>(), option::of(schedule_patch()));
-    let rest = (option::of(option::of(span())), option::of(option::of(span())), any::<[bool; 5]>());
-    (what, rest)
+    let fields = (spec(), any::<[bool; 7]>(), option::of(schedule_patch()));
+    let rest = (option::of(option::of(duration())), option::of(option::of(duration())), any::<[bool; 5]>());
+    (fields, rest)
         .prop_map(|((spec, has, schedule), (run_timeout, start_deadline, more))| JobPatch {
             node_group: has[0].then(|| spec.node_group.clone()),
             kind: has[1].then(|| spec.kind.clone()),
@@ -520,7 +530,7 @@ fn update() -> BoxedStrategy<Update> {
 }
 
 /// Generates pause, resume, drain, undrain and concurrency commands.
-fn held() -> BoxedStrategy<Command> {
+fn flow_control_command() -> BoxedStrategy<Command> {
     prop_oneof![
         (group(), text(), text()).prop_map(|(node_group, by, reason)| Command::PauseQueue(PauseQueue {
             node_group,
@@ -547,13 +557,14 @@ fn held() -> BoxedStrategy<Command> {
 }
 
 pub(super) fn command() -> BoxedStrategy<Command> {
-    let retry_of = prop_oneof![run().prop_map(RetryOf::Run), job_ref().prop_map(RetryOf::LastDead)].boxed();
+    let retry_of =
+        prop_oneof![run().prop_map(RetryTarget::Run), job_ref().prop_map(RetryTarget::LastDead)].boxed();
     let completion = (execution(), run(), outcome(), any::<bool>())
         .prop_map(|(execution, run, outcome, resent)| Completion { execution, run, outcome, resent });
-    let asked = prop_oneof![
+    let requests = prop_oneof![
         identity().prop_map(|identity| Command::ClientOpen(ClientOpen { identity })),
         (request(), vec(spec(), 0..3), vec(any::<u32>(), 0..3))
-            .prop_map(|(request, jobs, refused)| Command::Submit(Submit { request, jobs, refused })),
+            .prop_map(|(request, jobs, rejected)| Command::Submit(Submit { request, jobs, rejected })),
         (request(), job_ref(), text()).prop_map(|(request, job, reason)| Command::Cancel(Cancel {
             request,
             job,
@@ -564,9 +575,9 @@ pub(super) fn command() -> BoxedStrategy<Command> {
             run,
             reason
         })),
-        (request(), retry_of, text()).prop_map(|(request, of, reason)| Command::Retry(Retry {
+        (request(), retry_of, text()).prop_map(|(request, source, reason)| Command::Retry(Retry {
             request,
-            of,
+            target: source,
             reason
         })),
         on_job().prop_map(Command::Suspend),
@@ -577,17 +588,17 @@ pub(super) fn command() -> BoxedStrategy<Command> {
         online().prop_map(Command::TrackerOnline),
         (session(), offline_reason())
             .prop_map(|(session, reason)| Command::TrackerOffline(TrackerOffline { session, reason })),
-        (session(), any::<u32>()).prop_map(|(session, want)| Command::Dispatch(Dispatch { session, want })),
-        (session(), any::<u32>(), prop_oneof![Just(RunClass::Ordinary), Just(RunClass::Suspect)]).prop_map(
-            |(session, want, only)| Command::DispatchOnly(DispatchOnly {
-                dispatch: Dispatch { session, want },
-                only
-            })
-        ),
+        (session(), any::<u32>())
+            .prop_map(|(session, runs_max)| Command::Dispatch(Dispatch { session, runs_max })),
+        (session(), any::<u32>(), prop_oneof![Just(RunClass::Ordinary), Just(RunClass::SuspectedPoison)])
+            .prop_map(|(session, runs_max, class)| Command::DispatchOnly(DispatchOnly {
+                dispatch: Dispatch { session, runs_max },
+                class
+            })),
     ];
     let rest = prop_oneof![
         (vec(execution(), 0..4), any::<bool>())
-            .prop_map(|(executions, began)| Command::Return(Return { executions, began })),
+            .prop_map(|(executions, started)| Command::Return(Return { executions, started })),
         vec(completion, 0..3).prop_map(|results| Command::Complete(Complete { results })),
         (vec(execution(), 0..4), reclaim_reason())
             .prop_map(|(executions, reason)| Command::Reclaim(Reclaim { executions, reason })),
@@ -596,55 +607,60 @@ pub(super) fn command() -> BoxedStrategy<Command> {
         vec(execution_lines(), 0..3).prop_map(|lines| Command::BizLog(BizLog { lines })),
         Just(Command::Expire),
         (limits(), proptest::option::of(limits())).prop_map(|(limits, instead_of)| Command::SetLimits(
-            SetLimits { limits, instead_of: instead_of.map(Box::new) }
+            SetLimits { limits, expected: instead_of.map(Box::new) }
         )),
         group().prop_map(|node_group| Command::DeleteGroup(DeleteGroup { node_group })),
         stats().prop_map(Command::Stats),
     ];
-    let once = (request_id(), asks(), held())
-        .prop_map(|(id, asks, act)| Command::Once(Once { id, asks, act: Box::new(act) }));
-    let act = prop_oneof![
+    let once =
+        (request_id(), fingerprint(), flow_control_command()).prop_map(|(id, fingerprint, operation)| {
+            Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(operation) })
+        });
+    let operation = prop_oneof![
         on_job().prop_map(Command::Suspend),
-        held(),
+        flow_control_command(),
         once.clone(),
         note().prop_map(Command::Note)
     ];
-    let by = (actor(), act).prop_map(|(actor, act)| Command::By(By { actor, act: Box::new(act) }));
+    let by = (actor(), operation)
+        .prop_map(|(actor, operation)| Command::Audited(Audited { actor, inner: Box::new(operation) }));
     let level = any::<u32>().prop_map(|to| Command::RaiseLevel(RaiseLevel { to }));
     prop_oneof![
-        asked,
+        requests,
         rest,
         feedback_command(),
-        held(),
+        flow_control_command(),
         alarm_command(),
         once,
         level,
         set_token(),
         by,
-        forget()
+        purge_command()
     ]
     .boxed()
 }
 
-fn forget() -> BoxedStrategy<Command> {
-    let stretch = (job(), job(), any::<u32>()).prop_map(|(from, to, jobs)| Stretch { from, to, jobs });
+fn purge_command() -> BoxedStrategy<Command> {
+    let range = (job(), job(), any::<u32>()).prop_map(|(from, to, jobs)| JobIdRange { from, to, jobs });
     let free = (group(), vec((task(), task()), 0..2), vec(task(), 0..3))
-        .prop_map(|(node_group, ranges, alone)| FreeTasks { node_group, ranges, alone });
-    (any::<u64>(), vec((group(), any::<u32>()), 0..3), vec(stretch, 0..3), vec(free, 0..2))
-        .prop_map(|(seen, runs, jobs, tasks)| Command::Forget(Forget { seen, runs, jobs, tasks }))
+        .prop_map(|(node_group, ranges, single_keys)| PurgedTaskKeys { node_group, ranges, single_keys });
+    (any::<u64>(), vec((group(), any::<u32>()), 0..3), vec(range, 0..3), vec(free, 0..2))
+        .prop_map(|(as_of_index, runs, jobs, tasks)| Command::Purge(Purge { as_of_index, runs, jobs, tasks }))
         .boxed()
 }
 
 fn actor() -> BoxedStrategy<Actor> {
-    let token = ("[a-z]{1,3}", text(), prop::sample::select(Role::ALL.to_vec()))
-        .prop_map(|(id, name, role)| Who::Token { id: TokenId::new(id).expect("the token id is valid"), name, role });
-    let who = prop_oneof![Just(Who::Anybody), Just(Who::Owner), token];
-    (who, "|::1|192[.]168[.]0[.]1").prop_map(|(who, from)| Actor { who, from }).boxed()
+    let token =
+        ("[a-z]{1,3}", text(), prop::sample::select(Role::ALL.to_vec())).prop_map(|(id, name, role)| {
+            Principal::Token { id: TokenId::new(id).expect("the token id is valid"), name, role }
+        });
+    let identity = prop_oneof![Just(Principal::Anybody), Just(Principal::Owner), token];
+    (identity, "|::1|192[.]168[.]0[.]1").prop_map(|(identity, from)| Actor { who: identity, from }).boxed()
 }
 
 fn new_token() -> BoxedStrategy<NewToken> {
     let scope = (vec(group(), 0..3), vec(kind(), 0..3)).prop_map(|(groups, kinds)| Scope { groups, kinds });
-    let rest = (any::<[u8; 32]>(), proptest::option::of(at()), text());
+    let rest = (any::<[u8; 32]>(), proptest::option::of(timestamp()), text());
     (identity(), prop::sample::select(Role::ALL.to_vec()), scope, rest)
         .prop_map(|(name, role, scope, (hash, expires, by))| NewToken {
             name,
@@ -674,39 +690,47 @@ fn feedback_command() -> BoxedStrategy<Command> {
         attempt,
         error,
     });
-    let which = prop_oneof![
-        vec(run(), 0..4).prop_map(FeedbackWhich::Runs),
-        Just(FeedbackWhich::Dead),
-        Just(FeedbackWhich::Pending)
+    let selector = prop_oneof![
+        vec(run(), 0..4).prop_map(FeedbackSelector::Runs),
+        Just(FeedbackSelector::Dead),
+        Just(FeedbackSelector::Pending)
     ];
     prop_oneof![
         (group(), vec(run(), 0..4))
-            .prop_map(|(client_group, runs)| Command::FeedbackHeard(FeedbackHeard { client_group, runs })),
+            .prop_map(|(client_group, runs)| Command::AckFeedback(AckFeedback { client_group, runs })),
         (group(), vec(failure, 0..3)).prop_map(|(client_group, failures)| {
             Command::FeedbackFailed(FeedbackFailed { client_group, failures })
         }),
-        (group(), which.clone())
-            .prop_map(|(client_group, which)| Command::FeedbackRetry(FeedbackRetry { client_group, which })),
-        (group(), which)
-            .prop_map(|(client_group, which)| Command::FeedbackDrop(FeedbackDrop { client_group, which })),
+        (group(), selector.clone()).prop_map(|(client_group, selector)| Command::FeedbackRetry(
+            FeedbackRetry { client_group, selector }
+        )),
+        (group(), selector).prop_map(|(client_group, selector)| Command::FeedbackDrop(FeedbackDrop {
+            client_group,
+            selector
+        })),
     ]
     .boxed()
 }
 
 pub(super) fn entry() -> BoxedStrategy<LogEntry> {
-    (at(), vec(command(), 0..5)).prop_map(|(at, commands)| LogEntry { at, commands }).boxed()
+    (timestamp(), vec(command(), 0..5)).prop_map(|(at, commands)| LogEntry { at, commands }).boxed()
 }
 
 fn skip_reason() -> BoxedStrategy<SkipReason> {
-    use SkipReason::{DeadlinePassed, Misfired, PreviousStillLive, Superseded, Suspended, TooManyLive};
-    let all = vec![PreviousStillLive, Misfired, DeadlinePassed, Superseded, TooManyLive, Suspended];
+    use SkipReason::{DeadlinePassed, Misfired, PreviousStillActive, Superseded, Suspended, TooManyActive};
+    let all = vec![PreviousStillActive, Misfired, DeadlinePassed, Superseded, TooManyActive, Suspended];
     prop::sample::select(all).boxed()
 }
 
-fn fate() -> BoxedStrategy<Fate> {
+fn final_state() -> BoxedStrategy<FinalState> {
     prop_oneof![
-        prop::sample::select(vec![Fate::Succeeded, Fate::Failed, Fate::Dead, Fate::Cancelled]),
-        (skip_reason(), at(), any::<u64>()).prop_map(|(reason, last, count)| Fate::Skipped {
+        prop::sample::select(vec![
+            FinalState::Succeeded,
+            FinalState::Failed,
+            FinalState::Dead,
+            FinalState::Cancelled
+        ]),
+        (skip_reason(), timestamp(), any::<u64>()).prop_map(|(reason, last, count)| FinalState::Skipped {
             reason,
             last,
             count
@@ -715,87 +739,84 @@ fn fate() -> BoxedStrategy<Fate> {
     .boxed()
 }
 
-fn submit_answer() -> BoxedStrategy<SubmitAnswer> {
+fn submit_result() -> BoxedStrategy<SubmitReply> {
     prop_oneof![
-        job().prop_map(SubmitAnswer::Accepted),
-        job().prop_map(SubmitAnswer::Exists),
-        (job(), any::<u32>()).prop_map(|(job, revision)| SubmitAnswer::Replaced(job, revision)),
-        job().prop_map(SubmitAnswer::Conflict),
-        Just(SubmitAnswer::Refused),
+        job().prop_map(SubmitReply::Accepted),
+        job().prop_map(SubmitReply::Exists),
+        (job(), any::<u32>()).prop_map(|(job, revision)| SubmitReply::Replaced(job, revision)),
+        job().prop_map(SubmitReply::Conflict),
+        Just(SubmitReply::Rejected),
     ]
     .boxed()
 }
 
-fn cancel_answer() -> BoxedStrategy<CancelAnswer> {
+fn cancel_result() -> BoxedStrategy<CancelReply> {
     prop_oneof![
-        job().prop_map(CancelAnswer::Cancelled),
-        job().prop_map(CancelAnswer::CancelRequested),
-        (job(), fate()).prop_map(|(job, fate)| CancelAnswer::AlreadyFinished(job, fate)),
-        Just(CancelAnswer::NotFound),
+        job().prop_map(CancelReply::Cancelled),
+        job().prop_map(CancelReply::CancelRequested),
+        (job(), final_state()).prop_map(|(job, final_state)| CancelReply::AlreadyFinished(job, final_state)),
+        Just(CancelReply::NotFound),
     ]
     .boxed()
 }
 
-fn act_answer() -> BoxedStrategy<ActAnswer> {
-    use ActAnswer::{
+fn operation_result() -> BoxedStrategy<OperationReply> {
+    use OperationReply::{
         AlreadyFinished, AlreadyReady, AlreadyRunning, AlreadySuspended, CancelRequested, Deleted, Ended,
         NotFound, NotSuspended, Resumed, StillExecuting, Suspended, Triggered,
     };
     let of_job = [Suspended, AlreadySuspended, Resumed, NotSuspended, Ended, Deleted, CancelRequested];
     let of_run = [Triggered, AlreadyReady, AlreadyRunning, StillExecuting];
     prop_oneof![
-        (prop::sample::select(of_job.to_vec()), job()).prop_map(|(answer, job)| answer(job)),
-        (prop::sample::select(of_run.to_vec()), run()).prop_map(|(answer, run)| answer(run)),
-        (job(), fate()).prop_map(|(job, fate)| AlreadyFinished(job, fate)),
+        (prop::sample::select(of_job.to_vec()), job()).prop_map(|(reply, job)| reply(job)),
+        (prop::sample::select(of_run.to_vec()), run()).prop_map(|(reply, run)| reply(run)),
+        (job(), final_state()).prop_map(|(job, final_state)| AlreadyFinished(job, final_state)),
         Just(NotFound),
     ]
     .boxed()
 }
 
-fn update_answer() -> BoxedStrategy<UpdateAnswer> {
+fn update_result() -> BoxedStrategy<UpdateReply> {
     prop_oneof![
-        (job(), any::<u32>()).prop_map(|(job, revision)| UpdateAnswer::Updated(job, revision)),
-        (job(), any::<u32>()).prop_map(|(job, revision)| UpdateAnswer::RevisionConflict(job, revision)),
-        (job(), fate()).prop_map(|(job, fate)| UpdateAnswer::AlreadyFinished(job, fate)),
-        Just(UpdateAnswer::NotFound),
-        job().prop_map(UpdateAnswer::KeyTaken),
-        job().prop_map(UpdateAnswer::TypeDiffers),
-        text().prop_map(UpdateAnswer::Wrong),
-        Just(UpdateAnswer::Refused),
+        (job(), any::<u32>()).prop_map(|(job, revision)| UpdateReply::Updated(job, revision)),
+        (job(), any::<u32>()).prop_map(|(job, revision)| UpdateReply::RevisionConflict(job, revision)),
+        (job(), final_state()).prop_map(|(job, final_state)| UpdateReply::AlreadyFinished(job, final_state)),
+        Just(UpdateReply::NotFound),
+        job().prop_map(UpdateReply::KeyTaken),
+        job().prop_map(UpdateReply::TypeDiffers),
+        text().prop_map(UpdateReply::Invalid),
+        Just(UpdateReply::Rejected),
     ]
     .boxed()
 }
 
-fn refusal() -> BoxedStrategy<Refusal> {
+fn rejection() -> BoxedStrategy<Rejection> {
     let later = prop_oneof![
-        (job(), any::<u32>()).prop_map(|(job, revision)| Refusal::RevisionDiffers { job, revision }),
-        job().prop_map(Refusal::NoDeadRun),
-        Just(Refusal::UnknownJob),
-        job().prop_map(Refusal::TooManyLive),
+        (job(), any::<u32>()).prop_map(|(job, revision)| Rejection::RevisionDiffers { job, revision }),
+        job().prop_map(Rejection::NoDeadRun),
+        Just(Rejection::UnknownJob),
+        job().prop_map(Rejection::TooManyActive),
     ];
     prop_oneof![
         later,
-        client().prop_map(Refusal::UnknownClient),
-        (client(), any::<u64>()).prop_map(|(client, sequence)| Refusal::RequestTooOld { client, sequence }),
-        session().prop_map(Refusal::UnknownSession),
-        session().prop_map(Refusal::Draining),
-        group().prop_map(Refusal::Paused),
-        (group(), identity()).prop_map(|(group, who)| Refusal::UnknownTracker(group, who)),
-        (group(), identity()).prop_map(|(group, who)| Refusal::TrackerOffline(group, who)),
-        run().prop_map(Refusal::UnknownRun),
-        run().prop_map(Refusal::NotExecuting),
-        run().prop_map(Refusal::StillLive),
-        job().prop_map(Refusal::KeyTaken),
-        job().prop_map(Refusal::PlanOutdated),
-        Just(Refusal::RequestMismatch),
-        text().prop_map(Refusal::BadLimits),
-        Just(Refusal::LimitsChanged),
-        group().prop_map(Refusal::UnknownGroup),
-        (group(), any::<[u64; 3]>()).prop_map(|(node_group, [live, kept, online])| Refusal::GroupInUse {
-            node_group,
-            live,
-            kept,
-            online
+        client().prop_map(Rejection::UnknownClient),
+        (client(), any::<u64>()).prop_map(|(client, sequence)| Rejection::RequestTooOld { client, sequence }),
+        session().prop_map(Rejection::UnknownSession),
+        session().prop_map(Rejection::Draining),
+        group().prop_map(Rejection::Paused),
+        (group(), identity()).prop_map(|(group, who)| Rejection::UnknownTracker(group, who)),
+        (group(), identity()).prop_map(|(group, who)| Rejection::TrackerOffline(group, who)),
+        run().prop_map(Rejection::UnknownRun),
+        run().prop_map(Rejection::NotExecuting),
+        run().prop_map(Rejection::StillActive),
+        job().prop_map(Rejection::KeyTaken),
+        job().prop_map(Rejection::PlanOutdated),
+        Just(Rejection::RequestMismatch),
+        text().prop_map(Rejection::InvalidLimits),
+        Just(Rejection::LimitsChanged),
+        group().prop_map(Rejection::UnknownGroup),
+        (group(), any::<[u64; 3]>()).prop_map(|(node_group, [active, retained, online])| {
+            Rejection::GroupInUse { node_group, active, retained, online }
         }),
     ]
     .boxed()
@@ -806,34 +827,34 @@ pub(super) fn reply() -> BoxedStrategy<Reply> {
     prop_oneof![
         Just(Reply::Done),
         client().prop_map(Reply::ClientOpened),
-        vec(submit_answer(), 0..5).prop_map(Reply::Submitted),
-        cancel_answer().prop_map(Reply::Cancelled),
+        vec(submit_result(), 0..5).prop_map(Reply::Submitted),
+        cancel_result().prop_map(Reply::Cancelled),
         execution().prop_map(Reply::Terminating),
         run().prop_map(Reply::Retried),
-        act_answer().prop_map(Reply::Acted),
-        update_answer().prop_map(Reply::Updated),
-        any::<bool>().prop_map(Reply::Switched),
+        operation_result().prop_map(Reply::Operation),
+        update_result().prop_map(Reply::Updated),
+        any::<bool>().prop_map(Reply::Changed),
         session().prop_map(Reply::Online),
-        vec(prop::sample::select(vec![CompleteAnswer::Accepted, CompleteAnswer::Stale]), 0..5)
+        vec(prop::sample::select(vec![CompleteReply::Accepted, CompleteReply::Stale]), 0..5)
             .prop_map(Reply::Completed),
-        refusal().prop_map(Reply::Refused),
+        rejection().prop_map(Reply::Rejected),
         any::<u32>().prop_map(Reply::FeedbackMoved),
     ]
     .boxed()
 }
 
-fn answer() -> BoxedStrategy<Answer> {
+fn stored_response() -> BoxedStrategy<StoredReply> {
     prop_oneof![
-        vec(submit_answer(), 0..5).prop_map(Answer::Submitted),
-        cancel_answer().prop_map(Answer::Cancelled),
-        execution().prop_map(Answer::Terminating),
-        run().prop_map(Answer::Retried),
-        act_answer().prop_map(Answer::Acted),
-        update_answer().prop_map(Answer::Updated),
-        refusal().prop_map(Answer::Refused),
-        Just(Answer::Done),
-        any::<bool>().prop_map(Answer::Switched),
-        any::<u32>().prop_map(Answer::FeedbackMoved),
+        vec(submit_result(), 0..5).prop_map(StoredReply::Submitted),
+        cancel_result().prop_map(StoredReply::Cancelled),
+        execution().prop_map(StoredReply::Terminating),
+        run().prop_map(StoredReply::Retried),
+        operation_result().prop_map(StoredReply::Operation),
+        update_result().prop_map(StoredReply::Updated),
+        rejection().prop_map(StoredReply::Rejected),
+        Just(StoredReply::Done),
+        any::<bool>().prop_map(StoredReply::Changed),
+        any::<u32>().prop_map(StoredReply::FeedbackMoved),
     ]
     .boxed()
 }
@@ -844,7 +865,7 @@ fn attempt() -> BoxedStrategy<Attempt> {
         reclaim_reason().prop_map(AttemptEnd::Reclaimed),
         Just(AttemptEnd::Interrupted)
     ];
-    (execution(), identity(), at(), at(), end, any::<bool>(), text())
+    (execution(), identity(), timestamp(), timestamp(), end, any::<bool>(), text())
         .prop_map(|(execution, tracker, started, ended, end, resent, error)| Attempt {
             execution,
             tracker,
@@ -857,21 +878,22 @@ fn attempt() -> BoxedStrategy<Attempt> {
         .boxed()
 }
 
-pub(super) fn live() -> BoxedStrategy<LiveRun> {
+pub(super) fn active_run() -> BoxedStrategy<ActiveRun> {
     let state = prop_oneof![
-        at().prop_map(|until| LiveState::Waiting { until }),
-        at().prop_map(|since| LiveState::Ready { since }),
-        option::of(at()).prop_map(|until| LiveState::Suspended { until }),
-        (execution(), session(), identity(), at()).prop_map(|(execution, session, tracker, since)| {
-            LiveState::Executing { execution, session, tracker, since }
+        timestamp().prop_map(|until| ActiveState::Waiting { until }),
+        timestamp().prop_map(|since| ActiveState::Ready { since }),
+        option::of(timestamp()).prop_map(|until| ActiveState::Suspended { until }),
+        (execution(), session(), identity(), timestamp()).prop_map(|(execution, session, tracker, since)| {
+            ActiveState::Executing { execution, session, tracker, since }
         }),
     ];
-    let what = (group(), kind(), at(), at(), option::of(at()), state, option::of(group()));
-    let stop = option::of(prop::sample::select(vec![Stop::Cancel, Stop::Terminate]));
+    let fields =
+        (group(), kind(), timestamp(), timestamp(), option::of(timestamp()), state, option::of(group()));
+    let stop = option::of(prop::sample::select(vec![StopReason::Cancel, StopReason::Terminate]));
     let rest = (any::<(i32, [u32; 6], u64)>(), any::<[bool; 4]>(), stop, vec(attempt(), 0..3));
-    (what, rest, option::of((position(), any::<u64>())))
-        .prop_map(|(what, rest, log_dropped)| {
-            let (node_group, kind, due, created, start_by, state, feedback_to) = what;
+    (fields, rest, option::of((position(), any::<u64>())))
+        .prop_map(|(fields, rest, log_dropped)| {
+            let (node_group, kind, due, created, start_by, state, feedback_to) = fields;
             let (
                 (
                     priority,
@@ -882,8 +904,8 @@ pub(super) fn live() -> BoxedStrategy<LiveRun> {
                 stop,
                 attempts,
             ) = rest;
-            let [periodic, by_hand, superseded, despite_suspend] = flags;
-            LiveRun {
+            let [periodic, manual, superseded, despite_suspend] = flags;
+            ActiveRun {
                 node_group,
                 kind,
                 priority,
@@ -893,7 +915,7 @@ pub(super) fn live() -> BoxedStrategy<LiveRun> {
                 created,
                 start_by,
                 periodic,
-                by_hand,
+                manual,
                 superseded,
                 feedback_to,
                 state,
@@ -913,29 +935,25 @@ pub(super) fn live() -> BoxedStrategy<LiveRun> {
 }
 
 fn periodic() -> BoxedStrategy<PeriodicRow> {
-    let rhythm =
-        prop_oneof![
-            (vec(at(), 0..6), any::<bool>(), any::<bool>())
-                .prop_map(|(ahead, ended, stalled)| Rhythm::Planned { ahead: ahead.into(), ended, stalled }),
-            (at(), span(), option::of(any::<u64>())).prop_map(|(next, interval, remaining)| Rhythm::Grid {
-                next,
-                interval,
-                remaining
-            }),
-            any::<bool>().prop_map(|restart| Rhythm::Stopped { restart }),
-        ];
+    let recurrence = prop_oneof![
+        (vec(timestamp(), 0..6), any::<bool>(), any::<bool>())
+            .prop_map(|(ahead, ended, stalled)| Recurrence::Planned { ahead: ahead.into(), ended, stalled }),
+        (timestamp(), duration(), option::of(any::<u64>()))
+            .prop_map(|(next, interval, remaining)| Recurrence::Grid { next, interval, remaining }),
+        any::<bool>().prop_map(|restart| Recurrence::Stopped { restart }),
+    ];
     let skip = option::of((any::<u64>(), skip_reason()));
     let numbers = any::<(u32, u64, u32, bool)>();
-    (group(), numbers, rhythm, at(), skip, option::of(at()))
-        .prop_map(|(node_group, numbers, rhythm, settled, last_skip, resumed)| {
-            let (revision, next_number, live, suspended) = numbers;
+    (group(), numbers, recurrence, timestamp(), skip, option::of(timestamp()))
+        .prop_map(|(node_group, numbers, recurrence, settled, last_skip, resumed)| {
+            let (revision, next_number, active, suspended) = numbers;
             PeriodicRow {
                 node_group,
                 revision,
-                rhythm,
+                recurrence,
                 settled,
                 next_number,
-                live,
+                active_runs: active,
                 last_skip,
                 suspended,
                 resumed,
@@ -944,26 +962,26 @@ fn periodic() -> BoxedStrategy<PeriodicRow> {
         .boxed()
 }
 
-fn ledger() -> BoxedStrategy<LedgerRow> {
+fn history_row() -> BoxedStrategy<HistoryRow> {
     let counts = any::<([u32; 2], u32, u32, u32, bool)>();
-    (counts, at(), at(), fate(), vec(attempt(), 0..3), payload(), text())
+    (counts, timestamp(), timestamp(), final_state(), vec(attempt(), 0..3), payload(), text())
         .prop_map(
             |(
-                ([revision, schedule_revision], retries, reclaims, executions, by_hand),
+                ([revision, schedule_revision], retries, reclaims, executions, manual),
                 due,
                 ended,
-                fate,
+                final_state,
                 attempts,
                 result,
                 error,
             )| {
-                LedgerRow {
+                HistoryRow {
                     revision,
                     schedule_revision,
-                    by_hand,
+                    manual,
                     due,
                     ended,
-                    fate,
+                    final_state,
                     retries,
                     reclaims,
                     executions,
@@ -980,11 +998,11 @@ fn ledger() -> BoxedStrategy<LedgerRow> {
 fn tracker() -> BoxedStrategy<TrackerRow> {
     let state = prop_oneof![Just(TrackerState::Online), offline_reason().prop_map(TrackerState::Offline)];
     let drained = (hold(), any::<bool>()).prop_map(|(hold, leave)| Drained { hold, leave });
-    let held = (option::of(drained), option::of(any::<u32>()));
-    (session(), any::<(u64, u32)>(), state, at(), vec(kind(), 0..3), held)
-        .prop_map(|(session, (start, capacity), state, since, kinds, (drained, slots))| TrackerRow {
+    let overrides = (option::of(drained), option::of(any::<u32>()));
+    (session(), any::<(u64, u32)>(), state, timestamp(), vec(kind(), 0..3), overrides)
+        .prop_map(|(session, (incarnation, capacity), state, since, kinds, (drained, slots))| TrackerRow {
             session,
-            start,
+            incarnation,
             state,
             since,
             capacity,
@@ -996,33 +1014,38 @@ fn tracker() -> BoxedStrategy<TrackerRow> {
 }
 
 fn hold() -> BoxedStrategy<Hold> {
-    (at(), text(), text()).prop_map(|(since, by, reason)| Hold { since, by, reason }).boxed()
+    (timestamp(), text(), text()).prop_map(|(since, by, reason)| Hold { since, by, reason }).boxed()
 }
 
-fn job_act() -> BoxedStrategy<JobAct> {
+fn job_operation() -> BoxedStrategy<LoggedOperation> {
     prop_oneof![
-        any::<u32>().prop_map(JobAct::Updated),
-        prop::sample::select(vec![JobAct::Cancelled, JobAct::Suspended, JobAct::Resumed]),
-        run().prop_map(JobAct::Triggered),
-        run().prop_map(JobAct::Retried),
-        execution().prop_map(JobAct::Terminated),
+        any::<u32>().prop_map(LoggedOperation::Updated),
+        prop::sample::select(vec![
+            LoggedOperation::Cancelled,
+            LoggedOperation::Suspended,
+            LoggedOperation::Resumed
+        ]),
+        run().prop_map(LoggedOperation::Triggered),
+        run().prop_map(LoggedOperation::Retried),
+        execution().prop_map(LoggedOperation::Terminated),
     ]
     .boxed()
 }
 
-fn why() -> BoxedStrategy<Why> {
-    (option::of(client()), text()).prop_map(|(by, reason)| Why { by, reason }).boxed()
+fn attribution() -> BoxedStrategy<Requester> {
+    (option::of(client()), text()).prop_map(|(by, reason)| Requester { by, reason }).boxed()
 }
 
 fn job_log() -> BoxedStrategy<JobLogRow> {
-    let what = prop_oneof![
+    let fields = prop_oneof![
         (level(), text()).prop_map(|(level, text)| JobLogKind::Biz { level, text }),
         any::<u64>().prop_map(|lines| JobLogKind::BizDropped { lines }),
         action().prop_map(|action| JobLogKind::StaleCompletion { action }),
-        (job_act(), why()).prop_map(|(act, why)| JobLogKind::Act { act, why }),
+        (job_operation(), attribution())
+            .prop_map(|(operation, attribution)| JobLogKind::Operation { operation, requester: attribution }),
     ];
-    (at(), option::of(execution()), what)
-        .prop_map(|(at, execution, what)| JobLogRow { at, execution, what })
+    (timestamp(), option::of(execution()), fields)
+        .prop_map(|(at, execution, fields)| JobLogRow { at, execution, kind: fields })
         .boxed()
 }
 
@@ -1044,22 +1067,23 @@ fn group_row() -> BoxedStrategy<GroupRow> {
             exe_later: n[12],
             exe_exception: n[13],
             log_lines_dropped: n[14],
-            kept: n[15],
+            retained: n[15],
         })
         .boxed()
 }
 
 fn feedback() -> BoxedStrategy<FeedbackRow> {
     let state = prop_oneof![
-        at().prop_map(|next_try| FeedbackState::Pending { next_try }),
-        at().prop_map(|since| FeedbackState::Dead { since })
+        timestamp().prop_map(|next_try| FeedbackState::Pending { next_try }),
+        timestamp().prop_map(|since| FeedbackState::Dead { since })
     ];
-    let of = (group(), task(), kind(), btree_map(text(), text(), 0..3), any::<u32>());
-    let end = (at(), at(), fate(), any::<u32>(), option::of(execution()), payload(), text());
-    (of, end, state, any::<u32>(), text())
-        .prop_map(|(of, end, state, tries, handler_error)| {
-            let (node_group, task_id, kind, params, revision) = of;
-            let (due, ended, fate, executions, execution, result, error) = end;
+    let source = (group(), task(), kind(), btree_map(text(), text(), 0..3), any::<u32>());
+    let end =
+        (timestamp(), timestamp(), final_state(), any::<u32>(), option::of(execution()), payload(), text());
+    (source, end, state, any::<u32>(), text())
+        .prop_map(|(source, end, state, tries, handler_error)| {
+            let (node_group, task_id, kind, params, revision) = source;
+            let (due, ended, final_state, executions, execution, result, error) = end;
             FeedbackRow {
                 node_group,
                 task_id,
@@ -1068,7 +1092,7 @@ fn feedback() -> BoxedStrategy<FeedbackRow> {
                 revision,
                 due,
                 ended,
-                fate,
+                final_state,
                 executions,
                 execution,
                 result,
@@ -1084,10 +1108,10 @@ fn feedback() -> BoxedStrategy<FeedbackRow> {
 fn feedback_group() -> BoxedStrategy<FeedbackGroupRow> {
     any::<[u64; 8]>()
         .prop_map(|n| FeedbackGroupRow {
-            made: n[0],
+            created: n[0],
             pending: n[1],
             dead: n[2],
-            heard: n[3],
+            acknowledged: n[3],
             dropped: n[4],
             expired: n[5],
             discarded: n[6],
@@ -1098,10 +1122,10 @@ fn feedback_group() -> BoxedStrategy<FeedbackGroupRow> {
 
 fn meta() -> BoxedStrategy<MetaRow> {
     let audit = prop_oneof![
-        Just(AuditSpan::default()),
-        any::<[u64; 2]>().prop_map(|[first, next]| AuditSpan { first, next })
+        Just(AuditRange::default()),
+        any::<[u64; 2]>().prop_map(|[first, next]| AuditRange { first, next })
     ];
-    (any::<[u64; 6]>(), at(), limits(), any::<u32>(), client(), audit)
+    (any::<[u64; 6]>(), timestamp(), limits(), any::<u32>(), client(), audit)
         .prop_map(|(numbers, now, limits, feature_level, clients_swept, audit)| {
             let [id_base, applied, digest, node_events, job_log_bytes, stats_rows] = numbers;
             MetaRow {
@@ -1126,7 +1150,7 @@ fn node_event() -> BoxedStrategy<NodeEventRow> {
     let node_type =
         prop::sample::select(vec![NodeType::JobTracker, NodeType::TaskTracker, NodeType::JobClient]);
     let event = prop_oneof![Just(NodeEvent::Online), offline_reason().prop_map(NodeEvent::Offline)];
-    (at(), node_type, option::of(group()), identity(), any::<u64>(), event)
+    (timestamp(), node_type, option::of(group()), identity(), any::<u64>(), event)
         .prop_map(|(at, node_type, node_group, identity, id, event)| NodeEventRow {
             at,
             node_type,
@@ -1139,118 +1163,131 @@ fn node_event() -> BoxedStrategy<NodeEventRow> {
 }
 
 fn note() -> BoxedStrategy<Note> {
-    use NoteOf::{
+    use NoteKind::{
         LeaderMoved, LogLevelSet, NodeAdded, NodePromoted, NodeRemoved, SnapshotSaved, UpgradeFinished,
     };
     let all =
         [NodeAdded, NodePromoted, NodeRemoved, LeaderMoved, LogLevelSet, SnapshotSaved, UpgradeFinished];
     (prop::sample::select(all.to_vec()), text(), text())
-        .prop_map(|(what, node, detail)| Note { what, node, detail })
+        .prop_map(|(fields, node, detail)| Note { kind: fields, node, detail })
         .boxed()
 }
 
-fn deed() -> BoxedStrategy<Deed> {
-    use JobDeed::{CancelRequested, Cancelled, Deleted, Resumed, Suspended};
+fn audit_event() -> BoxedStrategy<AuditEvent> {
+    use JobAuditEvent::{CancelRequested, Cancelled, Deleted, Resumed, Suspended};
     let job =
         (job(), group(), task()).prop_map(|(id, node_group, task_id)| AuditedJob { id, node_group, task_id });
     let on_job = prop_oneof![
         prop::sample::select(vec![CancelRequested, Cancelled, Deleted, Resumed, Suspended]),
-        run().prop_map(JobDeed::Terminated),
-        run().prop_map(JobDeed::Retried),
-        run().prop_map(JobDeed::Triggered),
-        any::<u32>().prop_map(JobDeed::Updated),
+        run().prop_map(JobAuditEvent::Terminated),
+        run().prop_map(JobAuditEvent::Retried),
+        run().prop_map(JobAuditEvent::Triggered),
+        any::<u32>().prop_map(JobAuditEvent::Updated),
     ];
     let on_group = prop_oneof![
-        prop::sample::select(vec![GroupDeed::Paused, GroupDeed::Resumed, GroupDeed::Deleted]),
-        any::<u32>().prop_map(GroupDeed::FeedbackRetried),
-        any::<u32>().prop_map(GroupDeed::FeedbackDropped),
+        prop::sample::select(vec![
+            GroupAuditEvent::Paused,
+            GroupAuditEvent::Resumed,
+            GroupAuditEvent::Deleted
+        ]),
+        any::<u32>().prop_map(GroupAuditEvent::FeedbackRetried),
+        any::<u32>().prop_map(GroupAuditEvent::FeedbackDropped),
     ];
     let on_tracker = prop_oneof![
-        any::<bool>().prop_map(|leave| TaskTrackerDeed::Drained { leave }),
-        Just(TaskTrackerDeed::Undrained),
-        option::of(any::<u32>()).prop_map(TaskTrackerDeed::Slots),
+        any::<bool>().prop_map(|leave| TaskTrackerAuditEvent::Drained { leave }),
+        Just(TaskTrackerAuditEvent::Undrained),
+        option::of(any::<u32>()).prop_map(TaskTrackerAuditEvent::Slots),
     ];
     let on_token = prop_oneof![
-        new_token().prop_map(|token| TokenDeed::Created {
+        new_token().prop_map(|token| TokenAuditEvent::Created {
             name: token.name,
             role: token.role,
             scope: token.scope,
             expires: token.expires
         }),
-        identity().prop_map(|name| TokenDeed::Revoked { name }),
+        identity().prop_map(|name| TokenAuditEvent::Revoked { name }),
     ];
-    let limit = (text(), any::<[u64; 2]>()).prop_map(|(name, [from, to])| LimitSet { name, from, to });
+    let limit =
+        (text(), any::<[u64; 2]>()).prop_map(|(name, [from, to])| AuditedLimitChange { name, from, to });
     let token = "[a-z]{1,3}".prop_map(|id| TokenId::new(id).expect("the token id is valid"));
     prop_oneof![
-        (job, on_job).prop_map(|(job, deed)| Deed::Job(job, deed)),
-        (group(), on_group).prop_map(|(group, deed)| Deed::Group(group, deed)),
-        (group(), identity(), on_tracker).prop_map(|(group, who, deed)| Deed::TaskTracker(group, who, deed)),
-        (token, on_token).prop_map(|(id, deed)| Deed::Token(id, deed)),
-        (alarm_rule(), option::of(subject()), option::of(at()))
-            .prop_map(|(rule, subject, until)| Deed::Alarm(rule, subject, until)),
-        vec(limit, 0..3).prop_map(Deed::Limits),
-        note().prop_map(Deed::Note),
+        (job, on_job).prop_map(|(job, event)| AuditEvent::Job(job, event)),
+        (group(), on_group).prop_map(|(group, event)| AuditEvent::Group(group, event)),
+        (group(), identity(), on_tracker)
+            .prop_map(|(group, identity, event)| AuditEvent::TaskTracker(group, identity, event)),
+        (token, on_token).prop_map(|(id, event)| AuditEvent::Token(id, event)),
+        (alarm_rule(), option::of(subject()), option::of(timestamp()))
+            .prop_map(|(rule, subject, until)| AuditEvent::Alarm(rule, subject, until)),
+        vec(limit, 0..3).prop_map(AuditEvent::Limits),
+        note().prop_map(AuditEvent::Note),
     ]
     .boxed()
 }
 
 fn audit_row() -> BoxedStrategy<AuditRow> {
-    (at(), actor(), deed(), text(), text())
-        .prop_map(|(at, actor, deed, signed, reason)| AuditRow { at, actor, deed, signed, reason })
+    (timestamp(), actor(), audit_event(), text(), text())
+        .prop_map(|(at, actor, event, signed_by, reason)| AuditRow { at, actor, event, signed_by, reason })
         .boxed()
 }
 
 pub(super) fn row() -> BoxedStrategy<Row> {
-    let marks = (option::of(at()), option::of((group(), at())));
-    let job_row = (any::<([u32; 2], u64)>(), [at(), at(), at()], marks, spec()).prop_map(
-        |(([revision, schedule_revision], next_number), [created, updated, schedule_since], marks, spec)| {
-            Row::Job(Arc::new(JobRow {
-                revision,
-                created,
-                updated,
-                next_number,
-                suspended: marks.0,
-                end_marked: marks.1,
-                schedule_revision,
-                schedule_since,
+    let marks = (option::of(timestamp()), option::of((group(), timestamp())));
+    let job_row = (any::<([u32; 2], u64)>(), [timestamp(), timestamp(), timestamp()], marks, spec())
+        .prop_map(
+            |(
+                ([revision, schedule_revision], next_number),
+                [created, updated, schedule_since],
+                marks,
                 spec,
-            }))
-        },
-    );
+            )| {
+                Row::Job(Arc::new(JobRow {
+                    revision,
+                    created,
+                    updated,
+                    next_number,
+                    suspended: marks.0,
+                    end_marker: marks.1,
+                    schedule_revision,
+                    schedule_since,
+                    spec,
+                }))
+            },
+        );
     let jobs = prop_oneof![
         job_row,
-        (any::<u32>(), spec()).prop_map(|(users, spec)| Row::Body(BodyRow { users, spec })),
+        (any::<u32>(), spec()).prop_map(|(users, spec)| Row::OldSpec(OldSpecRow { users, spec })),
         job().prop_map(Row::TaskKey),
-        live().prop_map(|row| Row::Live(Arc::new(row))),
+        active_run().prop_map(|row| Row::Active(Arc::new(row))),
         periodic().prop_map(|row| Row::Periodic(Arc::new(row))),
-        ledger().prop_map(|row| Row::Ledger(Arc::new(row))),
+        history_row().prop_map(|row| Row::History(Arc::new(row))),
         vec(run(), 0..4).prop_map(Row::Finished),
         job_log().prop_map(|row| Row::JobLog(Box::new(row))),
     ];
     let rest = prop_oneof![
         tracker().prop_map(|row| Row::Tracker(Arc::new(row))),
         group_row().prop_map(|row| Row::Group(Box::new(row))),
-        (any::<u64>(), at()).prop_map(|(high, last_used)| Row::Client(ClientRow { high, last_used })),
-        (asks(), answer()).prop_map(|(asks, answer)| Row::Answer(Box::new(AnswerRow { asks, answer }))),
-        (at(), asks(), answer()).prop_map(|(at, asks, answer)| Row::Request(Box::new(RequestRow {
-            at,
-            asks,
-            answer
-        }))),
+        (any::<u64>(), timestamp())
+            .prop_map(|(highest_sequence, last_used)| Row::Client(ClientRow { highest_sequence, last_used })),
+        (fingerprint(), stored_response()).prop_map(|(asks, reply)| Row::SessionReply(Box::new(
+            SessionReplyRow { fingerprint: asks, reply }
+        ))),
+        (timestamp(), fingerprint(), stored_response()).prop_map(|(at, asks, reply)| Row::Request(Box::new(
+            RequestRow { at, fingerprint: asks, reply }
+        ))),
         Just(Row::RequestAge),
         group().prop_map(Row::Deleted),
         node_event().prop_map(|row| Row::NodeEvent(Box::new(row))),
         audit_row().prop_map(|row| Row::Audit(Box::new(row))),
-        (at(), position()).prop_map(|(at, last)| Row::LogAge(LogAgeRow { at, last })),
+        (timestamp(), position()).prop_map(|(at, last)| Row::LogAge(LogAgeRow { at, last })),
         hold().prop_map(|hold| Row::Paused(Box::new(hold))),
-        (new_token(), at(), proptest::option::of(at()))
+        (new_token(), timestamp(), proptest::option::of(timestamp()))
             .prop_map(|(token, created, used)| Row::Token(Box::new(TokenRow { token, created, used }))),
         group_row().prop_map(|row| Row::Sampled(Box::new(row))),
         group_stats().prop_map(|row| Row::GroupStats(Box::new(row))),
         tracker_stats().prop_map(|row| Row::TrackerStats(Box::new(row))),
         jobtracker_stats().prop_map(|row| Row::JobTrackerStats(Box::new(row))),
         meta().prop_map(|row| Row::Meta(Box::new(row))),
-        payload().prop_map(Row::Mark),
+        payload().prop_map(Row::RaftMeta),
         feedback().prop_map(|row| Row::Feedback(Arc::new(row))),
         feedback_group().prop_map(|row| Row::FeedbackGroup(Box::new(row))),
     ];

@@ -17,7 +17,7 @@ use crate::domain::{
     Timestamp,
 };
 use crate::machine::codec::{
-    CodecError, decode_command, decode_entry, decode_job_head, decode_live_head, decode_reply, decode_row,
+    CodecError, decode_active_head, decode_command, decode_entry, decode_job_head, decode_reply, decode_row,
     decode_task_holder, encode_command, encode_entry, encode_reply, encode_row,
 };
 use crate::machine::command::Return;
@@ -25,10 +25,10 @@ use crate::machine::row::Row;
 use crate::machine::{Command, Key, codec};
 
 /// The number of values from which samples are chosen. It is large enough to include every nested variant.
-const DRAWN: usize = 4000;
+const CANDIDATES: usize = 4000;
 /// The golden file has a sample for each multiple of this length, because longer samples fill more fields.
-const RICH_BYTES: usize = 60;
-const FILE: &str = include_str!("../testdata/golden_bytes.txt");
+const SIZE_CLASS_BYTES: usize = 60;
+const GOLDEN_FILE: &str = include_str!("../testdata/golden_bytes.txt");
 
 /// One kind of frame in the golden file.
 struct Golden<T> {
@@ -40,7 +40,7 @@ struct Golden<T> {
 /// Bytes that were written once must always decode to the same value. A new variant adds a sample, but an
 /// existing line must never change. If `UPDATE_EXPECT=1` changes one, the format is broken.
 #[test]
-fn golden_bytes_read_as_they_always_did() {
+fn golden_bytes_are_unchanged() {
     let command = Golden { name: "command", encode: |it| encode_command(it), decode: decode_command };
     let reply = Golden { name: "reply", encode: |it| encode_reply(it), decode: decode_reply };
     let row = Golden { name: "row", encode: |it| encode_row(it), decode: decode_row };
@@ -58,16 +58,16 @@ impl<T: Debug + PartialEq> Golden<T> {
     fn lines(&self, any: impl Strategy<Value = T>) -> String {
         let mut seen = BTreeSet::new();
         let mut text = String::new();
-        for hex in FILE.lines().filter_map(|line| line.strip_prefix(self.name)?.strip_prefix(' ')) {
+        for hex in GOLDEN_FILE.lines().filter_map(|line| line.strip_prefix(self.name)?.strip_prefix(' ')) {
             let value = (self.decode)(from_hex(hex)).unwrap_or_else(|error| panic!("{hex}: {error}"));
-            seen.extend(self.words(&value));
+            seen.extend(self.features(&value));
             text += &self.line(&value);
         }
-        let mut drawn = draw(any);
-        drawn.sort_by_key(|value| (self.encode)(value).len());
-        for value in drawn {
+        let mut candidates = generate(any);
+        candidates.sort_by_key(|value| (self.encode)(value).len());
+        for value in candidates {
             let new: Vec<String> =
-                self.words(&value).into_iter().filter(|word| !seen.contains(word)).collect();
+                self.features(&value).into_iter().filter(|word| !seen.contains(word)).collect();
             if !new.is_empty() {
                 seen.extend(new);
                 text += &self.line(&value);
@@ -83,18 +83,18 @@ impl<T: Debug + PartialEq> Golden<T> {
 
 impl<T: Debug> Golden<T> {
     /// Returns the features that a value covers: the names of its variants and its size classes.
-    fn words(&self, value: &T) -> BTreeSet<String> {
-        let mut words = words(value);
+    fn features(&self, value: &T) -> BTreeSet<String> {
+        let mut features = type_names(value);
         let text = format!("{value:?}");
         let name = text.split('(').next().unwrap_or_default();
-        let length = (self.encode)(value).len() / RICH_BYTES;
-        words.extend((1..=length.min(3)).map(|length| format!("{name} {length}")));
-        words
+        let length = (self.encode)(value).len() / SIZE_CLASS_BYTES;
+        features.extend((1..=length.min(3)).map(|length| format!("{name} {length}")));
+        features
     }
 }
 
 /// Returns the names of the types and variants in a value.
-fn words(value: &impl Debug) -> BTreeSet<String> {
+fn type_names(value: &impl Debug) -> BTreeSet<String> {
     let is_name = |word: &&str| {
         let mut chars = word.chars();
         word.len() > 3
@@ -107,10 +107,10 @@ fn words(value: &impl Debug) -> BTreeSet<String> {
 }
 
 /// Generates values from a fixed seed, so that they are the same in every run.
-fn draw<T: Debug>(any: impl Strategy<Value = T>) -> Vec<T> {
+fn generate<T: Debug>(any: impl Strategy<Value = T>) -> Vec<T> {
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
-    (0..DRAWN).map(|_| any.new_tree(&mut runner).unwrap().current()).collect()
+    (0..CANDIDATES).map(|_| any.new_tree(&mut runner).unwrap().current()).collect()
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -124,25 +124,25 @@ fn from_hex(text: &str) -> Bytes {
 
 fn keys() -> String {
     let (group, task) = (NodeGroup::new("trade").unwrap(), TaskId::new("t1").unwrap());
-    let (who, request) = (Identity::new("w1").unwrap(), RequestId::new("abc").unwrap());
+    let (identity, request) = (Identity::new("w1").unwrap(), RequestId::new("abc").unwrap());
     let subject = AlarmSubject::new("trade/w1").unwrap();
     let (job, at) = (JobId(Position::new(42, 1)), Timestamp::from_millis(1000));
     let (run, client) = (RunId { job, number: 3 }, ClientId(Position::new(43, 0)));
     let keys = [
-        Key::Mark(7),
+        Key::RaftMeta(7),
         Key::Meta,
         Key::Job(job),
-        Key::Body(job, 2),
+        Key::OldSpec(job, 2),
         Key::TaskKey(group.clone(), task),
-        Key::Live(run),
+        Key::Active(run),
         Key::Periodic(job),
-        Key::Ledger(run),
+        Key::History(run),
         Key::Finished(group.clone(), at, run),
         Key::JobLog(run, Position::new(44, 5)),
-        Key::Tracker(group.clone(), who),
+        Key::Tracker(group.clone(), identity),
         Key::Group(group.clone()),
         Key::Client(client),
-        Key::Answer(client, 6),
+        Key::SessionReply(client, 6),
         Key::Request(request.clone()),
         Key::RequestAge(at, request),
         Key::Feedback(group.clone(), run),
@@ -165,12 +165,12 @@ fn keys() -> String {
 
 proptest! {
     #[test]
-    fn any_entry_reads_back(entry in arbitrary::entry()) {
+    fn entry_round_trips(entry in arbitrary::entry()) {
         prop_assert_eq!(decode_entry(encode_entry(&entry)), Ok(entry));
     }
 
     #[test]
-    fn any_command_reads_back(command in arbitrary::command()) {
+    fn command_round_trips(command in arbitrary::command()) {
         prop_assert_eq!(decode_command(encode_command(&command)), Ok(command));
     }
 
@@ -182,27 +182,27 @@ proptest! {
     /// `request_key` asserts that it agrees with the command table.
     #[test]
     fn a_command_that_needs_a_wrapper_has_no_key_of_its_own(command in arbitrary::command()) {
-        prop_assert!(command.request_key().is_none() || !command.takes_once());
+        prop_assert!(command.request_key().is_none() || !command.is_deduplicated_by_wrapper());
     }
 
     #[test]
-    fn any_reply_reads_back(reply in arbitrary::reply()) {
+    fn reply_round_trips(reply in arbitrary::reply()) {
         prop_assert_eq!(decode_reply(encode_reply(&reply)), Ok(reply));
     }
 
     #[test]
-    fn any_row_reads_back(row in arbitrary::row()) {
+    fn row_round_trips(row in arbitrary::row()) {
         prop_assert_eq!(decode_row(encode_row(&row)), Ok(row));
     }
 
     #[test]
-    fn a_live_run_begins_with_its_head(run in arbitrary::live()) {
-        let head = decode_live_head(&encode_row(&Row::Live(Arc::new(run.clone()))));
+    fn head_of_an_active_run_decodes_on_its_own(run in arbitrary::active_run()) {
+        let head = decode_active_head(&encode_row(&Row::Active(Arc::new(run.clone()))));
         prop_assert_eq!(head, Ok((run.node_group, run.priority, run.state)));
     }
 
     #[test]
-    fn a_part_of_a_row_is_as_the_whole_row_has_it(row in arbitrary::row()) {
+    fn partial_decoding_matches_the_full_row(row in arbitrary::row()) {
         let bytes = encode_row(&row);
         match &row {
             Row::Job(job) => prop_assert_eq!(decode_job_head(&bytes), Ok(job.head())),
@@ -212,7 +212,7 @@ proptest! {
     }
 
     #[test]
-    fn an_entry_that_is_cut_off_or_too_long_is_an_error(entry in arbitrary::entry()) {
+    fn truncated_or_padded_entry_is_an_error(entry in arbitrary::entry()) {
         let bytes = encode_entry(&entry);
         for end in 0..bytes.len() {
             prop_assert!(decode_entry(bytes.slice(..end)).is_err(), "{} of {} bytes", end, bytes.len());
@@ -222,7 +222,7 @@ proptest! {
     }
 
     #[test]
-    fn a_row_that_is_cut_off_or_too_long_is_an_error(row in arbitrary::row()) {
+    fn truncated_or_padded_row_is_an_error(row in arbitrary::row()) {
         let bytes = encode_row(&row);
         for end in 0..bytes.len() {
             prop_assert!(decode_row(bytes.slice(..end)).is_err(), "{} of {} bytes", end, bytes.len());
@@ -233,16 +233,16 @@ proptest! {
 
     /// Corrupted bytes must produce either an error or a value that can be formatted and round-trips.
     #[test]
-    fn garbled_bytes_never_panic(
+    fn corrupted_bytes_never_panic(
         entry in arbitrary::entry(),
         row in arbitrary::row(),
         flips in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
-        if let Ok(entry) = decode_entry(garble(&encode_entry(&entry), &flips)) {
+        if let Ok(entry) = decode_entry(corrupt(&encode_entry(&entry), &flips)) {
             prop_assert_eq!(decode_entry(encode_entry(&entry)), Ok(entry.clone()));
             let _ = format!("{entry:?}");
         }
-        if let Ok(row) = decode_row(garble(&encode_row(&row), &flips)) {
+        if let Ok(row) = decode_row(corrupt(&encode_row(&row), &flips)) {
             prop_assert_eq!(decode_row(encode_row(&row)), Ok(row));
         }
     }
@@ -255,7 +255,7 @@ proptest! {
     }
 }
 
-fn garble(bytes: &Bytes, flips: &[(prop::sample::Index, u8)]) -> Bytes {
+fn corrupt(bytes: &Bytes, flips: &[(prop::sample::Index, u8)]) -> Bytes {
     let mut bytes = bytes.to_vec();
     for (at, byte) in flips {
         let at = at.index(bytes.len());
@@ -271,10 +271,10 @@ fn frame(tag: u8, body_bytes: u32, tail_bytes: u32, body: &[u8]) -> Bytes {
 }
 
 #[test]
-fn what_claims_to_be_huge_is_refused_before_it_is_believed() {
+fn huge_length_prefix_is_rejected_before_allocation() {
     let all = u32::MAX;
     let entry: Bytes = [&[1][..], &[0; 8], &all.to_le_bytes()].concat().into();
-    assert!(matches!(decode_entry(entry), Err(CodecError::TooLarge { what: "the number of commands", .. })));
+    assert!(matches!(decode_entry(entry), Err(CodecError::TooLarge { field: "the number of commands", .. })));
     assert!(matches!(decode_command(frame(2, all, 0, &[])), Err(CodecError::TooLarge { .. })));
     assert!(matches!(decode_command(frame(2, 0, all, &[])), Err(CodecError::Truncated { have: 0, .. })));
     // Vectors, strings and byte strings whose length prefix is 2^32 - 1 or 2^64 - 1.
@@ -300,20 +300,21 @@ fn what_claims_to_be_huge_is_refused_before_it_is_believed() {
 }
 
 #[test]
-fn what_was_encoded_is_decoded_however_dense_it_is() {
+fn densely_encoded_command_round_trips() {
     let executions = vec![crate::domain::ExecutionId::default(); 2_500_000];
-    let command = Command::Return(Return { executions, began: false });
+    let command = Command::Return(Return { executions, started: false });
     assert!(decode_command(encode_command(&command)) == Ok(command));
 }
 
 #[test]
-fn versions_and_tags_of_newer_releases_are_named() {
+fn unknown_versions_and_tags_are_reported() {
     let mut newer = encode_command(&Command::Tick).to_vec();
     newer[1] = 2;
     assert_eq!(decode_command(newer.into()), Err(CodecError::Version(2)));
     assert_eq!(decode_command(frame(99, 0, 0, &[])), Err(CodecError::Tag(99)));
     assert_eq!(decode_row(frame(99, 0, 0, &[])), Err(CodecError::Tag(99)));
     assert_eq!(decode_reply(frame(8, 0, 0, &[])), Err(CodecError::Tag(8)));
-    let problem = codec::decode_row(frame(3, 1, 0, &[1])).expect_err("the body is not a valid job row").to_string();
+    let problem =
+        codec::decode_row(frame(3, 1, 0, &[1])).expect_err("the body is not a valid job row").to_string();
     assert!(problem.starts_with("invalid body for tag 3: "), "{problem}");
 }

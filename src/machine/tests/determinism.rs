@@ -8,16 +8,16 @@ use expect_test::expect;
 use super::memory_base::MemoryBase;
 use super::stories::SCRIPTS;
 use super::story;
-use crate::machine::{Applied, Command, LogEntry, Machine, NoBase};
+use crate::machine::{Applied, Command, EmptyBaseStore, LogEntry, StateMachine};
 
 type Log = Vec<(u64, LogEntry)>;
 
 fn apply_all(
     log: &Log,
-    mut after_each: impl FnMut(&mut Machine, u64),
+    mut after_each: impl FnMut(&mut StateMachine, u64),
     base: Arc<MemoryBase>,
 ) -> (u64, Vec<Applied>) {
-    let mut machine = Machine::open(base).unwrap();
+    let mut machine = StateMachine::open(base).unwrap();
     let mut all = Vec::new();
     for (index, entry) in log {
         all.push(machine.apply(*index, entry).unwrap());
@@ -27,7 +27,7 @@ fn apply_all(
 }
 
 #[test]
-fn the_same_log_gives_the_same_digest_replies_and_effects_whatever_the_layers_do() {
+fn same_log_gives_the_same_results_with_any_flush_pattern() {
     for (name, script) in SCRIPTS {
         let log = story::log_of(script);
         let never = apply_all(&log, |_, _| {}, Arc::default());
@@ -42,12 +42,12 @@ fn the_same_log_gives_the_same_digest_replies_and_effects_whatever_the_layers_do
             Arc::default(),
         );
         let base = Arc::new(MemoryBase::default());
-        let flush = |machine: &mut Machine, index: u64| {
+        let flush = |machine: &mut StateMachine, index: u64| {
             if index.is_multiple_of(2)
-                && let Some(layer) = machine.seal()
+                && let Some(buffer) = machine.seal()
             {
-                base.write(&layer);
-                machine.flushed(&layer);
+                base.write(&buffer);
+                machine.flushed(&buffer);
             }
         };
         let flushed = apply_all(&log, flush, Arc::clone(&base));
@@ -60,7 +60,7 @@ fn the_same_log_gives_the_same_digest_replies_and_effects_whatever_the_layers_do
 /// An old log must have the same result in a new release, or replicas diverge during a rolling upgrade. If
 /// this digest changes, the change to `apply` must be gated by a feature level.
 #[test]
-fn the_digest_of_all_stories_is_what_it_was() {
+fn digest_of_all_scenarios_is_unchanged() {
     let raises =
         |(_, entry): &(u64, LogEntry)| entry.commands.iter().any(|it| matches!(it, Command::RaiseLevel(_)));
     let logs = SCRIPTS.iter().map(|(_, script)| story::log_of(script));
@@ -76,6 +76,14 @@ fn every_write_and_every_changed_limit_is_in_the_digest() {
     let (one, other) = (digest("at 1 submit t1 trade"), digest("at 1 submit t1 trade payload=x"));
     assert_ne!(one, other, "the payload must affect the digest");
     assert_ne!(digest("at 1 limits runs=1"), digest("at 1 limits runs=2"), "a limit must affect the digest");
-    assert_ne!(digest("at 1 submit t1 trade"), digest("at 2 submit t1 trade"), "the time must affect the digest");
-    assert_eq!(digest("at 1 tick"), Machine::open(Arc::new(NoBase)).unwrap().digest(), "an idle tick must not affect the digest");
+    assert_ne!(
+        digest("at 1 submit t1 trade"),
+        digest("at 2 submit t1 trade"),
+        "the time must affect the digest"
+    );
+    assert_eq!(
+        digest("at 1 tick"),
+        StateMachine::open(Arc::new(EmptyBaseStore)).unwrap().digest(),
+        "an idle tick must not affect the digest"
+    );
 }

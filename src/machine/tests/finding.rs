@@ -3,17 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::listing::{Chance, World, seeds};
+use super::listing::{ListingFixture, Rng, seeds};
 use crate::domain::{Identity, JobId, NodeGroup, TaskId, Timestamp};
-use crate::machine::row::{Fate, SkipReason};
-use crate::machine::{JobFilter, JobList, JobState, Machine, Order, Rows, Span};
+use crate::machine::row::{FinalState, SkipReason};
+use crate::machine::{JobFilter, JobListRequest, JobState, Order, Rows, StateMachine, TimeRange};
 
 /// Reads all pages of a listing from one snapshot.
-fn all(rows: &Rows<'_>, machine: &Machine, filter: &JobFilter, order: Order) -> Vec<JobId> {
+fn list_all(rows: &Rows<'_>, machine: &StateMachine, filter: &JobFilter, order: Order) -> Vec<JobId> {
     let (mut ids, mut after) = (Vec::new(), None);
     loop {
-        let list = JobList { filter: filter.clone(), order, after, limit: 40, ..JobList::default() };
-        let page = rows.list(&list, machine.tables().noted(&list)).unwrap();
+        let list =
+            JobListRequest { filter: filter.clone(), order, after, limit: 40, ..JobListRequest::default() };
+        let page = rows.list(&list, machine.tables().list_snapshot(&list)).unwrap();
         ids.extend(page.rows.iter().map(|entry| entry.view.id));
         after = page.next;
         if after.is_none() {
@@ -22,12 +23,13 @@ fn all(rows: &Rows<'_>, machine: &Machine, filter: &JobFilter, order: Order) -> 
     }
 }
 
-fn filters(world: &World) -> Vec<JobFilter> {
+fn filters(world: &ListingFixture) -> Vec<JobFilter> {
     let any = JobFilter::default;
-    let skipped = Fate::Skipped { reason: SkipReason::Misfired, last: Timestamp::ZERO, count: 0 };
-    let fates = [Fate::Succeeded, Fate::Failed, Fate::Dead, Fate::Cancelled, skipped];
+    let skipped = FinalState::Skipped { reason: SkipReason::Misfired, last: Timestamp::ZERO, count: 0 };
+    let final_states =
+        [FinalState::Succeeded, FinalState::Failed, FinalState::Dead, FinalState::Cancelled, skipped];
     let live = [JobState::Waiting, JobState::Ready, JobState::Executing, JobState::Suspended];
-    let states: Vec<JobState> = fates.into_iter().map(JobState::Ended).chain(live).collect();
+    let states: Vec<JobState> = final_states.into_iter().map(JobState::Ended).chain(live).collect();
     let mut filters: Vec<JobFilter> =
         states.iter().map(|state| JobFilter { states: vec![*state], ..any() }).collect();
     filters.extend(states.windows(2).map(|two| JobFilter { states: two.to_vec(), ..any() }));
@@ -39,42 +41,42 @@ fn filters(world: &World) -> Vec<JobFilter> {
         JobFilter { node_group: group("none"), ..any() },
         JobFilter { tracker: tracker("w1"), ..any() },
         JobFilter { task_id: Some(TaskId::new("t7").unwrap()), ..any() },
-        JobFilter { ended: Span { from: Some(half), to: None }, ..any() },
-        JobFilter { ended: Span { from: None, to: Some(half) }, ..any() },
+        JobFilter { ended: TimeRange { from: Some(half), to: None }, ..any() },
+        JobFilter { ended: TimeRange { from: None, to: Some(half) }, ..any() },
     ]);
-    let dead = vec![JobState::Ended(Fate::Dead), JobState::Ended(Fate::Succeeded)];
+    let dead = vec![JobState::Ended(FinalState::Dead), JobState::Ended(FinalState::Succeeded)];
     filters.push(JobFilter { node_group: group("trade"), tracker: tracker("w1"), states: dead, ..any() });
     filters
 }
 
 #[test]
-fn some_jobs_are_found_as_by_a_look_at_all_jobs() {
+fn indexed_listing_matches_a_full_scan() {
     let mut found = BTreeSet::new();
     for seed in seeds() {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
-        let mut chance = Chance(seed);
-        let mut world = World::new();
-        world.populate(&mut chance);
+        let mut rng = Rng(seed);
+        let mut world = ListingFixture::new();
+        world.populate(&mut rng);
         for round in 0..3 {
-            (0..30).for_each(|_| world.change(&mut chance));
+            (0..30).for_each(|_| world.random_change(&mut rng));
             if round == 1 {
                 world.reopen();
             }
             let tables = world.machine.tables();
-            let rows = tables.frozen(tables.base().frozen());
-            let mut unaided = tables.frozen(tables.base().frozen());
-            unaided.signs = None;
+            let rows = tables.snapshot(tables.base().snapshot());
+            let mut unindexed = tables.snapshot(tables.base().snapshot());
+            unindexed.index_segments = None;
             for order in [Order::Oldest, Order::Newest] {
-                let everything = all(&unaided, &world.machine, &JobFilter::default(), order);
-                for (place, filter) in filters(&world).iter().enumerate() {
+                let everything = list_all(&unindexed, &world.machine, &JobFilter::default(), order);
+                for (index, filter) in filters(&world).iter().enumerate() {
                     let shown: BTreeSet<JobId> =
-                        all(&unaided, &world.machine, filter, order).into_iter().collect();
+                        list_all(&unindexed, &world.machine, filter, order).into_iter().collect();
                     let expected: Vec<JobId> =
                         everything.iter().copied().filter(|id| shown.contains(id)).collect();
-                    let aided = all(&rows, &world.machine, filter, order);
-                    assert_eq!(aided, expected, "{filter:?}, {order:?}, seed {seed}");
+                    let indexed = list_all(&rows, &world.machine, filter, order);
+                    assert_eq!(indexed, expected, "{filter:?}, {order:?}, seed {seed}");
                     if !expected.is_empty() {
-                        found.insert(place);
+                        found.insert(index);
                     }
                 }
             }
@@ -86,7 +88,7 @@ fn some_jobs_are_found_as_by_a_look_at_all_jobs() {
 /// Creates `jobs` finished jobs and returns, for each of several filters, the number of rows that a page of
 /// ten reads.
 fn rows_read(jobs: u64) -> Vec<usize> {
-    let mut world = World::new();
+    let mut world = ListingFixture::new();
     world.play("online w1 trade 1000");
     world.play("online w2 stock 1000");
     for batch in 0..jobs / 500 {
@@ -104,8 +106,8 @@ fn rows_read(jobs: u64) -> Vec<usize> {
         world.flush();
     }
     let any = JobFilter::default;
-    let dead = || vec![JobState::Ended(Fate::Dead)];
-    let last = Span { from: Some(Timestamp::from_millis(world.at)), to: None };
+    let dead = || vec![JobState::Ended(FinalState::Dead)];
+    let last = TimeRange { from: Some(Timestamp::from_millis(world.at)), to: None };
     let filters = [
         JobFilter { states: dead(), ..any() },
         JobFilter { node_group: Some(NodeGroup::new("stock").unwrap()), ..any() },
@@ -114,25 +116,30 @@ fn rows_read(jobs: u64) -> Vec<usize> {
         JobFilter { states: dead(), ended: last, ..any() },
     ];
     let read = |filter: &JobFilter| {
-        world.base.take_read();
-        let list = JobList { filter: filter.clone(), order: Order::Newest, limit: 10, ..JobList::default() };
+        world.base.take_rows_read();
+        let list = JobListRequest {
+            filter: filter.clone(),
+            order: Order::Newest,
+            limit: 10,
+            ..JobListRequest::default()
+        };
         let page = world.machine.tables().list(&list).unwrap();
         assert!(!page.rows.is_empty(), "{filter:?}");
-        world.base.take_read()
+        world.base.take_rows_read()
     };
     filters.iter().map(read).collect()
 }
 
 #[test]
-fn a_page_of_some_jobs_costs_what_it_shows_however_many_have_ended() {
+fn cost_of_a_filtered_page_does_not_grow_with_finished_jobs() {
     let (few, many) = (rows_read(2_000), rows_read(20_000));
     println!("rows read for a page among 2,000 jobs {few:?}, among 20,000 {many:?}");
     assert!(many.iter().all(|rows| *rows < 300), "{few:?} and {many:?}");
 }
 
 #[test]
-fn a_list_of_what_lives_looks_at_nothing_that_has_ended() {
-    let mut world = World::new();
+fn listing_active_jobs_reads_no_finished_jobs() {
+    let mut world = ListingFixture::new();
     world.play("online w1 trade 5000");
     let batch = |name: &str, more: &str| {
         let jobs: Vec<String> = (0..2_500).map(|n| format!("{name}{n} trade {more}")).collect();
@@ -147,13 +154,13 @@ fn a_list_of_what_lives_looks_at_nothing_that_has_ended() {
     // These are more jobs than an index snapshot can hold.
     world.play(&batch("new", "at=99999999"));
     world.flush();
-    world.base.take_read();
+    world.base.take_rows_read();
     let filter = JobFilter { states: vec![JobState::Waiting], ..JobFilter::default() };
     for order in [Order::Oldest, Order::Newest] {
-        let list = JobList { filter: filter.clone(), order, limit: 10, ..JobList::default() };
+        let list = JobListRequest { filter: filter.clone(), order, limit: 10, ..JobListRequest::default() };
         assert_eq!(world.machine.tables().list(&list).unwrap().rows.len(), 10);
     }
-    let read = world.base.take_read();
+    let read = world.base.take_rows_read();
     assert!(read < 1_000, "{read} rows");
     assert_eq!(Arc::strong_count(&world.base), 2, "a listing must not keep a reference to the base store");
 }

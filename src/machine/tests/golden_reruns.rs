@@ -9,9 +9,9 @@ use super::stories::SCRIPTS;
 use super::story;
 use crate::machine::codec::{decode_command, decode_row, encode_command, encode_reply, encode_row};
 use crate::machine::level::EXTENSIONS;
-use crate::machine::{Key, Machine, NoBase};
+use crate::machine::{EmptyBaseStore, Key, StateMachine};
 
-const STORIES: [&str; 4] = ["dead_queue", "dead_run_retention", "queued_retries", "unchanged_replace"];
+const SCENARIOS: [&str; 4] = ["dead_queue", "dead_run_retention", "queued_retries", "unchanged_replace"];
 /// Each entry is a fragment of `Debug` output that identifies a field or variant that must have a sample.
 const SHAPES: [&str; 17] = [
     "Dismiss(Dismiss { request: None, run: Id",
@@ -37,8 +37,8 @@ const SHAPES: [&str; 17] = [
 #[test]
 fn the_first_sample_of_each_shape_has_its_released_bytes() {
     let mut samples: Vec<(String, Vec<u8>)> = Vec::new();
-    for (_, script) in SCRIPTS.iter().filter(|(name, _)| STORIES.contains(name)) {
-        let mut machine = Machine::open(Arc::new(NoBase)).unwrap();
+    for (_, script) in SCRIPTS.iter().filter(|(name, _)| SCENARIOS.contains(name)) {
+        let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
         for (index, entry) in story::log_of(script) {
             let replies = machine.apply(index, &entry).unwrap().replies;
             for command in entry.commands.into_iter().filter(|command| command.level() == EXTENSIONS) {

@@ -6,14 +6,14 @@ use super::memory_base::MemoryBase;
 use crate::domain::{JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId, Timestamp};
 use crate::machine::command::{Cancel, Guarded, JobRef, RequestKey, Submit, Update};
 use crate::machine::guard::Guard;
-use crate::machine::reply::{CancelAnswer, Refusal, SubmitAnswer};
-use crate::machine::{Command, LogEntry, Machine, Reply, codec, level};
+use crate::machine::reply::{CancelReply, Rejection, SubmitReply};
+use crate::machine::{Command, LogEntry, Reply, StateMachine, codec, level};
 
 fn submit(kind: &str, on_conflict: OnConflict) -> Command {
     let job =
         JobSpec::new(NodeGroup::new("trade").unwrap(), TaskId::new("t").unwrap(), Kind::new(kind).unwrap());
     let jobs = vec![Arc::new(JobSpec { on_conflict, ..job })];
-    Command::Submit(Submit { request: RequestKey::None, jobs, refused: Vec::new() })
+    Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() })
 }
 
 fn cancel(job: JobId) -> Command {
@@ -21,30 +21,30 @@ fn cancel(job: JobId) -> Command {
 }
 
 /// Wraps a command as if it came from a token that is limited to the kind `own` in the group `trade`.
-fn guarded(act: Command) -> Command {
+fn guarded(operation: Command) -> Command {
     let scope =
         Scope { groups: vec![NodeGroup::new("trade").unwrap()], kinds: vec![Kind::new("own").unwrap()] };
-    Command::Guarded(Guarded { guard: Guard { scope, script_kinds: Vec::new() }, act: Box::new(act) })
+    Command::Guarded(Guarded { guard: Guard { scope, script_kinds: Vec::new() }, inner: Box::new(operation) })
 }
 
 /// Applies the commands as one entry, and returns the last reply.
-fn apply(machine: &mut Machine, commands: Vec<Command>) -> Reply {
+fn apply(machine: &mut StateMachine, commands: Vec<Command>) -> Reply {
     let entry = LogEntry { at: Timestamp::from_millis(1), commands };
     assert_eq!(codec::decode_entry(codec::encode_entry(&entry)).as_ref(), Ok(&entry));
     machine.apply(machine.applied_index() + 1, &entry).unwrap().replies.pop().unwrap()
 }
 
-fn machine_with_a_job(kind: &str) -> (Machine, JobId) {
-    let mut machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
-    let Reply::Submitted(answers) = apply(&mut machine, vec![submit(kind, OnConflict::Ignore)]) else {
+fn machine_with_a_job(kind: &str) -> (StateMachine, JobId) {
+    let mut machine = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
+    let Reply::Submitted(results) = apply(&mut machine, vec![submit(kind, OnConflict::Ignore)]) else {
         panic!()
     };
-    let [SubmitAnswer::Accepted(job)] = answers[..] else { panic!("{answers:?}") };
+    let [SubmitReply::Accepted(job)] = results[..] else { panic!("{results:?}") };
     (machine, job)
 }
 
 #[test]
-fn a_job_that_moves_just_before_the_command_is_out_of_reach() {
+fn job_that_just_moved_to_another_group_is_out_of_scope() {
     let (mut machine, job) = machine_with_a_job("own");
     let patch = JobPatch { node_group: Some(NodeGroup::new("payroll").unwrap()), ..JobPatch::default() };
     let moves = Command::Update(Update {
@@ -55,8 +55,8 @@ fn a_job_that_moves_just_before_the_command_is_out_of_reach() {
         reason: String::new(),
     });
     let reply = apply(&mut machine, vec![moves, guarded(cancel(job))]);
-    assert_eq!(reply, Reply::Refused(Refusal::NoJobInScope(job.to_string())));
-    assert_eq!(apply(&mut machine, vec![cancel(job)]), Reply::Cancelled(CancelAnswer::Cancelled(job)));
+    assert_eq!(reply, Reply::Rejected(Rejection::NoJobInScope(job.to_string())));
+    assert_eq!(apply(&mut machine, vec![cancel(job)]), Reply::Cancelled(CancelReply::Cancelled(job)));
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn a_task_id_is_protected_while_a_job_of_another_kind_holds_it() {
     let (mut machine, job) = machine_with_a_job("own");
     let replace = || guarded(submit("own", OnConflict::Replace));
     let reply = apply(&mut machine, vec![submit("sh", OnConflict::Replace), replace()]);
-    assert!(matches!(reply, Reply::Refused(Refusal::OutOfScope(_))), "{reply:?}");
+    assert!(matches!(reply, Reply::Rejected(Rejection::OutOfScope(_))), "{reply:?}");
     let reply = apply(&mut machine, vec![cancel(job), replace()]);
     assert!(matches!(reply, Reply::Submitted(_)), "{reply:?}");
 }
@@ -81,7 +81,7 @@ fn a_guard_needs_its_feature_level_and_wraps_no_other_wrapper() {
 fn a_guarded_command_has_fixed_bytes() {
     let scope = Scope { groups: vec![NodeGroup::new("g").unwrap()], kinds: Vec::new() };
     let guard = Guard { scope, script_kinds: vec![Kind::new("sh").unwrap()] };
-    let command = Command::Guarded(Guarded { guard, act: Box::new(Command::Tick) });
+    let command = Command::Guarded(Guarded { guard, inner: Box::new(Command::Tick) });
     let bytes = b"\x37\x01\x13\0\0\0\0\0\0\0\x01\x01g\0\x01\x02sh\x0a\x0d\x01\0\0\0\0\0\0\0\0";
     assert_eq!(&codec::encode_command(&command)[..], bytes);
     assert_eq!(codec::decode_command(bytes[..].into()), Ok(command));

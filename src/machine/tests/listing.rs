@@ -8,10 +8,10 @@ use std::sync::Arc;
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
 use crate::domain::{Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
-use crate::machine::row::{Fate, NodeEvent};
+use crate::machine::row::{FinalState, NodeEvent};
 use crate::machine::{
-    Cursor, Entry, JobFilter, JobList, JobState, LogFilter, LogLine, LogOf, LogPlace, LogView, LogWhat,
-    Machine, NodeEventFilter, Order, Place, Queue, RunState, Span,
+    Cursor, JobFilter, JobListRequest, JobState, ListCursor, ListEntry, LogCursor, LogEvent, LogFilter,
+    LogLine, LogScope, LogView, NodeEventFilter, Order, Queue, RunState, StateMachine, TimeRange,
 };
 
 const SEEDS: u64 = 12;
@@ -27,9 +27,9 @@ const QUEUES: [Queue; 8] = [
 ];
 
 /// splitmix64 (Steele, Lea and Flood, 2014).
-pub(super) struct Chance(pub(super) u64);
+pub(super) struct Rng(pub(super) u64);
 
-impl Chance {
+impl Rng {
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let x = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -37,24 +37,24 @@ impl Chance {
         (x ^ (x >> 31)) % n
     }
 
-    fn of<T: Copy>(&mut self, from: &[T]) -> T {
+    fn choose<T: Copy>(&mut self, from: &[T]) -> T {
         from[self.below(from.len() as u64) as usize]
     }
 }
 
 /// A state machine on an in-memory base store, driven by lines of the scenario script language.
-pub(super) struct World {
-    pub(super) machine: Machine,
+pub(super) struct ListingFixture {
+    pub(super) machine: StateMachine,
     pub(super) base: Arc<MemoryBase>,
     names: Names,
     pub(super) at: u64,
 }
 
-impl World {
-    pub(super) fn new() -> World {
+impl ListingFixture {
+    pub(super) fn new() -> ListingFixture {
         let base = Arc::new(MemoryBase::default());
-        let machine = Machine::open(Arc::clone(&base) as _).unwrap();
-        World { machine, base, names: Names::default(), at: 1_000 }
+        let machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
+        ListingFixture { machine, base, names: Names::default(), at: 1_000 }
     }
 
     pub(super) fn play(&mut self, line: &str) {
@@ -67,69 +67,69 @@ impl World {
 
     /// Flushes the write buffer, so that listings read from both the base store and later write buffers.
     pub(super) fn flush(&mut self) {
-        if let Some(layer) = self.machine.seal() {
-            self.base.write(&layer);
-            self.machine.flushed(&layer);
+        if let Some(buffer) = self.machine.seal() {
+            self.base.write(&buffer);
+            self.machine.flushed(&buffer);
         }
     }
 
     /// Reopens the state machine from the base store and rebuilds the secondary index.
     pub(super) fn reopen(&mut self) {
         self.flush();
-        self.machine = Machine::open(Arc::clone(&self.base) as _).unwrap();
+        self.machine = StateMachine::open(Arc::clone(&self.base) as _).unwrap();
         let tables = self.machine.tables();
-        tables.catalogue().fill(&**tables.base(), &|| true).unwrap();
+        tables.secondary_index().build(&**tables.base(), &|| true).unwrap();
     }
 
     /// Creates jobs of all types and in all states.
-    pub(super) fn populate(&mut self, chance: &mut Chance) {
-        for (who, group) in [("w1", "trade"), ("w2", "stock")] {
-            self.play(&format!("online {who} {group} 40"));
+    pub(super) fn populate(&mut self, rng: &mut Rng) {
+        for (identity, group) in [("w1", "trade"), ("w2", "stock")] {
+            self.play(&format!("online {identity} {group} 40"));
         }
         for n in 0..60 {
-            self.submit(chance, n);
-            (0..chance.below(4)).for_each(|_| self.change(chance));
+            self.submit(rng, n);
+            (0..rng.below(4)).for_each(|_| self.random_change(rng));
         }
         self.flush();
     }
 
-    fn submit(&mut self, chance: &mut Chance, n: u64) {
-        let group = chance.of(&["trade", "trade", "stock"]);
-        let schedule = match chance.below(6) {
-            0 => format!("at={}", self.at + chance.below(9_000)),
-            1 => format!("every=700 count=3 first={} norely", self.at + chance.below(900)),
+    fn submit(&mut self, rng: &mut Rng, n: u64) {
+        let group = rng.choose(&["trade", "trade", "stock"]);
+        let schedule = match rng.below(6) {
+            0 => format!("at={}", self.at + rng.below(9_000)),
+            1 => format!("every=700 count=3 first={} norely", self.at + rng.below(900)),
             2 => "cron".into(),
             _ => String::new(),
         };
-        let (kind, priority) = (chance.of(&["a", "b"]), chance.of(&[1, 100, 100]));
-        let retries = chance.below(2);
+        let (kind, priority) = (rng.choose(&["a", "b"]), rng.choose(&[1, 100, 100]));
+        let retries = rng.below(2);
         self.play(&format!(
             "submit t{n} {group} kind={kind} priority={priority} retries={retries} {schedule}"
         ));
     }
 
     /// Applies a random change.
-    pub(super) fn change(&mut self, chance: &mut Chance) {
-        self.at += chance.below(40);
-        match chance.below(10) {
+    pub(super) fn random_change(&mut self, rng: &mut Rng) {
+        self.at += rng.below(40);
+        match rng.below(10) {
             0 | 1 => self.play("tick"),
-            2 | 3 => self.play(&format!("dispatch {} {}", chance.of(&["w1", "w2"]), 1 + chance.below(3))),
+            2 | 3 => self.play(&format!("dispatch {} {}", rng.choose(&["w1", "w2"]), 1 + rng.below(3))),
             4..=6 => {
                 let runs: Vec<_> = self.machine.tables().indexes().executing_after(None).collect();
                 if !runs.is_empty() {
-                    let (execution, run) = chance.of(&runs);
-                    let action = chance.of(&["success", "success", "failed", "exception", "later"]);
+                    let (execution, run) = rng.choose(&runs);
+                    let action = rng.choose(&["success", "success", "failed", "exception", "later"]);
                     self.play(&format!("complete {execution} {action} of={run}"));
                 }
             }
             7 => {
-                let n = 1_000 + chance.below(1_000_000);
-                self.submit(chance, n);
+                let n = 1_000 + rng.below(1_000_000);
+                self.submit(rng, n);
             }
-            8 => self.play(&format!("cancel trade/t{}", chance.below(60))),
+            8 => self.play(&format!("cancel trade/t{}", rng.below(60))),
             _ => {
                 self.flush();
-                self.play(&format!("online w3 trade 1 start={}", chance.below(1_000)));
+                self.play(&format!("online w3 trade 1 start={}", rng.below(1_000)));
             }
         }
     }
@@ -138,24 +138,24 @@ impl World {
         &self,
         queue: Queue,
         filter: &JobFilter,
-        after: Option<&Place>,
+        after: Option<&ListCursor>,
         limit: usize,
-    ) -> (Vec<Entry>, Option<Place>) {
+    ) -> (Vec<ListEntry>, Option<ListCursor>) {
         let (filter, after) = (filter.clone(), after.cloned());
-        let list = JobList { queue, filter, after, limit, ..JobList::default() };
+        let list = JobListRequest { queue, filter, after, limit, ..JobListRequest::default() };
         let page = self.machine.tables().list(&list).unwrap();
         assert!(page.rows.len() <= limit);
         (page.rows, page.next)
     }
 
-    fn all(&self, queue: Queue, filter: &JobFilter) -> Vec<Entry> {
+    fn all(&self, queue: Queue, filter: &JobFilter) -> Vec<ListEntry> {
         let mut all = Vec::new();
-        let mut place = None;
+        let mut cursor = None;
         loop {
-            let (rows, next) = self.page(queue, filter, place.as_ref(), 7);
+            let (rows, next) = self.page(queue, filter, cursor.as_ref(), 7);
             all.extend(rows);
-            place = next;
-            if place.is_none() {
+            cursor = next;
+            if cursor.is_none() {
                 return all;
             }
         }
@@ -164,26 +164,28 @@ impl World {
     fn log_page(
         &self,
         order: Order,
-        after: Option<LogPlace>,
+        after: Option<LogCursor>,
         limit: usize,
-    ) -> (Vec<LogLine>, Option<LogPlace>) {
+    ) -> (Vec<LogLine>, Option<LogCursor>) {
         let filter = LogFilter::default();
         let page =
-            self.machine.tables().search_log(LogOf::All, order, &filter, |_| true, after, limit).unwrap();
+            self.machine.tables().search_log(LogScope::All, order, &filter, |_| true, after, limit).unwrap();
         assert!(page.rows.len() <= limit);
         // Round-trip the cursor through its text form, as a page token does.
-        let next = page.next.map(|place| place.to_string().parse::<LogPlace>().expect("a formatted cursor can be parsed"));
+        let next = page
+            .next
+            .map(|cursor| cursor.to_string().parse::<LogCursor>().expect("a formatted cursor can be parsed"));
         (page.rows, next)
     }
 
     fn whole_log(&self, order: Order) -> Vec<LogLine> {
         let mut all = Vec::new();
-        let mut place = None;
+        let mut cursor = None;
         loop {
-            let (lines, next) = self.log_page(order, place, 5);
+            let (lines, next) = self.log_page(order, cursor, 5);
             all.extend(lines);
-            place = next;
-            if place.is_none() {
+            cursor = next;
+            if cursor.is_none() {
                 return all;
             }
         }
@@ -191,14 +193,14 @@ impl World {
 }
 
 /// Returns the identity and the content of an entry, for comparisons.
-fn told(entry: &Entry) -> (JobId, Option<RunId>, String) {
+fn describe_entry(entry: &ListEntry) -> (JobId, Option<RunId>, String) {
     let run = entry.view.run.as_ref();
     let state = run.map(|run| match &run.state {
-        RunState::Live(live) => format!("{live:?}"),
+        RunState::Active(live) => format!("{live:?}"),
         RunState::Ended(row) => format!("{row:?}"),
     });
     let text = format!("{:?} {state:?} {:?}", entry.view.row.revision, entry.view.periodic);
-    (entry.view.id, run.map(|run| run.id).filter(|_| entry.of_run), text)
+    (entry.view.id, run.map(|run| run.id).filter(|_| entry.is_run), text)
 }
 
 pub(super) fn seeds() -> std::ops::RangeInclusive<u64> {
@@ -211,29 +213,29 @@ pub(super) fn seeds() -> std::ops::RangeInclusive<u64> {
 /// Pages through a queue while it changes. Returns the number of unchanged rows, and how many of them were
 /// missed or duplicated.
 fn pages_under_change(seed: u64, queue: Queue) -> (usize, usize, usize) {
-    let mut chance = Chance(seed);
-    let mut world = World::new();
-    world.populate(&mut chance);
+    let mut rng = Rng(seed);
+    let mut fixture = ListingFixture::new();
+    fixture.populate(&mut rng);
     let filter = JobFilter::default();
-    let before: BTreeSet<_> = world.all(queue, &filter).iter().map(told).collect();
-    let (mut seen, mut place) = (BTreeMap::<_, usize>::new(), None::<Place>);
+    let before: BTreeSet<_> = fixture.all(queue, &filter).iter().map(describe_entry).collect();
+    let (mut seen, mut cursor) = (BTreeMap::<_, usize>::new(), None::<ListCursor>);
     loop {
-        let limit = 1 + chance.below(5) as usize;
-        let (rows, next) = world.page(queue, &filter, place.as_ref(), limit);
-        rows.iter().for_each(|row| *seen.entry(told(row)).or_default() += 1);
+        let limit = 1 + rng.below(5) as usize;
+        let (rows, next) = fixture.page(queue, &filter, cursor.as_ref(), limit);
+        rows.iter().for_each(|row| *seen.entry(describe_entry(row)).or_default() += 1);
         // Round-trip the cursor through its text form, as a page token does.
-        place = next.map(|place| place.to_string().parse().expect("a formatted cursor can be parsed"));
-        if place.is_none() {
+        cursor = next.map(|cursor| cursor.to_string().parse().expect("a formatted cursor can be parsed"));
+        if cursor.is_none() {
             break;
         }
-        (0..chance.below(4)).for_each(|_| world.change(&mut chance));
+        (0..rng.below(4)).for_each(|_| fixture.random_change(&mut rng));
     }
-    let after: BTreeSet<_> = world.all(queue, &filter).iter().map(told).collect();
+    let after: BTreeSet<_> = fixture.all(queue, &filter).iter().map(describe_entry).collect();
     let unchanged: Vec<_> = before.intersection(&after).collect();
     let times = |row| seen.get(row).copied().unwrap_or_default();
     let missed = unchanged.iter().filter(|row| times(**row) == 0).count();
-    let doubled = unchanged.iter().filter(|row| times(**row) > 1).count();
-    (unchanged.len(), missed, doubled)
+    let duplicated = unchanged.iter().filter(|row| times(**row) > 1).count();
+    (unchanged.len(), missed, duplicated)
 }
 
 #[test]
@@ -242,8 +244,8 @@ fn a_row_that_does_not_change_is_on_exactly_one_page() {
     for seed in seeds() {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         for queue in QUEUES {
-            let (unchanged, missed, doubled) = pages_under_change(seed, queue);
-            assert_eq!((missed, doubled), (0, 0), "of {unchanged} rows of {queue:?}, seed {seed}");
+            let (unchanged, missed, duplicated) = pages_under_change(seed, queue);
+            assert_eq!((missed, duplicated), (0, 0), "of {unchanged} rows of {queue:?}, seed {seed}");
             *compared.entry(queue).or_default() += unchanged;
         }
     }
@@ -253,51 +255,51 @@ fn a_row_that_does_not_change_is_on_exactly_one_page() {
 
 #[cfg(feature = "planted-bugs")]
 #[test]
-fn pages_by_offset_are_seen_to_miss_or_double_rows() {
-    use crate::planted::{Bug, plant_here};
-    plant_here(Some(Bug::ListPagesByOffset));
+fn offset_pagination_misses_or_duplicates_rows() {
+    use crate::planted::{Bug, plant_in_thread};
+    plant_in_thread(Some(Bug::ListPagesByOffset));
     let found = (1..=SEEDS).find(|seed| {
-        let (_, missed, doubled) = pages_under_change(*seed, Queue::Ready);
-        missed + doubled > 0
+        let (_, missed, duplicated) = pages_under_change(*seed, Queue::Ready);
+        missed + duplicated > 0
     });
-    plant_here(None);
+    plant_in_thread(None);
     println!("seen after seed {found:?}");
     assert!(found.is_some());
 }
 
 #[test]
-fn a_line_of_a_run_that_does_not_change_comes_once_and_no_run_is_missed() {
-    let told = |line: &LogLine| format!("{:?}", line.view);
+fn log_search_misses_no_run_and_returns_unchanged_lines_once() {
+    let describe = |line: &LogLine| format!("{:?}", line.view);
     let runs = |lines: &[LogLine]| -> BTreeSet<RunId> { lines.iter().map(|line| line.view.run).collect() };
     let mut compared = 0;
     for seed in seeds() {
         println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
         for order in [Order::Oldest, Order::Newest] {
-            let mut chance = Chance(seed);
-            let mut world = World::new();
-            world.populate(&mut chance);
-            let before = world.whole_log(order);
+            let mut rng = Rng(seed);
+            let mut fixture = ListingFixture::new();
+            fixture.populate(&mut rng);
+            let before = fixture.whole_log(order);
             let mut seen = Vec::new();
-            let mut place = None;
+            let mut cursor = None;
             loop {
-                let (lines, next) = world.log_page(order, place, 1 + chance.below(6) as usize);
+                let (lines, next) = fixture.log_page(order, cursor, 1 + rng.below(6) as usize);
                 seen.extend(lines);
-                place = next;
-                if place.is_none() {
+                cursor = next;
+                if cursor.is_none() {
                     break;
                 }
-                (0..chance.below(3)).for_each(|_| world.change(&mut chance));
+                (0..rng.below(3)).for_each(|_| fixture.random_change(&mut rng));
             }
-            let after = world.whole_log(order);
+            let after = fixture.whole_log(order);
             // A run is unchanged if all of its lines are.
-            let of = |lines: &[LogLine], run: RunId| -> Vec<String> {
-                lines.iter().filter(|line| line.view.run == run).map(told).collect()
+            let lines_of = |lines: &[LogLine], run: RunId| -> Vec<String> {
+                lines.iter().filter(|line| line.view.run == run).map(describe).collect()
             };
             for run in runs(&before) {
                 assert!(runs(&seen).contains(&run), "run {run} was missed, {order:?}, seed {seed}");
-                let lines = of(&before, run);
-                if lines == of(&after, run) {
-                    assert_eq!(of(&seen, run), lines, "run {run}, {order:?}, seed {seed}");
+                let lines = lines_of(&before, run);
+                if lines == lines_of(&after, run) {
+                    assert_eq!(lines_of(&seen, run), lines, "run {run}, {order:?}, seed {seed}");
                     compared += 1;
                 }
             }
@@ -308,12 +310,12 @@ fn a_line_of_a_run_that_does_not_change_comes_once_and_no_run_is_missed() {
 }
 
 #[test]
-fn both_orders_of_a_search_tell_the_same_lines_and_each_run_in_the_order_of_time() {
+fn log_search_returns_the_same_lines_in_both_orders() {
     for seed in seeds() {
-        let mut chance = Chance(seed);
-        let mut world = World::new();
-        world.populate(&mut chance);
-        let (oldest, newest) = (world.whole_log(Order::Oldest), world.whole_log(Order::Newest));
+        let mut rng = Rng(seed);
+        let mut fixture = ListingFixture::new();
+        fixture.populate(&mut rng);
+        let (oldest, newest) = (fixture.whole_log(Order::Oldest), fixture.whole_log(Order::Newest));
         let set = |lines: &[LogLine]| -> BTreeSet<String> {
             lines.iter().map(|it| format!("{:?}", it.view)).collect()
         };
@@ -327,8 +329,8 @@ fn both_orders_of_a_search_tell_the_same_lines_and_each_run_in_the_order_of_time
     }
 }
 
-fn states(entries: &[Entry]) -> Vec<String> {
-    let state = |entry: &Entry| {
+fn labels(entries: &[ListEntry]) -> Vec<String> {
+    let state = |entry: &ListEntry| {
         let run = entry.view.run.as_ref().map_or(entry.view.id.to_string(), |run| run.id.to_string());
         format!("{} {run}", entry.view.row.spec.task_id)
     };
@@ -337,40 +339,43 @@ fn states(entries: &[Entry]) -> Vec<String> {
 
 #[test]
 fn each_queue_has_its_order_and_its_rows() {
-    let mut world = World::new();
-    world.play("online w1 trade 9");
-    world.play("submit low trade priority=200 , high trade priority=1 kind=b , mid trade , other stock");
-    world.play(
+    let mut fixture = ListingFixture::new();
+    fixture.play("online w1 trade 9");
+    fixture.play("submit low trade priority=200 , high trade priority=1 kind=b , mid trade , other stock");
+    fixture.play(
         "submit soon trade at=5000 , later trade at=9000 , cron trade cron , rep trade every=1000 first=7000",
     );
     let filter = JobFilter::default();
-    let list = |world: &World, queue| states(&world.all(queue, &filter));
-    assert_eq!(list(&world, Queue::Ready), ["other 2.3/0", "high 2.1/0", "mid 2.2/0", "low 2.0/0"]);
-    assert_eq!(list(&world, Queue::Waiting), ["soon 3.0/0", "rep 3.3", "later 3.1/0"]);
-    assert_eq!(list(&world, Queue::Cron), ["cron 3.2"]);
-    assert_eq!(list(&world, Queue::Repeat), ["rep 3.3"]);
-    assert_eq!(list(&world, Queue::Jobs).len(), 8);
-    world.play("dispatch w1 3");
-    assert_eq!(list(&world, Queue::Executing), ["high 2.1/0", "mid 2.2/0", "low 2.0/0"]);
-    assert_eq!(list(&world, Queue::Ready), ["other 2.3/0"]);
-    world.at = 2_000;
-    world.play("complete 4.1 success");
-    world.at = 3_000;
-    world.play("complete 4.0 exception , 4.2 failed");
-    assert_eq!(list(&world, Queue::Finished), ["high 2.1/0", "low 2.0/0", "mid 2.2/0"]);
-    assert_eq!(list(&world, Queue::Dead), ["high 2.1/0"]);
+    let list = |fixture: &ListingFixture, queue| labels(&fixture.all(queue, &filter));
+    assert_eq!(list(&fixture, Queue::Ready), ["other 2.3/0", "high 2.1/0", "mid 2.2/0", "low 2.0/0"]);
+    assert_eq!(list(&fixture, Queue::Waiting), ["soon 3.0/0", "rep 3.3", "later 3.1/0"]);
+    assert_eq!(list(&fixture, Queue::Cron), ["cron 3.2"]);
+    assert_eq!(list(&fixture, Queue::Repeat), ["rep 3.3"]);
+    assert_eq!(list(&fixture, Queue::Jobs).len(), 8);
+    fixture.play("dispatch w1 3");
+    assert_eq!(list(&fixture, Queue::Executing), ["high 2.1/0", "mid 2.2/0", "low 2.0/0"]);
+    assert_eq!(list(&fixture, Queue::Ready), ["other 2.3/0"]);
+    fixture.at = 2_000;
+    fixture.play("complete 4.1 success");
+    fixture.at = 3_000;
+    fixture.play("complete 4.0 exception , 4.2 failed");
+    assert_eq!(list(&fixture, Queue::Finished), ["high 2.1/0", "low 2.0/0", "mid 2.2/0"]);
+    assert_eq!(list(&fixture, Queue::Dead), ["high 2.1/0"]);
 }
 
 #[test]
 fn filters_narrow_a_list_down() {
-    let mut world = World::new();
-    world.play("online w1 trade 9");
-    world.play("submit ship-1 trade priority=1 , ship-2 trade kind=b , bill-1 stock , bill-2 trade at=5000");
-    world.at = 2_000;
-    world.play("dispatch w1 9");
+    let mut fixture = ListingFixture::new();
+    fixture.play("online w1 trade 9");
+    fixture
+        .play("submit ship-1 trade priority=1 , ship-2 trade kind=b , bill-1 stock , bill-2 trade at=5000");
+    fixture.at = 2_000;
+    fixture.play("dispatch w1 9");
     let name = |text: &str| Some(NodeGroup::new(text).unwrap());
-    let at =
-        |from, to| Span { from: Some(Timestamp::from_millis(from)), to: Some(Timestamp::from_millis(to)) };
+    let at = |from, to| TimeRange {
+        from: Some(Timestamp::from_millis(from)),
+        to: Some(Timestamp::from_millis(to)),
+    };
     let any = JobFilter::default;
     let cases: Vec<(Queue, JobFilter, &[&str])> = vec![
         (Queue::Jobs, JobFilter { node_group: name("stock"), ..any() }, &["bill-1 2.2/0"]),
@@ -406,46 +411,46 @@ fn filters_narrow_a_list_down() {
         (Queue::Jobs, JobFilter { ended: at(0, 9_000), ..any() }, &[]),
     ];
     for (queue, filter, expected) in cases {
-        assert_eq!(states(&world.all(queue, &filter)), expected, "{queue:?} {filter:?}");
+        assert_eq!(labels(&fixture.all(queue, &filter)), expected, "{queue:?} {filter:?}");
     }
-    world.at = 3_000;
-    world.play("complete 3.0 success , 3.1 exception");
-    let dead = JobFilter { states: vec![JobState::Ended(Fate::Dead)], ..any() };
-    assert_eq!(states(&world.all(Queue::Finished, &dead)), ["ship-2 2.1/0"]);
+    fixture.at = 3_000;
+    fixture.play("complete 3.0 success , 3.1 exception");
+    let dead = JobFilter { states: vec![JobState::Ended(FinalState::Dead)], ..any() };
+    assert_eq!(labels(&fixture.all(Queue::Finished, &dead)), ["ship-2 2.1/0"]);
     let ended = JobFilter { ended: at(3_000, 3_001), ..any() };
-    assert_eq!(states(&world.all(Queue::Finished, &ended)), ["ship-2 2.1/0", "ship-1 2.0/0"]);
-    assert_eq!(states(&world.all(Queue::Jobs, &ended)), ["ship-1 2.0/0", "ship-2 2.1/0"]);
+    assert_eq!(labels(&fixture.all(Queue::Finished, &ended)), ["ship-2 2.1/0", "ship-1 2.0/0"]);
+    assert_eq!(labels(&fixture.all(Queue::Jobs, &ended)), ["ship-1 2.0/0", "ship-2 2.1/0"]);
 }
 
 #[test]
-fn a_run_that_waits_for_its_retry_is_found_by_who_executed_it() {
-    let mut world = World::new();
-    world.play("online w1 trade 9");
-    world.play("submit again trade retries=3");
-    world.play("dispatch w1 1");
-    world.play("complete 3.0 exception");
+fn run_waiting_for_a_retry_is_found_by_its_last_tasktracker() {
+    let mut fixture = ListingFixture::new();
+    fixture.play("online w1 trade 9");
+    fixture.play("submit again trade retries=3");
+    fixture.play("dispatch w1 1");
+    fixture.play("complete 3.0 exception");
     let of_w1 = JobFilter { tracker: Some(Identity::new("w1").unwrap()), ..JobFilter::default() };
     for _ in 0..2 {
-        assert_eq!(states(&world.all(Queue::Waiting, &of_w1)), ["again 2.0/0"]);
-        assert_eq!(states(&world.all(Queue::Jobs, &of_w1)), ["again 2.0/0"]);
-        world.flush();
+        assert_eq!(labels(&fixture.all(Queue::Waiting, &of_w1)), ["again 2.0/0"]);
+        assert_eq!(labels(&fixture.all(Queue::Jobs, &of_w1)), ["again 2.0/0"]);
+        fixture.flush();
     }
 }
 
 #[test]
 fn the_history_of_nodes_is_listed_by_group_identity_event_and_time() {
-    let mut world = World::new();
+    let mut fixture = ListingFixture::new();
     for n in 0..5 {
-        world.at = 1_000 * (n + 1);
-        world.play(&format!("online w1 trade 4 start={n}"));
-        world.play(&format!("online w2 stock 4 start={n}"));
+        fixture.at = 1_000 * (n + 1);
+        fixture.play(&format!("online w1 trade 4 start={n}"));
+        fixture.play(&format!("online w2 stock 4 start={n}"));
     }
-    world.play("offline w1 left");
-    world.flush();
+    fixture.play("offline w1 left");
+    fixture.flush();
     let list = |filter: &NodeEventFilter| {
         let (mut all, mut before) = (Vec::new(), None::<Position>);
         loop {
-            let page = world.machine.tables().node_events(filter, before, 2).unwrap();
+            let page = fixture.machine.tables().node_events(filter, before, 2).unwrap();
             all.extend(page.rows);
             before = page.next;
             if before.is_none() {
@@ -456,37 +461,41 @@ fn the_history_of_nodes_is_listed_by_group_identity_event_and_time() {
     let any = NodeEventFilter::default;
     let all = list(&any());
     assert_eq!(all.len(), 5 + 4 + 5 + 4 + 1);
-    assert!(all.windows(2).all(|pair| pair[0].position > pair[1].position), "events must be listed newest first");
+    assert!(
+        all.windows(2).all(|pair| pair[0].position > pair[1].position),
+        "events must be listed newest first"
+    );
     let of_stock = list(&NodeEventFilter { node_group: Some(NodeGroup::new("stock").unwrap()), ..any() });
     assert_eq!(of_stock.len(), 9);
-    let went = NodeEventFilter { identity: Some(Identity::new("w1").unwrap()), online: Some(false), ..any() };
-    assert_eq!(list(&went).len(), 5);
-    assert!(list(&went).iter().all(|event| event.row.event != NodeEvent::Online));
-    let at = Span { from: Some(Timestamp::from_millis(2_000)), to: Some(Timestamp::from_millis(3_000)) };
+    let disconnected =
+        NodeEventFilter { identity: Some(Identity::new("w1").unwrap()), online: Some(false), ..any() };
+    assert_eq!(list(&disconnected).len(), 5);
+    assert!(list(&disconnected).iter().all(|event| event.row.event != NodeEvent::Online));
+    let at = TimeRange { from: Some(Timestamp::from_millis(2_000)), to: Some(Timestamp::from_millis(3_000)) };
     assert_eq!(list(&NodeEventFilter { at, ..any() }).len(), 4);
 }
 
 /// Reads the feed one line at a time, which tests resuming in the middle of a log entry.
-fn fed_lines(world: &World, cursor: &mut Cursor) -> String {
+fn read_feed(fixture: &ListingFixture, cursor: &mut Cursor) -> String {
     let mut lines = String::new();
     loop {
-        let fed = world.machine.feed().read(*cursor, world.machine.applied_index(), 1);
-        assert_eq!((fed.missed, fed.has_gap), (0, false));
-        *cursor = world.machine.feed().seek(fed.cursor.number).0;
-        let Some(line) = fed.lines.first() else { return lines };
-        let view = world.machine.tables().line(line).unwrap();
-        let what = view.map_or("gone".into(), |view: LogView| format!("{:?}", view.what));
-        lines.push_str(&format!("{:?} {what}\n", line.number));
+        let batch = fixture.machine.feed().read(*cursor, fixture.machine.applied_index(), 1);
+        assert_eq!((batch.missed, batch.has_gap), (0, false));
+        *cursor = fixture.machine.feed().seek(batch.cursor.number).0;
+        let Some(line) = batch.lines.first() else { return lines };
+        let view = fixture.machine.tables().line(line).unwrap();
+        let event = view.map_or("gone".into(), |view: LogView| format!("{:?}", view.event));
+        lines.push_str(&format!("{:?} {event}\n", line.number));
     }
 }
 
 #[test]
-fn the_feed_tells_the_end_of_each_execution_of_a_batch() {
-    let mut world = World::new();
-    world.play("online w1 trade 9");
-    world.play("submit a trade , b trade , c trade + dispatch w1 3");
-    let mut cursor = world.machine.feed().from_now(world.machine.applied_index());
-    world.play("complete 2.3 success , 2.4 failed , 2.5 success");
+fn feed_reports_the_end_of_each_execution_in_a_batch() {
+    let mut fixture = ListingFixture::new();
+    fixture.play("online w1 trade 9");
+    fixture.play("submit a trade , b trade , c trade + dispatch w1 3");
+    let mut cursor = fixture.machine.feed().from_now(fixture.machine.applied_index());
+    fixture.play("complete 2.3 success , 2.4 failed , 2.5 success");
     expect_test::expect![[r#"
         (3, 1) Ended(Completed(ExecuteSuccess), "")
         (3, 2) Fate(Succeeded, "")
@@ -495,19 +504,19 @@ fn the_feed_tells_the_end_of_each_execution_of_a_batch() {
         (3, 5) Ended(Completed(ExecuteSuccess), "")
         (3, 6) Fate(Succeeded, "")
     "#]]
-    .assert_eq(&fed_lines(&world, &mut cursor));
+    .assert_eq(&read_feed(&fixture, &mut cursor));
 }
 
 #[test]
-fn the_feed_tells_each_line_once_in_its_order_and_what_was_missed() {
-    let mut world = World::new();
-    world.play("online w1 trade 9");
-    let mut cursor = world.machine.feed().from_now(world.machine.applied_index());
-    world.play("submit a trade retries=1 delay=5 + dispatch w1 1");
-    world.play("log 2.1 from=1 one two");
-    world.play("complete 2.1 later");
-    world.play("cancel trade/a");
-    let lines = fed_lines(&world, &mut cursor);
+fn feed_delivers_each_line_once_in_order_and_reports_gaps() {
+    let mut fixture = ListingFixture::new();
+    fixture.play("online w1 trade 9");
+    let mut cursor = fixture.machine.feed().from_now(fixture.machine.applied_index());
+    fixture.play("submit a trade retries=1 delay=5 + dispatch w1 1");
+    fixture.play("log 2.1 from=1 one two");
+    fixture.play("complete 2.1 later");
+    fixture.play("cancel trade/a");
+    let lines = read_feed(&fixture, &mut cursor);
     expect_test::expect![[r#"
         (2, 1) Received
         (2, 2) Sent
@@ -519,42 +528,42 @@ fn the_feed_tells_each_line_once_in_its_order_and_what_was_missed() {
     "#]]
     .assert_eq(&lines);
     // A reader that falls behind misses lines.
-    let cursor = world.machine.feed().from_now(world.machine.applied_index());
+    let cursor = fixture.machine.feed().from_now(fixture.machine.applied_index());
     let early = cursor.number;
     for round in 0..8 {
         let jobs: Vec<String> = (0..9_000).map(|n| format!("r{round}-{n} trade at=99999999")).collect();
-        world.play(&format!("submit {}", jobs.join(" , ")));
+        fixture.play(&format!("submit {}", jobs.join(" , ")));
     }
-    let fed = world.machine.feed().read(cursor, world.machine.applied_index(), 100_000);
-    assert_eq!(fed.missed + fed.lines.len() as u64, 8 * 9_000);
-    assert!(fed.missed > 0 && !fed.has_gap);
-    let (_, has_gap) = world.machine.feed().seek(early);
+    let batch = fixture.machine.feed().read(cursor, fixture.machine.applied_index(), 100_000);
+    assert_eq!(batch.missed + batch.lines.len() as u64, 8 * 9_000);
+    assert!(batch.missed > 0 && !batch.has_gap);
+    let (_, has_gap) = fixture.machine.feed().seek(early);
     assert!(has_gap, "a reader that seeks by line number must detect the gap, although not its size");
 }
 
 #[test]
-fn the_log_of_a_group_has_the_lines_of_its_runs_whatever_others_wrote_between_them() {
-    let mut world = World::new();
-    world.play("online w1 trade 9");
-    world.play("online w2 stock 9");
-    world.play("submit a trade , b stock , c trade");
-    world.play("dispatch w1 2");
-    world.play("dispatch w2 1");
-    world.play("log 4.0 from=1 one");
+fn group_log_is_complete_despite_interleaved_lines_of_other_groups() {
+    let mut fixture = ListingFixture::new();
+    fixture.play("online w1 trade 9");
+    fixture.play("online w2 stock 9");
+    fixture.play("submit a trade , b stock , c trade");
+    fixture.play("dispatch w1 2");
+    fixture.play("dispatch w2 1");
+    fixture.play("log 4.0 from=1 one");
     let many: Vec<String> = (0..200).map(|n| format!("line{n}")).collect();
-    world.play(&format!("log 5.0 from=1 {}", many.join(" ")));
-    world.play("log 4.1 from=1 two three");
-    world.play("complete 4.0 success , 5.0 success , 4.1 success");
-    world.flush();
-    let said = |group: &str| {
+    fixture.play(&format!("log 5.0 from=1 {}", many.join(" ")));
+    fixture.play("log 4.1 from=1 two three");
+    fixture.play("complete 4.0 success , 5.0 success , 4.1 success");
+    fixture.flush();
+    let biz_lines = |group: &str| {
         let filter = LogFilter { node_group: Some(NodeGroup::new(group).unwrap()), ..LogFilter::default() };
-        let is_biz = |line: &LogView| matches!(line.what, LogWhat::Biz(..));
-        let tables = world.machine.tables();
-        let page = tables.search_log(LogOf::All, Order::Oldest, &filter, is_biz, None, 1_000).unwrap();
+        let is_biz = |line: &LogView| matches!(line.event, LogEvent::Biz(..));
+        let tables = fixture.machine.tables();
+        let page = tables.search_log(LogScope::All, Order::Oldest, &filter, is_biz, None, 1_000).unwrap();
         let text =
-            |line: LogLine| if let LogWhat::Biz(_, text) = line.view.what { text } else { String::new() };
+            |line: LogLine| if let LogEvent::Biz(_, text) = line.view.event { text } else { String::new() };
         page.rows.into_iter().map(text).collect::<Vec<String>>()
     };
-    assert_eq!(said("trade"), ["one", "two", "three"]);
-    assert_eq!(said("stock"), many);
+    assert_eq!(biz_lines("trade"), ["one", "two", "three"]);
+    assert_eq!(biz_lines("stock"), many);
 }

@@ -24,10 +24,10 @@ use crate::domain::{
     Action, AlarmId, ClientId, ExecutionId, Identity, JobId, JobSpec, Millis, NodeGroup, Position, RequestId,
     RunId, SessionId, TaskId, Timestamp, TokenId,
 };
-use crate::machine::command::{Command, Fingerprint, LogEntry, RequestKey, RetryOf};
+use crate::machine::command::{Command, Fingerprint, LogEntry, RequestKey, RetryTarget};
 use crate::machine::limits::Limits;
-use crate::machine::reply::{Refusal, Reply, SubmitAnswer};
-use crate::machine::row::{Fate, SkipReason, Stop};
+use crate::machine::reply::{Rejection, Reply, SubmitReply};
+use crate::machine::row::{FinalState, SkipReason, StopReason};
 use crate::machine::token::SetToken;
 
 #[derive(Debug, Default)]
@@ -59,27 +59,27 @@ pub(super) struct Model {
     /// For each group, the counts that cannot be derived from the remaining runs.
     pub(super) counts: BTreeMap<NodeGroup, Counts>,
     /// For each group, the number of runs of deleted jobs that the next `Expire` purges.
-    leftover: BTreeMap<NodeGroup, u64>,
+    deleted_runs: BTreeMap<NodeGroup, u64>,
     /// The keys of the time series: minute, table, group and node.
     pub(super) series: BTreeSet<(Timestamp, u8, String, String)>,
     /// Coverage counters: how often each rare case was reached.
-    pub(super) rare: BTreeMap<&'static str, u64>,
+    pub(super) coverage: BTreeMap<&'static str, u64>,
 }
 
 /// The undelivered feedback of a group of JobClients, and the counts of all its feedback.
 #[derive(Debug, Default)]
 pub(super) struct Feedback {
-    pub(super) told: BTreeMap<RunId, Telling>,
-    pub(super) made: u64,
-    pub(super) heard: u64,
+    pub(super) items: BTreeMap<RunId, FeedbackItem>,
+    pub(super) created: u64,
+    pub(super) acknowledged: u64,
     pub(super) dropped: u64,
     pub(super) expired: u64,
     pub(super) discarded: u64,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Telling {
-    pub(super) fate: Fate,
+pub(super) struct FeedbackItem {
+    pub(super) fate: FinalState,
     ended: Timestamp,
     pub(super) tries: u32,
     /// `None` for a dead letter.
@@ -88,11 +88,11 @@ pub(super) struct Telling {
 
 impl Feedback {
     pub(super) fn pending(&self) -> u64 {
-        self.told.values().filter(|it| it.next_try.is_some()).count() as u64
+        self.items.values().filter(|it| it.next_try.is_some()).count() as u64
     }
 
     pub(super) fn dead(&self) -> u64 {
-        self.told.len() as u64 - self.pending()
+        self.items.len() as u64 - self.pending()
     }
 }
 
@@ -101,35 +101,35 @@ pub(super) struct Job {
     pub(super) spec: Arc<JobSpec>,
     pub(super) revision: u32,
     /// The revision that introduced the schedule and misfire policy. A plan must refer to it.
-    pub(super) planned_by: u32,
+    pub(super) schedule_revision: u32,
     next_number: u64,
     pub(super) runs: BTreeMap<u64, Run>,
-    pub(super) rhythm: Option<Rhythm>,
-    alive: bool,
+    pub(super) recurrence: Option<Recurrence>,
+    active: bool,
     pub(super) suspended: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Rhythm {
+pub(super) struct Recurrence {
     pub(super) settled: Timestamp,
-    pub(super) next: Next,
+    pub(super) next: Upcoming,
     pub(super) stalled: bool,
     /// The time at which the job was resumed. The next plan clears it.
     pub(super) resumed: Option<Timestamp>,
     /// The run number and reason of the last settled occurrences, if they were skipped.
-    skipping: Option<(u64, SkipReason)>,
+    last_skip: Option<(u64, SkipReason)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Next {
+pub(super) enum Upcoming {
     Planned {
         ahead: Vec<Timestamp>,
         ended: bool,
     },
-    Grid {
+    Interval {
         next: Timestamp,
         interval: Millis,
-        left: Option<u64>,
+        remaining: Option<u64>,
     },
     /// There are no further occurrences. With `restart`, a one-shot revision waits for the executing runs.
     Stopped {
@@ -144,19 +144,19 @@ pub(super) struct Run {
     pub(super) group: NodeGroup,
     pub(super) revision: u32,
     pub(super) due: Timestamp,
-    pub(super) by_hand: bool,
+    pub(super) manual: bool,
     start_by: Option<Timestamp>,
     pub(super) state: State,
     pub(super) executions: u32,
     pub(super) retries: u32,
     pub(super) reclaims: u32,
-    pub(super) stop: Option<Stop>,
+    pub(super) stop: Option<StopReason>,
     superseded: bool,
     /// The run was requested manually while its job was suspended.
-    despite: bool,
+    ignores_suspension: bool,
     /// The results that were accepted.
     recorded: BTreeSet<(ExecutionId, Action)>,
-    pub(super) rerun: reruns::Rerun,
+    pub(super) retry: reruns::RetryState,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,7 +166,7 @@ pub(super) enum State {
     /// On resume, the run waits until the given time, or becomes ready if there is none.
     Suspended(Option<Timestamp>),
     Executing(ExecutionId, SessionId),
-    Ended(Fate, Timestamp),
+    Ended(FinalState, Timestamp),
 }
 
 #[derive(Debug)]
@@ -190,18 +190,18 @@ pub(super) struct Counts {
     pub(super) returned: u64,
     pub(super) stale: u64,
     /// The runs that were purged.
-    pub(super) forgotten: Vec<Run>,
+    pub(super) purged: Vec<Run>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Client {
     high: u64,
     used: Timestamp,
-    answers: BTreeMap<u64, (Fingerprint, Reply)>,
+    responses: BTreeMap<u64, (Fingerprint, Reply)>,
 }
 
 impl Run {
-    pub(super) fn is_live(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         !matches!(self.state, State::Ended(..))
     }
 
@@ -213,56 +213,56 @@ impl Run {
     }
 }
 
-impl Rhythm {
-    fn new(settled: Timestamp, next: Next) -> Rhythm {
-        Rhythm { settled, next, stalled: false, resumed: None, skipping: None }
+impl Recurrence {
+    fn new(settled: Timestamp, next: Upcoming) -> Recurrence {
+        Recurrence { settled, next, stalled: false, resumed: None, last_skip: None }
     }
 
     fn is_exhausted(&self) -> bool {
         match &self.next {
-            Next::Planned { ahead, ended } => *ended && ahead.is_empty(),
-            Next::Grid { left, .. } => *left == Some(0),
-            Next::Stopped { restart } => !restart,
+            Upcoming::Planned { ahead, ended } => *ended && ahead.is_empty(),
+            Upcoming::Interval { remaining, .. } => *remaining == Some(0),
+            Upcoming::Stopped { restart } => !restart,
         }
     }
 
     fn first(&self) -> Option<Timestamp> {
         match &self.next {
-            Next::Planned { ahead, .. } => ahead.first().copied(),
-            Next::Grid { left: Some(0), .. } | Next::Stopped { .. } => None,
-            Next::Grid { next, .. } => Some(*next),
+            Upcoming::Planned { ahead, .. } => ahead.first().copied(),
+            Upcoming::Interval { remaining: Some(0), .. } | Upcoming::Stopped { .. } => None,
+            Upcoming::Interval { next, .. } => Some(*next),
         }
     }
 
     pub(super) fn planned_until(&self) -> Timestamp {
         match &self.next {
-            Next::Planned { ahead, .. } => ahead.last().copied().unwrap_or(self.settled),
-            Next::Grid { .. } | Next::Stopped { .. } => self.settled,
+            Upcoming::Planned { ahead, .. } => ahead.last().copied().unwrap_or(self.settled),
+            Upcoming::Interval { .. } | Upcoming::Stopped { .. } => self.settled,
         }
     }
 
     /// Removes and returns the next occurrence.
     fn take(&mut self) -> Timestamp {
         match &mut self.next {
-            Next::Planned { ahead, .. } => ahead.remove(0),
-            Next::Grid { next, interval, left } => {
-                let instant = *next;
-                *next = instant + *interval;
-                *left = left.map(|left| left - 1);
-                instant
+            Upcoming::Planned { ahead, .. } => ahead.remove(0),
+            Upcoming::Interval { next, interval, remaining } => {
+                let occurrence = *next;
+                *next = occurrence + *interval;
+                *remaining = remaining.map(|remaining| remaining - 1);
+                occurrence
             }
-            Next::Stopped { .. } => unreachable!("a stopped recurrence has no occurrence"),
+            Upcoming::Stopped { .. } => unreachable!("a stopped recurrence has no occurrence"),
         }
     }
 
     /// Returns the number of known occurrences before `limit`, and whether there may be more.
-    fn before(&self, limit: Timestamp) -> (u64, bool) {
+    fn count_before(&self, limit: Timestamp) -> (u64, bool) {
         match &self.next {
-            Next::Planned { ahead, ended } => {
-                let count = ahead.iter().filter(|instant| **instant < limit).count();
+            Upcoming::Planned { ahead, ended } => {
+                let count = ahead.iter().filter(|occurrence| **occurrence < limit).count();
                 (count as u64, count == ahead.len() && !ended)
             }
-            Next::Grid { .. } => {
+            Upcoming::Interval { .. } => {
                 let mut ahead = self.clone();
                 let mut count = 0;
                 while ahead.first().is_some_and(|first| first < limit) {
@@ -271,22 +271,22 @@ impl Rhythm {
                 }
                 (count, false)
             }
-            Next::Stopped { .. } => (0, false),
+            Upcoming::Stopped { .. } => (0, false),
         }
     }
 }
 
 impl Job {
-    pub(super) fn live(&self) -> usize {
-        self.runs.values().filter(|run| run.is_live()).count()
+    pub(super) fn active_runs(&self) -> usize {
+        self.runs.values().filter(|run| run.is_active()).count()
     }
 
-    fn live_numbers(&self) -> Vec<u64> {
-        self.runs.iter().filter(|(_, run)| run.is_live()).map(|(number, _)| *number).collect()
+    fn active_run_numbers(&self) -> Vec<u64> {
+        self.runs.iter().filter(|(_, run)| run.is_active()).map(|(number, _)| *number).collect()
     }
 
-    pub(super) fn is_alive(&self) -> bool {
-        self.alive
+    pub(super) fn is_active(&self) -> bool {
+        self.active
     }
 }
 
@@ -299,13 +299,13 @@ impl Model {
             .iter()
             .map(|command| {
                 let reply = self.command(command);
-                self.settle_reruns();
+                self.settle_retries();
                 reply
             })
             .collect()
     }
 
-    fn id(&mut self) -> Position {
+    fn next_id(&mut self) -> Position {
         self.ordinal += 1;
         Position::new(self.index, self.ordinal - 1)
     }
@@ -314,53 +314,63 @@ impl Model {
         self.counts.entry(group.clone()).or_default()
     }
 
-    fn rare(&mut self, what: &'static str) {
-        *self.rare.entry(what).or_default() += 1;
+    fn coverage(&mut self, case: &'static str) {
+        *self.coverage.entry(case).or_default() += 1;
     }
 
     fn command(&mut self, command: &Command) -> Reply {
         match command {
             Command::ClientOpen(_) => {
-                let client = ClientId(self.id());
+                let client = ClientId(self.next_id());
                 self.clients.insert(client, Client { used: minute(self.now), ..Client::default() });
                 Reply::ClientOpened(client)
             }
-            Command::Submit(submit) => self.once(&submit.request, |model| {
-                let mut answers: Vec<SubmitAnswer> =
+            Command::Submit(submit) => self.deduplicate(&submit.request, |model| {
+                let mut results: Vec<SubmitReply> =
                     submit.jobs.iter().map(|spec| model.submit(spec)).collect();
-                for place in &submit.refused {
-                    if *place as usize <= answers.len() {
-                        answers.insert(*place as usize, SubmitAnswer::Refused);
+                for index in &submit.rejected {
+                    if *index as usize <= results.len() {
+                        results.insert(*index as usize, SubmitReply::Rejected);
                     }
                 }
-                Reply::Submitted(answers)
+                Reply::Submitted(results)
             }),
             Command::Cancel(cancel) => {
-                self.once(&cancel.request, |model| Reply::Cancelled(model.cancel(&cancel.job)))
+                self.deduplicate(&cancel.request, |model| Reply::Cancelled(model.cancel(&cancel.job)))
             }
-            Command::Terminate(it) => self.once(&it.request, |model| model.terminate(it.run)),
-            Command::Retry(it) => self.once(&it.request, |model| match &it.of {
-                RetryOf::Run(run) => model.retry(*run),
-                RetryOf::Unresolved(run) => model.retry_unresolved(*run),
-                RetryOf::LastDead(job) => model.retry_last_dead(job),
+            Command::Terminate(it) => self.deduplicate(&it.request, |model| model.terminate(it.run)),
+            Command::Retry(it) => self.deduplicate(&it.request, |model| match &it.target {
+                RetryTarget::Run(run) => model.retry(*run),
+                RetryTarget::Unresolved(run) => model.retry_unresolved(*run),
+                RetryTarget::LastDead(job) => model.retry_last_dead(job),
             }),
-            Command::Dismiss(it) => self.once(&it.request, |model| model.dismiss(&it.run)),
-            Command::Suspend(act) => self.once(&act.request, |model| model.act(act, Model::suspend)),
-            Command::Resume(act) => self.once(&act.request, |model| model.act(act, Model::resume)),
-            Command::Trigger(act) => self.once(&act.request, |model| model.act(act, Model::trigger)),
-            Command::Delete(act) => self.once(&act.request, |model| model.act(act, Model::delete)),
-            Command::Update(it) => self.once(&it.request, |model| Reply::Updated(model.update(it))),
-            Command::PauseQueue(it) => Reply::Switched(self.paused.insert(it.node_group.clone())),
-            Command::ResumeQueue(it) => Reply::Switched(self.paused.remove(&it.node_group)),
+            Command::Dismiss(it) => self.deduplicate(&it.request, |model| model.dismiss(&it.run)),
+            Command::Suspend(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::suspend))
+            }
+            Command::Resume(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::resume))
+            }
+            Command::Trigger(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::trigger))
+            }
+            Command::Delete(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::delete))
+            }
+            Command::Update(it) => self.deduplicate(&it.request, |model| Reply::Updated(model.update(it))),
+            Command::PauseQueue(it) => Reply::Changed(self.paused.insert(it.node_group.clone())),
+            Command::ResumeQueue(it) => Reply::Changed(self.paused.remove(&it.node_group)),
             Command::Drain(it) => self.drain(it),
             Command::Undrain(it) => self.undrain(it),
             Command::SetSlots(it) => self.set_slots(it),
             Command::TrackerOnline(online) => Reply::Online(self.online(online)),
             Command::TrackerOffline(offline) => self.offline(offline.session),
-            Command::Dispatch(dispatch) => self.dispatch(dispatch.session, dispatch.want, None),
-            Command::DispatchOnly(it) => self.dispatch(it.dispatch.session, it.dispatch.want, Some(it.only)),
+            Command::Dispatch(dispatch) => self.dispatch(dispatch.session, dispatch.runs_max, None),
+            Command::DispatchOnly(it) => {
+                self.dispatch(it.dispatch.session, it.dispatch.runs_max, Some(it.class))
+            }
             Command::Return(it) => {
-                it.executions.iter().for_each(|execution| self.give_back(*execution, it.began));
+                it.executions.iter().for_each(|execution| self.return_execution(*execution, it.started));
                 Reply::Done
             }
             Command::Complete(it) => {
@@ -371,9 +381,9 @@ impl Model {
                 Reply::Done
             }
             Command::Plan(plan) => {
-                let refused: Vec<JobId> =
+                let rejected: Vec<JobId> =
                     plan.jobs.iter().filter(|job| !self.plan(job)).map(|job| job.job).collect();
-                refused.first().map_or(Reply::Done, |job| Reply::Refused(Refusal::PlanOutdated(*job)))
+                rejected.first().map_or(Reply::Done, |job| Reply::Rejected(Rejection::PlanOutdated(*job)))
             }
             Command::Tick => {
                 self.tick();
@@ -381,43 +391,43 @@ impl Model {
             }
             // The model stores no log lines. The tests follow each planned purge with `Expire`, which has the
             // same result without it.
-            Command::BizLog(_) | Command::Forget(_) => Reply::Done,
+            Command::BizLog(_) | Command::Purge(_) => Reply::Done,
             Command::Expire => {
                 self.expire();
                 Reply::Done
             }
-            Command::Stats(told) => {
-                self.stats(told);
+            Command::Stats(report) => {
+                self.stats(report);
                 Reply::Done
             }
             Command::SetLimits(set) => match set.limits.check() {
-                Ok(()) if set.instead_of.as_deref().is_some_and(|expected| *expected != self.limits) => {
-                    Reply::Refused(Refusal::LimitsChanged)
+                Ok(()) if set.expected.as_deref().is_some_and(|expected| *expected != self.limits) => {
+                    Reply::Rejected(Rejection::LimitsChanged)
                 }
                 Ok(()) => {
                     self.limits = set.limits;
                     Reply::Done
                 }
-                Err(wrong) => Reply::Refused(wrong.into()),
+                Err(error) => Reply::Rejected(error.into()),
             },
-            Command::FeedbackHeard(it) => {
+            Command::AckFeedback(it) => {
                 let feedback = self.feedback.entry(it.client_group.clone()).or_default();
-                let heard = it.runs.iter().filter(|run| feedback.told.remove(run).is_some()).count();
-                feedback.heard += heard as u64;
-                *self.rare.entry("feedback acknowledged").or_default() += heard as u64;
+                let acknowledged = it.runs.iter().filter(|run| feedback.items.remove(run).is_some()).count();
+                feedback.acknowledged += acknowledged as u64;
+                *self.coverage.entry("feedback acknowledged").or_default() += acknowledged as u64;
                 Reply::Done
             }
             Command::FeedbackFailed(it) => {
                 it.failures.iter().for_each(|failure| self.feedback_failed(&it.client_group, failure));
                 Reply::Done
             }
-            Command::FeedbackRetry(it) => self.tell_again(&it.client_group, &it.which),
+            Command::FeedbackRetry(it) => self.retry_feedback(&it.client_group, &it.selector),
             Command::FeedbackDrop(it) => {
-                let chosen = self.chosen_feedback(&it.client_group, &it.which);
+                let chosen = self.selected_feedback(&it.client_group, &it.selector);
                 let feedback = self.feedback.entry(it.client_group.clone()).or_default();
-                let gone = chosen.iter().filter(|run| feedback.told.remove(run).is_some()).count();
-                feedback.discarded += gone as u64;
-                Reply::FeedbackMoved(gone as u32)
+                let removed = chosen.iter().filter(|run| feedback.items.remove(run).is_some()).count();
+                feedback.discarded += removed as u64;
+                Reply::FeedbackMoved(removed as u32)
             }
             Command::DeleteGroup(delete) => self.delete_group(&delete.node_group),
             Command::SetAlarms(set) => {
@@ -427,15 +437,15 @@ impl Model {
                 }
                 Reply::Done
             }
-            Command::AlarmsTold(told) => {
-                told.told.iter().for_each(|one| self.alarms.told(one));
+            Command::AlarmsNotified(report) => {
+                report.deliveries.iter().for_each(|one| self.alarms.record_notification(one));
                 Reply::Done
             }
             Command::SilenceAlarm(silence) => {
                 self.alarms.silence(self.now, silence);
                 Reply::Done
             }
-            Command::SetToken(set) => Reply::Switched(match set {
+            Command::SetToken(set) => Reply::Changed(match set {
                 SetToken::Create(id, _) => self.tokens.insert(id.clone()),
                 SetToken::Revoke(id) => self.tokens.remove(id),
                 SetToken::Used(id) => self.tokens.contains(id),
@@ -443,25 +453,25 @@ impl Model {
             Command::RaiseLevel(raise) => {
                 let rises = raise.to > self.level.max(1);
                 self.level = self.level.max(raise.to);
-                Reply::Switched(rises)
+                Reply::Changed(rises)
             }
-            Command::Once(once) => {
-                let key = RequestKey::Id { id: once.id.clone(), asks: once.asks };
-                self.once(&key, |model| model.command(&once.act))
+            Command::Deduplicated(once) => {
+                let key = RequestKey::Id { id: once.id.clone(), fingerprint: once.fingerprint };
+                self.deduplicate(&key, |model| model.command(&once.inner))
             }
             Command::Guarded(_) => unreachable!("the model has no tokens; `guard` tests these"),
-            Command::By(by) => self.command(&by.act),
+            Command::Audited(audited) => self.command(&audited.inner),
             Command::Note(_) => Reply::Done,
         }
     }
 }
 
 /// Returns the final state of a run that must not have another attempt.
-fn given_up(run: &Run) -> Option<Fate> {
+fn forced_final_state(run: &Run) -> Option<FinalState> {
     match run.stop {
-        Some(Stop::Cancel) => Some(Fate::Cancelled),
-        Some(Stop::Terminate) => Some(Fate::Failed),
-        None => run.superseded.then_some(Fate::Failed),
+        Some(StopReason::Cancel) => Some(FinalState::Cancelled),
+        Some(StopReason::Terminate) => Some(FinalState::Failed),
+        None => run.superseded.then_some(FinalState::Failed),
     }
 }
 

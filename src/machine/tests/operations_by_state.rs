@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::script::{self, Names};
 use crate::domain::JobId;
-use crate::machine::reply::{ActAnswer, CancelAnswer, Refusal, Reply, SubmitAnswer, UpdateAnswer};
-use crate::machine::{JobState, Machine, NoBase};
+use crate::machine::reply::{CancelReply, OperationReply, Rejection, Reply, SubmitReply, UpdateReply};
+use crate::machine::{EmptyBaseStore, JobState, StateMachine};
 
 /// The name of a state, and the script lines that put job `trade/t` into it. The job's id is 3.0 if the job
 /// exists.
@@ -71,7 +71,7 @@ const OPERATIONS: &[(&str, &str)] = &[
 
 /// The name of each state in `docs/guides/jobs.md`, with the corresponding states of a one-shot job and a
 /// periodic job.
-const SHOWN_STATES: &[(&str, &str, &str)] = &[
+const DOCUMENTED_STATES: &[(&str, &str, &str)] = &[
     ("waits", "waiting for its time", "between instants"),
     ("ready", "ready", "ready"),
     ("executes", "executing", "executing"),
@@ -81,7 +81,7 @@ const SHOWN_STATES: &[(&str, &str, &str)] = &[
 ];
 
 /// The name of each operation in `docs/guides/jobs.md`, with its name in [`OPERATIONS`].
-const SHOWN_OPERATIONS: &[(&str, &str)] = &[
+const DOCUMENTED_OPERATIONS: &[(&str, &str)] = &[
     ("cancel", "cancel"),
     ("update", "update"),
     ("suspend", "suspend"),
@@ -92,26 +92,28 @@ const SHOWN_OPERATIONS: &[(&str, &str)] = &[
     ("delete", "delete"),
 ];
 
-struct Player {
-    machine: Machine,
+struct Harness {
+    machine: StateMachine,
     names: Names,
 }
 
-impl Player {
-    fn in_state(state: &State) -> Player {
-        let mut player =
-            Player { machine: Machine::open(Arc::new(NoBase)).unwrap(), names: Names::default() };
-        player.names.sessions.insert("w1".into(), "1.0".parse().unwrap());
-        ONLINE.iter().for_each(|line| drop(player.play(line)));
-        state.1.iter().for_each(|line| drop(player.play(&format!("at 1000 {line}"))));
-        player
+impl Harness {
+    fn in_state(state: &State) -> Harness {
+        let mut harness = Harness {
+            machine: StateMachine::open(Arc::new(EmptyBaseStore)).unwrap(),
+            names: Names::default(),
+        };
+        harness.names.sessions.insert("w1".into(), "1.0".parse().unwrap());
+        ONLINE.iter().for_each(|line| drop(harness.play(line)));
+        state.1.iter().for_each(|line| drop(harness.play(&format!("at 1000 {line}"))));
+        harness
     }
 
     fn play(&mut self, line: &str) -> Reply {
         let entry = script::entry(line, &self.names, self.machine.tables().meta().limits);
         let applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
-        let broken = self.machine.check().unwrap();
-        assert!(broken.is_empty(), "{line}: {broken:?}");
+        let violations = self.machine.check().unwrap();
+        assert!(violations.is_empty(), "{line}: {violations:?}");
         applied.replies.into_iter().next().unwrap()
     }
 
@@ -122,9 +124,9 @@ impl Player {
         match job.and_then(|job| tables.job_view(job).unwrap()) {
             None => "unknown".into(),
             Some(view) => match view.state {
-                JobState::Ended(fate) => {
-                    let fate = format!("{fate:?}");
-                    fate.split(' ').next().unwrap_or_default().to_lowercase()
+                JobState::Ended(final_state) => {
+                    let final_state = format!("{final_state:?}");
+                    final_state.split(' ').next().unwrap_or_default().to_lowercase()
                 }
                 state => format!("{state:?}").to_lowercase(),
             },
@@ -132,68 +134,68 @@ impl Player {
     }
 }
 
-fn word(reply: &Reply) -> &'static str {
+fn result_name(reply: &Reply) -> &'static str {
     match reply {
-        Reply::Submitted(answers) => match &answers[0] {
-            SubmitAnswer::Accepted(_) => "ACCEPTED",
-            SubmitAnswer::Exists(_) => "EXISTS",
-            SubmitAnswer::Replaced(..) | SubmitAnswer::Unchanged(..) => "REPLACED",
-            SubmitAnswer::Conflict(_) => "JOB_EXISTS",
-            SubmitAnswer::Refused => "REFUSED",
+        Reply::Submitted(results) => match &results[0] {
+            SubmitReply::Accepted(_) => "ACCEPTED",
+            SubmitReply::Exists(_) => "EXISTS",
+            SubmitReply::Replaced(..) | SubmitReply::Unchanged(..) => "REPLACED",
+            SubmitReply::Conflict(_) => "JOB_EXISTS",
+            SubmitReply::Rejected => "REFUSED",
         },
-        Reply::Cancelled(answer) => match answer {
-            CancelAnswer::Cancelled(_) => "CANCELLED",
-            CancelAnswer::CancelRequested(_) => "CANCEL_REQUESTED",
-            CancelAnswer::AlreadyFinished(..) => "ALREADY_FINISHED",
-            CancelAnswer::NotFound => "NOT_FOUND",
+        Reply::Cancelled(result) => match result {
+            CancelReply::Cancelled(_) => "CANCELLED",
+            CancelReply::CancelRequested(_) => "CANCEL_REQUESTED",
+            CancelReply::AlreadyFinished(..) => "ALREADY_FINISHED",
+            CancelReply::NotFound => "NOT_FOUND",
         },
-        Reply::Acted(answer) => match answer {
-            ActAnswer::Suspended(_) => "SUSPENDED",
-            ActAnswer::AlreadySuspended(_) => "ALREADY_SUSPENDED",
-            ActAnswer::Resumed(_) => "RESUMED",
-            ActAnswer::NotSuspended(_) => "NOT_SUSPENDED",
-            ActAnswer::Ended(_) => "ENDED",
-            ActAnswer::Triggered(_) => "TRIGGERED",
-            ActAnswer::AlreadyReady(_) => "ALREADY_READY",
-            ActAnswer::AlreadyRunning(_) => "ALREADY_RUNNING",
-            ActAnswer::Deleted(_) => "DELETED",
-            ActAnswer::Dismissed(_) => "DISMISSED",
-            ActAnswer::StillExecuting(_) => "EXECUTING",
-            ActAnswer::CancelRequested(_) => "CANCEL_REQUESTED",
-            ActAnswer::AlreadyFinished(..) => "ALREADY_FINISHED",
-            ActAnswer::NotFound => "NOT_FOUND",
+        Reply::Operation(result) => match result {
+            OperationReply::Suspended(_) => "SUSPENDED",
+            OperationReply::AlreadySuspended(_) => "ALREADY_SUSPENDED",
+            OperationReply::Resumed(_) => "RESUMED",
+            OperationReply::NotSuspended(_) => "NOT_SUSPENDED",
+            OperationReply::Ended(_) => "ENDED",
+            OperationReply::Triggered(_) => "TRIGGERED",
+            OperationReply::AlreadyReady(_) => "ALREADY_READY",
+            OperationReply::AlreadyRunning(_) => "ALREADY_RUNNING",
+            OperationReply::Deleted(_) => "DELETED",
+            OperationReply::Dismissed(_) => "DISMISSED",
+            OperationReply::StillExecuting(_) => "EXECUTING",
+            OperationReply::CancelRequested(_) => "CANCEL_REQUESTED",
+            OperationReply::AlreadyFinished(..) => "ALREADY_FINISHED",
+            OperationReply::NotFound => "NOT_FOUND",
         },
-        Reply::Updated(answer) => match answer {
-            UpdateAnswer::Updated(..) => "UPDATED",
-            UpdateAnswer::RevisionConflict(..) => "REVISION_CONFLICT",
-            UpdateAnswer::AlreadyFinished(..) => "ALREADY_FINISHED",
-            UpdateAnswer::NotFound => "NOT_FOUND",
-            UpdateAnswer::KeyTaken(_) => "KEY_TAKEN",
-            UpdateAnswer::TypeDiffers(_) | UpdateAnswer::Wrong(_) | UpdateAnswer::Refused => "REFUSED",
+        Reply::Updated(result) => match result {
+            UpdateReply::Updated(..) => "UPDATED",
+            UpdateReply::RevisionConflict(..) => "REVISION_CONFLICT",
+            UpdateReply::AlreadyFinished(..) => "ALREADY_FINISHED",
+            UpdateReply::NotFound => "NOT_FOUND",
+            UpdateReply::KeyTaken(_) => "KEY_TAKEN",
+            UpdateReply::TypeDiffers(_) | UpdateReply::Invalid(_) | UpdateReply::Rejected => "REFUSED",
         },
         Reply::Terminating(_) => "REQUESTED",
         Reply::Retried(_) => "ACCEPTED",
-        Reply::Refused(Refusal::NotExecuting(_)) => "NOT_EXECUTING",
-        Reply::Refused(Refusal::StillLive(_) | Refusal::NoDeadRun(_)) => "NOT_DEAD",
-        Reply::Refused(Refusal::UnknownRun(_) | Refusal::UnknownJob) => "NOT_FOUND",
-        Reply::Refused(Refusal::KeyTaken(_)) => "JOB_EXISTS",
+        Reply::Rejected(Rejection::NotExecuting(_)) => "NOT_EXECUTING",
+        Reply::Rejected(Rejection::StillActive(_) | Rejection::NoDeadRun(_)) => "NOT_DEAD",
+        Reply::Rejected(Rejection::UnknownRun(_) | Rejection::UnknownJob) => "NOT_FOUND",
+        Reply::Rejected(Rejection::KeyTaken(_)) => "JOB_EXISTS",
         other => panic!("unexpected reply {other:?}"),
     }
 }
 
-fn table(page: &mut String, states: &[State]) {
+fn write_table(page: &mut String, states: &[State]) {
     let names: Vec<&str> = OPERATIONS.iter().map(|(name, _)| *name).collect();
     writeln!(page, "| state | {} |", names.join(" | ")).unwrap();
     writeln!(page, "|{}", "---|".repeat(names.len() + 1)).unwrap();
     for state in states {
         write!(page, "| {} |", state.0).unwrap();
         for (_, operation) in OPERATIONS {
-            let mut player = Player::in_state(state);
-            let before = player.state();
-            let answer = word(&player.play(&format!("at 1000 {operation}")));
-            match player.state() {
-                after if after == before => write!(page, " {answer} |").unwrap(),
-                after => write!(page, " {answer}: {after} |").unwrap(),
+            let mut harness = Harness::in_state(state);
+            let before = harness.state();
+            let result = result_name(&harness.play(&format!("at 1000 {operation}")));
+            match harness.state() {
+                after if after == before => write!(page, " {result} |").unwrap(),
+                after => write!(page, " {result}: {after} |").unwrap(),
             }
         }
         page.push('\n');
@@ -201,15 +203,15 @@ fn table(page: &mut String, states: &[State]) {
 }
 
 /// Returns the result of the named operation in the named state.
-fn answer(states: &[State], state: &str, operation: &str) -> &'static str {
+fn result_in_state(states: &[State], state: &str, operation: &str) -> &'static str {
     let state = states.iter().find(|one| one.0 == state).expect("the state name is listed");
     let (_, line) = OPERATIONS.iter().find(|one| one.0 == operation).expect("the operation name is listed");
-    word(&Player::in_state(state).play(&format!("at 1000 {line}")))
+    result_name(&Harness::in_state(state).play(&format!("at 1000 {line}")))
 }
 
 /// Formats a cell of the documented table. It has a single result if both job types agree, or if the periodic
 /// job has had no run yet.
-fn shown_answer(one_shot: &'static str, periodic: &'static str) -> String {
+fn documented_result(one_shot: &'static str, periodic: &'static str) -> String {
     match periodic {
         same if same == one_shot => one_shot.into(),
         "NOT_FOUND" => one_shot.into(),
@@ -220,21 +222,24 @@ fn shown_answer(one_shot: &'static str, periodic: &'static str) -> String {
 #[test]
 fn operations_by_state() {
     let mut all = String::from("One-shot jobs: real time, trigger time\n\n");
-    table(&mut all, ONE_SHOT);
+    write_table(&mut all, ONE_SHOT);
     all += "\nPeriodic jobs: cron, repeat\n\n";
-    table(&mut all, PERIODIC);
+    write_table(&mut all, PERIODIC);
     expect_test::expect_file!["../testdata/operations_by_state.txt"].assert_eq(&all);
 }
 
 #[test]
-fn the_page_of_jobs_shows_the_answers_by_state() {
-    let states: Vec<&str> = SHOWN_STATES.iter().map(|(name, _, _)| *name).collect();
+fn jobs_guide_shows_the_results_by_state() {
+    let states: Vec<&str> = DOCUMENTED_STATES.iter().map(|(name, _, _)| *name).collect();
     let mut shown = format!("| | {} |\n|{}\n", states.join(" | "), "---|".repeat(states.len() + 1));
-    for (name, operation) in SHOWN_OPERATIONS {
-        let answers = SHOWN_STATES.iter().map(|(_, one_shot, periodic)| {
-            shown_answer(answer(ONE_SHOT, one_shot, operation), answer(PERIODIC, periodic, operation))
+    for (name, operation) in DOCUMENTED_OPERATIONS {
+        let results = DOCUMENTED_STATES.iter().map(|(_, one_shot, periodic)| {
+            documented_result(
+                result_in_state(ONE_SHOT, one_shot, operation),
+                result_in_state(PERIODIC, periodic, operation),
+            )
         });
-        writeln!(shown, "| {name} | {} |", answers.collect::<Vec<_>>().join(" | ")).unwrap();
+        writeln!(shown, "| {name} | {} |", results.collect::<Vec<_>>().join(" | ")).unwrap();
     }
     let page = include_str!("../../../docs/guides/jobs.md");
     assert!(page.contains(&shown), "docs/guides/jobs.md must contain this table:\n{shown}");

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use super::memory_base::MemoryBase;
 use super::script::{self, Names};
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 
 #[test]
-fn opened_anew_it_knows_what_waits_and_what_is_ready() {
+fn reopening_rebuilds_the_waiting_and_ready_indexes() {
     let base = Arc::new(MemoryBase::default());
-    let mut machine = Machine::open(Arc::clone(&base) as _).unwrap();
+    let mut machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
     let submits = |group: &str, options: &str| {
         // More jobs than the rebuild reads or passes on in one batch.
         let jobs: Vec<String> = (0..3_000).map(|n| format!("t{n} {group} {options}")).collect();
@@ -26,12 +26,12 @@ fn opened_anew_it_knows_what_waits_and_what_is_ready() {
         let entry = script::entry(line, &Names::default(), machine.tables().meta().limits);
         machine.apply(index, &entry).unwrap();
     }
-    let layer = machine.seal().unwrap();
-    base.write(&layer);
-    machine.flushed(&layer);
-    let anew = Machine::open(base).unwrap();
-    let (known, before) = (anew.tables().indexes(), machine.tables().indexes());
-    assert_eq!(known.differences(before), [""; 0]);
-    assert_eq!(known.waiting(), 9_000);
-    assert_eq!(anew.check().unwrap(), []);
+    let buffer = machine.seal().unwrap();
+    base.write(&buffer);
+    machine.flushed(&buffer);
+    let reopened = StateMachine::open(base).unwrap();
+    let (rebuilt, before) = (reopened.tables().indexes(), machine.tables().indexes());
+    assert_eq!(rebuilt.differences(before), [""; 0]);
+    assert_eq!(rebuilt.waiting(), 9_000);
+    assert_eq!(reopened.check().unwrap(), []);
 }

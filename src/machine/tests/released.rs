@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::machine::{LogEntry, Machine, NoBase, codec};
+use crate::machine::{EmptyBaseStore, LogEntry, StateMachine, codec};
 
 const RELEASED: &[(&str, &[u8])] = &[("format 1", include_bytes!("../testdata/released_1.log"))];
 
 /// Applies a log with this release and returns it in the recorded format.
 pub(super) fn record(log: &[(u64, LogEntry)]) -> Bytes {
-    let mut machine = Machine::open(Arc::new(NoBase)).unwrap();
+    let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
     let mut out = BytesMut::new();
     for (index, entry) in log {
         machine.apply(*index, entry).unwrap();
@@ -29,16 +29,20 @@ pub(super) fn record(log: &[(u64, LogEntry)]) -> Bytes {
 }
 
 #[test]
-fn a_released_log_does_what_it_did_in_its_release() {
+fn released_log_produces_its_released_digests() {
     for (name, recorded) in RELEASED {
         let mut rest = Bytes::from_static(recorded);
-        let mut machine = Machine::open(Arc::new(NoBase)).unwrap();
+        let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
         while rest.has_remaining() {
             let index = rest.get_u64_le();
             let length = rest.get_u32_le() as usize;
             let bytes = rest.split_to(length);
             let entry = codec::decode_entry(bytes.clone()).unwrap();
-            assert_eq!(codec::encode_entry(&entry), bytes, "{name}: {entry:?} must encode to its released bytes");
+            assert_eq!(
+                codec::encode_entry(&entry),
+                bytes,
+                "{name}: {entry:?} must encode to its released bytes"
+            );
             machine.apply(index, &entry).unwrap();
             assert_eq!(machine.digest(), rest.get_u64_le(), "{name}: after {index}: {entry:#?}");
         }

@@ -9,42 +9,44 @@ use super::memory_base::MemoryBase;
 use super::stories::SCRIPTS;
 use super::story;
 use crate::domain::{Millis, Position, Timestamp};
-use crate::machine::{IdFloor, Inventory, Key, LogEntry, Machine, Missed, Restore, Tally, codec};
+use crate::machine::{
+    IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, Restore, StateMachine, codec,
+};
 
 /// The time between the last entry and the restore, in which many runs become due.
-const LATER: Millis = Millis::from_secs(7);
+const DOWNTIME: Millis = Millis::from_secs(7);
 
-fn on_disk(machine: &mut Machine) -> Arc<MemoryBase> {
+fn flush_to_new_base(machine: &mut StateMachine) -> Arc<MemoryBase> {
     let base = Arc::new(MemoryBase::default());
-    if let Some(layer) = machine.seal() {
-        base.write(&layer);
-        machine.flushed(&layer);
+    if let Some(buffer) = machine.seal() {
+        base.write(&buffer);
+        machine.flushed(&buffer);
     }
     base
 }
 
 /// Applies a log to a new state machine, and restores the resulting state.
-fn restored(log: &[(u64, LogEntry)], missed: Missed) -> (Machine, Timestamp) {
-    let mut old = Machine::open(Arc::new(MemoryBase::default())).unwrap();
+fn restored(log: &[(u64, LogEntry)], missed: MissedPolicy) -> (StateMachine, Timestamp) {
+    let mut old = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
     for (index, entry) in log {
         old.apply(*index, entry).unwrap();
     }
-    let mut machine = Machine::open(on_disk(&mut old)).unwrap();
-    let now = machine.now() + LATER;
+    let mut machine = StateMachine::open(flush_to_new_base(&mut old)).unwrap();
+    let now = machine.now() + DOWNTIME;
     // One scenario ends in the year 9999, for which no ids are left.
-    machine.raise_ids(now.min(SOME_DAY).into()).unwrap();
+    machine.raise_ids(now.min(REFERENCE_TIME).into()).unwrap();
     let mut work = Restore::new(now, missed);
-    while work.go_on(&mut machine).unwrap() {}
+    while work.step(&mut machine).unwrap() {}
     (machine, now)
 }
 
 fn check(log: &[(u64, LogEntry)], name: &str) {
-    for missed in [Missed::Skip, Missed::RunLate] {
+    for missed in [MissedPolicy::Skip, MissedPolicy::RunLate] {
         let (machine, now) = restored(log, missed);
         assert_eq!(machine.check().unwrap(), [], "{name}, {missed:?}, after {} entries", log.len());
         let indexes = machine.tables().indexes();
         assert_eq!(indexes.executing(), 0, "{name}");
-        if missed == Missed::Skip {
+        if missed == MissedPolicy::Skip {
             assert_eq!(indexes.ready_groups().count(), 0, "{name}: no run may be ready");
             assert_eq!(indexes.due(now).count(), 0, "{name}: no run may be due");
         }
@@ -52,7 +54,7 @@ fn check(log: &[(u64, LogEntry)], name: &str) {
 }
 
 #[test]
-fn after_a_restore_no_promise_is_broken_and_nothing_of_the_past_runs() {
+fn restore_keeps_invariants_and_runs_nothing_overdue() {
     for (name, script) in SCRIPTS {
         check(&story::log_of(script), name);
     }
@@ -71,27 +73,27 @@ fn after_a_restore_no_promise_is_broken_and_nothing_of_the_past_runs() {
 }
 
 #[test]
-fn what_is_not_of_the_past_is_as_it_was() {
+fn restore_leaves_future_runs_unchanged() {
     let log = story::log_of(
         "at 1 submit t1 trade at=9000000 , t2 trade payload=x at=9000000 , t3 trade at=8000000",
     );
-    let mut old = Machine::open(Arc::new(MemoryBase::default())).unwrap();
+    let mut old = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
     log.iter().for_each(|(index, entry)| drop(old.apply(*index, entry).unwrap()));
-    let (new, _) = restored(&log, Missed::Skip);
+    let (new, _) = restored(&log, MissedPolicy::Skip);
     assert_eq!(inventory(&new), inventory(&old));
     assert_eq!(inventory(&new).queues["trade"].waiting, 3);
 }
 
 /// 2027-01-01T00:00:00Z.
-const SOME_DAY: Timestamp = Timestamp::from_millis(1_798_761_600_000);
+const REFERENCE_TIME: Timestamp = Timestamp::from_millis(1_798_761_600_000);
 
 fn after(seconds: u64) -> Timestamp {
-    SOME_DAY + Millis::from_secs(seconds)
+    REFERENCE_TIME + Millis::from_secs(seconds)
 }
 
 /// Returns the state of a cluster that applied entry `index` at time `at`.
-fn snapshot_at(index: u64, at: Timestamp) -> Machine {
-    let mut machine = Machine::open(Arc::new(MemoryBase::default())).unwrap();
+fn snapshot_at(index: u64, at: Timestamp) -> StateMachine {
+    let mut machine = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
     machine.apply(index, &LogEntry { at, commands: Vec::new() }).unwrap();
     machine
 }
@@ -129,11 +131,11 @@ fn a_floor_raises_the_ids_of_this_and_later_restores_within_the_signed_range() {
 }
 
 /// Returns the inventory of all tables except the cluster-wide metadata.
-fn inventory(machine: &Machine) -> Inventory {
-    let mut tally = Tally::default();
+fn inventory(machine: &StateMachine) -> Inventory {
+    let mut tally = InventoryBuilder::default();
     for row in machine.tables().scan(Bound::Excluded(&Key::Meta), &Key::end()) {
         let (key, row) = row.unwrap();
         tally.add(&key.to_bytes(), &codec::encode_row(&row)).unwrap();
     }
-    tally.inventory()
+    tally.finish()
 }

@@ -14,18 +14,19 @@ use bytes::Bytes;
 use crate::domain::{
     Action, Actor, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
     ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,
-    MisfirePolicy, NodeGroup, OnConflict, Outcome, RepeatSchedule, RequestId, Role, RunId, Schedule,
-    SchedulePatch, Scope, SecretParams, SessionId, TaskId, Timestamp, TokenId, TraceContext, Who,
+    MisfirePolicy, NodeGroup, OnConflict, Outcome, Principal, RepeatSchedule, RequestId, Role, RunId,
+    Schedule, SchedulePatch, Scope, SecretParams, SessionId, TaskId, Timestamp, TokenId, TraceContext,
 };
-use crate::machine::alarm::{AlarmNews, AlarmReading};
-use crate::machine::audit::{Note, NoteOf};
+use crate::machine::alarm::{AlarmReading, AlarmTransition};
+use crate::machine::audit::{Note, NoteKind};
 use crate::machine::command::{
-    AlarmChange, AlarmState, AlarmTold, AlarmsTold, BizLog, By, Cancel, ClientOpen, Complete, Completion,
-    DeleteGroup, Dismiss, Dispatch, Drain, ExecutionLines, FeedbackDrop, FeedbackFailed, FeedbackFailure,
-    FeedbackHeard, FeedbackRetry, FeedbackWhich, Fingerprint, GroupSample, JobPlan, JobRef, JobTrackerSample,
-    OfflineReason, OnJob, Once, PauseQueue, Plan, RaiseLevel, Reclaim, ReclaimReason, RequestKey,
-    ResumeQueue, Retry, RetryOf, Return, RunRef, SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange,
-    Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample, Undrain, Update,
+    AckFeedback, AlarmChange, AlarmDelivery, AlarmState, AlarmsNotified, Audited, BizLog, Cancel, ClientOpen,
+    Complete, Completion, Deduplicated, DeleteGroup, Dismiss, Dispatch, Drain, ExecutionLines, FeedbackDrop,
+    FeedbackFailed, FeedbackFailure, FeedbackRetry, FeedbackSelector, Fingerprint, GroupSample, JobOperation,
+    JobPlan, JobRef, JobTrackerSample, OfflineReason, PauseQueue, Plan, RaiseLevel, Reclaim, ReclaimReason,
+    RequestKey, ResumeQueue, Retry, RetryTarget, Return, RunRef, SetAlarms, SetLimits, SetSlots,
+    SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline, TrackerOnline, TrackerSample,
+    Undrain, Update,
 };
 use crate::machine::limits::Limits;
 use crate::machine::reply::Reply;
@@ -45,7 +46,7 @@ pub(super) struct Names {
 impl Names {
     /// Records the names that an entry defined, for use in later lines.
     pub(super) fn remember(&mut self, entry: &LogEntry, applied: &Applied) {
-        let name = |who: &Identity| who.as_str().to_owned();
+        let name = |caller: &Identity| caller.as_str().to_owned();
         for (command, reply) in entry.commands.iter().zip(&applied.replies) {
             match (command, reply) {
                 (Command::TrackerOnline(online), Reply::Online(session)) => {
@@ -68,7 +69,8 @@ impl Names {
 pub(super) fn entry(line: &str, names: &Names, limits: Limits) -> LogEntry {
     let rest = line.strip_prefix("at ").unwrap_or_else(|| panic!("{line:?} does not begin with `at`"));
     let (at, commands) = rest.split_once(' ').unwrap_or_else(|| panic!("{line:?} has no command"));
-    let commands = commands.split(" + ").map(|command| Words::new(command, names).command(limits)).collect();
+    let commands =
+        commands.split(" + ").map(|command| CommandParser::new(command, names).command(limits)).collect();
     LogEntry { at: Timestamp::from_millis(parse(at)), commands }
 }
 
@@ -82,39 +84,39 @@ fn list<T: FromStr<Err: Debug>>(text: &str) -> Vec<T> {
 
 /// Returns the actor for a token name. `anybody` and `owner` are callers without a token.
 fn actor(name: &str) -> Actor {
-    let who = match name {
-        "anybody" => Who::Anybody,
-        "owner" => Who::Owner,
-        name => Who::Token { id: TokenId::new("k1").unwrap(), name: name.into(), role: Role::Operator },
+    let caller = match name {
+        "anybody" => Principal::Anybody,
+        "owner" => Principal::Owner,
+        name => Principal::Token { id: TokenId::new("k1").unwrap(), name: name.into(), role: Role::Operator },
     };
-    Actor { who, from: "10.0.0.9".into() }
+    Actor { who: caller, from: "10.0.0.9".into() }
 }
 
 /// The whitespace-separated words of one command.
-struct Words<'a> {
-    all: Vec<&'a str>,
+struct CommandParser<'a> {
+    words: Vec<&'a str>,
     names: &'a Names,
 }
 
-impl<'a> Words<'a> {
-    fn new(text: &'a str, names: &'a Names) -> Words<'a> {
-        Words { all: text.split_whitespace().collect(), names }
+impl<'a> CommandParser<'a> {
+    fn new(text: &'a str, names: &'a Names) -> CommandParser<'a> {
+        CommandParser { words: text.split_whitespace().collect(), names }
     }
 
     fn get(&self, i: usize) -> &'a str {
-        self.all.get(i).unwrap_or_else(|| panic!("{:?} is too short", self.all))
+        self.words.get(i).unwrap_or_else(|| panic!("{:?} is too short", self.words))
     }
 
     /// Returns the value of the option `name=value`.
     fn option(&self, name: &str) -> Option<&'a str> {
-        self.all.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
+        self.words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
     }
 
     fn number<T: FromStr<Err: Debug>>(&self, name: &str) -> Option<T> {
         self.option(name).map(parse)
     }
 
-    fn span(&self, name: &str) -> Option<Millis> {
+    fn duration(&self, name: &str) -> Option<Millis> {
         self.number(name).map(Millis::new)
     }
 
@@ -123,7 +125,7 @@ impl<'a> Words<'a> {
     }
 
     fn has(&self, flag: &str) -> bool {
-        self.all.contains(&flag)
+        self.words.contains(&flag)
     }
 
     /// Resolves a TaskTracker's name, or parses a literal session id, such as that of an unknown session.
@@ -133,63 +135,67 @@ impl<'a> Words<'a> {
 
     fn request(&self) -> RequestKey {
         if let Some(id) = self.option("id") {
-            return RequestKey::Id { id: RequestId::new(id).unwrap(), asks: self.asks() };
+            return RequestKey::Id { id: RequestId::new(id).unwrap(), fingerprint: self.fingerprint() };
         }
         let Some((client, sequence)) = self.option("req").and_then(|request| request.split_once(':')) else {
             return RequestKey::None;
         };
         let client = self.names.clients.get(client).copied().unwrap_or_else(|| parse(client));
-        RequestKey::Session { client, sequence: parse(sequence), asks: self.asks() }
+        RequestKey::Session { client, sequence: parse(sequence), fingerprint: self.fingerprint() }
     }
 
     /// Hashes the command's words, except for the request key, the caller and the list of jobs that
     /// validation rejected.
-    fn asks(&self) -> Fingerprint {
-        let said = |word: &&&str| {
+    fn fingerprint(&self) -> Fingerprint {
+        let is_hashed = |word: &&&str| {
             !["id=", "req=", "once=", "refused=", "by="].iter().any(|key| word.starts_with(key))
         };
         Fingerprint::of(
             "story",
-            self.all.iter().filter(said).copied().collect::<Vec<_>>().join(" ").as_bytes(),
+            self.words.iter().filter(is_hashed).copied().collect::<Vec<_>>().join(" ").as_bytes(),
         )
     }
 
     /// Parses the command with its wrappers: `once=abc` deduplicates a command that has no request key, and
     /// `by=ann` audits it.
     fn command(&self, limits: Limits) -> Command {
-        let act = self.act(limits);
-        let act = match self.option("once") {
+        let operation = self.unwrapped_command(limits);
+        let operation = match self.option("once") {
             Some(id) => {
                 let id = RequestId::new(id).unwrap();
-                Command::Once(Once { id, asks: self.asks(), act: Box::new(act) })
+                Command::Deduplicated(Deduplicated {
+                    id,
+                    fingerprint: self.fingerprint(),
+                    inner: Box::new(operation),
+                })
             }
-            None => act,
+            None => operation,
         };
         match self.option("by") {
-            Some(who) => Command::By(By { actor: actor(who), act: Box::new(act) }),
-            None => act,
+            Some(caller) => Command::Audited(Audited { actor: actor(caller), inner: Box::new(operation) }),
+            None => operation,
         }
     }
 
-    fn act(&self, limits: Limits) -> Command {
+    fn unwrapped_command(&self, limits: Limits) -> Command {
         let request = self.request();
         match self.get(0) {
             "open" => Command::ClientOpen(ClientOpen { identity: Identity::new(self.get(1)).unwrap() }),
             "submit" => {
-                let refused = self.option("refused").map(list).unwrap_or_default();
-                Command::Submit(Submit { request, jobs: self.jobs(), refused })
+                let rejected = self.option("refused").map(list).unwrap_or_default();
+                Command::Submit(Submit { request, jobs: self.jobs(), rejected })
             }
             "cancel" => Command::Cancel(Cancel { request, job: self.job(), reason: self.reason() }),
             "terminate" => {
                 Command::Terminate(Terminate { request, run: parse(self.get(1)), reason: self.reason() })
             }
             "retry" => {
-                let of = match self.run_ref() {
-                    RunRef::Id(run) if self.has("bulk") => RetryOf::Unresolved(run),
-                    RunRef::Id(run) => RetryOf::Run(run),
-                    RunRef::LastDead(job) => RetryOf::LastDead(job),
+                let target = match self.run_ref() {
+                    RunRef::Id(run) if self.has("bulk") => RetryTarget::Unresolved(run),
+                    RunRef::Id(run) => RetryTarget::Run(run),
+                    RunRef::LastDead(job) => RetryTarget::LastDead(job),
                 };
-                Command::Retry(Retry { request, of, reason: self.reason() })
+                Command::Retry(Retry { request, target, reason: self.reason() })
             }
             "dismiss" => Command::Dismiss(Dismiss { request, run: self.run_ref(), reason: self.reason() }),
             "suspend" => Command::Suspend(self.on_job()),
@@ -197,13 +203,14 @@ impl<'a> Words<'a> {
             "trigger" => Command::Trigger(self.on_job()),
             "delete" => Command::Delete(self.on_job()),
             "update" => Command::Update(self.update(request)),
-            "pause" | "resume" | "drain" | "undrain" | "slots" => self.held(),
+            "pause" | "resume" | "drain" | "undrain" | "slots" => self.flow_control_command(),
             "online" => Command::TrackerOnline(self.online()),
             "offline" => Command::TrackerOffline(self.offline()),
-            "dispatch" => {
-                Command::Dispatch(Dispatch { session: self.session(self.get(1)), want: parse(self.get(2)) })
-            }
-            "return" => Command::Return(Return { executions: list(self.get(1)), began: self.has("began") }),
+            "dispatch" => Command::Dispatch(Dispatch {
+                session: self.session(self.get(1)),
+                runs_max: parse(self.get(2)),
+            }),
+            "return" => Command::Return(Return { executions: list(self.get(1)), started: self.has("began") }),
             "complete" => Command::Complete(self.complete()),
             "reclaim" => Command::Reclaim(self.reclaim()),
             "plan" => Command::Plan(Plan { jobs: vec![self.plan()] }),
@@ -220,41 +227,41 @@ impl<'a> Words<'a> {
             }
             "limits" => Command::SetLimits(SetLimits {
                 limits: self.limits(limits),
-                instead_of: self
-                    .span("if-window")
+                expected: self
+                    .duration("if-window")
                     .map(|request_window| Box::new(Limits { request_window, ..limits })),
             }),
-            "heard" => Command::FeedbackHeard(FeedbackHeard {
+            "heard" => Command::AckFeedback(AckFeedback {
                 client_group: parse(self.get(1)),
                 runs: list(self.get(2)),
             }),
-            "unheard" => Command::FeedbackFailed(self.unheard()),
+            "unheard" => Command::FeedbackFailed(self.feedback_failed()),
             "tell-again" => Command::FeedbackRetry(FeedbackRetry {
                 client_group: parse(self.get(1)),
-                which: self.which_feedback(),
+                selector: self.feedback_selection(),
             }),
             "drop-feedback" => Command::FeedbackDrop(FeedbackDrop {
                 client_group: parse(self.get(1)),
-                which: self.which_feedback(),
+                selector: self.feedback_selection(),
             }),
             "raise" => self.alarm(AlarmState::Raised(self.reading())),
             "recover" => self.alarm(AlarmState::Recovered),
-            "told" => Command::AlarmsTold(AlarmsTold { told: vec![self.told()] }),
+            "told" => Command::AlarmsNotified(AlarmsNotified { deliveries: vec![self.alarm_notification()] }),
             "silence" => Command::SilenceAlarm(self.silence()),
             "note" => Command::Note(Note {
-                what: NoteOf::NodeRemoved,
+                kind: NoteKind::NodeRemoved,
                 node: self.get(1).into(),
                 detail: String::new(),
             }),
             "token" => Command::SetToken(self.token()),
             "level" => Command::RaiseLevel(RaiseLevel { to: parse(self.get(1)) }),
-            verb => panic!("unknown script command {verb:?}"),
+            keyword => panic!("unknown script command {keyword:?}"),
         }
     }
 
-    fn on_job(&self) -> OnJob {
+    fn on_job(&self) -> JobOperation {
         let expected_revision = self.number("expect").unwrap_or_default();
-        OnJob { request: self.request(), job: self.job(), expected_revision, reason: self.reason() }
+        JobOperation { request: self.request(), job: self.job(), expected_revision, reason: self.reason() }
     }
 
     /// Whether the argument of `resume` is a job rather than a node group.
@@ -278,7 +285,7 @@ impl<'a> Words<'a> {
     }
 
     /// Parses a failure of a feedback handler: `unheard shop 2.0/0 attempt=1 error=boom`.
-    fn unheard(&self) -> FeedbackFailed {
+    fn feedback_failed(&self) -> FeedbackFailed {
         let error = self.option("error").unwrap_or_default();
         let error = error.split_once('*').map_or(error.into(), |(text, times)| text.repeat(parse(times)));
         let failure =
@@ -287,18 +294,18 @@ impl<'a> Words<'a> {
         FeedbackFailed { client_group: parse(self.get(1)), failures }
     }
 
-    fn which_feedback(&self) -> FeedbackWhich {
+    fn feedback_selection(&self) -> FeedbackSelector {
         match self.get(2) {
-            "dead" => FeedbackWhich::Dead,
-            "pending" => FeedbackWhich::Pending,
-            runs => FeedbackWhich::Runs(list(runs)),
+            "dead" => FeedbackSelector::Dead,
+            "pending" => FeedbackSelector::Pending,
+            runs => FeedbackSelector::Runs(list(runs)),
         }
     }
 
     /// Parses comma-separated jobs: `submit t1 trade at=5000 , t2 trade`.
     fn jobs(&self) -> Vec<Arc<JobSpec>> {
-        let jobs = self.all[1..].split(|word| *word == ",");
-        jobs.map(|all| Arc::new(Words { all: all.to_vec(), names: self.names }.spec())).collect()
+        let jobs = self.words[1..].split(|word| *word == ",");
+        jobs.map(|all| Arc::new(CommandParser { words: all.to_vec(), names: self.names }.spec())).collect()
     }
 
     fn spec(&self) -> JobSpec {
@@ -308,12 +315,12 @@ impl<'a> Words<'a> {
         spec.priority = self.number("priority").unwrap_or(spec.priority);
         spec.schedule = self.schedule();
         spec.retry.retries_max = self.number("retries").unwrap_or_default();
-        spec.retry.backoff = Backoff::Fixed(self.span("delay").unwrap_or(Millis::from_secs(30)));
-        spec.start_deadline = self.span("deadline");
+        spec.retry.backoff = Backoff::Fixed(self.duration("delay").unwrap_or(Millis::from_secs(30)));
+        spec.start_deadline = self.duration("deadline");
         spec.submit_node_group = self.option("feedback").map(parse);
         spec.need_feedback = spec.submit_node_group.is_some();
         spec.rely_on_previous_cycle = !self.has("norely");
-        spec.misfire_after = self.span("misfire_after").unwrap_or(spec.misfire_after);
+        spec.misfire_after = self.duration("misfire_after").unwrap_or(spec.misfire_after);
         spec.misfire = match self.option("misfire") {
             Some("skip") => MisfirePolicy::Skip,
             Some("once") | None => MisfirePolicy::RunOnceLate,
@@ -337,7 +344,7 @@ impl<'a> Words<'a> {
         if let Some(at) = self.time("at") {
             return Schedule::TriggerTime(at);
         }
-        if let Some(interval) = self.span("every") {
+        if let Some(interval) = self.duration("every") {
             let (count, first) = (self.number("count"), self.time("first"));
             return Schedule::Repeat(RepeatSchedule { interval, count, first });
         }
@@ -351,7 +358,7 @@ impl<'a> Words<'a> {
     /// Parses `update 1.0 rev=1 priority=5 at=9000`. The options are those of a submit, and the value `-`
     /// clears an optional field.
     fn update(&self, request: RequestKey) -> Update {
-        let span = |name| self.option(name).map(|text| (text != "-").then(|| Millis::new(parse(text))));
+        let duration = |name| self.option(name).map(|text| (text != "-").then(|| Millis::new(parse(text))));
         let schedule = match () {
             () if self.has("now") => Some(SchedulePatch::RealTime),
             () if self.option("at").is_some() => self.time("at").map(SchedulePatch::TriggerTime),
@@ -361,7 +368,7 @@ impl<'a> Words<'a> {
             }
             () if ["every", "count", "first"].iter().any(|name| self.option(name).is_some()) => {
                 let count = self.option("count").map(|text| (text != "-").then(|| parse(text)));
-                let (interval, first) = (self.span("every"), self.time("first").map(Some));
+                let (interval, first) = (self.duration("every"), self.time("first").map(Some));
                 Some(SchedulePatch::Repeat { interval, count, first })
             }
             () => None,
@@ -379,12 +386,12 @@ impl<'a> Words<'a> {
             priority: self.number("priority"),
             schedule,
             retries_max: self.number("retries"),
-            backoff: self.span("delay").map(Backoff::Fixed),
-            run_timeout: span("timeout"),
-            start_deadline: span("deadline"),
+            backoff: self.duration("delay").map(Backoff::Fixed),
+            run_timeout: duration("timeout"),
+            start_deadline: duration("deadline"),
             rely_on_previous_cycle: (self.has("norely") || self.has("rely")).then(|| self.has("rely")),
-            misfire: self.option("misfire").map(|_| self.spec_words().misfire),
-            misfire_after: self.span("misfire_after"),
+            misfire: self.option("misfire").map(|_| self.spec_from_options().misfire),
+            misfire_after: self.duration("misfire_after"),
             need_feedback: feedback.map(|group| group != "none"),
             submit_node_group: feedback.map(|group| NodeGroup::new(group).ok().filter(|_| group != "none")),
             ..JobPatch::default()
@@ -400,16 +407,16 @@ impl<'a> Words<'a> {
     }
 
     /// Parses the options of a submit into a specification with placeholder names.
-    fn spec_words(&self) -> JobSpec {
-        Words { all: [&["any", "any"], self.all.as_slice()].concat(), names: self.names }.spec()
+    fn spec_from_options(&self) -> JobSpec {
+        CommandParser { words: [&["any", "any"], self.words.as_slice()].concat(), names: self.names }.spec()
     }
 
     /// Parses `pause trade ann disk`, `drain w1 trade ann disk leave`, `slots w1 trade 4` and the commands
     /// that undo them.
-    fn held(&self) -> Command {
+    fn flow_control_command(&self) -> Command {
         let group = |i| NodeGroup::new(self.get(i)).unwrap();
         let identity = || Identity::new(self.get(1)).unwrap();
-        let text = |i: usize| self.all.get(i).map(|word| (*word).to_owned()).unwrap_or_default();
+        let text = |i: usize| self.words.get(i).map(|word| (*word).to_owned()).unwrap_or_default();
         match self.get(0) {
             "pause" => Command::PauseQueue(PauseQueue { node_group: group(1), by: text(2), reason: text(3) }),
             "resume" => Command::ResumeQueue(ResumeQueue { node_group: group(1) }),
@@ -432,10 +439,10 @@ impl<'a> Words<'a> {
         TrackerOnline {
             node_group: NodeGroup::new(self.get(2)).unwrap(),
             identity: Identity::new(self.get(1)).unwrap(),
-            start: self.number("start").unwrap_or(1),
+            incarnation: self.number("start").unwrap_or(1),
             capacity: parse(self.get(3)),
             kinds: list(self.option("kinds").unwrap_or_default()),
-            holds: list(self.option("holds").unwrap_or_default()),
+            held_executions: list(self.option("holds").unwrap_or_default()),
         }
     }
 
@@ -451,8 +458,8 @@ impl<'a> Words<'a> {
 
     /// Parses comma-separated results: `complete 4.0 success , 5.0 later after=100`.
     fn complete(&self) -> Complete {
-        let results = self.all[1..].split(|word| *word == ",");
-        let one = |all: &[&'a str]| Words { all: all.to_vec(), names: self.names }.completion();
+        let results = self.words[1..].split(|word| *word == ",");
+        let one = |all: &[&'a str]| CommandParser { words: all.to_vec(), names: self.names }.completion();
         Complete { results: results.map(one).collect() }
     }
 
@@ -468,12 +475,12 @@ impl<'a> Words<'a> {
         };
         let result = Bytes::copy_from_slice(self.option("result").unwrap_or_default().as_bytes());
         let error = self.option("error").unwrap_or_default().to_owned();
-        let outcome = Outcome { action, result, error, retry_after: self.span("after") };
+        let outcome = Outcome { action, result, error, retry_after: self.duration("after") };
         Completion { execution, run: run.unwrap_or_default(), outcome, resent: self.has("resent") }
     }
 
     fn reclaim(&self) -> Reclaim {
-        let reason = match self.all.get(2) {
+        let reason = match self.words.get(2) {
             Some(&"timed-out") => ReclaimReason::TimedOut,
             Some(&"silent") => ReclaimReason::TrackerSilent,
             Some(&"unknown") | None => ReclaimReason::Unknown,
@@ -501,7 +508,7 @@ impl<'a> Words<'a> {
             resumed: self.time("resumed"),
             suspended: self.range("suspended"),
             skipped: self.range("skip"),
-            instants: instants.into_iter().map(Timestamp::from_millis).collect(),
+            scheduled_times: instants.into_iter().map(Timestamp::from_millis).collect(),
             ended: self.has("ended"),
         }
     }
@@ -509,7 +516,7 @@ impl<'a> Words<'a> {
     /// Parses `log 4.0 from=0 one two x*70000`. Each word is one log line, and `text*N` repeats the text N
     /// times.
     fn lines(&self) -> ExecutionLines {
-        let texts = self.all[2..].iter().filter(|word| !word.contains('='));
+        let texts = self.words[2..].iter().filter(|word| !word.contains('='));
         let line = |text: &&str| BizLogLine {
             at: Timestamp::from_millis(7),
             level: BizLogLevel::Info,
@@ -531,7 +538,7 @@ impl<'a> Words<'a> {
     /// Parses `token k2 shop`, which creates a token, or `token k2`, which revokes it.
     fn token(&self) -> SetToken {
         let id = TokenId::new(self.get(1)).unwrap();
-        let Some(name) = self.all.get(2).filter(|word| !word.contains('=')) else {
+        let Some(name) = self.words.get(2).filter(|word| !word.contains('=')) else {
             return SetToken::Revoke(id);
         };
         let (name, role) = (Identity::new(*name).unwrap(), Role::Submitter);
@@ -545,11 +552,12 @@ impl<'a> Words<'a> {
     }
 
     /// Parses an alarm notification such as `told backlog_age trade 3.0 ops raised`.
-    fn told(&self) -> AlarmTold {
+    fn alarm_notification(&self) -> AlarmDelivery {
         let (rule, subject) = (parse::<AlarmRule>(self.get(1)), parse::<AlarmSubject>(self.get(2)));
         let target = parse::<AlarmTarget>(self.get(4));
-        let news = if self.get(5) == "raised" { AlarmNews::Raised } else { AlarmNews::Recovered };
-        AlarmTold { rule, subject, id: parse(self.get(3)), target, news }
+        let notification =
+            if self.get(5) == "raised" { AlarmTransition::Raised } else { AlarmTransition::Recovered };
+        AlarmDelivery { rule, subject, id: parse(self.get(3)), target, transition: notification }
     }
 
     /// Parses `silence backlog_age trade until=5000`. The subject `*` covers the whole rule, and omitting
@@ -563,26 +571,26 @@ impl<'a> Words<'a> {
     fn limits(&self, now: Limits) -> Limits {
         Limits {
             reclaims_max: self.number("reclaims").unwrap_or(now.reclaims_max),
-            request_window: self.span("window").unwrap_or(now.request_window),
-            finished_kept: self.span("kept").unwrap_or(now.finished_kept),
+            request_window: self.duration("window").unwrap_or(now.request_window),
+            finished_kept: self.duration("kept").unwrap_or(now.finished_kept),
             finished_runs_max: self.number("runs").unwrap_or(now.finished_runs_max),
-            offline_kept: self.span("offline").unwrap_or(now.offline_kept),
-            client_kept: self.span("clients").unwrap_or(now.client_kept),
+            offline_kept: self.duration("offline").unwrap_or(now.offline_kept),
+            client_kept: self.duration("clients").unwrap_or(now.client_kept),
             biz_log_bytes_max: self.number("biz").unwrap_or(now.biz_log_bytes_max),
             feedback_max: self.number("feedback").unwrap_or(now.feedback_max),
-            feedback_kept: self.span("unheard").unwrap_or(now.feedback_kept),
+            feedback_kept: self.duration("unheard").unwrap_or(now.feedback_kept),
             feedback_tries_max: self.number("tries").unwrap_or(now.feedback_tries_max),
-            job_log_kept: self.span("log").unwrap_or(now.job_log_kept),
+            job_log_kept: self.duration("log").unwrap_or(now.job_log_kept),
             job_log_bytes_max: self.number("logbytes").unwrap_or(now.job_log_bytes_max),
-            node_events_kept: self.span("events").unwrap_or(now.node_events_kept),
+            node_events_kept: self.duration("events").unwrap_or(now.node_events_kept),
             node_events_max: self.number("eventsmax").unwrap_or(now.node_events_max),
-            stats_kept: self.span("stats").unwrap_or(now.stats_kept),
+            stats_kept: self.duration("stats").unwrap_or(now.stats_kept),
             stats_rows_max: self.number("rows").unwrap_or(now.stats_rows_max),
-            audit_kept: self.span("audit").unwrap_or(now.audit_kept),
+            audit_kept: self.duration("audit").unwrap_or(now.audit_kept),
             audit_max: self.number("auditmax").unwrap_or(now.audit_max),
             extension: {
                 let mut extension = now.extension;
-                extension.dead_kept = self.span("dead").unwrap_or(extension.dead_kept);
+                extension.dead_kept = self.duration("dead").unwrap_or(extension.dead_kept);
                 extension.dead_runs_max = self.number("deadruns").unwrap_or(extension.dead_runs_max);
                 extension
             },
@@ -593,11 +601,11 @@ impl<'a> Words<'a> {
     /// Parses the leader's sample of a node group: `stats trade ready=3 oldest=500 wait=10,20 run=7 late=10`.
     fn group_sample(&self) -> GroupSample {
         let count = |name| self.number(name).unwrap_or_default();
-        let spans = |name| {
-            let mut spans = Histogram::default();
+        let durations = |name| {
+            let mut durations = Histogram::default();
             let all = self.option(name).map(list::<u64>).unwrap_or_default();
-            all.into_iter().for_each(|span| spans.add(Millis::new(span)));
-            spans
+            all.into_iter().for_each(|duration| durations.add(Millis::new(duration)));
+            durations
         };
         GroupSample {
             node_group: NodeGroup::new(self.get(1)).unwrap(),
@@ -605,9 +613,9 @@ impl<'a> Words<'a> {
             ready: count("ready"),
             executing: count("executing"),
             oldest_ready: Millis::new(count("oldest")),
-            wait: spans("wait"),
-            run: spans("run"),
-            cron_lateness: spans("late"),
+            wait: durations("wait"),
+            run: durations("run"),
+            cron_lateness: durations("late"),
         }
     }
 

@@ -12,15 +12,15 @@ use super::memory_base::MemoryBase;
 use super::script::{self, Names};
 use super::transcript;
 use crate::machine::command::LogEntry;
-use crate::machine::{Applied, Machine, NoBase, codec};
+use crate::machine::{Applied, EmptyBaseStore, StateMachine, codec};
 
 /// Separates a script line from its transcript.
 const ARROW: &str = " -> ";
 /// The prefix of a line that `show` printed.
-const SHOWN: &str = "    | ";
+const OUTPUT_PREFIX: &str = "    | ";
 
-struct Story {
-    machine: Machine,
+struct Scenario {
+    machine: StateMachine,
     names: Names,
     log: Vec<(u64, LogEntry)>,
     transcript: String,
@@ -28,35 +28,36 @@ struct Story {
 
 /// Runs a scenario and compares its transcript with the file. `UPDATE_EXPECT=1` rewrites the file instead.
 pub(super) fn play(file: &ExpectFile, script: &str) {
-    let story = told(script);
-    story.play_again_from_disk();
-    file.assert_eq(&story.transcript);
+    let scenario = run_script(script);
+    scenario.replay_with_reopening();
+    file.assert_eq(&scenario.transcript);
 }
 
 /// Returns the log entries of a script.
 pub(super) fn log_of(script: &str) -> Vec<(u64, LogEntry)> {
-    told(script).log
+    run_script(script).log
 }
 
-fn told(script: &str) -> Story {
-    let machine = Machine::open(Arc::new(NoBase)).unwrap();
-    let mut story = Story { machine, names: Names::default(), log: Vec::new(), transcript: String::new() };
-    script.lines().filter(|line| !line.starts_with(SHOWN)).for_each(|line| story.line(line));
-    story
+fn run_script(script: &str) -> Scenario {
+    let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+    let mut scenario =
+        Scenario { machine, names: Names::default(), log: Vec::new(), transcript: String::new() };
+    script.lines().filter(|line| !line.starts_with(OUTPUT_PREFIX)).for_each(|line| scenario.line(line));
+    scenario
 }
 
-impl Story {
+impl Scenario {
     fn line(&mut self, line: &str) {
         let script = line.split(ARROW).next().unwrap_or_default().trim_end();
         if script.is_empty() || script.starts_with('#') {
             self.transcript += &format!("{script}\n");
-        } else if let Some(what) = script.strip_prefix("show ") {
+        } else if let Some(arguments) = script.strip_prefix("show ") {
             self.transcript += &format!("{script}\n");
-            let words: Vec<&str> = what.split_whitespace().collect();
+            let words: Vec<&str> = arguments.split_whitespace().collect();
             for line in transcript::show(&self.machine, &words) {
-                self.transcript += &format!("{SHOWN}{line}\n");
+                self.transcript += &format!("{OUTPUT_PREFIX}{line}\n");
             }
-        } else if let Some((from, to, script)) = repeated(script) {
+        } else if let Some((from, to, script)) = parse_repeat(script) {
             (from..=to).for_each(|n| drop(self.step(&script.replace("{n}", &n.to_string()))));
             self.transcript += &format!("repeat {from} {to} {script}\n");
         } else {
@@ -71,33 +72,41 @@ impl Story {
         assert_eq!(codec::decode_entry(codec::encode_entry(&entry)), Ok(entry.clone()), "{script}");
         let index = self.machine.applied_index() + 1;
         let applied = self.machine.apply(index, &entry).unwrap();
-        let broken: Vec<String> = self.machine.check().unwrap().iter().map(ToString::to_string).collect();
-        assert!(broken.is_empty(), "after {script:?}: {broken:#?}\n{}", self.transcript);
+        let violations: Vec<String> = self.machine.check().unwrap().iter().map(ToString::to_string).collect();
+        assert!(violations.is_empty(), "after {script:?}: {violations:#?}\n{}", self.transcript);
         self.names.remember(&entry, &applied);
         self.log.push((index, entry));
         applied
     }
 
-    fn play_again_from_disk(&self) {
+    fn replay_with_reopening(&self) {
         let base = Arc::new(MemoryBase::default());
-        let mut machine = Machine::open(Arc::clone(&base) as _).unwrap();
+        let mut machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
         for (index, entry) in &self.log {
             machine.apply(*index, entry).unwrap();
-            if let Some(layer) = machine.seal() {
-                base.write(&layer);
+            if let Some(buffer) = machine.seal() {
+                base.write(&buffer);
                 let meta = *machine.tables().meta();
-                machine = Machine::open(Arc::clone(&base) as _).unwrap();
-                assert_eq!(*machine.tables().meta(), meta, "the reopened meta row must equal the one that was written");
+                machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
+                assert_eq!(
+                    *machine.tables().meta(),
+                    meta,
+                    "the reopened meta row must equal the one that was written"
+                );
             }
         }
-        let broken: Vec<String> = machine.check().unwrap().iter().map(ToString::to_string).collect();
-        assert!(broken.is_empty(), "opened from disk: {broken:#?}");
-        assert_eq!(machine.digest(), self.machine.digest(), "flushing and reopening must not change the digest");
+        let violations: Vec<String> = machine.check().unwrap().iter().map(ToString::to_string).collect();
+        assert!(violations.is_empty(), "opened from disk: {violations:#?}");
+        assert_eq!(
+            machine.digest(),
+            self.machine.digest(),
+            "flushing and reopening must not change the digest"
+        );
     }
 }
 
 /// Parses a line such as `repeat 1 100 at 1000 submit t{n} trade`.
-fn repeated(script: &str) -> Option<(u64, u64, &str)> {
+fn parse_repeat(script: &str) -> Option<(u64, u64, &str)> {
     let (from, rest) = script.strip_prefix("repeat ")?.split_once(' ')?;
     let (to, script) = rest.split_once(' ')?;
     Some((from.parse().ok()?, to.parse().ok()?, script))

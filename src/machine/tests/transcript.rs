@@ -7,19 +7,20 @@ use crate::domain::{Identity, JobId, Millis, NodeGroup, Position, RunId, Timesta
 use crate::machine::audit::AuditRow;
 use crate::machine::index::Waiter;
 use crate::machine::reply::{
-    ActAnswer, CancelAnswer, CompleteAnswer, Push, Refusal, Reply, SubmitAnswer, UpdateAnswer,
+    CancelReply, CompleteReply, OperationReply, Push, Rejection, Reply, SubmitReply, UpdateReply,
 };
 use crate::machine::row::{
-    Attempt, AttemptEnd, Drained, Fate, FeedbackRow, FeedbackState, GroupRow, JobAct, JobLogKind, LedgerRow,
-    LiveRun, LiveState, NodeEvent, PeriodicRow, Rhythm, Row, TrackerState, Why,
+    ActiveRun, ActiveState, Attempt, AttemptEnd, Drained, FeedbackRow, FeedbackState, FinalState, GroupRow,
+    HistoryRow, JobLogKind, LoggedOperation, NodeEvent, PeriodicRow, Recurrence, Requester, Row,
+    TrackerState,
 };
-use crate::machine::series::{Of, Query, Reading};
-use crate::machine::{Applied, Depth, Effect, JobList, Key, Machine, Queue, Tables};
+use crate::machine::series::{SeriesQuery, SeriesReader, SeriesSubject};
+use crate::machine::{Applied, Effect, JobListRequest, Key, Queue, QueueDepth, StateMachine, Tables};
 
 /// The maximum number of replies and effects that a transcript shows per entry.
 const SHOWN_MAX: usize = 24;
 
-pub(super) fn applied(machine: &Machine, applied: &Applied) -> String {
+pub(super) fn applied(machine: &StateMachine, applied: &Applied) -> String {
     let replies = applied.replies.iter().map(reply);
     let effects = applied.effects.iter().map(|it| effect(machine.tables(), it));
     let all: Vec<String> = replies.chain(effects).collect();
@@ -37,82 +38,84 @@ fn reply(reply: &Reply) -> String {
     match reply {
         Reply::Done => "ok".into(),
         Reply::ClientOpened(client) => format!("client {client}"),
-        Reply::Submitted(answers) => join(answers, submitted),
-        Reply::Cancelled(answer) => cancelled(answer),
+        Reply::Submitted(results) => join(results, submitted),
+        Reply::Cancelled(result) => cancelled(result),
         Reply::Terminating(execution) => format!("terminating {execution}"),
         Reply::Retried(run) => format!("retried as {run}"),
-        Reply::Acted(answer) => acted_on(answer),
+        Reply::Operation(result) => operation_result(result),
         Reply::Online(session) => format!("session {session}"),
         Reply::Dispatched(dispatched) if dispatched.pushes.is_empty() => "nothing".into(),
         Reply::Dispatched(dispatched) => join(&dispatched.pushes, push),
-        Reply::Completed(answers) => join(answers, |answer| match answer {
-            CompleteAnswer::Accepted => "accepted".into(),
-            CompleteAnswer::Stale => "stale".into(),
+        Reply::Completed(results) => join(results, |result| match result {
+            CompleteReply::Accepted => "accepted".into(),
+            CompleteReply::Stale => "stale".into(),
         }),
-        Reply::Refused(refusal) => refused(refusal),
+        Reply::Rejected(rejection) => rejected(rejection),
         Reply::FeedbackMoved(count) => format!("{count} moved"),
-        Reply::Updated(answer) => updated(answer),
-        Reply::Switched(true) => "switched".into(),
-        Reply::Switched(false) => "as before".into(),
-        Reply::Again(first) => format!("again: {}", self::reply(first)),
+        Reply::Updated(result) => updated(result),
+        Reply::Changed(true) => "switched".into(),
+        Reply::Changed(false) => "as before".into(),
+        Reply::Duplicate(first) => format!("again: {}", self::reply(first)),
     }
 }
 
-fn refused(refusal: &Refusal) -> String {
-    format!("refused: {refusal}")
+fn rejected(rejection: &Rejection) -> String {
+    format!("refused: {rejection}")
 }
 
-fn submitted(answer: &SubmitAnswer) -> String {
-    match answer {
-        SubmitAnswer::Accepted(job) => format!("accepted {job}"),
-        SubmitAnswer::Exists(job) => format!("exists {job}"),
-        SubmitAnswer::Replaced(job, revision) => format!("replaced {job} rev {revision}"),
-        SubmitAnswer::Unchanged(job, revision) => format!("unchanged {job} rev {revision}"),
-        SubmitAnswer::Conflict(job) => format!("conflict {job}"),
-        SubmitAnswer::Refused => "refused before".into(),
+fn submitted(result: &SubmitReply) -> String {
+    match result {
+        SubmitReply::Accepted(job) => format!("accepted {job}"),
+        SubmitReply::Exists(job) => format!("exists {job}"),
+        SubmitReply::Replaced(job, revision) => format!("replaced {job} rev {revision}"),
+        SubmitReply::Unchanged(job, revision) => format!("unchanged {job} rev {revision}"),
+        SubmitReply::Conflict(job) => format!("conflict {job}"),
+        SubmitReply::Rejected => "refused before".into(),
     }
 }
 
-fn updated(answer: &UpdateAnswer) -> String {
-    match answer {
-        UpdateAnswer::Updated(job, revision) => format!("UPDATED {job} rev {revision}"),
-        UpdateAnswer::RevisionConflict(job, current) => {
+fn updated(result: &UpdateReply) -> String {
+    match result {
+        UpdateReply::Updated(job, revision) => format!("UPDATED {job} rev {revision}"),
+        UpdateReply::RevisionConflict(job, current) => {
             format!("REVISION_CONFLICT {job} is at rev {current}")
         }
-        UpdateAnswer::AlreadyFinished(job, how) => format!("ALREADY_FINISHED {job} {}", fate(*how)),
-        UpdateAnswer::NotFound => "NOT_FOUND".into(),
-        UpdateAnswer::KeyTaken(job) => format!("KEY_TAKEN by {job}"),
-        UpdateAnswer::TypeDiffers(job) => format!("TYPE_DIFFERS {job}"),
-        UpdateAnswer::Wrong(problem) => format!("wrong: {problem}"),
-        UpdateAnswer::Refused => "refused before".into(),
+        UpdateReply::AlreadyFinished(job, state) => format!("ALREADY_FINISHED {job} {}", final_state(*state)),
+        UpdateReply::NotFound => "NOT_FOUND".into(),
+        UpdateReply::KeyTaken(job) => format!("KEY_TAKEN by {job}"),
+        UpdateReply::TypeDiffers(job) => format!("TYPE_DIFFERS {job}"),
+        UpdateReply::Invalid(problem) => format!("wrong: {problem}"),
+        UpdateReply::Rejected => "refused before".into(),
     }
 }
 
-fn cancelled(answer: &CancelAnswer) -> String {
-    match answer {
-        CancelAnswer::Cancelled(job) => format!("CANCELLED {job}"),
-        CancelAnswer::CancelRequested(job) => format!("CANCEL_REQUESTED {job}"),
-        CancelAnswer::AlreadyFinished(job, how) => format!("ALREADY_FINISHED {job} {}", fate(*how)),
-        CancelAnswer::NotFound => "NOT_FOUND".into(),
+fn cancelled(result: &CancelReply) -> String {
+    match result {
+        CancelReply::Cancelled(job) => format!("CANCELLED {job}"),
+        CancelReply::CancelRequested(job) => format!("CANCEL_REQUESTED {job}"),
+        CancelReply::AlreadyFinished(job, state) => format!("ALREADY_FINISHED {job} {}", final_state(*state)),
+        CancelReply::NotFound => "NOT_FOUND".into(),
     }
 }
 
-pub(super) fn acted_on(answer: &ActAnswer) -> String {
-    match answer {
-        ActAnswer::Suspended(job) => format!("SUSPENDED {job}"),
-        ActAnswer::AlreadySuspended(job) => format!("ALREADY_SUSPENDED {job}"),
-        ActAnswer::Resumed(job) => format!("RESUMED {job}"),
-        ActAnswer::NotSuspended(job) => format!("NOT_SUSPENDED {job}"),
-        ActAnswer::Ended(job) => format!("ENDED {job}"),
-        ActAnswer::Triggered(run) => format!("TRIGGERED {run}"),
-        ActAnswer::AlreadyReady(run) => format!("ALREADY_READY {run}"),
-        ActAnswer::AlreadyRunning(run) => format!("ALREADY_RUNNING {run}"),
-        ActAnswer::Deleted(job) => format!("DELETED {job}"),
-        ActAnswer::Dismissed(run) => format!("DISMISSED {run}"),
-        ActAnswer::StillExecuting(run) => format!("STILL_EXECUTING {run}"),
-        ActAnswer::CancelRequested(job) => format!("CANCEL_REQUESTED {job}"),
-        ActAnswer::AlreadyFinished(job, how) => format!("ALREADY_FINISHED {job} {}", fate(*how)),
-        ActAnswer::NotFound => "NOT_FOUND".into(),
+pub(super) fn operation_result(result: &OperationReply) -> String {
+    match result {
+        OperationReply::Suspended(job) => format!("SUSPENDED {job}"),
+        OperationReply::AlreadySuspended(job) => format!("ALREADY_SUSPENDED {job}"),
+        OperationReply::Resumed(job) => format!("RESUMED {job}"),
+        OperationReply::NotSuspended(job) => format!("NOT_SUSPENDED {job}"),
+        OperationReply::Ended(job) => format!("ENDED {job}"),
+        OperationReply::Triggered(run) => format!("TRIGGERED {run}"),
+        OperationReply::AlreadyReady(run) => format!("ALREADY_READY {run}"),
+        OperationReply::AlreadyRunning(run) => format!("ALREADY_RUNNING {run}"),
+        OperationReply::Deleted(job) => format!("DELETED {job}"),
+        OperationReply::Dismissed(run) => format!("DISMISSED {run}"),
+        OperationReply::StillExecuting(run) => format!("STILL_EXECUTING {run}"),
+        OperationReply::CancelRequested(job) => format!("CANCEL_REQUESTED {job}"),
+        OperationReply::AlreadyFinished(job, state) => {
+            format!("ALREADY_FINISHED {job} {}", final_state(*state))
+        }
+        OperationReply::NotFound => "NOT_FOUND".into(),
     }
 }
 
@@ -137,14 +140,14 @@ fn effect(tables: &Tables, effect: &Effect) -> String {
     match effect {
         Effect::Ready(group) => format!("ready {group}"),
         Effect::Terminate { session, execution, .. } => format!("terminate {execution} on {session}"),
-        Effect::Held(session) => format!("told {session}"),
+        Effect::SlotsChanged(session) => format!("told {session}"),
         Effect::NeedsPlan(job) => format!("needs plan {job}"),
         Effect::MoreToExpire => "more to expire".into(),
-        Effect::NotAsFound => "not as found".into(),
+        Effect::PurgeHintUnusable => "not as found".into(),
         Effect::Feedback(group) => format!("feedback {group}"),
         Effect::Finished(RunId { job, number: u64::MAX }) => format!("{job} ends"),
-        Effect::Finished(run) => match tables.get(&Key::Ledger(*run)) {
-            Ok(Some(Row::Ledger(row))) => format!("{run} {}", fate(row.fate)),
+        Effect::Finished(run) => match tables.get(&Key::History(*run)) {
+            Ok(Some(Row::History(row))) => format!("{run} {}", final_state(row.final_state)),
             _ => format!("{run} is gone"),
         },
     }
@@ -154,18 +157,18 @@ fn ms(at: Timestamp) -> u64 {
     at.as_millis()
 }
 
-fn fate(fate: Fate) -> String {
-    match fate {
-        Fate::Succeeded => "succeeded".into(),
-        Fate::Failed => "failed".into(),
-        Fate::Dead => "dead".into(),
-        Fate::Cancelled => "cancelled".into(),
-        Fate::Skipped { reason, last, count } => format!("skipped {reason:?} {count} to {}", ms(last)),
+fn final_state(final_state: FinalState) -> String {
+    match final_state {
+        FinalState::Succeeded => "succeeded".into(),
+        FinalState::Failed => "failed".into(),
+        FinalState::Dead => "dead".into(),
+        FinalState::Cancelled => "cancelled".into(),
+        FinalState::Skipped { reason, last, count } => format!("skipped {reason:?} {count} to {}", ms(last)),
     }
 }
 
 /// Returns the output of a `show ...` line, one row per line.
-pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
+pub(super) fn show(machine: &StateMachine, words: &[&str]) -> Vec<String> {
     let tables = machine.tables();
     match words {
         ["job", job] => show_job(tables, job.parse().unwrap()),
@@ -173,7 +176,7 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
         ["joblog", job] => job_log(tables, RunId::of_whole(job.parse().unwrap())),
         ["group", group] => {
             let key = Key::Group(NodeGroup::new(group).unwrap());
-            rows(tables, &key, &after(&key)).iter().map(|(_, row)| format!("{row:?}")).collect()
+            rows(tables, &key, &next_key(&key)).iter().map(|(_, row)| format!("{row:?}")).collect()
         }
         ["feedback", group] => show_feedback(tables, &NodeGroup::new(group).unwrap()),
         ["trackers"] => {
@@ -189,7 +192,7 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
             let due = machine.tables().indexes().due(Timestamp::MAX);
             due.map(|waiter| match waiter {
                 Waiter::Run(run) => format!("run {run}"),
-                Waiter::Instant(job) => format!("instant of {job}"),
+                Waiter::Occurrence(job) => format!("instant of {job}"),
             })
             .collect()
         }
@@ -217,10 +220,10 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
             let (from, _) = Key::alarms();
             rows(tables, &from, &Key::silences().1).iter().map(alarm).collect()
         }
-        ["audit"] => rows(tables, &Key::Audit(0), &Key::Audit(u64::MAX)).iter().map(audited).collect(),
+        ["audit"] => rows(tables, &Key::Audit(0), &Key::Audit(u64::MAX)).iter().map(audit_record).collect(),
         ["queue", "dead"] => queue(tables, Queue::Dead),
         ["queue", "finished"] => queue(tables, Queue::Finished),
-        ["rows"] => tags(tables),
+        ["rows"] => row_counts(tables),
         ["stats"] => stats(tables),
         ["series", of, step] => {
             let all: Vec<u64> = tables
@@ -234,32 +237,34 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
                 all.iter().min().copied().unwrap_or_default(),
                 all.iter().max().copied().unwrap_or_default(),
             );
-            let (sort, rest) = of.split_once(':').unwrap_or((of, ""));
-            let sort = match sort {
-                "groups" => Of::NodeGroup,
-                "trackers" => Of::TaskTracker,
-                "jobtrackers" => Of::JobTracker,
+            let (series_type, rest) = of.split_once(':').unwrap_or((of, ""));
+            let series_type = match series_type {
+                "groups" => SeriesSubject::NodeGroup,
+                "trackers" => SeriesSubject::TaskTracker,
+                "jobtrackers" => SeriesSubject::JobTracker,
                 other => panic!("unknown series type {other:?}"),
             };
             let (from, to) = (Timestamp::from_millis(from), Timestamp::from_millis(to + 1));
-            let mut query = Query::new(sort, from, to, Millis::new(step.parse().unwrap())).unwrap();
-            let (group, who) = rest.split_once('/').unwrap_or((rest, ""));
+            let mut query =
+                SeriesQuery::new(series_type, from, to, Millis::new(step.parse().unwrap())).unwrap();
+            let (group, identity) = rest.split_once('/').unwrap_or((rest, ""));
             query.node_group = NodeGroup::new(group).ok();
-            query.identity = Identity::new(who).ok();
-            let mut reading = Reading::new(query);
+            query.identity = Identity::new(identity).ok();
+            let mut reading = SeriesReader::new(query);
             while reading.read(tables).unwrap() {}
-            let told =
+            let reported =
                 reading.points().into_iter().filter(|(_, points)| points.iter().any(|(_, value)| *value > 0));
-            told.map(|(series, points)| {
-                let points: Vec<String> =
-                    points.iter().map(|(at, value)| format!("{}: {value}", ms(*at))).collect();
-                format!("{} {}", series.name, points.join(", "))
-            })
-            .collect()
+            reported
+                .map(|(series, points)| {
+                    let points: Vec<String> =
+                        points.iter().map(|(at, value)| format!("{}: {value}", ms(*at))).collect();
+                    format!("{} {}", series.name, points.join(", "))
+                })
+                .collect()
         }
         ["depths"] => {
             let depths = tables.depths().unwrap();
-            let line = |(group, of): (&NodeGroup, &Depth)| {
+            let line = |(group, of): (&NodeGroup, &QueueDepth)| {
                 let since = of.ready_since.map_or("never".into(), |since| ms(since).to_string());
                 format!(
                     "{group}: waiting {} ready {} executing {} ready since {since}",
@@ -274,7 +279,7 @@ pub(super) fn show(machine: &Machine, words: &[&str]) -> Vec<String> {
 
 /// Lists the runs of a queue, reading one run per page.
 fn queue(tables: &Tables, queue: Queue) -> Vec<String> {
-    let (mut list, mut runs) = (JobList { queue, limit: 1, ..JobList::default() }, Vec::new());
+    let (mut list, mut runs) = (JobListRequest { queue, limit: 1, ..JobListRequest::default() }, Vec::new());
     loop {
         let page = tables.list(&list).unwrap();
         runs.extend(page.rows.into_iter().filter_map(|entry| entry.view.run).map(|run| run.id));
@@ -293,10 +298,11 @@ fn stats(tables: &Tables) -> Vec<String> {
         let minute = key.stats_minute().map_or(0, ms);
         match (key, row) {
             (Key::GroupStats(_, group), Row::GroupStats(row)) => {
-                let spans = [("wait", &row.wait), ("run", &row.run), ("late", &row.cron_lateness)];
-                let spans = spans.map(|(name, spans)| {
-                    let [p50, p99] = [50, 99].map(|percent| spans.quantile(percent).map_or(0, |it| it.get()));
-                    format!("{name} {} p50 {p50} p99 {p99}", spans.count())
+                let durations = [("wait", &row.wait), ("run", &row.run), ("late", &row.cron_lateness)];
+                let durations = durations.map(|(name, durations)| {
+                    let [p50, p99] =
+                        [50, 99].map(|percent| durations.quantile(percent).map_or(0, |it| it.get()));
+                    format!("{name} {} p50 {p50} p99 {p99}", durations.count())
                 });
                 format!(
                     "{minute} {group} {} waiting {} ready {} executing {} oldest {} {}",
@@ -305,15 +311,15 @@ fn stats(tables: &Tables) -> Vec<String> {
                     row.ready,
                     row.executing,
                     row.oldest_ready,
-                    spans.join(" ")
+                    durations.join(" ")
                 )
             }
-            (Key::TrackerStats(_, group, who), Row::TrackerStats(row)) => format!(
-                "{minute} {group}/{who} success {} later {} time {} running {} memory {}",
+            (Key::TrackerStats(_, group, identity), Row::TrackerStats(row)) => format!(
+                "{minute} {group}/{identity} success {} later {} time {} running {} memory {}",
                 row.exe_success, row.exe_later, row.running_time, row.running, row.process.memory_bytes
             ),
-            (Key::JobTrackerStats(_, who), Row::JobTrackerStats(row)) => {
-                format!("{minute} jobtracker {who} sst {}", row.sst_bytes)
+            (Key::JobTrackerStats(_, identity), Row::JobTrackerStats(row)) => {
+                format!("{minute} jobtracker {identity} sst {}", row.sst_bytes)
             }
             other => format!("{other:?}"),
         }
@@ -336,7 +342,7 @@ fn counts(row: &GroupRow) -> String {
     )
 }
 
-fn after(key: &Key) -> Key {
+fn next_key(key: &Key) -> Key {
     match key {
         Key::Group(group) => Key::Group(NodeGroup::new(format!("{group} ")).unwrap()),
         key => key.clone(),
@@ -348,7 +354,7 @@ fn rows(tables: &Tables, from: &Key, to: &Key) -> Vec<(Key, Row)> {
 }
 
 /// Counts the rows of each table.
-fn tags(tables: &Tables) -> Vec<String> {
+fn row_counts(tables: &Tables) -> Vec<String> {
     let mut names = std::collections::BTreeMap::<String, usize>::new();
     for (key, _) in rows(tables, &Key::Job(JobId(Position::MIN)), &Key::end()) {
         let name = format!("{key:?}");
@@ -361,64 +367,64 @@ fn tags(tables: &Tables) -> Vec<String> {
 fn show_job(tables: &Tables, job: JobId) -> Vec<String> {
     let mut lines = Vec::new();
     let Ok(Some(Row::Job(row))) = tables.get(&Key::Job(job)) else { return vec!["unknown".into()] };
-    let runs = |number| Key::Live(RunId { job, number });
+    let runs = |number| Key::Active(RunId { job, number });
     let has_live_runs = !rows(tables, &runs(0), &runs(u64::MAX)).is_empty();
-    let alive = has_live_runs || matches!(tables.get(&Key::Periodic(job)), Ok(Some(_)));
+    let is_active = has_live_runs || matches!(tables.get(&Key::Periodic(job)), Ok(Some(_)));
     lines.push(format!(
         "{} rev {} {}{}",
         row.spec.task_id,
         row.revision,
-        if alive { "lives" } else { "has ended" },
+        if is_active { "lives" } else { "has ended" },
         row.suspended.map_or(String::new(), |since| format!(", suspended since {}", ms(since)))
     ));
     if let Ok(Some(Row::Periodic(row))) = tables.get(&Key::Periodic(job)) {
         lines.push(periodic(&row));
     }
     let run = |number| RunId { job, number };
-    for (key, row) in rows(tables, &Key::Live(run(0)), &Key::Live(run(u64::MAX))) {
-        let (Key::Live(run), Row::Live(row)) = (key, row) else { continue };
-        lines.push(format!("{run} {}", live(&row)));
+    for (key, row) in rows(tables, &Key::Active(run(0)), &Key::Active(run(u64::MAX))) {
+        let (Key::Active(run), Row::Active(row)) = (key, row) else { continue };
+        lines.push(format!("{run} {}", active_run(&row)));
     }
-    for (key, row) in rows(tables, &Key::Ledger(run(0)), &Key::Ledger(run(u64::MAX))) {
-        let (Key::Ledger(run), Row::Ledger(row)) = (key, row) else { continue };
-        lines.push(format!("{run} {}", ledger(&row)));
+    for (key, row) in rows(tables, &Key::History(run(0)), &Key::History(run(u64::MAX))) {
+        let (Key::History(run), Row::History(row)) = (key, row) else { continue };
+        lines.push(format!("{run} {}", history_row(&row)));
     }
     lines
 }
 
 fn periodic(row: &PeriodicRow) -> String {
-    let rhythm = match &row.rhythm {
-        Rhythm::Planned { ahead, ended, stalled } => {
-            let ahead: Vec<u64> = ahead.iter().map(|instant| ms(*instant)).collect();
+    let recurrence = match &row.recurrence {
+        Recurrence::Planned { ahead, ended, stalled } => {
+            let ahead: Vec<u64> = ahead.iter().map(|occurrence| ms(*occurrence)).collect();
             let flags = [(*ended, " ended"), (*stalled, " stalled")];
             let flags: String = flags.iter().filter(|flag| flag.0).map(|flag| flag.1).collect();
             format!("planned {ahead:?}{flags}")
         }
-        Rhythm::Grid { next, interval, remaining } => {
+        Recurrence::Grid { next, interval, remaining } => {
             format!("next {} every {interval} remaining {remaining:?}", ms(*next))
         }
-        Rhythm::Stopped { restart } => format!("stopped{}", if *restart { " until restart" } else { "" }),
+        Recurrence::Stopped { restart } => format!("stopped{}", if *restart { " until restart" } else { "" }),
     };
     let suspended = if row.suspended { " suspended" } else { "" };
     let resumed = row.resumed.map_or(String::new(), |at| format!(" resumed {}", ms(at)));
-    format!("settled {} live {} {rhythm}{suspended}{resumed}", ms(row.settled), row.live)
+    format!("settled {} live {} {recurrence}{suspended}{resumed}", ms(row.settled), row.active_runs)
 }
 
-fn live(row: &LiveRun) -> String {
+fn active_run(row: &ActiveRun) -> String {
     let state = match &row.state {
-        LiveState::Waiting { .. } if row.is_queued() => "queued".into(),
-        LiveState::Waiting { until } => format!("waiting until {}", ms(*until)),
-        LiveState::Ready { since } => format!("ready since {}", ms(*since)),
-        LiveState::Suspended { until: Some(until) } => format!("suspended, waits until {}", ms(*until)),
-        LiveState::Suspended { until: None } => "suspended".into(),
-        LiveState::Executing { execution, session, tracker, .. } => {
+        ActiveState::Waiting { .. } if row.is_queued() => "queued".into(),
+        ActiveState::Waiting { until } => format!("waiting until {}", ms(*until)),
+        ActiveState::Ready { since } => format!("ready since {}", ms(*since)),
+        ActiveState::Suspended { until: Some(until) } => format!("suspended, waits until {}", ms(*until)),
+        ActiveState::Suspended { until: None } => "suspended".into(),
+        ActiveState::Executing { execution, session, tracker, .. } => {
             format!("executing {execution} on {tracker} {session}")
         }
     };
     let stop = row.stop.map_or(String::new(), |stop| format!(" stop {stop:?}"));
     let flags = [
         (row.superseded, " superseded"),
-        (row.by_hand, " by hand"),
+        (row.manual, " by hand"),
         (row.despite_suspend, " despite suspend"),
     ];
     let flags: String = flags.iter().filter(|flag| flag.0).map(|flag| flag.1).collect();
@@ -432,9 +438,14 @@ fn live(row: &LiveRun) -> String {
     )
 }
 
-fn ledger(row: &LedgerRow) -> String {
-    let mut text =
-        format!("due {} rev {} {} at {}", ms(row.due), row.revision, fate(row.fate), ms(row.ended));
+fn history_row(row: &HistoryRow) -> String {
+    let mut text = format!(
+        "due {} rev {} {} at {}",
+        ms(row.due),
+        row.revision,
+        final_state(row.final_state),
+        ms(row.ended)
+    );
     if row.executions > 0 {
         text += &format!(" executions {} retries {} reclaims {}", row.executions, row.retries, row.reclaims);
     }
@@ -450,7 +461,7 @@ fn ledger(row: &LedgerRow) -> String {
     if !row.extension.is_empty() {
         text += &format!(" {:?}", row.extension);
     }
-    text + if row.by_hand { " by hand" } else { "" }
+    text + if row.manual { " by hand" } else { "" }
 }
 
 fn attempt(attempt: &Attempt) -> String {
@@ -465,16 +476,22 @@ fn attempt(attempt: &Attempt) -> String {
 fn alarm((key, row): &(Key, Row)) -> String {
     match (key, row) {
         (Key::Alarm(rule, subject), Row::Alarm(row)) => {
-            let over = row.recovered.map_or(String::new(), |at| format!(" recovered {}", ms(at)));
-            let hushed = if row.hushed { " hushed" } else { "" };
-            let told = row.told.iter().map(|told| {
-                format!(" told {} {:?} at {} times {}", told.target, told.news, ms(told.at), told.times)
+            let recovered = row.recovered.map_or(String::new(), |at| format!(" recovered {}", ms(at)));
+            let silenced = if row.silenced { " hushed" } else { "" };
+            let reported = row.notified.iter().map(|reported| {
+                format!(
+                    " told {} {:?} at {} times {}",
+                    reported.target,
+                    reported.transition,
+                    ms(reported.at),
+                    reported.times
+                )
             });
-            let told: String = told.collect();
+            let reported: String = reported.collect();
             let (raised, seen) = (ms(row.raised), ms(row.seen));
             let reading = &row.reading;
             format!(
-                "{rule} {subject} {} raised {raised} seen {seen} value {} of {}{over}{hushed}{told}",
+                "{rule} {subject} {} raised {raised} seen {seen} value {} of {}{recovered}{silenced}{reported}",
                 row.id, reading.value, reading.threshold
             )
         }
@@ -487,7 +504,7 @@ fn alarm((key, row): &(Key, Row)) -> String {
 }
 
 fn tracker((key, row): &(Key, Row)) -> String {
-    let (Key::Tracker(group, who), Row::Tracker(row)) = (key, row) else { return format!("{key:?}") };
+    let (Key::Tracker(group, identity), Row::Tracker(row)) = (key, row) else { return format!("{key:?}") };
     let state = match row.state {
         TrackerState::Online => "online".into(),
         TrackerState::Offline(reason) => format!("offline {reason:?}"),
@@ -499,9 +516,9 @@ fn tracker((key, row): &(Key, Row)) -> String {
     });
     let slots = row.slots.map_or(String::new(), |slots| format!(" slots {slots}"));
     format!(
-        "{group}/{who} session {} start {} {state} since {} capacity {}{slots}{drained}",
+        "{group}/{identity} session {} start {} {state} since {} capacity {}{slots}{drained}",
         row.session,
-        row.start,
+        row.incarnation,
         ms(row.since),
         row.capacity
     )
@@ -533,7 +550,7 @@ fn feedback(row: &FeedbackRow) -> String {
         row.node_group,
         row.task_id,
         ms(row.due),
-        fate(row.fate),
+        final_state(row.final_state),
         ms(row.ended),
         row.tries
     );
@@ -562,39 +579,44 @@ fn job_log(tables: &Tables, run: RunId) -> Vec<String> {
     let line = |(key, row): &(Key, Row)| {
         let (Key::JobLog(_, position), Row::JobLog(row)) = (key, row) else { return format!("{key:?}") };
         let of = row.execution.map_or(String::new(), |execution| format!(" {execution}"));
-        let text = match &row.what {
+        let text = match &row.kind {
             JobLogKind::Biz { text, .. } if text.len() > 20 => format!("{} bytes", text.len()),
             JobLogKind::Biz { text, .. } => text.clone(),
             JobLogKind::BizDropped { lines } => format!("{lines} lines dropped"),
             JobLogKind::StaleCompletion { action } => format!("stale {action}"),
-            JobLogKind::Act { act, why } => format!("{}{}", acted(*act), said(why)),
+            JobLogKind::Operation { operation, requester: origin } => {
+                format!("{}{}", job_operation(*operation), attribution(origin))
+            }
         };
         format!("{position}{of} {text}")
     };
     rows(tables, &from, &to).iter().map(line).collect()
 }
 
-fn acted(act: JobAct) -> String {
-    match act {
-        JobAct::Updated(revision) => format!("updated to rev {revision}"),
-        JobAct::Cancelled => "cancelled".into(),
-        JobAct::Suspended => "suspended".into(),
-        JobAct::Resumed => "resumed".into(),
-        JobAct::Triggered(run) => format!("triggered as {run}"),
-        JobAct::Retried(run) => format!("retried as {run}"),
-        JobAct::Dismissed => "dismissed".into(),
-        JobAct::Terminated(_) => "terminated".into(),
+fn job_operation(operation: LoggedOperation) -> String {
+    match operation {
+        LoggedOperation::Updated(revision) => format!("updated to rev {revision}"),
+        LoggedOperation::Cancelled => "cancelled".into(),
+        LoggedOperation::Suspended => "suspended".into(),
+        LoggedOperation::Resumed => "resumed".into(),
+        LoggedOperation::Triggered(run) => format!("triggered as {run}"),
+        LoggedOperation::Retried(run) => format!("retried as {run}"),
+        LoggedOperation::Dismissed => "dismissed".into(),
+        LoggedOperation::Terminated(_) => "terminated".into(),
     }
 }
 
-fn said(why: &Why) -> String {
-    let by = why.by.map_or(String::new(), |client| format!(" by {client}"));
-    if why.reason.is_empty() { by } else { format!("{by}: {}", why.reason) }
+fn attribution(origin: &Requester) -> String {
+    let by = origin.by.map_or(String::new(), |client| format!(" by {client}"));
+    if origin.reason.is_empty() { by } else { format!("{by}: {}", origin.reason) }
 }
 
-fn audited((key, row): &(Key, Row)) -> String {
+fn audit_record((key, row): &(Key, Row)) -> String {
     let (Key::Audit(number), Row::Audit(row)) = (key, row) else { return format!("{key:?}") };
-    let AuditRow { at, actor, deed, signed, reason } = row.as_ref();
-    let (at, who, from, words, on) = (ms(*at), &actor.who, &actor.from, deed.words(), deed.target());
-    format!("{number} at {at} {who} from {from}: {words} {on} signed {signed:?} why {reason:?}: {deed:?}")
+    let AuditRow { at, actor, event, signed_by, reason } = row.as_ref();
+    let (at, identity, from, words, target) =
+        (ms(*at), &actor.who, &actor.from, event.action_name(), event.target());
+    format!(
+        "{number} at {at} {identity} from {from}: {words} {target} signed {signed_by:?} why {reason:?}: {event:?}"
+    )
 }

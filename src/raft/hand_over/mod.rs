@@ -19,39 +19,39 @@ use openraft::raft::TransferLeaderRequest;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use self::decide::{Decision, Proof, Standing, Watched, decide, gives_way, time_to_be_elected};
+use self::decide::{Decision, ElectionState, Liveness, WatchOutcome, decide, election_wait, voted_for_other};
 use super::convert;
-use super::core::Core;
+use super::core::RaftCore;
 use super::dial::DialError;
 use super::leadership::{Leader, Leadership};
 use super::pb;
-use super::peers::{CallError, Lane, Peers};
+use super::peers::{CallError, ConnectionKind, Peers};
 use crate::failpoint::failpoint;
 use crate::store::NodeId;
 
 /// The maximum number of election attempts. Each takes twice as long as the previous one, so by then the
 /// normal election timeout has expired.
-const TRIES_MAX: u32 = 6;
+const ATTEMPTS_MAX: u32 = 6;
 /// The number of reconnects without a delay, which quickly detect a listener that is about to close. Later
 /// reconnects back off.
-const LOOKS_AT_ONCE: u32 = 3;
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
+const IMMEDIATE_RECONNECTS: u32 = 3;
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(20);
 /// How often a waiting survivor checks whether another one still ranks before it.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(5);
+const RANK_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The delay before the watch stream is reopened after the leader did not respond.
-const REWATCH_AFTER: Duration = Duration::from_millis(200);
+const REWATCH_DELAY: Duration = Duration::from_millis(200);
 /// The timeout for opening the watch stream.
-const WATCH_OPENS_WITHIN: Duration = Duration::from_secs(1);
+const WATCH_OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The task that watches the leader and starts an election when its process exits.
-pub(super) struct Survivor {
-    pub(super) core: Arc<dyn Core>,
+pub(super) struct FastFailover {
+    pub(super) core: Arc<dyn RaftCore>,
     pub(super) peers: Arc<Peers>,
     pub(super) leadership: watch::Receiver<Leadership>,
     pub(super) step: Duration,
 }
 
-impl Survivor {
+impl FastFailover {
     pub(super) async fn run(mut self, stop: CancellationToken) {
         let stopped = stop.clone();
         tokio::select! {
@@ -65,14 +65,14 @@ impl Survivor {
         let mut leadership = self.leadership.clone();
         loop {
             let leader = leadership.borrow_and_update().leader.clone();
-            let goes_on = match leader.filter(|leader| leader.id != self.me()) {
+            let is_running = match leader.filter(|leader| leader.id != self.me()) {
                 None => leadership.changed().await.is_ok(),
                 Some(leader) => tokio::select! {
-                    goes_on = another_leads(&mut leadership, &leader) => goes_on,
-                    () = self.outlive(&leader) => another_leads(&mut self.leadership, &leader).await,
+                    is_running = wait_for_new_leader(&mut leadership, &leader) => is_running,
+                    () = self.watch_leader(&leader) => wait_for_new_leader(&mut self.leadership, &leader).await,
                 },
             };
-            if !goes_on {
+            if !is_running {
                 return;
             }
         }
@@ -89,21 +89,21 @@ impl Survivor {
 
     /// Watches one leader until its process exits, and then starts an election. The future is dropped as soon
     /// as another node leads.
-    async fn outlive(&self, leader: &Leader) {
-        let (mut start, mut looks) = (None, 0);
+    async fn watch_leader(&self, leader: &Leader) {
+        let (mut incarnation, mut reconnects) = (None, 0);
         loop {
-            match self.watch_until_it_breaks(leader, start).await {
-                Watched::Restarted => return self.take_over(leader).await,
-                Watched::Broke(seen) => (start, looks) = (Some(seen), 0),
-                Watched::Nothing => {}
+            match self.read_watch_stream(leader, incarnation).await {
+                WatchOutcome::Restarted => return self.fail_over(leader).await,
+                WatchOutcome::Ended(seen) => (incarnation, reconnects) = (Some(seen), 0),
+                WatchOutcome::NotOpened => {}
             }
-            match self.look_for(leader).await {
-                Proof::Gone => return self.take_over(leader).await,
-                Proof::Silent => tokio::time::sleep(REWATCH_AFTER).await,
-                Proof::Listening => {
-                    looks += 1;
-                    if looks > LOOKS_AT_ONCE {
-                        tokio::time::sleep(LOOK_AGAIN_AFTER * looks.min(10)).await;
+            match self.check_liveness(leader).await {
+                Liveness::Exited => return self.fail_over(leader).await,
+                Liveness::Unknown => tokio::time::sleep(REWATCH_DELAY).await,
+                Liveness::Listening => {
+                    reconnects += 1;
+                    if reconnects > IMMEDIATE_RECONNECTS {
+                        tokio::time::sleep(RECONNECT_BACKOFF * reconnects.min(10)).await;
                     }
                 }
             }
@@ -111,48 +111,55 @@ impl Survivor {
     }
 
     /// Returns when the watch stream ends for any reason, or reports an incarnation id other than `before`.
-    async fn watch_until_it_breaks(&self, leader: &Leader, before: Option<u64>) -> Watched {
-        let mut client = self.peers.client(leader.id, &leader.node.peer_addr, Lane::Watch);
+    async fn read_watch_stream(&self, leader: &Leader, before: Option<u64>) -> WatchOutcome {
+        let mut client = self.peers.client(leader.id, &leader.node.peer_addr, ConnectionKind::Watch);
         let opening = client.watch(self.peers.request(leader.id, pb::WatchRequest {}));
-        let opened = tokio::time::timeout(WATCH_OPENS_WITHIN, opening).await;
-        let Ok(Ok(stream)) = opened else { return Watched::Nothing };
-        let (mut stream, mut watched) = (stream.into_inner(), Watched::Nothing);
-        while let Ok(Some(beat)) = stream.message().await {
-            self.peers.hear(leader.id, &beat);
-            watched = Watched::by_start(before, beat.start);
-            if watched == Watched::Restarted {
+        let opened = tokio::time::timeout(WATCH_OPEN_TIMEOUT, opening).await;
+        let Ok(Ok(stream)) = opened else { return WatchOutcome::NotOpened };
+        let (mut stream, mut watched) = (stream.into_inner(), WatchOutcome::NotOpened);
+        while let Ok(Some(message)) = stream.message().await {
+            self.peers.record_clock(leader.id, &message);
+            watched = WatchOutcome::from_incarnation(before, message.start);
+            if watched == WatchOutcome::Restarted {
                 break;
             }
         }
         watched
     }
 
-    async fn look_for(&self, leader: &Leader) -> Proof {
+    async fn check_liveness(&self, leader: &Leader) -> Liveness {
         match self.peers.dialer().dial(&self.peers.address(leader.id, &leader.node.peer_addr)).await {
-            Ok(_) => Proof::Listening,
-            Err(DialError::Refused(_)) => Proof::Gone,
-            Err(DialError::Timeout { .. } | DialError::Failed { .. }) => Proof::Silent,
+            Ok(_) => Liveness::Listening,
+            Err(DialError::Refused(_)) => Liveness::Exited,
+            Err(DialError::Timeout { .. } | DialError::Failed { .. }) => Liveness::Unknown,
         }
     }
 
-    async fn take_over(&self, gone: &Leader) {
+    async fn fail_over(&self, gone: &Leader) {
         failpoint!("hand_over::before_take_over");
-        for tries in 0..TRIES_MAX {
-            let Some(before) = self.my_standing().await else { return };
-            if !self.wait_for_its_turn(gone).await {
+        for attempt in 0..ATTEMPTS_MAX {
+            let Some(before) = self.local_election_state().await else { return };
+            if !self.wait_for_rank(gone).await {
                 return;
             }
-            let Some(now) = self.my_standing().await else { return };
-            if gives_way(&before, &now) {
-                tracing::info!(term = now.vote.leader_id.term, "fast failover: waiting for the election of another candidate");
+            let Some(now) = self.local_election_state().await else { return };
+            if voted_for_other(&before, &now) {
+                tracing::info!(
+                    term = now.vote.leader_id.term,
+                    "fast failover: waiting for the election of another candidate"
+                );
             } else {
-                tracing::info!(gone = gone.id, term = gone.term, "fast failover: the leader's process has exited; starting an election");
-                if !self.try_to_lead().await {
+                tracing::info!(
+                    gone = gone.id,
+                    term = gone.term,
+                    "fast failover: the leader's process has exited; starting an election"
+                );
+                if !self.start_election().await {
                     return;
                 }
             }
             // If the election succeeds, the leader changes and this future is dropped.
-            tokio::time::sleep(time_to_be_elected(self.step(), tries)).await;
+            tokio::time::sleep(election_wait(self.step(), attempt)).await;
         }
     }
 
@@ -161,39 +168,42 @@ impl Survivor {
     ///
     /// The leader's last entries may arrive while the survivors poll each other, so that each of them sees
     /// the other as further ahead. The survivors therefore poll repeatedly.
-    async fn wait_for_its_turn(&self, gone: &Leader) -> bool {
-        let began = self.peers.own.monotonic();
+    async fn wait_for_rank(&self, gone: &Leader) -> bool {
+        let began = self.peers.local_clock.monotonic();
         loop {
-            let Some(mine) = self.my_standing().await else { return false };
-            let others = self.ask_the_others(gone.id).await;
+            let Some(mine) = self.local_election_state().await else { return false };
+            let others = self.poll_survivors(gone.id).await;
             match decide(gone.term, &mine, &others, self.step()) {
-                Decision::Leave => return false,
-                Decision::TryAfter(delay) if self.peers.own.monotonic() - began >= delay => return true,
-                Decision::TryAfter(_) => tokio::time::sleep(ASK_AGAIN_AFTER).await,
+                Decision::DoNothing => return false,
+                Decision::TryAfter(delay) if self.peers.local_clock.monotonic() - began >= delay => {
+                    return true;
+                }
+                Decision::TryAfter(_) => tokio::time::sleep(RANK_POLL_INTERVAL).await,
             }
         }
     }
 
     /// Returns `None` if this node is not a voter, or Raft has stopped.
-    async fn my_standing(&self) -> Option<Standing> {
+    async fn local_election_state(&self) -> Option<ElectionState> {
         let membership = self.core.metrics().membership_config;
         let votes = membership.membership().voter_ids().any(|id| id == self.me());
         let (vote, last_log) = self.core.vote_and_last_log().await.ok()?;
-        votes.then(|| Standing { node: self.me(), vote, last_log })
+        votes.then(|| ElectionState { node: self.me(), vote, last_log })
     }
 
-    async fn ask_the_others(&self, gone: NodeId) -> Vec<Standing> {
+    async fn poll_survivors(&self, gone: NodeId) -> Vec<ElectionState> {
         let membership = self.core.metrics().membership_config.membership().clone();
         let others = membership.voter_ids().filter(|id| *id != self.me() && *id != gone);
-        let asked = others.filter_map(|id| Some((id, membership.get_node(&id)?.peer_addr.clone())));
-        let answers =
-            join_all(asked.map(|(id, address)| standing_of(&self.peers, id, address, self.step()))).await;
-        answers.into_iter().flatten().collect()
+        let targets = others.filter_map(|id| Some((id, membership.get_node(&id)?.peer_addr.clone())));
+        let responses =
+            join_all(targets.map(|(id, address)| election_state_of(&self.peers, id, address, self.step())))
+                .await;
+        responses.into_iter().flatten().collect()
     }
 
     /// Starts an election through openraft's leadership transfer, using this node's current vote. Returns
     /// `false` if Raft has stopped.
-    async fn try_to_lead(&self) -> bool {
+    async fn start_election(&self) -> bool {
         let Ok((vote, _)) = self.core.vote_and_last_log().await else { return false };
         let request = TransferLeaderRequest::new(vote, self.me(), None);
         match self.core.handle_transfer(request).await {
@@ -209,28 +219,33 @@ impl Survivor {
 
 /// Waits until a leader other than `old` is known, through any period without a leader. Returns `false` if
 /// Raft has stopped.
-async fn another_leads(leadership: &mut watch::Receiver<Leadership>, old: &Leader) -> bool {
+async fn wait_for_new_leader(leadership: &mut watch::Receiver<Leadership>, old: &Leader) -> bool {
     // The same leader with a different address counts too, because a new learner receives the address late.
     let another = |seen: &Leadership| seen.leader.as_ref().is_some_and(|leader| leader != old);
     leadership.wait_for(another).await.is_ok()
 }
 
-async fn standing_of(peers: &Peers, id: NodeId, address: String, within: Duration) -> Option<Standing> {
-    let answered = ask_standing(peers, id, &address, within).await;
-    let response = answered.ok()?;
+async fn election_state_of(
+    peers: &Peers,
+    id: NodeId,
+    address: String,
+    timeout: Duration,
+) -> Option<ElectionState> {
+    let result = request_election_state(peers, id, &address, timeout).await;
+    let response = result.ok()?;
     let vote = convert::required_vote(response.vote).ok()?;
-    Some(Standing { node: id, vote, last_log: convert::optional_in(response.last_log) })
+    Some(ElectionState { node: id, vote, last_log: convert::optional_log_id_in(response.last_log) })
 }
 
 /// Requests a peer's election state. The call also keeps an idle connection open and refreshes the peer's
 /// clock reading.
-pub(super) async fn ask_standing(
+pub(super) async fn request_election_state(
     peers: &Peers,
     id: NodeId,
     address: &str,
-    within: Duration,
+    timeout: Duration,
 ) -> Result<pb::StandingResponse, CallError> {
-    let mut client = peers.client(id, address, Lane::Urgent);
+    let mut client = peers.client(id, address, ConnectionKind::Control);
     let call = client.standing(peers.request(id, pb::StandingRequest {}));
-    peers.call(id, within, call).await
+    peers.call(id, timeout, call).await
 }

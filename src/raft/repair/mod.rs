@@ -38,7 +38,7 @@ pub struct PendingRepair {
      raft.repair_timeout ({waited:?}); start the other JobTrackers, on this release, and then this one again. If a majority of \
      them is lost for good, stop all nodes and run `raftsman cluster recover`"
 )]
-pub struct NoRepair {
+pub struct RepairTimeout {
     reason: String,
     waited: Duration,
 }
@@ -65,7 +65,9 @@ impl RepairGate {
     /// Rejects a call whose response could count in a quorum.
     pub(super) fn admit(&self) -> Result<(), Status> {
         match self.pending() {
-            Some(_) => Err(Status::failed_precondition("this node has damaged files and is waiting for a repair")),
+            Some(_) => {
+                Err(Status::failed_precondition("this node has damaged files and is waiting for a repair"))
+            }
             None => Ok(()),
         }
     }
@@ -101,13 +103,13 @@ impl RaftNode {
     }
 
     /// Completes if this node needs a repair and no leader with a majority has called for `repair_timeout`; otherwise never.
-    pub async fn repair_timed_out(&self) -> NoRepair {
+    pub async fn repair_timed_out(&self) -> RepairTimeout {
         let (gate, waited) = (&self.shared.repair, self.shared.config.repair_timeout.into());
         while gate.pending().is_some() {
             if tokio::time::timeout(waited, gate.offered.notified()).await.is_err()
                 && let Some(reason) = self.awaits_repair()
             {
-                return NoRepair { reason: reason.to_owned(), waited };
+                return RepairTimeout { reason: reason.to_owned(), waited };
             }
         }
         std::future::pending().await
@@ -120,8 +122,8 @@ impl RaftNode {
             |error: &dyn fmt::Display| Status::internal(format!("the repair cannot be finished: {error}"));
         // Consensus accepts a repeated snapshot at once, while the first one may still be installing.
         let index = meta.last_log_id.map_or(0, |last| last.index);
-        let within = self.shared.config.snapshot_timeout.into();
-        self.wait_applied(index, within).await.map_err(|error| failed(&error))?;
+        let timeout = self.shared.config.snapshot_timeout.into();
+        self.wait_applied(index, timeout).await.map_err(|error| failed(&error))?;
         // The disk and the gate change together, also if the call is cancelled.
         let (finish, finished) = (Arc::clone(&pending.finish), self.shared.repair.finished.clone());
         let finishing = store::blocking(move || {

@@ -14,12 +14,12 @@ use openraft::Raft;
 use openraft::storage::RaftStateMachine;
 
 use super::super::error::Member;
-use super::super::hand_over::ask_standing;
+use super::super::hand_over::request_election_state;
 use super::super::network::Network;
 use super::super::node::RaftNode;
 use super::super::pb;
-use super::super::peers::{CallError, Lane};
-use super::super::snapshot::SnapshotParcel;
+use super::super::peers::{CallError, ConnectionKind};
+use super::super::snapshot::SendableSnapshot;
 use crate::store::{NodeId, Types};
 
 /// How often the leader checks for unresponsive members, and for the completion of its snapshot.
@@ -33,9 +33,9 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 /// it is repaired.
 pub(in super::super) async fn run<S>(node: RaftNode, raft: Raft<Types, S>)
 where
-    S: RaftStateMachine<Types, SnapshotData: SnapshotParcel>,
+    S: RaftStateMachine<Types, SnapshotData: SendableSnapshot>,
 {
-    let source = Source { node, raft };
+    let source = RepairSender { node, raft };
     let shared = &source.node.shared;
     let serving = async {
         if shared.repair.pending().is_some() {
@@ -51,23 +51,23 @@ where
     }
 }
 
-struct Source<S: RaftStateMachine<Types>> {
+struct RepairSender<S: RaftStateMachine<Types>> {
     node: RaftNode,
     raft: Raft<Types, S>,
 }
 
-impl<S> Source<S>
+impl<S> RepairSender<S>
 where
-    S: RaftStateMachine<Types, SnapshotData: SnapshotParcel>,
+    S: RaftStateMachine<Types, SnapshotData: SendableSnapshot>,
 {
     async fn watch_members(&self) {
-        let mut beat = tokio::time::interval(POLL_EVERY);
-        beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticker = tokio::time::interval(POLL_EVERY);
+        ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut busy, mut checks) = (BTreeSet::new(), FuturesUnordered::new());
         loop {
             tokio::select! {
-                _ = beat.tick() => {
-                    let idle = self.silent_members().into_iter().filter(|member| busy.insert(member.id));
+                _ = ticker.tick() => {
+                    let idle = self.unresponsive_members().into_iter().filter(|member| busy.insert(member.id));
                     checks.extend(idle.map(|member| self.repair_if_needed(member)));
                 }
                 Some(id) = checks.next() => {
@@ -79,20 +79,21 @@ where
 
     /// Returns the unresponsive members, or none if this node is not the leader. A member under repair is
     /// unresponsive, because it rejects heartbeats.
-    fn silent_members(&self) -> Vec<Member> {
+    fn unresponsive_members(&self) -> Vec<Member> {
         if !self.node.shared.leadership.borrow().am_leader {
             return Vec::new();
         }
         let (metrics, limit) =
             (self.node.metrics(), Duration::from(self.node.shared.config.election_timeout_min));
-        let is_silent = |id: NodeId| metrics.silence.get(&id).is_none_or(|silence| *silence > limit);
+        let is_unresponsive =
+            |id: NodeId| metrics.time_since_ack.get(&id).is_none_or(|silence| *silence > limit);
         let members = metrics.voters.iter().chain(&metrics.learners);
-        members.filter(|member| member.id != metrics.id && is_silent(member.id)).cloned().collect()
+        members.filter(|member| member.id != metrics.id && is_unresponsive(member.id)).cloned().collect()
     }
 
     fn has_majority(&self) -> bool {
         let leads = self.node.shared.leadership.borrow().am_leader;
-        leads && !self.node.metrics().is_cut_off(self.request_timeout())
+        leads && !self.node.metrics().has_lost_quorum(self.request_timeout())
     }
 
     fn request_timeout(&self) -> Duration {
@@ -122,7 +123,7 @@ where
     async fn check(&self, member: &Member) -> Result<pb::CheckRepairResponse, CallError> {
         let peers = &self.node.shared.peers;
         let request = pb::CheckRepairRequest { has_majority: self.has_majority() };
-        let mut client = peers.client(member.id, &member.node.peer_addr, Lane::Urgent);
+        let mut client = peers.client(member.id, &member.node.peer_addr, ConnectionKind::Control);
         let call = client.check_repair(peers.request(member.id, request));
         peers.call(member.id, self.request_timeout(), call).await
     }
@@ -178,12 +179,15 @@ where
         let voters = self.node.metrics().voters;
         for voter in voters.iter().filter(|voter| ![damaged, self.node.id()].contains(&voter.id)) {
             let peers = &self.node.shared.peers;
-            let standing = ask_standing(peers, voter.id, &voter.node.peer_addr, self.request_timeout()).await;
-            let standing = standing.map_err(|error| {
-                format!("the member has lost its term, so every other voter must respond; start or \
-                 remove {voter}: {error}")
+            let state =
+                request_election_state(peers, voter.id, &voter.node.peer_addr, self.request_timeout()).await;
+            let state = state.map_err(|error| {
+                format!(
+                    "the member has lost its term, so every other voter must respond; start or \
+                 remove {voter}: {error}"
+                )
             })?;
-            if standing.vote.is_none_or(|vote| vote.term > term) {
+            if state.vote.is_none_or(|vote| vote.term > term) {
                 return Err(format!("{voter} is in a later term").into());
             }
         }

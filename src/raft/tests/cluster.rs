@@ -18,23 +18,23 @@ use super::super::{
     Digest, ForwardError, ForwardTarget, Forwarded, Member, NotApplied, PeerIdentity, ProposeError,
     RaftConfig, RaftNode, RaftSetup, server,
 };
-use super::cut::{Board, CutDial};
+use super::cut::{PartitionDial, TestNetwork};
 use crate::domain::{Actor, Identity, SystemClock};
 use crate::machine::command::{ClientOpen, RequestKey};
 use crate::machine::{Applied, Command, LogEntry};
-use crate::ports::Places;
-use crate::store::{Node, NodeId, State, StateOptions, Store};
+use crate::ports::ConnectionLimiter;
+use crate::store::{Node, NodeId, StateOptions, StateStore, Store};
 use crate::tls::Port;
 
 /// The timeout of every wait in these tests. It is far longer than any step needs, but still reports a hang
 /// quickly.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A Raft node with storage and a peer port, but without the rest of a JobTracker.
 pub(super) struct TestNode {
     pub(super) member: Member,
     pub(super) node: RaftNode,
-    pub(super) state: State,
+    pub(super) state: StateStore,
     stop: CancellationToken,
     serving: Option<JoinHandle<Result<(), ServeError>>>,
     runtime: Option<Runtime>,
@@ -44,7 +44,7 @@ pub(super) struct TestNode {
 /// Proposes the commands that are forwarded to it.
 struct Target {
     node: RaftNode,
-    state: State,
+    state: StateStore,
 }
 
 impl ForwardTarget for Target {
@@ -66,13 +66,16 @@ impl ForwardTarget for Target {
                     Err(ForwardError::Unknown { reason: error.to_string() })
                 }
                 Err(error @ (ProposeError::NotLeader { .. } | ProposeError::Stopped)) => {
-                    Err(ForwardError::NotApplied { cause: NotApplied::Elsewhere, reason: error.to_string() })
+                    Err(ForwardError::NotApplied {
+                        cause: NotApplied::LeaderUnavailable,
+                        reason: error.to_string(),
+                    })
                 }
             }
         })
     }
 
-    fn expect(&self, _: u64, _: IpAddr) {}
+    fn expect_relayed_request(&self, _: u64, _: IpAddr) {}
 
     fn digest(&self) -> Digest {
         let machine = self.state.machine().read();
@@ -81,35 +84,37 @@ impl ForwardTarget for Target {
 }
 
 impl TestNode {
-    fn start(dir: TempDir, address: &str, board: &Arc<Board>, config: RaftConfig) -> TestNode {
+    fn start(dir: TempDir, address: &str, network: &Arc<TestNetwork>, config: RaftConfig) -> TestNode {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         let runtime = runtime.expect("failed to build the runtime");
         let (member, node, state, stop, serving) = runtime.block_on(async {
-            let store = Store::open(dir.path(), StateOptions::production()).expect("failed to open the store");
+            let store =
+                Store::open(dir.path(), StateOptions::production()).expect("failed to open the store");
             let id = store.data_dir.node_id();
             let listener = TcpListener::bind(address).await.expect("failed to bind the peer port");
             let address = listener.local_addr().expect("the listener is bound").to_string();
-            board.place(&address, id);
+            network.register(&address, id);
             let node = Node { name: format!("n{id}"), peer_addr: address, client_addr: String::new() };
             let member = Member { id, node: node.clone() };
-            let dial = Arc::new(CutDial { from: id, board: board.clone() });
+            let dial = Arc::new(PartitionDial { from: id, network: network.clone() });
             let Store { log, state, data_dir } = store;
             let cluster = data_dir.cluster_id();
             // The callback owns the data directory, so its lock is held as long as the node lives.
             let data_dir = Mutex::new(data_dir);
-            let remember =
+            let persist =
                 move |cluster: &str| data_dir.lock().join_cluster(cluster).map_err(std::io::Error::other);
-            let identity = PeerIdentity::new(id, node, cluster, Box::new(remember));
+            let identity = PeerIdentity::new(id, node, cluster, Box::new(persist));
             let setup = RaftSetup { config, identity, clock: Arc::new(SystemClock), dial, repair: None };
-            let node =
-                RaftNode::start(setup, log, state.state_machine(), state.clone()).await.expect("failed to start Raft");
+            let node = RaftNode::start(setup, log, state.state_machine(), state.clone())
+                .await
+                .expect("failed to start Raft");
             let target = Arc::new(Target { node: node.clone(), state: state.clone() });
             let stop = CancellationToken::new();
-            let places = Places::new("JobTrackers", 256, PATIENCE);
+            let connection_limit = ConnectionLimiter::new("JobTrackers", 256, TIMEOUT);
             let serving = tokio::spawn(server::serve(
                 listener,
                 Port::plain(),
-                places,
+                connection_limit,
                 node.clone(),
                 target,
                 stop.clone(),
@@ -131,11 +136,11 @@ impl TestNode {
 
     /// Simulates a process crash: the sockets close without any shutdown messages. Returns immediately; the
     /// result is used to wait for the node's threads.
-    pub(super) fn kill(mut self) -> Killed {
+    pub(super) fn kill(mut self) -> KilledNode {
         let runtime = self.runtime.take().expect("the node is running");
-        let ending = std::thread::spawn(move || runtime.shutdown_timeout(PATIENCE));
+        let ending = std::thread::spawn(move || runtime.shutdown_timeout(TIMEOUT));
         let dir = self.dir.take().expect("the node has a directory");
-        Killed { address: self.member.node.peer_addr.clone(), dir, ending }
+        KilledNode { address: self.member.node.peer_addr.clone(), dir, ending }
     }
 
     /// Simulates SIGTERM: transfers leadership, then closes the peer port and all its streams.
@@ -143,7 +148,8 @@ impl TestNode {
         self.node.shutdown().await;
         self.stop.cancel();
         let serving = self.serving.take().expect("the node is stopped only once");
-        let served = tokio::time::timeout(PATIENCE, serving).await.expect("open streams must not delay the shutdown");
+        let served =
+            tokio::time::timeout(TIMEOUT, serving).await.expect("open streams must not delay the shutdown");
         served.expect("the server must not panic").expect("the listener must not fail");
     }
 }
@@ -157,27 +163,27 @@ impl Drop for TestNode {
 }
 
 /// The address and the data directory of a killed node, for restarting it.
-pub(super) struct Killed {
+pub(super) struct KilledNode {
     address: String,
     dir: TempDir,
     ending: std::thread::JoinHandle<()>,
 }
 
-impl Killed {
+impl KilledNode {
     /// Makes the node restart on a different port.
-    pub(super) fn moves(mut self) -> Killed {
+    pub(super) fn with_new_port(mut self) -> KilledNode {
         "127.0.0.1:0".clone_into(&mut self.address);
         self
     }
 
-    fn wait_for_its_end(&mut self) {
+    fn wait_for_exit(&mut self) {
         let ending = std::mem::replace(&mut self.ending, std::thread::spawn(|| {}));
         ending.join().expect("the node's threads must exit");
     }
 
     /// Returns a copy of the node's data directory.
     pub(super) fn backup(&mut self) -> TempDir {
-        self.wait_for_its_end();
+        self.wait_for_exit();
         let copy = tempfile::tempdir().expect("failed to create a temporary directory");
         copy_files(self.dir.path(), copy.path());
         copy
@@ -185,7 +191,7 @@ impl Killed {
 
     /// Replaces the node's data directory with `backup`.
     pub(super) fn restore(&mut self, backup: TempDir) {
-        self.wait_for_its_end();
+        self.wait_for_exit();
         self.dir = backup;
     }
 }
@@ -205,7 +211,7 @@ fn copy_files(from: &Path, to: &Path) {
 
 /// Nodes and the network between them.
 pub(super) struct Cluster {
-    pub(super) board: Arc<Board>,
+    pub(super) network: Arc<TestNetwork>,
     pub(super) nodes: Vec<TestNode>,
     config: RaftConfig,
 }
@@ -213,12 +219,16 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Starts a cluster of `count` voters and waits for its first leader.
     pub(super) async fn start(count: usize, config: RaftConfig) -> Cluster {
-        let mut cluster = Cluster { board: Board::new(), nodes: Vec::new(), config };
+        let mut cluster = Cluster { network: TestNetwork::new(), nodes: Vec::new(), config };
         for _ in 0..count {
             cluster.add_node();
         }
         let members = cluster.nodes.iter().map(|node| node.member.clone()).collect();
-        cluster.nodes[0].node.initialize("test-cluster", members).await.expect("failed to initialize the cluster");
+        cluster.nodes[0]
+            .node
+            .initialize("test-cluster", members)
+            .await
+            .expect("failed to initialize the cluster");
         cluster.leader().await;
         cluster
     }
@@ -226,17 +236,17 @@ impl Cluster {
     /// Starts a node that has not joined a cluster, and returns its index.
     pub(super) fn add_node(&mut self) -> usize {
         let dir = tempfile::tempdir().expect("failed to create a temporary directory");
-        let (board, config) = (self.board.clone(), self.config.clone());
-        self.nodes.push(outside(move || TestNode::start(dir, "127.0.0.1:0", &board, config)));
+        let (network, config) = (self.network.clone(), self.config.clone());
+        self.nodes.push(outside_runtime(move || TestNode::start(dir, "127.0.0.1:0", &network, config)));
         self.nodes.len() - 1
     }
 
-    pub(super) fn restart(&mut self, killed: Killed) {
-        let Killed { address, dir, ending } = killed;
-        let (board, config) = (self.board.clone(), self.config.clone());
-        self.nodes.push(outside(move || {
+    pub(super) fn restart(&mut self, killed: KilledNode) {
+        let KilledNode { address, dir, ending } = killed;
+        let (network, config) = (self.network.clone(), self.config.clone());
+        self.nodes.push(outside_runtime(move || {
             ending.join().expect("the node's threads must exit");
-            TestNode::start(dir, &address, &board, config)
+            TestNode::start(dir, &address, &network, config)
         }));
     }
 
@@ -258,7 +268,7 @@ impl Cluster {
                 })
             });
         let first = futures_util::future::select_all(waiting);
-        tokio::time::timeout(PATIENCE, first).await.expect("a leader must be elected").0
+        tokio::time::timeout(TIMEOUT, first).await.expect("a leader must be elected").0
     }
 
     /// Proposes an entry on the current leader and returns its index. Rejected or lost proposals are retried.
@@ -272,13 +282,13 @@ impl Cluster {
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, trying).await.expect("the entry must be applied")
+        tokio::time::timeout(TIMEOUT, trying).await.expect("the entry must be applied")
     }
 
     /// Waits until all nodes have applied `index`, and asserts that their digests are equal.
-    pub(super) async fn agree_at(&self, index: u64) {
+    pub(super) async fn assert_converged(&self, index: u64) {
         for node in &self.nodes {
-            node.node.wait_applied(index, PATIENCE).await.expect("the node must catch up");
+            node.node.wait_applied(index, TIMEOUT).await.expect("the node must catch up");
         }
         let digests: Vec<Digest> = self.nodes.iter().map(TestNode::digest).collect();
         assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
@@ -286,7 +296,7 @@ impl Cluster {
 }
 
 /// Runs `work` on a new thread, because a runtime cannot be started inside another one.
-fn outside<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+fn outside_runtime<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| scope.spawn(work).join().expect("failed to start the node"))
 }
 
@@ -299,7 +309,7 @@ pub(super) fn entry(node: &TestNode, name: &str) -> LogEntry {
 }
 
 /// Runs a test scenario on a runtime that is separate from those of the nodes.
-pub(super) fn story(story: impl Future<Output = ()>) {
+pub(super) fn run_scenario(scenario: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.expect("failed to build the runtime").block_on(story);
+    runtime.expect("failed to build the runtime").block_on(scenario);
 }

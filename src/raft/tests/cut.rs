@@ -13,23 +13,23 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 
-use super::super::dial::{Dial, DialError, Dialing, Socket, TcpDial};
+use super::super::dial::{Dial, DialError, DialFuture, Socket, TcpDial};
 use crate::store::NodeId;
 
 /// The set of isolated nodes, and the node id at each address.
 #[derive(Debug)]
-pub(super) struct Board {
+pub(super) struct TestNetwork {
     isolated: watch::Sender<BTreeSet<NodeId>>,
-    places: Mutex<BTreeMap<String, NodeId>>,
+    addresses: Mutex<BTreeMap<String, NodeId>>,
 }
 
-impl Board {
-    pub(super) fn new() -> Arc<Board> {
-        Arc::new(Board { isolated: watch::channel(BTreeSet::new()).0, places: Mutex::default() })
+impl TestNetwork {
+    pub(super) fn new() -> Arc<TestNetwork> {
+        Arc::new(TestNetwork { isolated: watch::channel(BTreeSet::new()).0, addresses: Mutex::default() })
     }
 
-    pub(super) fn place(&self, address: &str, node: NodeId) {
-        self.places.lock().insert(address.to_owned(), node);
+    pub(super) fn register(&self, address: &str, node: NodeId) {
+        self.addresses.lock().insert(address.to_owned(), node);
     }
 
     pub(super) fn isolate(&self, node: NodeId) {
@@ -40,7 +40,7 @@ impl Board {
         self.isolated.send_modify(BTreeSet::clear);
     }
 
-    fn is_cut(&self, ends: [NodeId; 2]) -> bool {
+    fn is_partitioned(&self, ends: [NodeId; 2]) -> bool {
         let isolated = self.isolated.borrow();
         ends.iter().any(|end| isolated.contains(end))
     }
@@ -48,48 +48,49 @@ impl Board {
 
 /// One node's dialer on the test network.
 #[derive(Clone, Debug)]
-pub(super) struct CutDial {
+pub(super) struct PartitionDial {
     pub(super) from: NodeId,
-    pub(super) board: Arc<Board>,
+    pub(super) network: Arc<TestNetwork>,
 }
 
-impl Dial for CutDial {
-    fn dial(&self, address: &str) -> Dialing {
-        let to = self.board.places.lock().get(address).copied();
+impl Dial for PartitionDial {
+    fn dial(&self, address: &str) -> DialFuture {
+        let to = self.network.addresses.lock().get(address).copied();
         let (this, address) = (self.clone(), address.to_owned());
         Box::pin(async move {
             let to = to.ok_or_else(|| DialError::Refused(address.clone()))?;
             let ends = [this.from, to];
-            if this.board.is_cut(ends) {
-                let within = std::time::Duration::from_secs(1);
-                tokio::time::sleep(within).await;
-                return Err(DialError::Timeout { address, within });
+            if this.network.is_partitioned(ends) {
+                let timeout = std::time::Duration::from_secs(1);
+                tokio::time::sleep(timeout).await;
+                return Err(DialError::Timeout { address, timeout });
             }
             let socket = TcpDial.dial(&address).await?;
-            Ok(Box::new(Cable { socket, ends, board: this.board, heals: None }) as Box<dyn Socket>)
+            Ok(Box::new(PartitionSocket { socket, ends, network: this.network, heals: None })
+                as Box<dyn Socket>)
         })
     }
 }
 
 /// A connection that drops all traffic during a partition. It is reset when the partition heals, because
 /// bytes were lost.
-struct Cable {
+struct PartitionSocket {
     socket: Box<dyn Socket>,
     ends: [NodeId; 2],
-    board: Arc<Board>,
+    network: Arc<TestNetwork>,
     heals: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
-impl fmt::Debug for Cable {
+impl fmt::Debug for PartitionSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Cable").field("ends", &self.ends).finish_non_exhaustive()
     }
 }
 
-impl Cable {
-    fn poll_cut(&mut self, context: &mut Context<'_>) -> Option<Poll<io::Result<()>>> {
-        if self.heals.is_none() && self.board.is_cut(self.ends) {
-            let (mut isolated, ends) = (self.board.isolated.subscribe(), self.ends);
+impl PartitionSocket {
+    fn poll_partition(&mut self, context: &mut Context<'_>) -> Option<Poll<io::Result<()>>> {
+        if self.heals.is_none() && self.network.is_partitioned(self.ends) {
+            let (mut isolated, ends) = (self.network.isolated.subscribe(), self.ends);
             self.heals = Some(Box::pin(async move {
                 let healed = |isolated: &BTreeSet<NodeId>| ends.iter().all(|end| !isolated.contains(end));
                 drop(isolated.wait_for(healed).await);
@@ -100,26 +101,26 @@ impl Cable {
     }
 }
 
-impl AsyncRead for Cable {
+impl AsyncRead for PartitionSocket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        match self.poll_cut(context) {
+        match self.poll_partition(context) {
             Some(cut) => cut,
             None => Pin::new(&mut self.socket).poll_read(context, into),
         }
     }
 }
 
-impl AsyncWrite for Cable {
+impl AsyncWrite for PartitionSocket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        match self.poll_cut(context) {
+        match self.poll_partition(context) {
             Some(Poll::Pending) => Poll::Ready(Ok(bytes.len())),
             Some(Poll::Ready(healed)) => Poll::Ready(healed.map(|()| 0)),
             None => Pin::new(&mut self.socket).poll_write(context, bytes),

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use super::super::{ProposeError, RaftConfig, ReadError, Role, pb};
-use super::cluster::{Cluster, PATIENCE, command, entry, story};
-use super::garbage::{client, from_a_peer};
+use super::cluster::{Cluster, TIMEOUT, command, entry, run_scenario};
+use super::garbage::{client, peer_request};
 use crate::domain::{Clock, Millis, SystemClock};
 use crate::machine::command::RequestKey;
 use crate::machine::{Key, Reply};
@@ -14,24 +14,29 @@ fn now() -> Instant {
 }
 
 #[test]
-fn three_nodes_apply_the_same_whoever_is_asked() {
-    story(async {
+fn nodes_converge_when_commands_are_sent_to_any_node() {
+    run_scenario(async {
         let cluster = Cluster::start(3, RaftConfig::default()).await;
         let leader = cluster.leader().await;
         let mut last = 0;
-        for (at, asked) in cluster.nodes.iter().enumerate() {
+        for (at, target) in cluster.nodes.iter().enumerate() {
             let name = format!("client-{at}");
             let replies = if at == leader {
-                let applied = asked.node.propose(entry(asked, &name)).await.expect("the leader must apply the entry");
+                let applied =
+                    target.node.propose(entry(target, &name)).await.expect("the leader must apply the entry");
                 last = applied.index;
                 applied.replies
             } else {
-                let told = asked.node.propose(entry(asked, &name)).await.expect_err("a follower must reject a proposal");
-                let known = Some(cluster.nodes[leader].member.clone());
-                assert_eq!(told, ProposeError::NotLeader { leader: known });
-                let forwarded = asked
+                let error = target
                     .node
-                    .forward(&RequestKey::None, None, &command(&name), PATIENCE)
+                    .propose(entry(target, &name))
+                    .await
+                    .expect_err("a follower must reject a proposal");
+                let known = Some(cluster.nodes[leader].member.clone());
+                assert_eq!(error, ProposeError::NotLeader { leader: known });
+                let forwarded = target
+                    .node
+                    .forward(&RequestKey::None, None, &command(&name), TIMEOUT)
                     .await
                     .expect("the command must be forwarded");
                 assert_eq!(forwarded.term, cluster.nodes[leader].node.leadership().borrow().term);
@@ -41,16 +46,16 @@ fn three_nodes_apply_the_same_whoever_is_asked() {
             assert!(matches!(replies[..], [Reply::ClientOpened(_)]), "{replies:?}");
         }
         for node in &cluster.nodes {
-            assert!(node.node.linearize(PATIENCE).await.expect("the linearizable read must succeed") >= last);
+            assert!(node.node.linearize(TIMEOUT).await.expect("the linearizable read must succeed") >= last);
             assert!(node.state.machine().read().applied_index() >= last);
         }
-        cluster.agree_at(last).await;
+        cluster.assert_converged(last).await;
     });
 }
 
 #[test]
 fn many_proposals_in_flight_are_applied_in_their_order() {
-    story(async {
+    run_scenario(async {
         let cluster = Cluster::start(3, RaftConfig::default()).await;
         let leader = &cluster.nodes[cluster.leader().await];
         let proposed: Vec<_> =
@@ -61,13 +66,13 @@ fn many_proposals_in_flight_are_applied_in_their_order() {
             assert!(index > last, "index {index} must be greater than {last}");
             last = index;
         }
-        cluster.agree_at(last).await;
+        cluster.assert_converged(last).await;
     });
 }
 
 #[test]
-fn concurrent_reads_share_confirmations_and_see_what_was_written() {
-    story(async {
+fn concurrent_reads_see_earlier_writes() {
+    run_scenario(async {
         let cluster = Cluster::start(3, RaftConfig::default()).await;
         let leader = &cluster.nodes[cluster.leader().await];
         let written = cluster.apply("writer").await;
@@ -82,12 +87,12 @@ fn concurrent_reads_share_confirmations_and_see_what_was_written() {
 #[test]
 fn a_survivor_takes_over_from_a_dead_leader_within_milliseconds() {
     const ROUNDS: u32 = 20;
-    story(async {
+    run_scenario(async {
         let mut cluster = Cluster::start(3, RaftConfig::default()).await;
         let mut gaps = Vec::new();
         for round in 0..ROUNDS {
             let written = cluster.apply(&format!("before-{round}")).await;
-            cluster.agree_at(written).await;
+            cluster.assert_converged(written).await;
             let leader = cluster.leader().await;
             let victim = cluster.nodes.swap_remove(leader);
             let start = now();
@@ -95,13 +100,16 @@ fn a_survivor_takes_over_from_a_dead_leader_within_milliseconds() {
             let written = cluster.apply(&format!("after-{round}")).await;
             gaps.push(start.elapsed());
             cluster.restart(killed);
-            cluster.agree_at(written).await;
+            cluster.assert_converged(written).await;
         }
         gaps.sort_unstable();
         let (median, longest) = (gaps[gaps.len() / 2], gaps[gaps.len() - 1]);
         eprintln!("from kill to the next applied write, {ROUNDS} rounds: p50 {median:?}, max {longest:?}");
-        let timers = Duration::from(RaftConfig::default().election_timeout_min);
-        assert!(median < timers, "failover must be faster than the election timeout: p50 {median:?}");
+        let election_timeout = Duration::from(RaftConfig::default().election_timeout_min);
+        assert!(
+            median < election_timeout,
+            "failover must be faster than the election timeout: p50 {median:?}"
+        );
     });
 }
 
@@ -110,13 +118,13 @@ fn a_survivor_takes_over_from_a_dead_leader_within_milliseconds() {
 #[test]
 fn under_load_nothing_acknowledged_is_lost_and_a_survivor_still_takes_over() {
     const ROUNDS: usize = 8;
-    story(async {
+    run_scenario(async {
         let mut cluster = Cluster::start(3, RaftConfig::default()).await;
         let (mut acknowledged, mut gaps) = (Vec::new(), Vec::new());
         for round in 0..ROUNDS {
             let leader = cluster.leader().await;
-            let boss = &cluster.nodes[leader];
-            let propose = |n| boss.node.propose(entry(boss, &format!("busy-{round}-{n}")));
+            let leader_node = &cluster.nodes[leader];
+            let propose = |n| leader_node.node.propose(entry(leader_node, &format!("busy-{round}-{n}")));
             let mut proposed: Vec<_> = (0..400).map(propose).collect();
             let in_flight = proposed.split_off(100);
             let applied = futures_util::future::join_all(proposed).await;
@@ -129,7 +137,7 @@ fn under_load_nothing_acknowledged_is_lost_and_a_survivor_still_takes_over() {
             acknowledged.extend(applied.flatten().flat_map(|applied| applied.replies));
             cluster.restart(killed);
         }
-        cluster.agree_at(cluster.apply("last").await).await;
+        cluster.assert_converged(cluster.apply("last").await).await;
         let clients = acknowledged.into_iter().map(|reply| match reply {
             Reply::ClientOpened(client) => Key::Client(client),
             other => panic!("{other:?}"),
@@ -147,9 +155,9 @@ fn under_load_nothing_acknowledged_is_lost_and_a_survivor_still_takes_over() {
 }
 
 #[test]
-fn without_the_hand_over_the_timers_decide() {
-    story(async {
-        let config = RaftConfig { hand_over: false, ..RaftConfig::default() };
+fn without_fast_failover_election_waits_for_timeout() {
+    run_scenario(async {
+        let config = RaftConfig { fast_failover: false, ..RaftConfig::default() };
         let mut cluster = Cluster::start(3, config).await;
         cluster.apply("before").await;
         let leader = cluster.leader().await;
@@ -162,13 +170,13 @@ fn without_the_hand_over_the_timers_decide() {
 }
 
 #[test]
-fn a_leader_that_stops_hands_over_first() {
-    story(async {
+fn stopping_leader_transfers_leadership_first() {
+    run_scenario(async {
         let mut cluster = Cluster::start(3, RaftConfig::default()).await;
         let leader = cluster.leader().await;
-        let mut stops = cluster.nodes.swap_remove(leader);
+        let mut stopping = cluster.nodes.swap_remove(leader);
         let start = now();
-        stops.node.shutdown().await;
+        stopping.node.shutdown().await;
         cluster.apply("after").await;
         let gap = start.elapsed();
         eprintln!("from the shutdown request to the next applied write: {gap:?}");
@@ -176,48 +184,51 @@ fn a_leader_that_stops_hands_over_first() {
             gap < Duration::from(RaftConfig::default().election_timeout_min),
             "the transfer must be faster than the election timeout: {gap:?}"
         );
-        stops.stop_gracefully().await;
+        stopping.stop_gracefully().await;
     });
 }
 
 #[test]
-fn who_appends_to_a_node_that_has_stopped_is_told() {
-    story(async {
+fn stopped_node_aborts_append_streams() {
+    run_scenario(async {
         let cluster = Cluster::start(1, RaftConfig::default()).await;
         let node = &cluster.nodes[0];
-        let nothing = || from_a_peer(node, tokio_stream::pending::<pb::StreamAppendRequest>());
+        let nothing = || peer_request(node, tokio_stream::pending::<pb::StreamAppendRequest>());
         let mut client = client(node).await;
-        let mut answers = client.stream_append(nothing()).await.expect("the stream must open").into_inner();
+        let mut responses = client.stream_append(nothing()).await.expect("the stream must open").into_inner();
         node.node.shutdown().await;
-        let ended = tokio::time::timeout(PATIENCE, answers.message()).await.expect("the stream must end");
+        let ended = tokio::time::timeout(TIMEOUT, responses.message()).await.expect("the stream must end");
         assert_eq!(ended.expect_err("the stream must end with an error").code(), tonic::Code::Aborted);
-        let refused = client.stream_append(nothing()).await;
-        assert_eq!(refused.expect_err("a stopped node must reject new streams").code(), tonic::Code::Aborted);
+        let rejection = client.stream_append(nothing()).await;
+        assert_eq!(
+            rejection.expect_err("a stopped node must reject new streams").code(),
+            tonic::Code::Aborted
+        );
     });
 }
 
 #[test]
-fn leadership_goes_where_it_is_sent() {
-    story(async {
+fn leadership_transfers_to_requested_node() {
+    run_scenario(async {
         let cluster = Cluster::start(3, RaftConfig::default()).await;
         let leader = cluster.leader().await;
         let to = cluster.nodes[(leader + 1) % 3].id();
         cluster.nodes[leader].node.transfer_leader(to).await.expect("the transfer must succeed");
         let next = cluster.leader_among(|id| id == to).await;
         assert_eq!(cluster.nodes[next].node.metrics().role, Role::Leader);
-        let refused = cluster.nodes[leader].node.transfer_leader(to).await;
-        assert!(refused.is_err(), "a former leader must reject a transfer");
+        let rejection = cluster.nodes[leader].node.transfer_leader(to).await;
+        assert!(rejection.is_err(), "a former leader must reject a transfer");
     });
 }
 
 #[test]
-fn a_leader_that_is_cut_off_decides_nothing_and_the_others_carry_on() {
-    story(async {
+fn partitioned_leader_cannot_commit_and_majority_continues() {
+    run_scenario(async {
         let cluster = Cluster::start(3, RaftConfig::default()).await;
         cluster.apply("before").await;
         let old = &cluster.nodes[cluster.leader().await];
         let start = now();
-        cluster.board.isolate(old.id());
+        cluster.network.isolate(old.id());
         let pending = old.node.propose(entry(old, "lost"));
         assert_eq!(old.node.read_index().await, Err(ReadError::NoQuorum));
 
@@ -226,21 +237,23 @@ fn a_leader_that_is_cut_off_decides_nothing_and_the_others_carry_on() {
             start.elapsed() > Duration::from(RaftConfig::default().election_timeout_min),
             "a partition must not trigger fast failover"
         );
-        let written = new.node.propose(entry(new, "kept")).await.expect("the majority must commit the entry").index;
-        let silence = old.node.quorum_silence().expect("the old leader still considers itself the leader");
+        let written =
+            new.node.propose(entry(new, "kept")).await.expect("the majority must commit the entry").index;
+        let silence =
+            old.node.time_since_quorum_ack().expect("the old leader still considers itself the leader");
         assert!(silence > Duration::from(RaftConfig::default().election_timeout_min), "{silence:?}");
-        let refused = old.node.propose(entry(old, "refused")).await;
-        assert_eq!(refused.map(|applied| applied.index), Err(ProposeError::NotLeader { leader: None }));
+        let rejection = old.node.propose(entry(old, "refused")).await;
+        assert_eq!(rejection.map(|applied| applied.index), Err(ProposeError::NotLeader { leader: None }));
 
-        cluster.board.heal();
+        cluster.network.heal();
         assert_eq!(pending.await.map(|applied| applied.index), Err(ProposeError::Unknown));
-        cluster.agree_at(written).await;
+        cluster.assert_converged(written).await;
     });
 }
 
 #[test]
-fn the_clocks_of_the_others_are_heard_and_agree() {
-    story(async {
+fn cluster_time_matches_local_clock_without_skew() {
+    run_scenario(async {
         let cluster = Cluster::start(3, RaftConfig::default()).await;
         cluster.apply("something").await;
         let leader = &cluster.nodes[cluster.leader().await];

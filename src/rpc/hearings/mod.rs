@@ -15,46 +15,46 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tonic::Status;
 
-use self::link::Link;
+use self::link::FeedbackBridge;
 use super::at_leader::not_leader;
-use super::feedback::Hearer;
+use super::feedback::FeedbackPoll;
 use crate::domain::{Identity, NodeGroup};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The maximum number of polling JobClients. It matches the number that may be connected, because most poll
 /// continuously.
-const HEARERS_MAX: usize = 20_000;
+const POLLERS_MAX: usize = 20_000;
 /// The maximum number of listeners that one poll may open. It needs another only if the previous one ended
 /// during the poll.
-const LINKS_A_CALL: usize = 3;
+const BRIDGES_PER_POLL_MAX: usize = 3;
 
 /// Identifies one incarnation of a JobClient process.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Who {
+struct JobClientKey {
     node_group: NodeGroup,
     identity: Identity,
     start: u64,
 }
 
-pub(super) struct Hearings {
+pub(super) struct FeedbackPolls {
     tracker: JobTracker,
-    links: Arc<Mutex<BTreeMap<Who, Arc<Link>>>>,
+    bridges: Arc<Mutex<BTreeMap<JobClientKey, Arc<FeedbackBridge>>>>,
 }
 
-impl Hearings {
-    pub(super) fn of(tracker: &JobTracker) -> Hearings {
-        Hearings { tracker: tracker.clone(), links: Arc::default() }
+impl FeedbackPolls {
+    pub(super) fn of(tracker: &JobTracker) -> FeedbackPolls {
+        FeedbackPolls { tracker: tracker.clone(), bridges: Arc::default() }
     }
 
-    pub(super) async fn hear(
+    pub(super) async fn poll(
         &self,
         leader: &LeaderHandle,
-        hearer: &Hearer,
+        poll: &FeedbackPoll,
     ) -> Result<pb::HearResponse, Status> {
-        for _ in 0..LINKS_A_CALL {
-            if let Some(feedback) = self.link(leader, hearer)?.ask(hearer).await? {
+        for _ in 0..BRIDGES_PER_POLL_MAX {
+            if let Some(feedback) = self.bridge(leader, poll)?.poll(poll).await? {
                 return Ok(pb::HearResponse { feedback });
             }
         }
@@ -62,36 +62,38 @@ impl Hearings {
     }
 
     /// Returns the JobClient's bridge, or opens a new one if it has none that can serve this poll.
-    fn link(&self, leader: &LeaderHandle, hearer: &Hearer) -> Result<Arc<Link>, Status> {
-        let listening = &hearer.listening;
-        let who = Who {
+    fn bridge(&self, leader: &LeaderHandle, poll: &FeedbackPoll) -> Result<Arc<FeedbackBridge>, Status> {
+        let listening = &poll.listening;
+        let key = JobClientKey {
             node_group: listening.node_group.clone(),
             identity: listening.identity.clone(),
-            start: listening.start,
+            start: listening.incarnation,
         };
-        let mut links = self.links.lock();
-        let known = links.get(&who).filter(|link| !link.is_over());
-        if let Some(link) = known.filter(|link| link.can_serve(listening)) {
-            return Ok(Arc::clone(link));
+        let mut bridges = self.bridges.lock();
+        let known = bridges.get(&key).filter(|bridge| !bridge.has_ended());
+        if let Some(bridge) = known.filter(|bridge| bridge.can_serve(listening)) {
+            return Ok(Arc::clone(bridge));
         }
-        if links.len() >= HEARERS_MAX && !links.contains_key(&who) {
-            let text = format!("the leader has reached its limit of {HEARERS_MAX} JobClients that poll for \
-             feedback; retry later or run fewer JobClients");
-            return Err(Fault::not_applied(Reason::Busy, text).into());
+        if bridges.len() >= POLLERS_MAX && !bridges.contains_key(&key) {
+            let text = format!(
+                "the leader has reached its limit of {POLLERS_MAX} JobClients that poll for \
+             feedback; retry later or run fewer JobClients"
+            );
+            return Err(RpcError::not_applied(Reason::Busy, text).into());
         }
-        let (link, told) = Link::open(&self.tracker, leader.clone(), listening.clone())?;
-        if let Some(smaller) = links.insert(who.clone(), Arc::clone(&link)) {
-            smaller.leave();
+        let (bridge, deliveries) = FeedbackBridge::open(&self.tracker, leader.clone(), listening.clone())?;
+        if let Some(replaced) = bridges.insert(key.clone(), Arc::clone(&bridge)) {
+            replaced.leave();
         }
-        drop(links);
-        let (all, heard) = (Arc::clone(&self.links), Arc::clone(&link));
+        drop(bridges);
+        let (all, receiving) = (Arc::clone(&self.bridges), Arc::clone(&bridge));
         tokio::spawn(async move {
-            heard.hear(told).await;
-            let mut links = all.lock();
-            if links.get(&who).is_some_and(|link| Arc::ptr_eq(link, &heard)) {
-                links.remove(&who);
+            receiving.receive(deliveries).await;
+            let mut bridges = all.lock();
+            if bridges.get(&key).is_some_and(|bridge| Arc::ptr_eq(bridge, &receiving)) {
+                bridges.remove(&key);
             }
         });
-        Ok(link)
+        Ok(bridge)
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::book::{Book, Has};
+use super::book::{ClientWindow, DeliveryState};
 use crate::domain::{JobId, Kind, NodeGroup, RunId, TaskId, Timestamp};
-use crate::machine::row::{Fate, FeedbackRow, FeedbackState};
+use crate::machine::row::{FeedbackRow, FeedbackState, FinalState};
 use crate::wire::pb;
 
 fn run(number: u64) -> RunId {
@@ -21,7 +21,7 @@ fn feedback(number: u64, result: usize) -> (RunId, Arc<FeedbackRow>) {
         revision: 1,
         due: Timestamp::ZERO,
         ended: Timestamp::ZERO,
-        fate: Fate::Succeeded,
+        final_state: FinalState::Succeeded,
         executions: 1,
         execution: None,
         result: vec![7; result].into(),
@@ -33,61 +33,77 @@ fn feedback(number: u64, result: usize) -> (RunId, Arc<FeedbackRow>) {
     (run(number), Arc::new(row))
 }
 
-fn told(numbers: std::ops::Range<u64>) -> Book {
-    let mut book = Book::default();
-    book.tell(numbers.map(|number| feedback(number, 1)).collect());
-    book
+fn state_with(numbers: std::ops::Range<u64>) -> DeliveryState {
+    let mut state = DeliveryState::default();
+    state.enqueue(numbers.map(|number| feedback(number, 1)).collect());
+    state
 }
 
 /// Returns the run numbers in the response to a poll with the given window and runs in progress.
-fn answer(book: &mut Book, window: u32, handling: &[u64]) -> Vec<u64> {
+fn poll(state: &mut DeliveryState, window: u32, handling: &[u64]) -> Vec<u64> {
     let handling: BTreeSet<RunId> = handling.iter().copied().map(run).collect();
-    let has = Has { handling: &handling, window };
-    let has_news = book.has_news(&has);
-    let told = book.answer(&has, |_, _| true);
-    assert_eq!(has_news, !told.is_empty());
-    numbers(&told)
+    let client = ClientWindow { handling: &handling, window };
+    let has_deliverable = state.has_deliverable(&client);
+    let sent = state.next_batch(&client, |_, _| true);
+    assert_eq!(has_deliverable, !sent.is_empty());
+    numbers(&sent)
 }
 
-fn numbers(told: &[pb::Feedback]) -> Vec<u64> {
-    told.iter().map(|one| one.run_id.parse::<RunId>().expect("the run id is valid").number).collect()
-}
-
-#[test]
-fn what_was_told_comes_in_each_answer_until_a_call_names_it() {
-    let mut book = told(0..3);
-    assert_eq!(answer(&mut book, 9, &[]), [0, 1, 2]);
-    assert_eq!(answer(&mut book, 9, &[]), [0, 1, 2], "a lost response is repeated");
-    assert_eq!(answer(&mut book, 9, &[0, 2]), [1]);
-    book.answered([run(1)]);
-    assert_eq!(answer(&mut book, 9, &[0, 2]), [0; 0]);
-    assert_eq!(answer(&mut book, 9, &[2]), [0], "feedback that is neither in progress nor acknowledged is sent again");
+fn numbers(sent: &[pb::Feedback]) -> Vec<u64> {
+    sent.iter().map(|one| one.run_id.parse::<RunId>().expect("the run id is valid").number).collect()
 }
 
 #[test]
-fn nobody_gets_more_than_his_window_whatever_is_told_for_him() {
-    let mut book = told(0..9);
-    assert_eq!(answer(&mut book, 2, &[]), [0, 1]);
-    assert_eq!(answer(&mut book, 2, &[1]), [0]);
-    assert_eq!(answer(&mut book, 2, &[0, 1]), [0; 0]);
-    assert_eq!(answer(&mut book, 2, &[0, 1, 2]), [0; 0], "a previous leader may have sent more than the window");
+fn feedback_is_resent_until_a_poll_names_it() {
+    let mut state = state_with(0..3);
+    assert_eq!(poll(&mut state, 9, &[]), [0, 1, 2]);
+    assert_eq!(poll(&mut state, 9, &[]), [0, 1, 2], "a lost response is repeated");
+    assert_eq!(poll(&mut state, 9, &[0, 2]), [1]);
+    state.remove_handled([run(1)]);
+    assert_eq!(poll(&mut state, 9, &[0, 2]), [0; 0]);
+    assert_eq!(
+        poll(&mut state, 9, &[2]),
+        [0],
+        "feedback that is neither in progress nor acknowledged is sent again"
+    );
 }
 
 #[test]
-fn large_feedback_comes_in_several_answers_and_each_answer_has_one() {
-    let mut book = Book::default();
-    book.tell(vec![feedback(0, 3 << 20), feedback(1, 1 << 20), feedback(2, 1 << 19), feedback(3, 1 << 20)]);
-    assert_eq!(answer(&mut book, 9, &[]), [0]);
-    assert_eq!(answer(&mut book, 9, &[0]), [1, 2]);
-    assert_eq!(answer(&mut book, 9, &[0, 1, 2]), [3]);
+fn response_never_exceeds_the_window() {
+    let mut state = state_with(0..9);
+    assert_eq!(poll(&mut state, 2, &[]), [0, 1]);
+    assert_eq!(poll(&mut state, 2, &[1]), [0]);
+    assert_eq!(poll(&mut state, 2, &[0, 1]), [0; 0]);
+    assert_eq!(
+        poll(&mut state, 2, &[0, 1, 2]),
+        [0; 0],
+        "a previous leader may have sent more than the window"
+    );
 }
 
 #[test]
-fn what_waits_no_more_is_told_no_more() {
-    let mut book = told(0..3);
-    let has = Has { handling: &BTreeSet::new(), window: 9 };
-    assert_eq!(numbers(&book.answer(&has, |told, _| told != run(1))), [0, 2]);
-    assert_eq!(answer(&mut book, 9, &[]), [0, 2]);
-    book.end();
-    assert!(book.is_over() && !book.has_news(&has), "the leader sends the feedback to other JobClients");
+fn large_feedback_is_split_across_non_empty_responses() {
+    let mut state = DeliveryState::default();
+    state.enqueue(vec![
+        feedback(0, 3 << 20),
+        feedback(1, 1 << 20),
+        feedback(2, 1 << 19),
+        feedback(3, 1 << 20),
+    ]);
+    assert_eq!(poll(&mut state, 9, &[]), [0]);
+    assert_eq!(poll(&mut state, 9, &[0]), [1, 2]);
+    assert_eq!(poll(&mut state, 9, &[0, 1, 2]), [3]);
+}
+
+#[test]
+fn feedback_that_is_no_longer_pending_is_dropped() {
+    let mut state = state_with(0..3);
+    let client = ClientWindow { handling: &BTreeSet::new(), window: 9 };
+    assert_eq!(numbers(&state.next_batch(&client, |sent, _| sent != run(1))), [0, 2]);
+    assert_eq!(poll(&mut state, 9, &[]), [0, 2]);
+    state.end();
+    assert!(
+        state.has_ended() && !state.has_deliverable(&client),
+        "the leader sends the feedback to other JobClients"
+    );
 }

@@ -13,37 +13,37 @@ use crate::rpc::at_leader::not_leader;
 use crate::wire::pb;
 use crate::wire::pb::session_request::Message as ToSession;
 use crate::wire::pb::session_response::Message as FromSession;
-use crate::wire::{Fault, Reason};
+use crate::wire::{Reason, RpcError};
 
 /// The maximum size of the jobs in one response, as in one `Push`. One job is always sent, whatever its size.
 const JOBS_BYTES_MAX: usize = 2 << 20;
 /// The maximum number of results, or of executions with log lines, in one call. It equals a TaskTracker's
 /// highest concurrency.
-pub(super) const EXECUTIONS_A_CALL: usize = CAPACITY_MAX as usize;
+pub(super) const EXECUTIONS_PER_CALL_MAX: usize = CAPACITY_MAX as usize;
 /// The number of cached acknowledgements. The cache serves retried calls at once, and several calls may be
 /// waiting at a time.
-const ACKS_KEPT: usize = 4 * EXECUTIONS_A_CALL;
+const CACHED_ACKS_MAX: usize = 4 * EXECUTIONS_PER_CALL_MAX;
 
 /// The reason why a session can no longer be used.
 #[derive(Clone, Debug)]
-pub(super) enum Over {
+pub(super) enum SessionEnd {
     /// The session or the leader term has ended. The next poll starts a new session.
     Ended,
     /// Another stream of the same process incarnation has taken over the session.
     Replaced,
-    Refused(Box<Fault>),
+    Rejected(Box<RpcError>),
 }
 
-impl From<Over> for Status {
-    fn from(over: Over) -> Status {
-        match over {
-            Over::Ended => not_leader("the TaskTracker's session ended; poll again"),
-            Over::Replaced => {
+impl From<SessionEnd> for Status {
+    fn from(reason: SessionEnd) -> Status {
+        match reason {
+            SessionEnd::Ended => not_leader("the TaskTracker's session ended; poll again"),
+            SessionEnd::Replaced => {
                 let text = "another stream of this TaskTracker has taken over its session; use only one \
                  stream or poll loop";
-                Fault::not_applied(Reason::StreamReplaced, text).into()
+                RpcError::not_applied(Reason::StreamReplaced, text).into()
             }
-            Over::Refused(fault) => (*fault).into(),
+            SessionEnd::Rejected(rpc_error) => (*rpc_error).into(),
         }
     }
 }
@@ -52,17 +52,17 @@ impl From<Over> for Status {
 #[derive(Debug)]
 struct Stop {
     order: pb::Terminate,
-    told: bool,
+    delivered: bool,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Book {
+pub(super) struct PollState {
     welcome: pb::Welcome,
-    over: Option<Over>,
+    end_reason: Option<SessionEnd>,
     /// The number of the newest poll.
     newest: u64,
     /// Counts the polls that were the newest on arrival. It is the sequence number of their heartbeats.
-    turn: u64,
+    sequence: u64,
     /// The highest acknowledged heartbeat sequence number.
     confirmed: u64,
     capacity: u32,
@@ -71,9 +71,9 @@ pub(super) struct Book {
     jobs: BTreeMap<u64, pb::JobPush>,
     stops: BTreeMap<u64, Stop>,
     /// Executions whose status the session has requested. The next poll resolves them.
-    asked: Vec<u64>,
+    status_requested: Vec<u64>,
     drain: Option<pb::Drain>,
-    drain_told: bool,
+    drain_delivered: bool,
     slots: Option<u32>,
     completed: Acks<pb::CompletedAnswer>,
     /// The number of the last committed or dropped log line of each execution.
@@ -98,7 +98,7 @@ impl<T> Acks<T> {
         if self.known.insert(execution, ack).is_none() {
             self.order.push_back(execution);
         }
-        if self.order.len() > ACKS_KEPT {
+        if self.order.len() > CACHED_ACKS_MAX {
             let oldest = self.order.pop_front();
             oldest.and_then(|oldest| self.known.remove(&oldest));
         }
@@ -109,15 +109,15 @@ impl<T> Acks<T> {
     }
 }
 
-impl Book {
+impl PollState {
     /// Creates the state for a session that this poll opens.
-    pub(super) fn new(poll: &pb::PollRequest) -> Book {
+    pub(super) fn new(poll: &pb::PollRequest) -> PollState {
         let (newest, capacity, draining) = (poll.poll_number, poll.capacity, poll.draining);
-        Book { newest, capacity, draining, ..Book::default() }
+        PollState { newest, capacity, draining, ..PollState::default() }
     }
 
-    pub(super) fn over(&self) -> Option<&Over> {
-        self.over.as_ref()
+    pub(super) fn end_reason(&self) -> Option<&SessionEnd> {
+        self.end_reason.as_ref()
     }
 
     /// Whether the welcome has arrived. Until then, nothing but the hello may be sent to the session.
@@ -125,8 +125,8 @@ impl Book {
         !self.welcome.session_id.is_empty()
     }
 
-    pub(super) fn end(&mut self, over: Over) {
-        self.over.get_or_insert(over);
+    pub(super) fn end(&mut self, reason: SessionEnd) {
+        self.end_reason.get_or_insert(reason);
     }
 
     pub(super) fn is_draining(&self) -> bool {
@@ -140,16 +140,16 @@ impl Book {
             return (0, Vec::new());
         }
         self.newest = poll.poll_number;
-        self.turn += 1;
-        let mut told = Vec::new();
+        self.sequence += 1;
+        let mut messages = Vec::new();
         let running: BTreeSet<u64> = poll.running.iter().copied().collect();
         let named: BTreeSet<u64> = running.iter().chain(&poll.owed).copied().collect();
         self.jobs.retain(|execution, _| !named.contains(execution));
-        let missed = std::mem::take(&mut self.asked).into_iter();
+        let missed = std::mem::take(&mut self.status_requested).into_iter();
         let missed = missed.filter(|it| !named.contains(it) && !self.jobs.contains_key(it)).map(unknown);
         let missed: Vec<_> = missed.collect();
         if !missed.is_empty() {
-            told.push(ToSession::AskAnswer(pb::AskAnswer { executions: missed }));
+            messages.push(ToSession::AskAnswer(pb::AskAnswer { executions: missed }));
         }
         // Return the jobs that the TaskTracker has not received and must no longer start.
         let unwanted = |execution: &u64| poll.draining || poll.leave || self.stops.contains_key(execution);
@@ -157,46 +157,47 @@ impl Book {
         if !executions.is_empty() {
             executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
             let reason = pb::ReturnReason::Draining.into();
-            told.push(ToSession::Returned(pb::Returned { executions, reason }));
+            messages.push(ToSession::Returned(pb::Returned { executions, reason }));
         }
         self.stops.retain(|execution, _| running.contains(execution));
         if std::mem::replace(&mut self.capacity, poll.capacity) != poll.capacity {
-            told.push(ToSession::Resize(pb::Resize { slots: poll.capacity }));
+            messages.push(ToSession::Resize(pb::Resize { slots: poll.capacity }));
         }
         match (std::mem::replace(&mut self.draining, poll.draining), poll.draining) {
-            (false, true) => told.push(ToSession::Leave(pb::Leave { done: false })),
-            (true, false) => told.push(ToSession::Pull(pb::Pull { free_slots: 1 })),
+            (false, true) => messages.push(ToSession::Leave(pb::Leave { done: false })),
+            (true, false) => messages.push(ToSession::Pull(pb::Pull { free_slots: 1 })),
             (true, true) | (false, false) => {}
         }
         if poll.leave {
-            told.push(ToSession::Leave(pb::Leave { done: true }));
+            messages.push(ToSession::Leave(pb::Leave { done: true }));
         }
         let running = named.into_iter().chain(self.jobs.keys().copied()).collect();
-        let beat = pb::Heartbeat { sequence: self.turn, running, ..pb::Heartbeat::default() };
-        told.push(ToSession::Heartbeat(beat));
-        (self.turn, told)
+        let heartbeat = pb::Heartbeat { sequence: self.sequence, running, ..pb::Heartbeat::default() };
+        messages.push(ToSession::Heartbeat(heartbeat));
+        (self.sequence, messages)
     }
 
     /// Whether a quorum confirmed the leader after the poll arrived. A superseded poll was sent before the
     /// newest, so the newest one's confirmation covers it.
-    pub(super) fn is_confirmed(&self, turn: u64) -> bool {
-        self.confirmed >= if turn == 0 { self.turn } else { turn }
+    pub(super) fn is_confirmed(&self, sequence: u64) -> bool {
+        self.confirmed >= if sequence == 0 { self.sequence } else { sequence }
     }
 
     /// Whether the poll should return now, because there is something to deliver or a newer poll has arrived.
-    pub(super) fn has_news(&self, turn: u64) -> bool {
-        let untold = self.stops.values().any(|stop| !stop.told) || self.drain.is_some() != self.drain_told;
-        !self.is_newest(turn) || !self.jobs.is_empty() || untold
+    pub(super) fn should_respond(&self, sequence: u64) -> bool {
+        let undelivered =
+            self.stops.values().any(|stop| !stop.delivered) || self.drain.is_some() != self.drain_delivered;
+        !self.is_newest(sequence) || !self.jobs.is_empty() || undelivered
     }
 
-    pub(super) fn is_newest(&self, turn: u64) -> bool {
-        turn == self.turn
+    pub(super) fn is_newest(&self, sequence: u64) -> bool {
+        sequence == self.sequence
     }
 
     /// Builds the response to a poll. Only the newest poll receives jobs.
-    pub(super) fn answer(&mut self, turn: u64) -> pb::PollResponse {
+    pub(super) fn response(&mut self, sequence: u64) -> pb::PollResponse {
         let mut jobs = Vec::new();
-        if self.is_newest(turn) {
+        if self.is_newest(sequence) {
             let mut bytes = 0;
             let fits = |job: &&pb::JobPush| {
                 bytes += job.encoded_len();
@@ -206,8 +207,8 @@ impl Book {
             if jobs.is_empty() {
                 jobs.extend(self.jobs.values().next().cloned());
             }
-            self.stops.values_mut().for_each(|stop| stop.told = true);
-            self.drain_told = self.drain.is_some();
+            self.stops.values_mut().for_each(|stop| stop.delivered = true);
+            self.drain_delivered = self.drain.is_some();
         }
         pb::PollResponse {
             session_id: self.welcome.session_id.clone(),
@@ -221,7 +222,10 @@ impl Book {
     }
 
     /// Returns the acknowledgements of these executions' results, or `None` if any is missing.
-    pub(super) fn answers(&self, executions: impl Iterator<Item = u64>) -> Option<Vec<pb::CompletedAnswer>> {
+    pub(super) fn result_acks(
+        &self,
+        executions: impl Iterator<Item = u64>,
+    ) -> Option<Vec<pb::CompletedAnswer>> {
         executions.map(|execution| self.completed.get(execution).copied()).collect()
     }
 
@@ -234,24 +238,24 @@ impl Book {
         executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
     }
 
-    pub(super) fn hear(&mut self, message: FromSession) {
+    pub(super) fn receive(&mut self, message: FromSession) {
         match message {
             FromSession::Welcome(welcome) => self.welcome = welcome,
-            FromSession::Refused(refused) => self.end(refusal(refused)),
+            FromSession::Refused(rejected) => self.end(session_end_for(rejected)),
             FromSession::Push(push) => {
                 self.jobs.extend(push.jobs.into_iter().map(|job| (job.execution, job)));
             }
             FromSession::CompletedAck(ack) => {
-                for answer in ack.answers {
-                    self.jobs.remove(&answer.execution);
-                    self.completed.add(answer.execution, answer);
+                for result_ack in ack.answers {
+                    self.jobs.remove(&result_ack.execution);
+                    self.completed.add(result_ack.execution, result_ack);
                 }
             }
             FromSession::HeartbeatAck(ack) => self.confirmed = self.confirmed.max(ack.sequence),
             FromSession::Terminate(order) => {
-                self.stops.entry(order.execution).or_insert(Stop { order, told: false });
+                self.stops.entry(order.execution).or_insert(Stop { order, delivered: false });
             }
-            FromSession::Ask(ask) => self.asked = ask.executions,
+            FromSession::Ask(ask) => self.status_requested = ask.executions,
             FromSession::Drain(drain) => self.drain = Some(drain).filter(|drain| drain.draining),
             FromSession::BizLogsAck(ack) => {
                 ack.executions.into_iter().for_each(|one| self.lines.add(one.execution, one.up_to));
@@ -266,13 +270,13 @@ fn unknown(execution: u64) -> pb::ExecutionStanding {
     pb::ExecutionStanding { execution, standing: pb::Standing::Unknown.into() }
 }
 
-fn refusal(refused: pb::Refused) -> Over {
-    match Reason::from_wire(&refused.reason) {
-        Some(Reason::SessionUnknown) => Over::Ended,
-        Some(Reason::StreamReplaced) => Over::Replaced,
+fn session_end_for(rejected: pb::Refused) -> SessionEnd {
+    match Reason::from_wire(&rejected.reason) {
+        Some(Reason::SessionUnknown) => SessionEnd::Ended,
+        Some(Reason::StreamReplaced) => SessionEnd::Replaced,
         reason => {
             let reason = reason.unwrap_or(Reason::Internal);
-            Over::Refused(Box::new(Fault::not_applied(reason, refused.message)))
+            SessionEnd::Rejected(Box::new(RpcError::not_applied(reason, rejected.message)))
         }
     }
 }

@@ -11,41 +11,41 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::book::{Book, Over};
+use super::book::{PollState, SessionEnd};
 use crate::domain::Scope;
 use crate::jobtracker::leader::LeaderHandle;
-use crate::jobtracker::{Asking, JobTracker};
+use crate::jobtracker::{CallerContext, JobTracker};
 use crate::rpc::at_leader::not_leader;
 use crate::rpc::session_stream::{self, HEARTBEATS_MISSED, Responses};
 use crate::wire::pb::session_request::Message;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The capacity of the channel to the session.
-const SAID_MAX: usize = 64;
+const QUEUED_MESSAGES_MAX: usize = 64;
 /// The maximum number of session messages that one poll produces.
-const SAID_A_POLL: usize = 6;
+const MESSAGES_PER_POLL_MAX: usize = 6;
 
-pub(super) struct Link {
-    say: mpsc::Sender<pb::SessionRequest>,
-    book: watch::Sender<Book>,
+pub(super) struct SessionBridge {
+    send: mpsc::Sender<pb::SessionRequest>,
+    state: watch::Sender<PollState>,
     kinds: Vec<String>,
     /// The scope of the token that opened the session. The session's messages are checked against it.
     scope: Scope,
     /// How long a poll waits for something to deliver.
-    hold: Duration,
+    poll_timeout: Duration,
     /// Cancelled when the poller disconnects before its response, or when the token that opened the session
     /// expires or is revoked.
-    gone: CancellationToken,
+    cancelled: CancellationToken,
 }
 
-impl Link {
+impl SessionBridge {
     /// Opens a session with a hello built from the poll. The caller must run [`SessionBridge::receive`] with
     /// the returned responses.
     pub(super) fn open(
         tracker: &JobTracker,
         leader: LeaderHandle,
         poll: &pb::PollRequest,
-    ) -> Result<(Arc<Link>, Responses), Status> {
+    ) -> Result<(Arc<SessionBridge>, Responses), Status> {
         let hello = pb::Hello {
             node_group: poll.node_group.clone(),
             identity: poll.identity.clone(),
@@ -57,161 +57,172 @@ impl Link {
             draining: poll.draining,
             ..pb::Hello::default()
         };
-        let (say, said) = mpsc::channel(SAID_MAX);
-        let responses = session_stream::open(tracker, leader, hello, ReceiverStream::new(said).map(Ok))?;
-        let link = Link {
-            say,
-            book: watch::Sender::new(Book::new(poll)),
+        let (send, requests) = mpsc::channel(QUEUED_MESSAGES_MAX);
+        let responses = session_stream::open(tracker, leader, hello, ReceiverStream::new(requests).map(Ok))?;
+        let bridge = SessionBridge {
+            send,
+            state: watch::Sender::new(PollState::new(poll)),
             kinds: poll.kinds.clone(),
-            scope: Asking::scope(),
-            hold: tracker.options().sessions.heartbeat,
-            gone: Asking::cancelled_with_access(),
+            scope: CallerContext::scope(),
+            poll_timeout: tracker.options().sessions.heartbeat,
+            cancelled: CallerContext::cancelled_with_access(),
         };
-        Ok((Arc::new(link), responses))
+        Ok((Arc::new(bridge), responses))
     }
 
     /// Records the session's messages until the session ends.
-    pub(super) async fn hear(&self, responses: Responses) {
-        let mut responses = pin!(responses.take_until(self.gone.cancelled()));
+    pub(super) async fn receive(&self, responses: Responses) {
+        let mut responses = pin!(responses.take_until(self.cancelled.cancelled()));
         while let Some(Ok(response)) = responses.next().await {
             if let Some(message) = response.message {
-                self.note(|book| book.hear(message));
+                self.update(|state| state.receive(message));
             }
         }
-        self.note(|book| book.end(Over::Ended));
+        self.update(|state| state.end(SessionEnd::Ended));
     }
 
-    pub(super) fn is_over(&self) -> bool {
-        self.book.borrow().over().is_some()
+    pub(super) fn has_ended(&self) -> bool {
+        self.state.borrow().end_reason().is_some()
     }
 
-    pub(super) fn takes_kinds_of(&self, poll: &pb::PollRequest) -> bool {
+    pub(super) fn has_same_kinds(&self, poll: &pb::PollRequest) -> bool {
         self.kinds == poll.kinds
     }
 
     pub(super) fn has_scope_of_caller(&self) -> bool {
-        self.scope == Asking::scope()
+        self.scope == CallerContext::scope()
     }
 
     /// Serves one poll. Returns once a quorum has confirmed the leader and either there is something to
     /// deliver or the wait has timed out.
-    pub(super) async fn poll(&self, poll: &pb::PollRequest) -> Result<pb::PollResponse, Over> {
-        self.soon(Book::is_attached).await?;
-        let Ok(room) = self.say.try_reserve_many(SAID_A_POLL) else {
-            let busy = Fault::not_applied(Reason::Busy, "too many messages of this TaskTracker are queued; retry with fewer concurrent requests");
-            return Err(if self.say.is_closed() { Over::Ended } else { Over::Refused(Box::new(busy)) });
+    pub(super) async fn poll(&self, poll: &pb::PollRequest) -> Result<pb::PollResponse, SessionEnd> {
+        self.wait_with_timeout(PollState::is_attached).await?;
+        let Ok(permits) = self.send.try_reserve_many(MESSAGES_PER_POLL_MAX) else {
+            let busy = RpcError::not_applied(
+                Reason::Busy,
+                "too many messages of this TaskTracker are queued; retry with fewer concurrent requests",
+            );
+            return Err(if self.send.is_closed() {
+                SessionEnd::Ended
+            } else {
+                SessionEnd::Rejected(Box::new(busy))
+            });
         };
-        let turn = self.note(|book| {
-            let (turn, told) = book.poll(poll);
+        let sequence = self.update(|state| {
+            let (sequence, messages) = state.poll(poll);
             // Send while the state is locked, so that the session receives the polls in order.
-            room.zip(told).for_each(|(place, message)| place.send(request(message)));
-            turn
+            permits.zip(messages).for_each(|(permit, message)| permit.send(request(message)));
+            sequence
         });
-        let mut held = Held { link: self, turn, answered: false };
+        let mut in_flight = InFlightPoll { bridge: self, sequence, responded: false };
         if poll.leave {
-            return match self.soon(|_| false).await {
-                Err(Over::Ended) => Ok(self.note(|book| book.answer(turn))),
+            return match self.wait_with_timeout(|_| false).await {
+                Err(SessionEnd::Ended) => Ok(self.update(|state| state.response(sequence))),
                 other => other.map(|()| pb::PollResponse::default()),
             };
         }
-        self.soon(|book| book.is_confirmed(turn)).await?;
+        self.wait_with_timeout(|state| state.is_confirmed(sequence)).await?;
         // A timeout is not an error: it produces a response without new jobs.
-        let news = tokio::time::timeout(self.hold, self.until(|book| book.has_news(turn))).await;
-        news.unwrap_or(Ok(()))?;
-        held.answered = true;
-        Ok(self.note(|book| book.answer(turn)))
+        let waited =
+            tokio::time::timeout(self.poll_timeout, self.wait_until(|state| state.should_respond(sequence)))
+                .await;
+        waited.unwrap_or(Ok(()))?;
+        in_flight.responded = true;
+        Ok(self.update(|state| state.response(sequence)))
     }
 
     /// Reports results and returns their acknowledgements, or `None` if the session ended before all had
     /// arrived.
     pub(super) async fn complete(&self, results: &[pb::ExecutionResult]) -> Option<Vec<pb::CompletedAnswer>> {
-        let answers = |book: &Book| book.answers(results.iter().map(|result| result.execution));
-        self.until(Book::is_attached).await.ok()?;
-        let known = answers(&self.book.borrow());
+        let result_acks =
+            |state: &PollState| state.result_acks(results.iter().map(|result| result.execution));
+        self.wait_until(PollState::is_attached).await.ok()?;
+        let known = result_acks(&self.state.borrow());
         if known.is_none() {
-            let free_slots = u32::from(!self.book.borrow().is_draining());
-            self.say(Message::Completed(pb::Completed { results: results.to_vec(), free_slots })).await?;
+            let free_slots = u32::from(!self.state.borrow().is_draining());
+            self.send(Message::Completed(pb::Completed { results: results.to_vec(), free_slots })).await?;
             // Acknowledgements that have arrived stay valid even if the session has ended since.
-            let _ = self.until(|book| answers(book).is_some()).await;
+            let _ = self.wait_until(|state| result_acks(state).is_some()).await;
         }
-        known.or_else(|| answers(&self.book.borrow()))
+        known.or_else(|| result_acks(&self.state.borrow()))
     }
 
     /// Reports log lines and returns the last committed or dropped line of each execution, or `None` if the
     /// session ended first.
     pub(super) async fn report(&self, logs: &[pb::ExecutionLines]) -> Option<Vec<pb::ExecutionLinesAck>> {
-        let acks: Vec<_> = logs.iter().map(all_lines).collect();
-        let are_known = |book: &Book| acks.iter().all(|ack| book.has_lines(ack.execution, ack.up_to));
-        self.until(Book::is_attached).await.ok()?;
-        if !are_known(&self.book.borrow()) {
-            self.say(Message::BizLogs(pb::BizLogs { executions: logs.to_vec() })).await?;
-            let _ = self.until(are_known).await;
+        let acks: Vec<_> = logs.iter().map(ack_all_lines).collect();
+        let are_known = |state: &PollState| acks.iter().all(|ack| state.has_lines(ack.execution, ack.up_to));
+        self.wait_until(PollState::is_attached).await.ok()?;
+        if !are_known(&self.state.borrow()) {
+            self.send(Message::BizLogs(pb::BizLogs { executions: logs.to_vec() })).await?;
+            let _ = self.wait_until(are_known).await;
         }
-        are_known(&self.book.borrow()).then_some(acks)
+        are_known(&self.state.borrow()).then_some(acks)
     }
 
     /// Reports progress. It is best effort, so no acknowledgement is awaited.
     pub(super) async fn progress(&self, executions: Vec<pb::ExecutionProgress>) {
         if !executions.is_empty() {
-            let _ = self.say(Message::Progress(pb::Progress { executions })).await;
+            let _ = self.send(Message::Progress(pb::Progress { executions })).await;
         }
     }
 
     /// Returns executions to the cluster. The result is `None` if the session has ended.
-    pub(super) async fn give_back(&self, returned: &pb::Returned) -> Option<()> {
-        self.until(Book::is_attached).await.ok()?;
-        self.note(|book| book.returned(&returned.executions));
-        self.say(Message::Returned(returned.clone())).await
+    pub(super) async fn return_executions(&self, returned: &pb::Returned) -> Option<()> {
+        self.wait_until(PollState::is_attached).await.ok()?;
+        self.update(|state| state.returned(&returned.executions));
+        self.send(Message::Returned(returned.clone())).await
     }
 
     /// Waits until the state satisfies the condition or the session ends.
-    async fn until(&self, shows: impl Fn(&Book) -> bool) -> Result<(), Over> {
-        let mut book = self.book.subscribe();
-        let seen = book.wait_for(|book| book.over().is_some() || shows(book)).await;
-        seen.map_or(Err(Over::Ended), |book| book.over().cloned().map_or(Ok(()), Err))
+    async fn wait_until(&self, condition: impl Fn(&PollState) -> bool) -> Result<(), SessionEnd> {
+        let mut state = self.state.subscribe();
+        let seen = state.wait_for(|state| state.end_reason().is_some() || condition(state)).await;
+        seen.map_or(Err(SessionEnd::Ended), |state| state.end_reason().cloned().map_or(Ok(()), Err))
     }
 
     /// Like `wait_until`, but with a timeout, for conditions that a leader with a majority meets promptly.
-    async fn soon(&self, shows: impl Fn(&Book) -> bool) -> Result<(), Over> {
-        let patience = HEARTBEATS_MISSED * self.hold;
-        tokio::time::timeout(patience, self.until(shows)).await.unwrap_or_else(|_| {
-            let fault = not_leader("this JobTracker could not confirm its leadership with a majority; retry").into();
-            Err(Over::Refused(Box::new(fault)))
+    async fn wait_with_timeout(&self, condition: impl Fn(&PollState) -> bool) -> Result<(), SessionEnd> {
+        let timeout = HEARTBEATS_MISSED * self.poll_timeout;
+        tokio::time::timeout(timeout, self.wait_until(condition)).await.unwrap_or_else(|_| {
+            let rpc_error =
+                not_leader("this JobTracker could not confirm its leadership with a majority; retry").into();
+            Err(SessionEnd::Rejected(Box::new(rpc_error)))
         })
     }
 
-    async fn say(&self, message: Message) -> Option<()> {
-        self.say.send(request(message)).await.ok()
+    async fn send(&self, message: Message) -> Option<()> {
+        self.send.send(request(message)).await.ok()
     }
 
-    fn note<T>(&self, change: impl FnOnce(&mut Book) -> T) -> T {
-        let mut noted = None;
-        self.book.send_modify(|book| noted = Some(change(book)));
-        noted.expect("send_modify runs the closure")
+    fn update<T>(&self, change: impl FnOnce(&mut PollState) -> T) -> T {
+        let mut result = None;
+        self.state.send_modify(|state| result = Some(change(state)));
+        result.expect("send_modify runs the closure")
     }
 }
 
 /// A poll that has not returned yet.
-struct Held<'a> {
-    link: &'a Link,
-    turn: u64,
-    answered: bool,
+struct InFlightPoll<'a> {
+    bridge: &'a SessionBridge,
+    sequence: u64,
+    responded: bool,
 }
 
-impl Drop for Held<'_> {
+impl Drop for InFlightPoll<'_> {
     /// A poller that disconnects has either stopped or will poll again. As with a broken stream, it receives
     /// no jobs until then.
     fn drop(&mut self) {
-        if !self.answered && self.link.book.borrow().is_newest(self.turn) {
-            self.link.gone.cancel();
+        if !self.responded && self.bridge.state.borrow().is_newest(self.sequence) {
+            self.bridge.cancelled.cancel();
         }
     }
 }
 
-pub(super) fn all_lines(of: &pb::ExecutionLines) -> pb::ExecutionLinesAck {
-    let first = of.lines.first().map_or(0, |line| line.number);
-    let up_to = (first + of.lines.len() as u64).saturating_sub(1);
-    pb::ExecutionLinesAck { execution: of.execution, up_to }
+pub(super) fn ack_all_lines(batch: &pb::ExecutionLines) -> pb::ExecutionLinesAck {
+    let first = batch.lines.first().map_or(0, |line| line.number);
+    let up_to = (first + batch.lines.len() as u64).saturating_sub(1);
+    pb::ExecutionLinesAck { execution: batch.execution, up_to }
 }
 
 fn request(message: Message) -> pb::SessionRequest {

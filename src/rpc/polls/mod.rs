@@ -16,9 +16,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tonic::Status;
 
-use self::book::{EXECUTIONS_A_CALL, Over};
-use self::link::Link;
-use super::edge::{within, wrong};
+use self::book::{EXECUTIONS_PER_CALL_MAX, SessionEnd};
+use self::link::SessionBridge;
+use super::edge::{invalid_argument, with_commit_timeout};
 use super::session::from_tracker;
 use super::tracker_scope::TrackerScope;
 use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup};
@@ -26,40 +26,42 @@ use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
 use crate::jobtracker::session::FromTracker;
 use crate::wire::pb::session_request::Message;
-use crate::wire::{Fault, Reason, pb};
+use crate::wire::{Reason, RpcError, pb};
 
 /// The maximum number of polling TaskTrackers. It matches the number that may be connected, because most poll
 /// continuously.
 const POLLERS_MAX: usize = 20_000;
 /// The maximum number of sessions that one poll may open. It needs another only if the previous one ended
 /// during the poll.
-const SESSIONS_A_POLL: usize = 3;
+const SESSIONS_PER_POLL_MAX: usize = 3;
 
 /// Identifies one incarnation of a TaskTracker process.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Who {
+struct TaskTrackerKey {
     node_group: NodeGroup,
     identity: Identity,
     start: u64,
 }
 
-impl Who {
-    fn read(node_group: &str, identity: &str, start: u64) -> Result<Who, Status> {
+impl TaskTrackerKey {
+    fn parse(node_group: &str, identity: &str, start: u64) -> Result<TaskTrackerKey, Status> {
         match (NodeGroup::new(node_group), Identity::new(identity)) {
-            (Ok(node_group), Ok(identity)) => Ok(Who { node_group, identity, start }),
-            (group, identity) => Err(wrong(group.err().into_iter().chain(identity.err()).collect())),
+            (Ok(node_group), Ok(identity)) => Ok(TaskTrackerKey { node_group, identity, start }),
+            (group, identity) => {
+                Err(invalid_argument(group.err().into_iter().chain(identity.err()).collect()))
+            }
         }
     }
 }
 
-pub(super) struct Polls {
+pub(super) struct TaskTrackerPolls {
     tracker: JobTracker,
-    links: Arc<Mutex<BTreeMap<Who, Arc<Link>>>>,
+    bridges: Arc<Mutex<BTreeMap<TaskTrackerKey, Arc<SessionBridge>>>>,
 }
 
-impl Polls {
-    pub(super) fn of(tracker: &JobTracker) -> Polls {
-        Polls { tracker: tracker.clone(), links: Arc::default() }
+impl TaskTrackerPolls {
+    pub(super) fn of(tracker: &JobTracker) -> TaskTrackerPolls {
+        TaskTrackerPolls { tracker: tracker.clone(), bridges: Arc::default() }
     }
 
     pub(super) async fn poll(
@@ -67,42 +69,41 @@ impl Polls {
         leader: &LeaderHandle,
         mut poll: pb::PollRequest,
     ) -> Result<pb::PollResponse, Status> {
-        let (who, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
+        let (key, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
         poll.capacity = poll.capacity.max(1);
-        for _ in 0..SESSIONS_A_POLL {
-            let link = self.link(leader, &who, &poll)?;
-            match link.poll(&poll).await {
-                Ok(answer) => return Ok(answer),
-                Err(Over::Ended) => {}
-                Err(Over::Replaced) if self.has_newer(&who, &link) => {}
-                Err(over) => return Err(over.into()),
+        for _ in 0..SESSIONS_PER_POLL_MAX {
+            let bridge = self.bridge(leader, &key, &poll)?;
+            match bridge.poll(&poll).await {
+                Ok(response) => return Ok(response),
+                Err(SessionEnd::Ended) => {}
+                Err(SessionEnd::Replaced) if self.has_newer(&key, &bridge) => {}
+                Err(end) => return Err(end.into()),
             }
         }
-        Err(Over::Ended.into())
+        Err(SessionEnd::Ended.into())
     }
 
     pub(super) async fn report(&self, report: pb::ReportRequest) -> Result<pb::ReportResponse, Status> {
-        let (who, _) = self.identify(&report.node_group, &report.identity, report.start_number)?;
+        let (key, _) = self.identify(&report.node_group, &report.identity, report.start_number)?;
         let pb::ReportRequest { logs, progress, .. } = report;
-        let logs: Vec<_> = logs.into_iter().filter(|of| !of.lines.is_empty()).collect();
-        if logs.iter().any(|of| of.lines[0].number == 0) {
-            let problem =
-                "is 0; number the lines of each execution from 1, so that resent lines can be \
+        let logs: Vec<_> = logs.into_iter().filter(|batch| !batch.lines.is_empty()).collect();
+        if logs.iter().any(|batch| batch.lines[0].number == 0) {
+            let problem = "is 0; number the lines of each execution from 1, so that resent lines can be \
                  deduplicated";
-            return Err(wrong(vec![FieldError::new("logs.lines.number", problem)]));
+            return Err(invalid_argument(vec![FieldError::new("logs.lines.number", problem)]));
         }
         check_count("logs", logs.len())?;
-        let link = self.known(&who);
-        if let Some(link) = &link {
-            link.progress(progress).await;
+        let bridge = self.existing_bridge(&key);
+        if let Some(bridge) = &bridge {
+            bridge.progress(progress).await;
         }
-        let acks = within(async {
-            if let Some(link) = link
-                && let Some(acks) = link.report(&logs).await
+        let acks = with_commit_timeout(async {
+            if let Some(bridge) = bridge
+                && let Some(acks) = bridge.report(&logs).await
             {
                 return Ok(acks);
             }
-            unlinked::report(&self.tracker, &who, logs).await
+            unlinked::report(&self.tracker, &key, logs).await
         });
         Ok(pb::ReportResponse { logs: acks.await? })
     }
@@ -111,36 +112,39 @@ impl Polls {
         &self,
         complete: pb::CompleteRequest,
     ) -> Result<pb::CompleteResponse, Status> {
-        let (who, scope) = self.identify(&complete.node_group, &complete.identity, complete.start_number)?;
+        let (key, scope) = self.identify(&complete.node_group, &complete.identity, complete.start_number)?;
         let mut results = complete.results;
         check_count("results", results.len())?;
-        self.name_runs(&mut results);
+        self.fill_run_ids(&mut results);
         let completed = Message::Completed(pb::Completed { results: results.clone(), free_slots: 0 });
-        let read =
-            from_tracker(completed).map_err(|errors| wrong(errors.into_iter().map(own_path).collect()))?;
-        let Some(FromTracker::Completed { results: mut read, .. }) = read.filter(|_| !results.is_empty())
+        let parsed = from_tracker(completed)
+            .map_err(|errors| invalid_argument(errors.into_iter().map(with_request_path).collect()))?;
+        let Some(FromTracker::Completed { results: mut parsed, .. }) = parsed.filter(|_| !results.is_empty())
         else {
-            return Err(wrong(vec![FieldError::new("results", "is empty; give at least one")]));
+            return Err(invalid_argument(vec![FieldError::new("results", "is empty; give at least one")]));
         };
-        let answers = within(async {
-            if let Some(link) = self.known(&who)
-                && let Some(answers) = link.complete(&results).await
+        let acks = with_commit_timeout(async {
+            if let Some(bridge) = self.existing_bridge(&key)
+                && let Some(acks) = bridge.complete(&results).await
             {
-                return Ok(answers);
+                return Ok(acks);
             }
-            scope.strip_foreign_runs(&self.tracker, &mut read);
-            unlinked::complete(&self.tracker, &who, read).await
+            scope.strip_foreign_runs(&self.tracker, &mut parsed);
+            unlinked::complete(&self.tracker, &key, parsed).await
         });
-        Ok(pb::CompleteResponse { answers: answers.await? })
+        Ok(pb::CompleteResponse { answers: acks.await? })
     }
 
-    pub(super) async fn give_back(&self, back: pb::ReturnRequest) -> Result<pb::ReturnResponse, Status> {
-        let (who, _) = self.identify(&back.node_group, &back.identity, back.start_number)?;
-        let returned = pb::Returned { executions: back.executions, reason: back.reason };
-        within(async {
-            match self.known(&who) {
-                Some(link) if link.give_back(&returned).await.is_some() => Ok(()),
-                Some(_) | None => unlinked::give_back(&self.tracker, &who, &returned).await,
+    pub(super) async fn return_executions(
+        &self,
+        request: pb::ReturnRequest,
+    ) -> Result<pb::ReturnResponse, Status> {
+        let (key, _) = self.identify(&request.node_group, &request.identity, request.start_number)?;
+        let returned = pb::Returned { executions: request.executions, reason: request.reason };
+        with_commit_timeout(async {
+            match self.existing_bridge(&key) {
+                Some(bridge) if bridge.return_executions(&returned).await.is_some() => Ok(()),
+                Some(_) | None => unlinked::return_executions(&self.tracker, &key, &returned).await,
             }
         })
         .await?;
@@ -148,51 +152,66 @@ impl Polls {
     }
 
     /// Returns the TaskTracker that a request names, if the caller may act as it.
-    fn identify(&self, node_group: &str, identity: &str, start: u64) -> Result<(Who, TrackerScope), Status> {
-        let who = Who::read(node_group, identity, start)?;
-        let scope = TrackerScope::of(&self.tracker, &who.node_group, &who.identity)?;
-        Ok((who, scope))
+    fn identify(
+        &self,
+        node_group: &str,
+        identity: &str,
+        start: u64,
+    ) -> Result<(TaskTrackerKey, TrackerScope), Status> {
+        let key = TaskTrackerKey::parse(node_group, identity, start)?;
+        let scope = TrackerScope::of(&self.tracker, &key.node_group, &key.identity)?;
+        Ok((key, scope))
     }
 
-    fn known(&self, who: &Who) -> Option<Arc<Link>> {
-        self.links.lock().get(who).filter(|link| !link.is_over() && link.has_scope_of_caller()).cloned()
+    fn existing_bridge(&self, key: &TaskTrackerKey) -> Option<Arc<SessionBridge>> {
+        self.bridges
+            .lock()
+            .get(key)
+            .filter(|bridge| !bridge.has_ended() && bridge.has_scope_of_caller())
+            .cloned()
     }
 
-    fn has_newer(&self, who: &Who, than: &Arc<Link>) -> bool {
-        self.links.lock().get(who).is_some_and(|link| !Arc::ptr_eq(link, than))
+    fn has_newer(&self, key: &TaskTrackerKey, than: &Arc<SessionBridge>) -> bool {
+        self.bridges.lock().get(key).is_some_and(|bridge| !Arc::ptr_eq(bridge, than))
     }
 
     /// Returns the bridge for a poll, or opens a new session if none matches.
-    fn link(&self, leader: &LeaderHandle, who: &Who, poll: &pb::PollRequest) -> Result<Arc<Link>, Status> {
-        let mut links = self.links.lock();
-        if let Some(link) = links
-            .get(who)
-            .filter(|link| !link.is_over() && link.takes_kinds_of(poll) && link.has_scope_of_caller())
-        {
-            return Ok(Arc::clone(link));
+    fn bridge(
+        &self,
+        leader: &LeaderHandle,
+        key: &TaskTrackerKey,
+        poll: &pb::PollRequest,
+    ) -> Result<Arc<SessionBridge>, Status> {
+        let mut bridges = self.bridges.lock();
+        if let Some(bridge) = bridges.get(key).filter(|bridge| {
+            !bridge.has_ended() && bridge.has_same_kinds(poll) && bridge.has_scope_of_caller()
+        }) {
+            return Ok(Arc::clone(bridge));
         }
-        if links.len() >= POLLERS_MAX && !links.contains_key(who) {
-            let text = format!("the leader has reached its limit of {POLLERS_MAX} polling TaskTrackers; retry \
-             later or run fewer TaskTrackers");
-            return Err(Fault::not_applied(Reason::Busy, text).into());
+        if bridges.len() >= POLLERS_MAX && !bridges.contains_key(key) {
+            let text = format!(
+                "the leader has reached its limit of {POLLERS_MAX} polling TaskTrackers; retry \
+             later or run fewer TaskTrackers"
+            );
+            return Err(RpcError::not_applied(Reason::Busy, text).into());
         }
-        let (link, responses) = Link::open(&self.tracker, leader.clone(), poll)?;
-        links.insert(who.clone(), Arc::clone(&link));
-        drop(links);
-        let (all, who, heard) = (Arc::clone(&self.links), who.clone(), Arc::clone(&link));
+        let (bridge, responses) = SessionBridge::open(&self.tracker, leader.clone(), poll)?;
+        bridges.insert(key.clone(), Arc::clone(&bridge));
+        drop(bridges);
+        let (all, key, receiving) = (Arc::clone(&self.bridges), key.clone(), Arc::clone(&bridge));
         tokio::spawn(async move {
-            heard.hear(responses).await;
-            let mut links = all.lock();
-            if links.get(&who).is_some_and(|link| Arc::ptr_eq(link, &heard)) {
-                links.remove(&who);
+            receiving.receive(responses).await;
+            let mut bridges = all.lock();
+            if bridges.get(&key).is_some_and(|bridge| Arc::ptr_eq(bridge, &receiving)) {
+                bridges.remove(&key);
             }
         });
-        Ok(link)
+        Ok(bridge)
     }
 
     /// Fills in missing run ids. A resent result is recognised by its run id, which most callers omit.
-    fn name_runs(&self, results: &mut [pb::ExecutionResult]) {
-        self.tracker.look(|machine| {
+    fn fill_run_ids(&self, results: &mut [pb::ExecutionResult]) {
+        self.tracker.with_state(|machine| {
             for result in results.iter_mut().filter(|result| result.run_id.is_empty()) {
                 let run = machine.tables().indexes().execution(ExecutionId::from_u64(result.execution));
                 result.run_id = run.map(|(run, _)| run.to_string()).unwrap_or_default();
@@ -202,13 +221,15 @@ impl Polls {
 }
 
 fn check_count(field: &'static str, count: usize) -> Result<(), Status> {
-    let problem = || format!("has {count} executions; at most {EXECUTIONS_A_CALL} are allowed in one call");
-    let wrong_count = (count > EXECUTIONS_A_CALL).then(|| wrong(vec![FieldError::new(field, problem())]));
+    let problem =
+        || format!("has {count} executions; at most {EXECUTIONS_PER_CALL_MAX} are allowed in one call");
+    let wrong_count =
+        (count > EXECUTIONS_PER_CALL_MAX).then(|| invalid_argument(vec![FieldError::new(field, problem())]));
     wrong_count.map_or(Ok(()), Err)
 }
 
 /// Converts a field path of the session message into the corresponding path of the request.
-fn own_path(wrong: FieldError) -> FieldError {
-    let field = wrong.field.strip_prefix("completed.").map(str::to_owned);
-    FieldError { field: field.map_or(wrong.field, Into::into), ..wrong }
+fn with_request_path(violation: FieldError) -> FieldError {
+    let field = violation.field.strip_prefix("completed.").map(str::to_owned);
+    FieldError { field: field.map_or(violation.field, Into::into), ..violation }
 }

@@ -6,27 +6,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tonic::Status;
 
-use super::Who;
-use super::link::all_lines;
+use super::TaskTrackerKey;
+use super::link::ack_all_lines;
 use crate::domain::ExecutionId;
 use crate::jobtracker::JobTracker;
-use crate::jobtracker::session::{ExecutionResult, FromTracker, Lines};
+use crate::jobtracker::session::{ExecutionResult, FromTracker, LogLines};
 use crate::machine::command::{BizLog, Complete, Completion, ExecutionLines, Return};
-use crate::machine::reply::CompleteAnswer;
+use crate::machine::reply::CompleteReply;
 use crate::machine::{Command, Reply};
-use crate::rpc::edge::{command, mismatch, wrong};
-use crate::rpc::session::{answer, from_tracker};
+use crate::rpc::edge::{invalid_argument, mismatch_status, propose_command};
+use crate::rpc::session::{from_tracker, result_ack};
 use crate::wire::pb;
 use crate::wire::pb::session_request::Message;
 
 pub(super) async fn complete(
     tracker: &JobTracker,
-    who: &Who,
+    key: &TaskTrackerKey,
     results: Vec<ExecutionResult>,
 ) -> Result<Vec<pb::CompletedAnswer>, Status> {
     let executions: Vec<ExecutionId> = results.iter().map(|result| result.execution).collect();
-    let strangers = strangers(tracker, who, &executions);
-    let own = results.into_iter().filter(|result| !strangers.contains(&result.execution));
+    let foreign = foreign_executions(tracker, key, &executions);
+    let own = results.into_iter().filter(|result| !foreign.contains(&result.execution));
     let completion = |result: ExecutionResult| Completion {
         execution: result.execution,
         run: result.run.unwrap_or_default(),
@@ -35,50 +35,56 @@ pub(super) async fn complete(
     };
     let results: Vec<Completion> = own.map(completion).collect();
     let own: Vec<ExecutionId> = results.iter().map(|result| result.execution).collect();
-    let committed = command(tracker, Command::Complete(Complete { results })).await?;
-    let Reply::Completed(answers) = &committed.reply else { return Err(mismatch(&committed)) };
-    let answers: BTreeMap<_, _> = own.into_iter().zip(answers.iter().copied()).collect();
-    let of = |execution| (execution, answers.get(&execution).copied().unwrap_or(CompleteAnswer::Stale));
-    Ok(executions.into_iter().map(of).map(answer).collect())
+    let committed = propose_command(tracker, Command::Complete(Complete { results })).await?;
+    let Reply::Completed(replies) = &committed.reply else { return Err(mismatch_status(&committed)) };
+    let replies: BTreeMap<_, _> = own.into_iter().zip(replies.iter().copied()).collect();
+    let with_reply =
+        |execution| (execution, replies.get(&execution).copied().unwrap_or(CompleteReply::Stale));
+    Ok(executions.into_iter().map(with_reply).map(result_ack).collect())
 }
 
 pub(super) async fn report(
     tracker: &JobTracker,
-    who: &Who,
+    key: &TaskTrackerKey,
     logs: Vec<pb::ExecutionLines>,
 ) -> Result<Vec<pb::ExecutionLinesAck>, Status> {
-    let acks = logs.iter().map(all_lines).collect();
-    let read = from_tracker(Message::BizLogs(pb::BizLogs { executions: logs })).map_err(wrong)?;
-    let Some(FromTracker::BizLogs(lines)) = read else { return Ok(acks) };
+    let acks = logs.iter().map(ack_all_lines).collect();
+    let parsed =
+        from_tracker(Message::BizLogs(pb::BizLogs { executions: logs })).map_err(invalid_argument)?;
+    let Some(FromTracker::BizLogs(lines)) = parsed else { return Ok(acks) };
     let executions: Vec<ExecutionId> = lines.iter().map(|lines| lines.execution).collect();
-    let strangers = strangers(tracker, who, &executions);
-    let own = lines.into_iter().filter(|lines| !strangers.contains(&lines.execution));
+    let foreign = foreign_executions(tracker, key, &executions);
+    let own = lines.into_iter().filter(|lines| !foreign.contains(&lines.execution));
     let lines: Vec<_> =
-        own.map(|Lines { execution, first, lines }| ExecutionLines { execution, first, lines }).collect();
+        own.map(|LogLines { execution, first, lines }| ExecutionLines { execution, first, lines }).collect();
     if !lines.is_empty() {
-        command(tracker, Command::BizLog(BizLog { lines })).await?;
+        propose_command(tracker, Command::BizLog(BizLog { lines })).await?;
     }
     Ok(acks)
 }
 
-pub(super) async fn give_back(
+pub(super) async fn return_executions(
     tracker: &JobTracker,
-    who: &Who,
+    key: &TaskTrackerKey,
     returned: &pb::Returned,
 ) -> Result<(), Status> {
     let mut executions: Vec<_> = returned.executions.iter().copied().map(ExecutionId::from_u64).collect();
-    let strangers = strangers(tracker, who, &executions);
-    executions.retain(|execution| !strangers.contains(execution));
-    let began = returned.reason() == pb::ReturnReason::Interrupted;
-    command(tracker, Command::Return(Return { executions, began })).await.map(drop)
+    let foreign = foreign_executions(tracker, key, &executions);
+    executions.retain(|execution| !foreign.contains(execution));
+    let started = returned.reason() == pb::ReturnReason::Interrupted;
+    propose_command(tracker, Command::Return(Return { executions, started })).await.map(drop)
 }
 
 /// Returns the executions that belong to another TaskTracker, which this one must not affect.
-fn strangers(tracker: &JobTracker, who: &Who, executions: &[ExecutionId]) -> BTreeSet<ExecutionId> {
-    tracker.look(|machine| {
-        let name = (who.node_group.clone(), who.identity.clone());
-        let is_strangers =
+fn foreign_executions(
+    tracker: &JobTracker,
+    key: &TaskTrackerKey,
+    executions: &[ExecutionId],
+) -> BTreeSet<ExecutionId> {
+    tracker.with_state(|machine| {
+        let name = (key.node_group.clone(), key.identity.clone());
+        let is_foreign =
             |execution: &ExecutionId| machine.tables().is_foreign_execution(*execution, Some(&name));
-        executions.iter().copied().filter(is_strangers).collect()
+        executions.iter().copied().filter(is_foreign).collect()
     })
 }

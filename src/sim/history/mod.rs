@@ -11,7 +11,7 @@ mod jobs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::rare::{Counts, Rare};
+use super::rare::{EventCounts, RareEvent};
 use crate::domain::{
     Action, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, RequestId, RunId,
     SessionId, Timestamp,
@@ -20,10 +20,10 @@ use crate::machine::command::{OfflineReason, ReclaimReason, RequestKey};
 use crate::machine::{Applied, Command, LogEntry, Reply};
 
 /// A human-readable description of a violated guarantee.
-pub(super) type Broken = String;
+pub(super) type CheckFailure = String;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum ExecutionEnd {
     Completed(Action),
     Reclaimed(ReclaimReason),
     /// The TaskTracker returned the push without starting it.
@@ -39,7 +39,7 @@ pub(super) struct Execution {
     /// The cluster time of the dispatch. The next field is the run timeout.
     pub(super) since: Timestamp,
     pub(super) timeout: Option<Millis>,
-    pub(super) end: Option<End>,
+    pub(super) end: Option<ExecutionEnd>,
 }
 
 /// One revision of a job, as derived from the log.
@@ -55,7 +55,7 @@ pub(super) struct Revision {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Asked {
+enum RequestIdentity {
     Session(ClientId, u64),
     Id(RequestId),
 }
@@ -72,32 +72,32 @@ pub(super) struct History {
     /// The current cluster time.
     pub(super) now: Timestamp,
     /// The true time plus the small error that a majority of correct clocks can have.
-    pub(super) truth: Timestamp,
+    pub(super) true_time: Timestamp,
     /// The leader has processed all occurrences that were due up to this time.
-    pub(super) settled_until: Timestamp,
+    pub(super) processed_until: Timestamp,
     index: u64,
     /// The sequence number of the current command, counted across all entries.
-    order: u64,
+    command_number: u64,
     pub(super) executions: BTreeMap<ExecutionId, Execution>,
     /// The executions whose user code started.
     pub(super) begun: BTreeSet<ExecutionId>,
     current: BTreeMap<RunId, ExecutionId>,
     /// All executions of each run, in log order.
-    pub(super) of_run: BTreeMap<RunId, Vec<ExecutionId>>,
+    pub(super) executions_by_run: BTreeMap<RunId, Vec<ExecutionId>>,
     /// The earliest time at which each pending retry may start.
     not_before: BTreeMap<RunId, Timestamp>,
     sessions: BTreeMap<SessionId, Session>,
     identities: BTreeMap<(NodeGroup, Identity), SessionId>,
-    answers: BTreeMap<Asked, Reply>,
+    replies: BTreeMap<RequestIdentity, Reply>,
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
     /// The cancelled jobs, with the sequence number of the cancel.
     cancelled: BTreeMap<JobId, u64>,
     /// The runs that must have no further attempt.
-    pub(super) sealed: BTreeSet<RunId>,
+    pub(super) no_more_attempts: BTreeSet<RunId>,
     /// The manually retried runs, with the sequence number of the retry.
-    pub(super) by_hand: BTreeMap<RunId, u64>,
+    pub(super) manual_retries: BTreeMap<RunId, u64>,
     /// The suspended jobs. Some may have ended since.
-    resting: BTreeMap<JobId, acts::Rest>,
+    suspended: BTreeMap<JobId, acts::Suspension>,
     unplanned: BTreeMap<JobId, acts::Resumed>,
     /// The triggered runs, with the sequence number of the last trigger.
     triggered: BTreeMap<RunId, u64>,
@@ -106,24 +106,27 @@ pub(super) struct History {
     pub(super) ticks: Vec<Timestamp>,
     pub(super) stale: u64,
     /// The runs whose feedback was acknowledged.
-    pub(super) heard: BTreeSet<RunId>,
+    pub(super) feedback_acked: BTreeSet<RunId>,
     /// If set, every command whose text or reply contains this string is printed.
     pub(super) trace: Option<String>,
-    pub(super) counts: Counts,
+    pub(super) counts: EventCounts,
 }
 
 impl History {
-    pub(super) fn saw(&mut self, what: Rare) {
-        self.counts.saw(what);
+    pub(super) fn count_event(&mut self, event: RareEvent) {
+        self.counts.count_event(event);
     }
 
     /// Checks an entry when it is applied for the first time.
-    pub(super) fn entry(&mut self, entry: &LogEntry, applied: &Applied) -> Result<(), Broken> {
+    pub(super) fn entry(&mut self, entry: &LogEntry, applied: &Applied) -> Result<(), CheckFailure> {
         self.index = applied.index;
-        self.saw(Rare::Entries);
+        self.count_event(RareEvent::Entries);
         self.now = self.now.max(entry.at);
-        if entry.at > self.truth {
-            return Err(format!("entry {} is from the future: {} at {}", self.index, entry.at, self.truth));
+        if entry.at > self.true_time {
+            return Err(format!(
+                "entry {} is from the future: {} at {}",
+                self.index, entry.at, self.true_time
+            ));
         }
         for (command, reply) in entry.commands.iter().zip(&applied.replies) {
             if let Some(of) = &self.trace {
@@ -132,13 +135,13 @@ impl History {
                     println!("{line}");
                 }
             }
-            self.command(command, reply).map_err(|broken| format!("at {}: {broken}", self.index))?;
+            self.command(command, reply).map_err(|failure| format!("at {}: {failure}", self.index))?;
         }
         Ok(())
     }
 
-    fn command(&mut self, command: &Command, reply: &Reply) -> Result<(), Broken> {
-        self.order += 1;
+    fn command(&mut self, command: &Command, reply: &Reply) -> Result<(), CheckFailure> {
+        self.command_number += 1;
         match (command, reply) {
             (Command::Submit(submit), reply) if self.is_first(&submit.request, reply)? => {
                 self.submitted(submit, reply)
@@ -150,12 +153,15 @@ impl History {
                 self.terminate(terminate.run, reply)
             }
             (Command::Retry(retry), reply) if self.is_first(&retry.request, reply)? => {
-                self.retried(&retry.of, reply)
+                self.retried(&retry.target, reply)
             }
             (
-                Command::Suspend(act) | Command::Resume(act) | Command::Trigger(act) | Command::Delete(act),
+                Command::Suspend(action)
+                | Command::Resume(action)
+                | Command::Trigger(action)
+                | Command::Delete(action),
                 reply,
-            ) if self.is_first(&act.request, reply)? => self.acted(reply),
+            ) if self.is_first(&action.request, reply)? => self.record_operation(reply),
             (Command::TrackerOnline(online), Reply::Online(session)) => {
                 self.online(online, *session);
                 Ok(())
@@ -173,28 +179,28 @@ impl History {
             }
             (Command::Dispatch(dispatch), Reply::Dispatched(dispatched)) => {
                 if dispatched.pushes.is_empty() {
-                    self.saw(Rare::IdleDispatches);
+                    self.count_event(RareEvent::IdleDispatches);
                 }
                 for push in &dispatched.pushes {
                     self.dispatched(dispatch.session, push)?;
                 }
                 Ok(())
             }
-            (Command::Return(give_back), _) => {
-                let (end, rare) = match give_back.began {
-                    true => (End::Interrupted, Rare::Interrupts),
-                    false => (End::Returned, Rare::Returns),
+            (Command::Return(returned), _) => {
+                let (end, rare) = match returned.started {
+                    true => (ExecutionEnd::Interrupted, RareEvent::Interrupts),
+                    false => (ExecutionEnd::Returned, RareEvent::Returns),
                 };
-                for execution in &give_back.executions {
+                for execution in &returned.executions {
                     if self.end(*execution, end).is_some() {
-                        self.saw(rare);
+                        self.count_event(rare);
                     }
                 }
                 Ok(())
             }
-            (Command::Complete(complete), Reply::Completed(answers)) => {
-                let mut results = complete.results.iter().zip(answers);
-                results.try_for_each(|(result, answer)| self.completed(result, *answer))
+            (Command::Complete(complete), Reply::Completed(responses)) => {
+                let mut results = complete.results.iter().zip(responses);
+                results.try_for_each(|(result, response)| self.completed(result, *response))
             }
             (Command::Reclaim(reclaim), _) => {
                 for execution in &reclaim.executions {
@@ -211,13 +217,13 @@ impl History {
                 Ok(())
             }
             (Command::BizLog(_), _) => {
-                self.saw(Rare::BizLines);
+                self.count_event(RareEvent::BizLines);
                 Ok(())
             }
-            (Command::FeedbackHeard(heard), _) => {
-                for run in &heard.runs {
-                    if self.heard.insert(*run) {
-                        self.saw(Rare::FeedbackHeard);
+            (Command::AckFeedback(ack), _) => {
+                for run in &ack.runs {
+                    if self.feedback_acked.insert(*run) {
+                        self.count_event(RareEvent::FeedbackAcked);
                     }
                 }
                 Ok(())
@@ -228,30 +234,30 @@ impl History {
 
     /// Returns whether this is the first time that the request is applied. Checks that a repeated request
     /// gets the original reply.
-    fn is_first(&mut self, request: &RequestKey, reply: &Reply) -> Result<bool, Broken> {
-        let asked = match request {
+    fn is_first(&mut self, request: &RequestKey, reply: &Reply) -> Result<bool, CheckFailure> {
+        let key = match request {
             RequestKey::None => return Ok(true),
-            RequestKey::Session { client, sequence, .. } => Asked::Session(*client, *sequence),
-            RequestKey::Id { id, .. } => Asked::Id(id.clone()),
+            RequestKey::Session { client, sequence, .. } => RequestIdentity::Session(*client, *sequence),
+            RequestKey::Id { id, .. } => RequestIdentity::Id(id.clone()),
         };
-        match self.answers.get(&asked) {
-            None if matches!(reply, Reply::Again(_)) => {
-                Err(format!("request {asked:?} got the duplicate reply {reply:?} but had no earlier reply"))
+        match self.replies.get(&key) {
+            None if matches!(reply, Reply::Duplicate(_)) => {
+                Err(format!("request {key:?} got the duplicate reply {reply:?} but had no earlier reply"))
             }
             None => {
-                self.answers.insert(asked, reply.clone());
+                self.replies.insert(key, reply.clone());
                 Ok(true)
             }
-            Some(first) if matches!(reply, Reply::Again(again) if **again == *first) => {
-                self.saw(Rare::AnswersAgain);
+            Some(first) if matches!(reply, Reply::Duplicate(again) if **again == *first) => {
+                self.count_event(RareEvent::DuplicateRequests);
                 Ok(false)
             }
-            Some(first) => Err(format!("request {asked:?} got {first:?} and then {reply:?}")),
+            Some(first) => Err(format!("request {key:?} got {first:?} and then {reply:?}")),
         }
     }
 
-    pub(super) fn ends_of(&self, run: RunId) -> impl Iterator<Item = Option<End>> + '_ {
-        self.of_run.get(&run).into_iter().flatten().map(|execution| self.executions[execution].end)
+    pub(super) fn ends_of(&self, run: RunId) -> impl Iterator<Item = Option<ExecutionEnd>> + '_ {
+        self.executions_by_run.get(&run).into_iter().flatten().map(|execution| self.executions[execution].end)
     }
 
     /// Returns all executing runs.
@@ -266,7 +272,7 @@ impl History {
 
     fn runs_of(&self, job: JobId) -> impl Iterator<Item = RunId> + '_ {
         let all = RunId { job, number: 0 }..=RunId { job, number: u64::MAX };
-        self.of_run.range(all).map(|(run, _)| *run)
+        self.executions_by_run.range(all).map(|(run, _)| *run)
     }
 
     pub(super) fn executing_of(&self, job: JobId) -> impl Iterator<Item = RunId> + '_ {

@@ -11,13 +11,13 @@ use std::time::Instant;
 use sessions::executions_of;
 
 use super::tracker::{Hello, Ms, ToTracker};
-use crate::dispatch::planner::Unplanned;
-use crate::dispatch::{Dispatcher, Event, Intent, Patience, Ready};
+use crate::dispatch::planner::UnplannedJob;
+use crate::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts};
 use crate::domain::{ExecutionId, Kind, NodeGroup, SessionId, Timestamp};
 use crate::machine::command::{Dispatch, JobPlan, OfflineReason, Plan, Reclaim, ReclaimReason};
 use crate::machine::limits::PLAN_JOBS_MAX;
-use crate::machine::reply::Refusal;
-use crate::machine::{Applied, Command, Effect, LogEntry, Machine, Reply};
+use crate::machine::reply::Rejection;
+use crate::machine::{Applied, Command, Effect, LogEntry, Reply, StateMachine};
 
 const COMMANDS_MAX: usize = 64;
 const EXPIRE_EVERY: Ms = 10_000;
@@ -29,7 +29,7 @@ pub(super) enum Origin {
     Caller(u64),
     Hello { hello: Box<Hello>, stream: u64 },
     Completed { session: SessionId, executions: Vec<ExecutionId> },
-    Dispatch { session: SessionId, asked: u32 },
+    Dispatch { session: SessionId, requested: u32 },
     Offline(SessionId),
     Plan,
     Tick,
@@ -46,14 +46,14 @@ pub(super) struct Proposed {
 }
 
 #[derive(Debug)]
-pub(super) enum Out {
-    Tell(u64, ToTracker),
+pub(super) enum Output {
+    Send(u64, ToTracker),
     Close(u64),
-    Answer(u64, Reply),
+    Reply(u64, Reply),
 }
 
 #[derive(Debug)]
-pub(super) struct Office {
+pub(super) struct LeaderTerm {
     pub(super) term: u64,
     pub(super) node: usize,
     dispatcher: Dispatcher,
@@ -63,7 +63,7 @@ pub(super) struct Office {
     streams: BTreeMap<SessionId, u64>,
     by_stream: BTreeMap<u64, SessionId>,
     dirty: BTreeSet<NodeGroup>,
-    expected: BTreeMap<NodeGroup, Ready>,
+    expected: BTreeMap<NodeGroup, ReadyCounts>,
     ticking: bool,
     next_due: Option<Timestamp>,
     needs_plan: bool,
@@ -71,11 +71,11 @@ pub(super) struct Office {
     ending: BTreeSet<SessionId>,
     expire_at: Ms,
     pub(super) since: Ms,
-    pub(super) out: Vec<Out>,
+    pub(super) out: Vec<Output>,
     /// The number of pushes that were resent because a hello did not list them.
     pub(super) pushed_again: u64,
     /// The number of hellos rejected because their identity was in use.
-    pub(super) refused: u64,
+    pub(super) rejected_hellos: u64,
 }
 
 /// The current time, on the leader's monotonic clock and in simulated milliseconds.
@@ -85,20 +85,26 @@ pub(super) struct Now {
     pub(super) ms: Ms,
 }
 
-impl Office {
+impl LeaderTerm {
     /// Rebuilds a new leader's state from the tables.
-    pub(super) fn recover(term: u64, node: usize, machine: &Machine, patience: Patience, now: Now) -> Office {
-        let mut dispatcher = Dispatcher::new(patience);
-        for (session, (group, who)) in machine.tables().indexes().sessions() {
-            let row = machine.tables().tracker_row(group, who).expect("memory does not fail");
+    pub(super) fn recover(
+        term: u64,
+        node: usize,
+        machine: &StateMachine,
+        timeouts: DispatchConfig,
+        now: Now,
+    ) -> LeaderTerm {
+        let mut dispatcher = Dispatcher::new(timeouts);
+        for (session, (group, identity)) in machine.tables().indexes().sessions() {
+            let row = machine.tables().tracker_row(group, identity).expect("memory does not fail");
             if row.is_some_and(|row| row.is_online()) {
-                dispatcher.step(now.instant, Event::Known { session, node_group: group.clone() });
+                dispatcher.step(now.instant, Event::Recovered { session, node_group: group.clone() });
                 let pushes =
                     executions_of(machine, session, |_| true).into_iter().map(|(push, _)| push).collect();
-                dispatcher.step(now.instant, Event::Started { session, asked: 0, pushes });
+                dispatcher.step(now.instant, Event::Started { session, reserved: 0, pushes });
             }
         }
-        Office {
+        LeaderTerm {
             term,
             node,
             dispatcher,
@@ -118,7 +124,7 @@ impl Office {
             since: now.ms,
             out: Vec::new(),
             pushed_again: 0,
-            refused: 0,
+            rejected_hellos: 0,
         }
     }
 
@@ -126,8 +132,8 @@ impl Office {
         self.requests.push_back((command, Origin::Caller(call)));
     }
 
-    pub(super) fn answer_feedback(&mut self, answer: Command) {
-        self.urgent.push_back((answer, Origin::Own));
+    pub(super) fn propose_feedback_result(&mut self, response: Command) {
+        self.urgent.push_back((response, Origin::Own));
     }
 
     pub(super) fn planned(&mut self, jobs: Vec<JobPlan>) {
@@ -146,13 +152,13 @@ impl Office {
                     self.propose_offline(session, OfflineReason::Silent);
                 }
                 Intent::Terminate { session, execution, .. } => {
-                    self.tell(session, ToTracker::Terminate(execution));
+                    self.send(session, ToTracker::Terminate(execution));
                 }
                 Intent::Reclaim { execution } => {
                     let (executions, reason) = (vec![execution], ReclaimReason::TimedOut);
                     self.urgent.push_back((Command::Reclaim(Reclaim { executions, reason }), Origin::Own));
                 }
-                Intent::Look { node_group } => {
+                Intent::Redispatch { node_group } => {
                     self.dirty.insert(node_group);
                 }
                 Intent::Offline { .. } | Intent::Dispatch { .. } => {}
@@ -165,16 +171,16 @@ impl Office {
     }
 
     /// Returns the jobs that need a plan, or none while an earlier plan is pending.
-    pub(super) fn take_unplanned(&mut self, machine: &Machine) -> Vec<Unplanned> {
+    pub(super) fn take_unplanned(&mut self, machine: &StateMachine) -> Vec<UnplannedJob> {
         if self.planning || !std::mem::take(&mut self.needs_plan) {
             return Vec::new();
         }
         let tables = machine.tables();
-        let unplanned: Vec<Unplanned> = (tables.indexes().needs_plan().take(PLAN_JOBS_MAX))
+        let unplanned: Vec<UnplannedJob> = (tables.indexes().needs_plan().take(PLAN_JOBS_MAX))
             .filter_map(|id| {
                 let (job, row) =
                     (tables.job_row(id).expect("memory")?, tables.periodic_row(id).expect("memory")?);
-                Some(Unplanned { id, job, row })
+                Some(UnplannedJob { id, job, row })
             })
             .collect();
         self.planning = !unplanned.is_empty();
@@ -183,7 +189,7 @@ impl Office {
 
     /// Builds and proposes an entry. Returns `false` if there is nothing to propose or too many entries are
     /// in flight.
-    pub(super) fn propose(&mut self, now: Now, at: Timestamp, machine: &Machine) -> bool {
+    pub(super) fn propose(&mut self, now: Now, at: Timestamp, machine: &StateMachine) -> bool {
         if self.in_flight.len() >= IN_FLIGHT_MAX {
             return false;
         }
@@ -196,7 +202,7 @@ impl Office {
             self.ticking = true;
             taken.push((Command::Tick, Origin::Tick));
         }
-        let expected = self.foresee(now, at, machine, &taken);
+        let expected = self.predict_ready(now, at, machine, &taken);
         taken.extend(self.dispatches(now, machine));
         if taken.is_empty() {
             return false;
@@ -207,11 +213,11 @@ impl Office {
         true
     }
 
-    fn foresee(
+    fn predict_ready(
         &mut self,
         now: Now,
         at: Timestamp,
-        machine: &Machine,
+        machine: &StateMachine,
         taken: &[(Command, Origin)],
     ) -> Vec<(NodeGroup, Kind, usize)> {
         let mut expected: BTreeMap<(NodeGroup, Kind), usize> = BTreeMap::new();
@@ -238,10 +244,10 @@ impl Office {
         expected
     }
 
-    fn dispatches(&mut self, now: Now, machine: &Machine) -> Vec<(Command, Origin)> {
+    fn dispatches(&mut self, now: Now, machine: &StateMachine) -> Vec<(Command, Origin)> {
         let dirty = std::mem::take(&mut self.dirty);
         dirty.iter().for_each(|group| self.count_executing(now, machine, group));
-        let groups: BTreeMap<NodeGroup, Ready> = dirty
+        let groups: BTreeMap<NodeGroup, ReadyCounts> = dirty
             .into_iter()
             .filter_map(|group| self.estimate(machine, &group).map(|ready| (group, ready)))
             .collect();
@@ -249,51 +255,51 @@ impl Office {
             return Vec::new();
         }
         let dispatch = |intent| match intent {
-            Intent::Dispatch { session, want } => {
-                let origin = Origin::Dispatch { session, asked: want };
-                Some((Command::Dispatch(Dispatch { session, want }), origin))
+            Intent::Dispatch { session, runs_max } => {
+                let origin = Origin::Dispatch { session, requested: runs_max };
+                Some((Command::Dispatch(Dispatch { session, runs_max }), origin))
             }
             Intent::Offline { .. }
             | Intent::Terminate { .. }
             | Intent::Reclaim { .. }
-            | Intent::Look { .. } => None,
+            | Intent::Redispatch { .. } => None,
         };
         self.dispatcher.step(now.instant, Event::Ready { groups }).into_iter().filter_map(dispatch).collect()
     }
 
     /// Refreshes the execution counts from the tables, which may be ahead of the replies processed here.
-    fn count_executing(&mut self, now: Now, machine: &Machine, group: &NodeGroup) {
+    fn count_executing(&mut self, now: Now, machine: &StateMachine, group: &NodeGroup) {
         let sessions: Vec<SessionId> = self.dispatcher.roster().sessions(group).collect();
         for session in sessions {
             let indexes = machine.tables().indexes();
             let (executing, slots) = (indexes.executing_on(session), indexes.slots(session));
-            self.dispatcher.step(now.instant, Event::Counted { session, executing, slots });
+            self.dispatcher.step(now.instant, Event::Synced { session, executing, slots });
         }
     }
 
     /// Estimates a group's ready runs, including those in proposed submits and excluding those already
     /// requested for dispatch.
-    fn estimate(&self, machine: &Machine, group: &NodeGroup) -> Option<Ready> {
+    fn estimate(&self, machine: &StateMachine, group: &NodeGroup) -> Option<ReadyCounts> {
         if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {
             return None;
         }
-        let mut ready: Ready = self.expected.get(group).cloned().unwrap_or_default();
+        let mut ready: ReadyCounts = self.expected.get(group).cloned().unwrap_or_default();
         if let Some(kinds) = machine.tables().indexes().ready(group) {
             for (kind, ranks) in kinds.kinds() {
                 *ready.entry(kind.clone()).or_default() += ranks.len();
             }
         }
-        let mut asked = self.dispatcher.roster().asked(group) as usize;
+        let mut requested = self.dispatcher.roster().reserved(group) as usize;
         for count in ready.values_mut() {
-            let taken = asked.min(*count);
+            let taken = requested.min(*count);
             *count -= taken;
-            asked -= taken;
+            requested -= taken;
         }
         Some(ready)
     }
 
     /// Handles the applied entry at `index`. If this term proposed it, its replies and effects are processed.
-    pub(super) fn applied(&mut self, now: Now, machine: &Machine, index: u64, applied: Applied) {
+    pub(super) fn applied(&mut self, now: Now, machine: &StateMachine, index: u64, applied: Applied) {
         if self.in_flight.front().is_none_or(|proposed| proposed.index != Some(index)) {
             return;
         }
@@ -304,10 +310,10 @@ impl Office {
         for (origin, reply) in proposed.origins.into_iter().zip(applied.replies) {
             if let Origin::Completed { session, executions } = &origin {
                 let (session, executions) = (*session, executions.len());
-                self.dispatcher.step(now.instant, Event::Concluded { session, executions });
+                self.dispatcher.step(now.instant, Event::FreeFinished { session, executions });
                 self.mark_dirty(machine, session);
             }
-            self.answer(now, machine, origin, reply);
+            self.handle_reply(now, machine, origin, reply);
         }
         applied.effects.into_iter().for_each(|effect| self.effect(effect));
         self.next_due = machine.tables().indexes().next_due();
@@ -321,33 +327,36 @@ impl Office {
         ready.retain(|_, count| *count > 0);
     }
 
-    fn answer(&mut self, now: Now, machine: &Machine, origin: Origin, reply: Reply) {
+    fn handle_reply(&mut self, now: Now, machine: &StateMachine, origin: Origin, reply: Reply) {
         match (origin, reply) {
-            (Origin::Caller(call), reply) => self.out.push(Out::Answer(call, reply)),
+            (Origin::Caller(call), reply) => self.out.push(Output::Reply(call, reply)),
             (Origin::Hello { hello, stream }, Reply::Online(session)) => {
                 self.attach(now, machine, session, *hello, stream);
             }
-            (Origin::Hello { stream, .. }, _) => self.out.push(Out::Tell(stream, ToTracker::Refused)),
-            (Origin::Completed { session, executions }, Reply::Completed(answers)) => {
-                self.tell(session, ToTracker::CompletedAck(executions.into_iter().zip(answers).collect()));
+            (Origin::Hello { stream, .. }, _) => self.out.push(Output::Send(stream, ToTracker::Rejected)),
+            (Origin::Completed { session, executions }, Reply::Completed(responses)) => {
+                self.send(session, ToTracker::CompletedAck(executions.into_iter().zip(responses).collect()));
             }
-            (Origin::Dispatch { session, asked }, Reply::Dispatched(dispatched)) => {
+            (Origin::Dispatch { session, requested }, Reply::Dispatched(dispatched)) => {
                 let pushes = dispatched.pushes;
-                self.dispatcher.step(now.instant, Event::Started { session, asked, pushes: pushes.clone() });
+                self.dispatcher.step(
+                    now.instant,
+                    Event::Started { session, reserved: requested, pushes: pushes.clone() },
+                );
                 self.mark_dirty(machine, session);
                 if !pushes.is_empty() {
-                    self.tell(session, ToTracker::Push { term: self.term, pushes });
+                    self.send(session, ToTracker::Push { term: self.term, pushes });
                 }
             }
             (
-                Origin::Dispatch { session, asked },
-                Reply::Refused(Refusal::Draining(_) | Refusal::Paused(_)),
+                Origin::Dispatch { session, requested },
+                Reply::Rejected(Rejection::Draining(_) | Rejection::Paused(_)),
             ) => {
-                self.dispatcher.step(now.instant, Event::Lost { session, asked });
+                self.dispatcher.step(now.instant, Event::DispatchLost { session, reserved: requested });
                 self.mark_dirty(machine, session);
             }
-            (Origin::Dispatch { session, asked }, _) => {
-                self.dispatcher.step(now.instant, Event::Lost { session, asked });
+            (Origin::Dispatch { session, requested }, _) => {
+                self.dispatcher.step(now.instant, Event::DispatchLost { session, reserved: requested });
                 self.end_session(now, session);
             }
             (Origin::Offline(session), _) => {
@@ -366,27 +375,27 @@ impl Office {
                 self.dirty.insert(group);
             }
             Effect::Terminate { session, execution, .. } => {
-                self.tell(session, ToTracker::Terminate(execution))
+                self.send(session, ToTracker::Terminate(execution))
             }
             Effect::NeedsPlan(_) => self.needs_plan = true,
             // A concurrency change is sent to the TaskTracker only for display. The tables limit its
             // dispatches in any case.
-            Effect::Held(_)
+            Effect::SlotsChanged(_)
             | Effect::Finished(_)
             | Effect::MoreToExpire
-            | Effect::NotAsFound
+            | Effect::PurgeHintUnusable
             | Effect::Feedback(_) => {}
         }
     }
 
-    fn mark_dirty(&mut self, machine: &Machine, session: SessionId) {
+    fn mark_dirty(&mut self, machine: &StateMachine, session: SessionId) {
         if let Some((group, _)) = machine.tables().indexes().session(session) {
             self.dirty.insert(group.clone());
         }
     }
 
     /// Ends the term. Returns the uncommitted entries, oldest first, and the callers that have no reply.
-    pub(super) fn end(self) -> End {
+    pub(super) fn end(self) -> TermEnd {
         let callers = |origins: Vec<Origin>| {
             origins.into_iter().filter_map(|origin| match origin {
                 Origin::Caller(call) => Some(call),
@@ -399,7 +408,7 @@ impl Office {
                 | Origin::Own => None,
             })
         };
-        let mut end = End::default();
+        let mut end = TermEnd::default();
         for proposed in self.in_flight {
             end.unknown.extend(callers(proposed.origins));
             end.uncommitted.extend(proposed.entry.filter(|_| proposed.index.is_none()));
@@ -413,7 +422,7 @@ impl Office {
 
 /// The work that is outstanding when a term ends.
 #[derive(Debug, Default)]
-pub(super) struct End {
+pub(super) struct TermEnd {
     pub(super) uncommitted: VecDeque<LogEntry>,
     pub(super) unknown: Vec<u64>,
     pub(super) not_applied: Vec<u64>,

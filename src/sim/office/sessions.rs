@@ -3,28 +3,34 @@
 
 use std::collections::BTreeSet;
 
-use super::{Now, Office, Origin, Out};
-use crate::dispatch::{Attached, Event};
+use super::{LeaderTerm, Now, Origin, Output};
+use crate::dispatch::{Attachment, Event};
 use crate::domain::{ExecutionId, Millis, RunId, SessionId};
 use crate::machine::command::{
     BizLog, Complete, OfflineReason, Reclaim, ReclaimReason, Return, TrackerOffline, TrackerOnline,
 };
 use crate::machine::reply::Push;
-use crate::machine::row::LiveState;
-use crate::machine::{Command, Machine};
+use crate::machine::row::ActiveState;
+use crate::machine::{Command, StateMachine};
 use crate::sim::tracker::{FromTracker, Hello, ToTracker};
 
-const AUDIT_EVERY: u64 = 4;
+const RECONCILE_EVERY: u64 = 4;
 /// Reconciliation ignores executions dispatched within this time, because their push may still be in flight.
-const AUDIT_SPARES: Millis = Millis::from_secs(2);
+const RECONCILE_GRACE: Millis = Millis::from_secs(2);
 
-impl Office {
-    pub(in crate::sim) fn hear(&mut self, now: Now, machine: &Machine, stream: u64, message: FromTracker) {
+impl LeaderTerm {
+    pub(in crate::sim) fn receive(
+        &mut self,
+        now: Now,
+        machine: &StateMachine,
+        stream: u64,
+        message: FromTracker,
+    ) {
         if let FromTracker::Hello(hello) = message {
             return self.hello(machine, hello, stream);
         }
         let Some(session) = self.by_stream.get(&stream).copied() else { return };
-        self.dispatcher.step(now.instant, Event::Heard { session });
+        self.dispatcher.step(now.instant, Event::MessageReceived { session });
         match message {
             FromTracker::Hello(_) => {}
             FromTracker::Completed(results) => {
@@ -32,16 +38,16 @@ impl Office {
                 let origin = Origin::Completed { session, executions };
                 self.urgent.push_back((Command::Complete(Complete { results }), origin));
             }
-            FromTracker::Returned(executions, began) => {
+            FromTracker::Returned(executions, started) => {
                 self.dispatcher.step(now.instant, Event::Returned { session });
                 let origin = Origin::Completed { session, executions: executions.clone() };
-                self.urgent.push_back((Command::Return(Return { executions, began }), origin));
+                self.urgent.push_back((Command::Return(Return { executions, started }), origin));
             }
             FromTracker::Heartbeat { sequence, running } => {
-                if sequence.is_multiple_of(AUDIT_EVERY) {
-                    self.audit(machine, session, &running);
+                if sequence.is_multiple_of(RECONCILE_EVERY) {
+                    self.reconcile(machine, session, &running);
                 }
-                self.tell(session, ToTracker::HeartbeatAck(sequence));
+                self.send(session, ToTracker::HeartbeatAck(sequence));
             }
             FromTracker::Unknown(executions) => {
                 let indexes = machine.tables().indexes();
@@ -62,59 +68,62 @@ impl Office {
         }
     }
 
-    fn hello(&mut self, machine: &Machine, hello: Hello, stream: u64) {
+    fn hello(&mut self, machine: &StateMachine, hello: Hello, stream: u64) {
         let known = machine.tables().tracker_row(&hello.node_group, &hello.identity).expect("memory");
-        let rival = known.filter(|row| row.is_online() && row.start != hello.start).map(|row| row.session);
+        let rival =
+            known.filter(|row| row.is_online() && row.incarnation != hello.start).map(|row| row.session);
         if rival.is_some_and(|session| self.dispatcher.roster().is_attached(session)) {
-            self.refused += 1;
-            self.out.push(Out::Tell(stream, ToTracker::Refused));
+            self.rejected_hellos += 1;
+            self.out.push(Output::Send(stream, ToTracker::Rejected));
             return;
         }
         let command = Command::TrackerOnline(TrackerOnline {
             node_group: hello.node_group.clone(),
             identity: hello.identity.clone(),
-            start: hello.start,
+            incarnation: hello.start,
             capacity: hello.capacity,
             kinds: hello.kinds.iter().cloned().collect(),
-            holds: hello.running.union(&hello.owed).copied().collect(),
+            held_executions: hello.running.union(&hello.unacked).copied().collect(),
         });
         self.urgent.push_back((command, Origin::Hello { hello: Box::new(hello), stream }));
     }
 
-    fn audit(&mut self, machine: &Machine, session: SessionId, running: &BTreeSet<ExecutionId>) {
+    fn reconcile(&mut self, machine: &StateMachine, session: SessionId, running: &BTreeSet<ExecutionId>) {
         let (indexes, now) = (machine.tables().indexes(), machine.now());
         let is_old = |execution: &ExecutionId| {
             let run = indexes.execution(*execution).map(|(run, _)| run);
-            let live = run.and_then(|run| machine.tables().live_run(run).expect("memory"));
-            live.is_some_and(|live| match live.state {
-                LiveState::Executing { since, .. } => now.since(since) > AUDIT_SPARES,
-                LiveState::Waiting { .. } | LiveState::Ready { .. } | LiveState::Suspended { .. } => false,
+            let active = run.and_then(|run| machine.tables().active_run(run).expect("memory"));
+            active.is_some_and(|active| match active.state {
+                ActiveState::Executing { since, .. } => now.since(since) > RECONCILE_GRACE,
+                ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => {
+                    false
+                }
             })
         };
         let missing: Vec<ExecutionId> =
             indexes.executions_of(session).filter(|id| !running.contains(id) && is_old(id)).collect();
         if !missing.is_empty() {
-            self.tell(session, ToTracker::Ask(missing));
+            self.send(session, ToTracker::Ask(missing));
         }
     }
 
     pub(super) fn attach(
         &mut self,
         now: Now,
-        machine: &Machine,
+        machine: &StateMachine,
         session: SessionId,
         hello: Hello,
         stream: u64,
     ) {
-        let held: BTreeSet<ExecutionId> = hello.running.union(&hello.owed).copied().collect();
-        self.out.push(Out::Tell(stream, ToTracker::Welcome { term: self.term }));
+        let held: BTreeSet<ExecutionId> = hello.running.union(&hello.unacked).copied().collect();
+        self.out.push(Output::Send(stream, ToTracker::Welcome { term: self.term }));
         for execution in &hello.running {
             let is_wanted = match machine.tables().indexes().execution(*execution) {
                 Some((run, holder)) if holder == session => !is_stopped(machine, run),
                 Some(_) | None => false,
             };
             if !is_wanted {
-                self.out.push(Out::Tell(stream, ToTracker::Terminate(*execution)));
+                self.out.push(Output::Send(stream, ToTracker::Terminate(*execution)));
             }
         }
         let missing = executions_of(machine, session, |execution| !held.contains(&execution));
@@ -127,10 +136,10 @@ impl Office {
         let pushes: Vec<Push> = wanted.into_iter().map(|(push, _)| push).collect();
         self.pushed_again += pushes.len() as u64;
         if !pushes.is_empty() {
-            self.out.push(Out::Tell(stream, ToTracker::Push { term: self.term, pushes }));
+            self.out.push(Output::Send(stream, ToTracker::Push { term: self.term, pushes }));
         }
         let executing = machine.tables().indexes().executing_on(session);
-        let attached = Attached {
+        let attached = Attachment {
             stream,
             node_group: hello.node_group.clone(),
             kinds: hello.kinds,
@@ -141,7 +150,7 @@ impl Office {
             self.dispatcher.step(now.instant, Event::Accepting { session, accepting: false });
         }
         if let Some(old) = self.close_stream(session) {
-            self.out.push(Out::Close(old));
+            self.out.push(Output::Close(old));
         }
         self.streams.insert(session, stream);
         self.by_stream.insert(stream, session);
@@ -168,39 +177,50 @@ impl Office {
     }
 
     pub(super) fn end_session(&mut self, now: Now, session: SessionId) {
-        self.dispatcher.step(now.instant, Event::Gone { session });
+        self.dispatcher.step(now.instant, Event::Offline { session });
         if let Some(stream) = self.close_stream(session) {
-            self.out.push(Out::Tell(stream, ToTracker::Refused));
+            self.out.push(Output::Send(stream, ToTracker::Rejected));
         }
     }
 
-    pub(super) fn tell(&mut self, session: SessionId, message: ToTracker) {
+    pub(super) fn send(&mut self, session: SessionId, message: ToTracker) {
         if let Some(stream) = self.streams.get(&session) {
-            self.out.push(Out::Tell(*stream, message));
+            self.out.push(Output::Send(*stream, message));
         }
     }
 }
 
-fn is_stopped(machine: &Machine, run: RunId) -> bool {
-    machine.tables().live_run(run).expect("memory").is_none_or(|live| live.stop.is_some())
+fn is_stopped(machine: &StateMachine, run: RunId) -> bool {
+    machine.tables().active_run(run).expect("memory").is_none_or(|active| active.stop.is_some())
 }
 
 /// Rebuilds the pushes of a session's executions from the tables, each with whether it was asked to stop.
 pub(super) fn executions_of(
-    machine: &Machine,
+    machine: &StateMachine,
     session: SessionId,
     wanted: impl Fn(ExecutionId) -> bool,
 ) -> Vec<(Push, bool)> {
     let tables = machine.tables();
     let push = |execution: ExecutionId| {
         let (run, _) = tables.indexes().execution(execution)?;
-        let live = tables.live_run(run).expect("memory")?;
-        let spec = tables.spec_of(run, &live).expect("memory")?;
-        let (due, attempt, retries, reclaims) = (live.due, live.executions, live.retries, live.reclaims);
-        let start_by = live.start_by.filter(|_| attempt == 1);
+        let active = tables.active_run(run).expect("memory")?;
+        let spec = tables.spec_of(run, &active).expect("memory")?;
+        let (due, attempt, retries, reclaims) =
+            (active.due, active.executions, active.retries, active.reclaims);
+        let start_by = active.start_by.filter(|_| attempt == 1);
         Some((
-            Push { execution, run, spec, due, planned: live.planned(), start_by, attempt, retries, reclaims },
-            live.stop.is_some(),
+            Push {
+                execution,
+                run,
+                spec,
+                due,
+                planned: active.planned(),
+                start_by,
+                attempt,
+                retries,
+                reclaims,
+            },
+            active.stop.is_some(),
         ))
     };
     tables.indexes().executions_of(session).filter(|execution| wanted(*execution)).filter_map(push).collect()

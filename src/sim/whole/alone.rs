@@ -15,7 +15,7 @@ const HANGS_AFTER: Duration = Duration::from_secs(600);
 /// The first panic of any task. Tokio would otherwise swallow it.
 static PANIC: Mutex<Option<String>> = Mutex::new(None);
 
-pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, loud: bool, of: Option<&str>) -> ExitCode {
+pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, verbose: bool, of: Option<&str>) -> ExitCode {
     std::panic::set_hook(Box::new(|panic| {
         PANIC.lock().get_or_insert_with(|| panic.to_string().replace('\n', " "));
     }));
@@ -26,14 +26,14 @@ pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, loud: bool, of: Option<&str
         std::process::exit(3);
     });
     let options = Options::draw(seed);
-    let told = options.to_string();
-    let mut world = World::new(seed, options, skip, loud);
+    let description = options.to_string();
+    let mut world = World::new(seed, options, skip, verbose);
     world.history.trace = of.map(str::to_owned);
-    let lived = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| live(&mut world)));
+    let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| simulate(&mut world)));
     let panicked = || PANIC.lock().take().map(|panic| format!("panic: {panic}"));
-    let broken = match lived {
+    let failure = match outcome {
         Ok(Ok(())) => panicked(),
-        Ok(Err(broken)) => panicked().or(Some(broken)),
+        Ok(Err(failure)) => panicked().or(Some(failure)),
         Err(_) => panicked().or(Some("panic".into())),
     };
     let (hash, events) = world.trace.value();
@@ -44,29 +44,30 @@ pub(super) fn run(seed: u64, skip: &BTreeSet<usize>, loud: bool, of: Option<&str
          acknowledged, trace {hash:016x}, {}",
         world.now / 1000,
         world.now % 1000,
-        world.book.entries(),
-        world.asking.acknowledged,
-        if broken.is_some() { "BROKEN" } else { "passed" }
+        world.applied_log.entries(),
+        world.clients.acknowledged,
+        if failure.is_some() { "BROKEN" } else { "passed" }
     );
-    println!("  options: {told}");
-    let mut met: Vec<String> = world.met.iter().map(|(what, count)| format!("{count} {what}")).collect();
-    met.extend(world.history.counts.report().lines().map(|line| line.trim().to_owned()));
-    met.push(format!(
+    println!("  options: {description}");
+    let mut covered: Vec<String> =
+        world.covered.iter().map(|(event, count)| format!("{count} {event}")).collect();
+    covered.extend(world.history.counts.report().lines().map(|line| line.trim().to_owned()));
+    covered.push(format!(
         "{} records lost in power cuts",
-        world.hosts.iter().map(|host| host.disk.lost()).sum::<u64>()
+        world.hosts.iter().map(|host| host.disk.lost_records()).sum::<u64>()
     ));
-    println!("  met: {}", met.join("; "));
-    if let Some(broken) = &broken {
-        println!("  broken at {} ms: {broken}", world.now);
+    println!("  met: {}", covered.join("; "));
+    if let Some(failure) = &failure {
+        println!("  broken at {} ms: {failure}", world.now);
     }
-    if broken.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    if failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-fn live(world: &mut World) -> Result<(), String> {
+fn simulate(world: &mut World) -> Result<(), String> {
     world.begin()?;
-    let safety = world.options.safety;
-    while world.now < safety {
-        world.run_until((world.now + 100).min(safety))?;
+    let fault_phase_end = world.options.fault_phase;
+    while world.now < fault_phase_end {
+        world.run_until((world.now + 100).min(fault_phase_end))?;
         if let Some(panic) = PANIC.lock().take() {
             return Err(format!("panic: {panic}"));
         }

@@ -7,57 +7,59 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::super::history::Broken;
+use super::super::history::CheckFailure;
 use super::super::jobs;
-use super::super::rare::Rare;
+use super::super::rare::RareEvent;
 use super::super::tracker::Ms;
-use super::world::{Happening, World};
+use super::world::{SimEvent, World};
 use crate::domain::{JobId, NodeGroup, Position, RequestId, RunId, TaskId};
-use crate::jobtracker::{CommandError, Committed, lane_of};
-use crate::machine::command::{Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryOf, Submit, Terminate};
-use crate::machine::reply::SubmitAnswer;
-use crate::machine::{Command, Machine, Reply};
+use crate::jobtracker::{CommandError, Committed, queue_of};
+use crate::machine::command::{
+    Cancel, Fingerprint, JobRef, RequestKey, Retry, RetryTarget, Submit, Terminate,
+};
+use crate::machine::reply::SubmitReply;
+use crate::machine::{Command, Reply, StateMachine};
 
 #[derive(Debug)]
 pub(super) struct Call {
     command: Command,
     has_key: bool,
-    answer: Option<Reply>,
+    reply: Option<Reply>,
     /// The host that is processing the call, and the incarnation of its process.
     at: Option<(usize, u64)>,
     /// Whether some attempt may have reached the log.
-    unsure: bool,
+    maybe_applied: bool,
 }
 
 /// The result of one attempt: the call number, the highest acknowledged index when it was sent, and the
 /// response. Attempts of one call can overlap, because a process may die just as it responds.
-type Told = (u64, u64, Result<Committed, CommandError>);
+type AttemptResult = (u64, u64, Result<Committed, CommandError>);
 
 /// A linearizable read: the host, the highest acknowledged index when it was sent, and the index that it
 /// observed.
-type Seen = (usize, u64, u64);
+type ReadResult = (usize, u64, u64);
 
 #[derive(Debug, Default)]
-pub(super) struct Asking {
+pub(super) struct Clients {
     all: BTreeMap<u64, Call>,
     next: u64,
     pub(super) open: BTreeSet<u64>,
-    told: Arc<Mutex<Vec<Told>>>,
+    results: Arc<Mutex<Vec<AttemptResult>>>,
     pub(super) known: Vec<(JobId, NodeGroup, TaskId)>,
     pub(super) acknowledged: u64,
     /// The highest index that was acknowledged to any client.
     newest: u64,
-    reads: Arc<Mutex<Vec<Seen>>>,
+    reads: Arc<Mutex<Vec<ReadResult>>>,
 }
 
 impl World {
-    pub(super) fn ask(&mut self, command: Command, has_key: bool) {
-        let call = self.asking.next;
-        self.asking.next += 1;
-        self.asking.all.insert(call, Call { command, has_key, answer: None, at: None, unsure: false });
-        self.asking.open.insert(call);
+    pub(super) fn schedule_call(&mut self, command: Command, has_key: bool) {
+        let call = self.clients.next;
+        self.clients.next += 1;
+        self.clients.all.insert(call, Call { command, has_key, reply: None, at: None, maybe_applied: false });
+        self.clients.open.insert(call);
         let delay = self.rng.between(1, 5);
-        self.after(delay, Happening::Call { call });
+        self.after(delay, SimEvent::Call { call });
     }
 
     /// Sends the call to a random JobTracker. If that one is down, the call is retried later.
@@ -68,16 +70,17 @@ impl World {
         };
         let Some(up) = self.hosts[host].up.as_ref() else {
             let pause = self.rng.between(20, 400);
-            return self.after(pause, Happening::Call { call: number });
+            return self.after(pause, SimEvent::Call { call: number });
         };
         let within = Duration::from_millis(self.rng.between(300, 4_000));
-        let call = self.asking.all.get_mut(&number).expect("the call exists");
+        let call = self.clients.all.get_mut(&number).expect("the call exists");
         call.at = Some((host, self.hosts[host].start));
-        let (tracker, command, floor) = (up.tracker.clone(), call.command.clone(), self.asking.newest);
-        let told = Arc::clone(&self.asking.told);
+        let (tracker, command, acked_before) =
+            (up.tracker.clone(), call.command.clone(), self.clients.newest);
+        let results = Arc::clone(&self.clients.results);
         self.hosts[host].spawn(async move {
-            let result = tracker.command(lane_of(&command), command, within).await;
-            told.lock().push((number, floor, result));
+            let result = tracker.command(queue_of(&command), command, within).await;
+            results.lock().push((number, acked_before, result));
         });
     }
 
@@ -85,21 +88,21 @@ impl World {
     ///
     /// # Errors
     /// Returns the first violated guarantee.
-    pub(super) fn hear_answers(&mut self) -> Result<(), Broken> {
-        let mut told = std::mem::take(&mut *self.asking.told.lock());
+    pub(super) fn process_responses(&mut self) -> Result<(), CheckFailure> {
+        let mut results = std::mem::take(&mut *self.clients.results.lock());
         // Responses within one millisecond count as simultaneous, so sort them into a fixed order.
-        told.sort_by_key(|(number, floor, _)| (*number, *floor));
-        for (number, floor, result) in told {
-            let call = self.asking.all.get_mut(&number).expect("the call exists");
+        results.sort_by_key(|(number, acked_before, _)| (*number, *acked_before));
+        for (number, acked_before, result) in results {
+            let call = self.clients.all.get_mut(&number).expect("the call exists");
             call.at = None;
             let kind = match &result {
                 Ok(_) => 0,
                 Err(CommandError::Unknown(_)) => 1,
                 Err(_) => 2,
             };
-            self.trace.note("told", &[self.now, number, kind]);
+            self.trace.record("told", &[self.now, number, kind]);
             match result {
-                Ok(committed) => self.committed(number, floor, &committed)?,
+                Ok(committed) => self.committed(number, acked_before, &committed)?,
                 Err(CommandError::Unknown(_)) => self.unknown(number),
                 Err(
                     CommandError::Busy { .. }
@@ -110,7 +113,7 @@ impl World {
                 ) => self.not_applied(number)?,
             }
         }
-        self.hear_reads()
+        self.check_reads()
     }
 
     /// Sends a linearizable read to a random JobTracker. It must observe all writes acknowledged before it.
@@ -118,25 +121,25 @@ impl World {
         let host = self.rng.below(self.hosts.len());
         let within = Duration::from_millis(self.rng.between(300, 4_000));
         let Some(up) = self.hosts[host].up.as_ref() else { return };
-        let (tracker, reads, floor) =
-            (up.tracker.clone(), Arc::clone(&self.asking.reads), self.asking.newest);
+        let (tracker, reads, acked_before) =
+            (up.tracker.clone(), Arc::clone(&self.clients.reads), self.clients.newest);
         self.hosts[host].spawn(async move {
             if tracker.linearize(within).await.is_ok() {
-                let saw = tracker.look(Machine::applied_index);
-                reads.lock().push((host, floor, saw));
+                let observed = tracker.with_state(StateMachine::applied_index);
+                reads.lock().push((host, acked_before, observed));
             }
         });
     }
 
-    fn hear_reads(&mut self) -> Result<(), Broken> {
-        let mut reads = std::mem::take(&mut *self.asking.reads.lock());
+    fn check_reads(&mut self) -> Result<(), CheckFailure> {
+        let mut reads = std::mem::take(&mut *self.clients.reads.lock());
         reads.sort_unstable();
-        for (host, floor, saw) in reads {
-            self.met("linearizable reads");
-            self.trace.note("read", &[self.now, host as u64, floor, saw]);
-            if saw < floor {
+        for (host, acked_before, observed) in reads {
+            self.covered("linearizable reads");
+            self.trace.record("read", &[self.now, host as u64, acked_before, observed]);
+            if observed < acked_before {
                 return Err(format!(
-                    "A2: n{} served a read at index {saw} that was sent after {floor} was \
+                    "A2: n{} served a read at index {observed} that was sent after {acked_before} was \
                      acknowledged",
                     host + 1
                 ));
@@ -145,83 +148,88 @@ impl World {
         Ok(())
     }
 
-    fn committed(&mut self, number: u64, floor: u64, committed: &Committed) -> Result<(), Broken> {
-        let call = self.asking.all.get_mut(&number).expect("the call exists");
+    fn committed(
+        &mut self,
+        number: u64,
+        acked_before: u64,
+        committed: &Committed,
+    ) -> Result<(), CheckFailure> {
+        let call = self.clients.all.get_mut(&number).expect("the call exists");
         let index = committed.index;
-        if index <= floor {
+        if index <= acked_before {
             return Err(format!(
-                "A2: a command sent after {floor} was acknowledged got the index {index}: {:?}",
+                "A2: a command sent after {acked_before} was acknowledged got the index {index}: {:?}",
                 call.command
             ));
         }
-        self.asking.newest = self.asking.newest.max(index);
-        self.book.acknowledged(index, &call.command, &committed.clone().into_reply())?;
-        call.unsure = true;
-        self.asking.acknowledged += 1;
-        if !self.calm && self.rng.percent(3) {
+        self.clients.newest = self.clients.newest.max(index);
+        self.applied_log.check_acknowledgement(index, &call.command, &committed.clone().into_reply())?;
+        call.maybe_applied = true;
+        self.clients.acknowledged += 1;
+        if !self.healing && self.rng.percent(3) {
             // Simulate a lost response.
             self.unknown(number);
             return Ok(());
         }
-        self.asking.open.remove(&number);
-        let call = self.asking.all.get_mut(&number).expect("the call exists");
-        let answer = committed.reply.answer();
-        if let Some(first) = call.answer.replace(answer.clone())
-            && first != *answer
+        self.clients.open.remove(&number);
+        let call = self.clients.all.get_mut(&number).expect("the call exists");
+        let response = committed.reply.original();
+        if let Some(first) = call.reply.replace(response.clone())
+            && first != *response
         {
             return Err(format!(
-                "B2: a client received {first:?} and then {answer:?} for {:?}",
+                "B2: a client received {first:?} and then {response:?} for {:?}",
                 call.command
             ));
         }
-        if let (Command::Submit(submit), Reply::Submitted(answers)) = (&call.command, answer) {
-            for (spec, answer) in submit.jobs.iter().zip(answers) {
-                let (SubmitAnswer::Accepted(job)
-                | SubmitAnswer::Exists(job)
-                | SubmitAnswer::Replaced(job, _)
-                | SubmitAnswer::Conflict(job)) = answer
+        if let (Command::Submit(submit), Reply::Submitted(responses)) = (&call.command, response) {
+            for (spec, response) in submit.jobs.iter().zip(responses) {
+                let (SubmitReply::Accepted(job)
+                | SubmitReply::Exists(job)
+                | SubmitReply::Replaced(job, _)
+                | SubmitReply::Conflict(job)) = response
                 else {
                     continue;
                 };
-                self.asking.known.push((*job, spec.node_group.clone(), spec.task_id.clone()));
+                self.clients.known.push((*job, spec.node_group.clone(), spec.task_id.clone()));
             }
         }
-        if call.has_key && !self.calm && self.rng.percent(4) {
+        if call.has_key && !self.healing && self.rng.percent(4) {
             let pause = self.rng.between(1, 4_000);
-            self.after(pause, Happening::Call { call: number });
+            self.after(pause, SimEvent::Call { call: number });
         }
         Ok(())
     }
 
     fn unknown(&mut self, number: u64) {
-        let call = self.asking.all.get_mut(&number).expect("the call exists");
-        call.unsure = true;
-        self.history.saw(Rare::UnknownOutcomes);
-        if call.has_key && (self.calm || self.rng.percent(90)) {
+        let call = self.clients.all.get_mut(&number).expect("the call exists");
+        call.maybe_applied = true;
+        self.history.count_event(RareEvent::UnknownOutcomes);
+        if call.has_key && (self.healing || self.rng.percent(90)) {
             let pause = self.rng.between(5, 1_500);
-            self.after(pause, Happening::Call { call: number });
+            self.after(pause, SimEvent::Call { call: number });
         } else {
-            self.asking.open.remove(&number);
+            self.clients.open.remove(&number);
         }
     }
 
     /// Handles a definite rejection. The command must not be in the log, now or later.
-    fn not_applied(&mut self, number: u64) -> Result<(), Broken> {
-        let call = &self.asking.all[&number];
+    fn not_applied(&mut self, number: u64) -> Result<(), CheckFailure> {
+        let call = &self.clients.all[&number];
         if call.has_key
-            && !call.unsure
-            && let Some(index) = self.book.has(&call.command)
+            && !call.maybe_applied
+            && let Some(index) = self.applied_log.index_of(&call.command)
         {
             return Err(format!(
                 "A2: a command reported as not applied is at index {index}: {:?}",
                 call.command
             ));
         }
-        if self.calm || self.rng.percent(80) {
+        if self.healing || self.rng.percent(80) {
             let pause = self.rng.between(20, 600);
-            self.after(pause, Happening::Call { call: number });
+            self.after(pause, SimEvent::Call { call: number });
         } else {
-            self.asking.open.remove(&number);
+            self.clients.open.remove(&number);
         }
         Ok(())
     }
@@ -230,10 +238,10 @@ impl World {
     ///
     /// # Errors
     /// Fails if one of them is in the log.
-    pub(super) fn refused_stay_out(&self) -> Result<(), Broken> {
-        let refused = |call: &&Call| call.has_key && !call.unsure && call.answer.is_none();
-        for call in self.asking.all.values().filter(refused) {
-            if let Some(index) = self.book.has(&call.command) {
+    pub(super) fn check_rejected_not_applied(&self) -> Result<(), CheckFailure> {
+        let is_rejected = |call: &&Call| call.has_key && !call.maybe_applied && call.reply.is_none();
+        for call in self.clients.all.values().filter(is_rejected) {
+            if let Some(index) = self.applied_log.index_of(&call.command) {
                 return Err(format!(
                     "A2: a command reported as not applied is at index {index}: {:?}",
                     call.command
@@ -244,14 +252,14 @@ impl World {
     }
 
     /// Marks the calls that a crashed process was handling as having an unknown outcome.
-    pub(super) fn calls_break(&mut self, host: usize) {
+    pub(super) fn fail_calls_on(&mut self, host: usize) {
         let start = self.hosts[host].start;
-        let held: Vec<u64> = (self.asking.all.iter())
+        let held: Vec<u64> = (self.clients.all.iter())
             .filter(|(_, call)| call.at == Some((host, start)))
             .map(|(number, _)| *number)
             .collect();
         for number in held {
-            self.asking.all.get_mut(&number).expect("the call exists").at = None;
+            self.clients.all.get_mut(&number).expect("the call exists").at = None;
             self.unknown(number);
         }
     }
@@ -260,12 +268,18 @@ impl World {
         if self.rng.percent(10) {
             return (RequestKey::None, false);
         }
-        let id = format!("r{}", self.asking.next);
-        (RequestKey::Id { id: RequestId::new(id).expect("a short name"), asks: Fingerprint::default() }, true)
+        let id = format!("r{}", self.clients.next);
+        (
+            RequestKey::Id {
+                id: RequestId::new(id).expect("a short name"),
+                fingerprint: Fingerprint::default(),
+            },
+            true,
+        )
     }
 
     /// Sends a random request.
-    pub(super) fn ask_anything(&mut self) {
+    pub(super) fn send_random_request(&mut self) {
         if self.rng.percent(10) {
             return self.read();
         }
@@ -273,14 +287,14 @@ impl World {
         let command = match self.rng.between(0, 99) {
             0..=59 => {
                 let size = if self.rng.percent(15) { self.rng.between(2, 8) } else { 1 };
-                let now = self.truth();
+                let now = self.true_time();
                 let jobs = jobs::batch(&mut self.rng, now, size);
                 if self.rng.percent(20) {
-                    self.aim_cancel(&jobs[0]);
+                    self.race_cancel(&jobs[0]);
                 }
-                Command::Submit(Submit { request, jobs, refused: Vec::new() })
+                Command::Submit(Submit { request, jobs, rejected: Vec::new() })
             }
-            60..=84 => Command::Cancel(Cancel { request, job: self.some_job(), reason: String::new() }),
+            60..=84 => Command::Cancel(Cancel { request, job: self.pick_job(), reason: String::new() }),
             85..=92 => {
                 let runs: Vec<RunId> = self.history.executing().collect();
                 if runs.is_empty() {
@@ -289,33 +303,34 @@ impl World {
                 Command::Terminate(Terminate { request, run: *self.rng.pick(&runs), reason: String::new() })
             }
             _ => {
-                if self.asking.known.is_empty() {
+                if self.clients.known.is_empty() {
                     return;
                 }
-                let (job, _, _) = self.rng.pick(&self.asking.known).clone();
-                let of = RetryOf::Run(RunId { job, number: self.rng.between(0, 2) });
-                Command::Retry(Retry { request, of, reason: String::new() })
+                let (job, _, _) = self.rng.pick(&self.clients.known).clone();
+                let target = RetryTarget::Run(RunId { job, number: self.rng.between(0, 2) });
+                Command::Retry(Retry { request, target, reason: String::new() })
             }
         };
-        self.ask(command, has_key);
+        self.schedule_call(command, has_key);
     }
 
     /// Schedules a cancel that arrives at about the job's due time.
-    fn aim_cancel(&mut self, spec: &Arc<crate::domain::JobSpec>) {
+    fn race_cancel(&mut self, spec: &Arc<crate::domain::JobSpec>) {
         let key = JobRef::Key(spec.node_group.clone(), spec.task_id.clone());
-        let due: Ms = spec.one_shot_due(self.truth()).map_or(500, |due| due.since(self.truth()).get());
+        let due: Ms =
+            spec.one_shot_due(self.true_time()).map_or(500, |due| due.since(self.true_time()).get());
         let delay = (due + self.rng.between(0, 60)).saturating_sub(20).max(1);
-        self.after(delay, Happening::CancelAt { job: key });
+        self.after(delay, SimEvent::CancelAt { job: key });
     }
 
     pub(super) fn cancel(&mut self, job: JobRef) {
         let (request, has_key) = self.key();
-        self.ask(Command::Cancel(Cancel { request, job, reason: String::new() }), has_key);
+        self.schedule_call(Command::Cancel(Cancel { request, job, reason: String::new() }), has_key);
     }
 
-    fn some_job(&mut self) -> JobRef {
-        let recent = self.asking.known.len().saturating_sub(30);
-        match self.asking.known.get(recent..).filter(|known| !known.is_empty()) {
+    fn pick_job(&mut self) -> JobRef {
+        let recent = self.clients.known.len().saturating_sub(30);
+        match self.clients.known.get(recent..).filter(|known| !known.is_empty()) {
             _ if self.rng.percent(5) => JobRef::Id(JobId(Position::new(9_999_999, 0))),
             Some(known) => {
                 let (job, group, task) = self.rng.pick(known).clone();

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::super::history::{Broken, History};
+use super::super::history::{CheckFailure, History};
 use crate::domain::Timestamp;
 use crate::machine::{Applied, Command, LogEntry, Reply};
 use crate::store::AppliedEntry;
 
 #[derive(Debug)]
-struct Line {
+struct LogRecord {
     term: u64,
     entry: Option<Arc<LogEntry>>,
     replies: Arc<[Reply]>,
@@ -18,44 +18,45 @@ struct Line {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Book {
-    lines: BTreeMap<u64, Line>,
+pub(super) struct AppliedLog {
+    records: BTreeMap<u64, LogRecord>,
     /// All entries before this index have been passed to the history checker.
-    told: u64,
+    checked: u64,
 }
 
-impl Book {
+impl AppliedLog {
     /// Records that a host applied an entry.
     ///
     /// # Errors
     /// Fails if an earlier application at the same index differs.
-    pub(super) fn write(&mut self, host: usize, applied: AppliedEntry) -> Result<(), Broken> {
+    pub(super) fn record(&mut self, host: usize, applied: AppliedEntry) -> Result<(), CheckFailure> {
         let (index, term) = (applied.log_id.index, applied.log_id.leader_id.term);
         let Some(outcome) = applied.outcome else {
             return Err(format!("A1: entry {index} was applied without an outcome"));
         };
-        let Some(line) = self.lines.get(&index) else {
-            let line = Line { term, entry: applied.entry, replies: outcome.replies, digest: outcome.digest };
-            self.lines.insert(index, line);
+        let Some(record) = self.records.get(&index) else {
+            let record =
+                LogRecord { term, entry: applied.entry, replies: outcome.replies, digest: outcome.digest };
+            self.records.insert(index, record);
             return Ok(());
         };
-        let differs = |what: &str, first: String, then: String| {
+        let differs = |part: &str, first: String, then: String| {
             Err(format!(
-                "A1: n{} applied entry {index} with a different {what}: {then} instead of {first}",
+                "A1: n{} applied entry {index} with a different {part}: {then} instead of {first}",
                 host + 1
             ))
         };
-        if line.term != term {
-            return differs("term", line.term.to_string(), term.to_string());
+        if record.term != term {
+            return differs("term", record.term.to_string(), term.to_string());
         }
-        if line.entry != applied.entry {
-            return differs("content", format!("{:?}", line.entry), format!("{:?}", applied.entry));
+        if record.entry != applied.entry {
+            return differs("content", format!("{:?}", record.entry), format!("{:?}", applied.entry));
         }
-        if line.replies != outcome.replies {
-            return differs("reply", format!("{:?}", line.replies), format!("{:?}", outcome.replies));
+        if record.replies != outcome.replies {
+            return differs("reply", format!("{:?}", record.replies), format!("{:?}", outcome.replies));
         }
-        if line.digest != outcome.digest {
-            return differs("digest", format!("{:016x}", line.digest), format!("{:016x}", outcome.digest));
+        if record.digest != outcome.digest {
+            return differs("digest", format!("{:016x}", record.digest), format!("{:016x}", outcome.digest));
         }
         Ok(())
     }
@@ -65,43 +66,57 @@ impl Book {
     ///
     /// # Errors
     /// Returns the first violated guarantee.
-    pub(super) fn tell(&mut self, history: &mut History, truth: Timestamp) -> Result<(), Broken> {
-        while let Some(line) = self.lines.get(&self.told) {
-            if let Some(entry) = &line.entry {
-                history.truth = truth;
-                let replies = line.replies.to_vec();
-                history.entry(entry, &Applied { index: self.told, replies, ..Applied::default() })?;
+    pub(super) fn feed_history(
+        &mut self,
+        history: &mut History,
+        true_time: Timestamp,
+    ) -> Result<(), CheckFailure> {
+        while let Some(record) = self.records.get(&self.checked) {
+            if let Some(entry) = &record.entry {
+                history.true_time = true_time;
+                let replies = record.replies.to_vec();
+                history.entry(entry, &Applied { index: self.checked, replies, ..Applied::default() })?;
             }
-            self.told += 1;
+            self.checked += 1;
         }
         Ok(())
     }
 
     pub(super) fn entries(&self) -> u64 {
-        self.told
+        self.checked
     }
 
     /// Checks an acknowledgement that `command` was applied at `index` with `reply`.
     ///
     /// # Errors
     /// Fails if the log disagrees.
-    pub(super) fn acknowledged(&self, index: u64, command: &Command, reply: &Reply) -> Result<(), Broken> {
-        let line = self.lines.get(&index).filter(|_| index < self.told);
-        let line =
-            line.ok_or_else(|| format!("B1: a command was acknowledged at {index}, which no node applied: {command:?}"))?;
-        let commands = line.entry.iter().flat_map(|entry| &entry.commands);
-        let found = commands.zip(line.replies.iter()).any(|(at, answer)| at == command && answer == reply);
+    pub(super) fn check_acknowledgement(
+        &self,
+        index: u64,
+        command: &Command,
+        reply: &Reply,
+    ) -> Result<(), CheckFailure> {
+        let record = self.records.get(&index).filter(|_| index < self.checked);
+        let record = record.ok_or_else(|| {
+            format!("B1: a command was acknowledged at {index}, which no node applied: {command:?}")
+        })?;
+        let commands = record.entry.iter().flat_map(|entry| &entry.commands);
+        let found =
+            commands.zip(record.replies.iter()).any(|(at, response)| at == command && response == reply);
         if found {
             Ok(())
         } else {
-            Err(format!("B1: a command was acknowledged at {index} as {reply:?}, but the log disagrees: \
-             {command:?}"))
+            Err(format!(
+                "B1: a command was acknowledged at {index} as {reply:?}, but the log disagrees: \
+             {command:?}"
+            ))
         }
     }
 
     /// Returns the index of a command in the log, if it is there.
-    pub(super) fn has(&self, wanted: &Command) -> Option<u64> {
-        let has = |line: &Line| line.entry.as_ref().is_some_and(|entry| entry.commands.contains(wanted));
-        self.lines.iter().find(|(_, line)| has(line)).map(|(index, _)| *index)
+    pub(super) fn index_of(&self, wanted: &Command) -> Option<u64> {
+        let has =
+            |record: &LogRecord| record.entry.as_ref().is_some_and(|entry| entry.commands.contains(wanted));
+        self.records.iter().find(|(_, record)| has(record)).map(|(index, _)| *index)
     }
 }

@@ -1,24 +1,24 @@
 //! Injects and heals the faults of the full-cluster simulation.
 
-use super::super::history::Broken;
-use super::super::rare::Rare;
+use super::super::history::CheckFailure;
+use super::super::rare::RareEvent;
 use super::super::tracker::Ms;
-use super::net::Way;
-use super::options::{Aim, What};
+use super::net::NetworkPath;
+use super::options::{FaultKind, FaultTarget};
 use super::people::KEEPALIVE;
-use super::world::{Happening, SKEW, World};
-use crate::store::mem_disk::{Crash, IO_ERROR, NO_ROOM, Temper};
+use super::world::{SKEW, SimEvent, World};
+use crate::store::mem_disk::{Crash, DiskBehavior, IO_ERROR, NO_SPACE};
 
 /// How long a power cut may be delayed to coincide with an unsynced write.
-const POWER_CUT_WAITS: Ms = 200;
+const POWER_CUT_DELAY_MAX: Ms = 200;
 /// The time between SIGTERM and SIGKILL, as in a service manager.
 const SIGKILL_AFTER: Ms = 3_000;
 
 impl World {
-    fn aim(&mut self, aim: Aim) -> usize {
-        match aim {
-            Aim::Host(host) => host,
-            Aim::Leader => self.leader().unwrap_or(0),
+    fn resolve_target(&mut self, target: FaultTarget) -> usize {
+        match target {
+            FaultTarget::Host(host) => host,
+            FaultTarget::Leader => self.leader().unwrap_or(0),
         }
     }
 
@@ -26,44 +26,44 @@ impl World {
     ///
     /// # Errors
     /// Returns the first violated guarantee.
-    pub(super) fn fault(&mut self, number: usize) -> Result<(), Broken> {
+    pub(super) fn inject_fault(&mut self, number: usize) -> Result<(), CheckFailure> {
         let fault = self.options.faults[number].clone();
-        if self.calm {
+        if self.healing {
             return Ok(());
         }
         if self.waits_for_a_write(number) {
-            self.after(1, Happening::Fault { number });
+            self.after(1, SimEvent::Fault { number });
             return Ok(());
         }
-        self.trace.note("fault", &[self.now, number as u64]);
-        let lasts = fault.lasts;
-        match fault.what {
-            What::Crash(aim, how) => {
-                let host = self.aim(aim);
-                self.met(if how == Crash::Killed { "kills" } else { "power cuts" });
-                self.host_down(host, how, lasts);
+        self.trace.record("fault", &[self.now, number as u64]);
+        let duration = fault.duration;
+        match fault.kind {
+            FaultKind::Crash(target, how) => {
+                let host = self.resolve_target(target);
+                self.covered(if how == Crash::Killed { "kills" } else { "power cuts" });
+                self.host_down(host, how, duration);
             }
-            What::Blackout => {
-                self.met("blackouts");
-                (0..self.hosts.len()).for_each(|host| self.host_down(host, Crash::PowerCut, lasts));
+            FaultKind::Blackout => {
+                self.covered("blackouts");
+                (0..self.hosts.len()).for_each(|host| self.host_down(host, Crash::PowerCut, duration));
             }
-            What::Freeze(aim) => {
-                let host = self.aim(aim);
-                self.met("freezes");
-                self.hosts[host].frozen_until = self.now + lasts;
-                self.begins(number, host, lasts);
+            FaultKind::Freeze(target) => {
+                let host = self.resolve_target(target);
+                self.covered("freezes");
+                self.hosts[host].frozen_until = self.now + duration;
+                self.schedule_heal(number, host, duration);
             }
-            What::Isolate(aim) => {
-                let host = self.aim(aim);
-                self.met("isolations");
+            FaultKind::Isolate(target) => {
+                let host = self.resolve_target(target);
+                self.covered("isolations");
                 for other in (0..self.hosts.len()).filter(|other| *other != host) {
                     self.cut(host, other);
                     self.cut(other, host);
                 }
-                self.begins(number, host, lasts);
+                self.schedule_heal(number, host, duration);
             }
-            What::Split { first, count } => {
-                self.met("split networks");
+            FaultKind::Split { first, count } => {
+                self.covered("split networks");
                 let hosts = self.hosts.len();
                 let is_inside = |host: usize| (host + hosts - first) % hosts < count;
                 for from in 0..hosts {
@@ -71,84 +71,84 @@ impl World {
                         self.cut(from, to);
                     }
                 }
-                self.begins(number, first, lasts);
+                self.schedule_heal(number, first, duration);
             }
-            What::OneWay(from, to) => {
-                self.met("one-way cuts");
+            FaultKind::OneWay(from, to) => {
+                self.covered("one-way cuts");
                 self.cut(from, to);
-                self.begins(number, from, lasts);
+                self.schedule_heal(number, from, duration);
             }
-            What::Lossy(way) => {
-                self.met("lossy networks");
+            FaultKind::Lossy(path) => {
+                self.covered("lossy networks");
                 for from in 0..self.hosts.len() {
                     for to in 0..self.hosts.len() {
-                        let cut = self.net.way(from, to).cut;
-                        self.net.set_way(from, to, Way { cut, ..way });
+                        let cut = self.net.path(from, to).cut;
+                        self.net.set_path(from, to, NetworkPath { cut, ..path });
                     }
                 }
-                self.begins(number, 0, lasts);
+                self.schedule_heal(number, 0, duration);
             }
-            What::SlowDisk(aim, temper) => {
-                let host = self.aim(aim);
-                self.met("slow disks");
-                self.hosts[host].disk.set_temper(temper);
-                self.begins(number, host, lasts);
+            FaultKind::SlowDisk(target, behaviour) => {
+                let host = self.resolve_target(target);
+                self.covered("slow disks");
+                self.hosts[host].disk.set_behavior(behaviour);
+                self.schedule_heal(number, host, duration);
             }
-            What::BadDisk(aim) => {
-                let host = self.aim(aim);
-                self.met("bad disks");
-                self.hosts[host].disk.set_temper(Temper { fails: true, ..Temper::default() });
-                self.begins(number, host, lasts);
+            FaultKind::BadDisk(target) => {
+                let host = self.resolve_target(target);
+                self.covered("bad disks");
+                self.hosts[host].disk.set_behavior(DiskBehavior { fails: true, ..DiskBehavior::default() });
+                self.schedule_heal(number, host, duration);
             }
-            What::FullDisk(aim) => {
-                let host = self.aim(aim);
-                self.met("full disks");
-                self.hosts[host].disk.set_temper(Temper { full: true, ..Temper::default() });
-                self.begins(number, host, lasts);
+            FaultKind::FullDisk(target) => {
+                let host = self.resolve_target(target);
+                self.covered("full disks");
+                self.hosts[host].disk.set_behavior(DiskBehavior { full: true, ..DiskBehavior::default() });
+                self.schedule_heal(number, host, duration);
             }
-            What::Wipe(host) => self.wipe(host, lasts)?,
-            What::Clock(host, by) => {
-                self.history.saw(Rare::ClockJumps);
-                self.met("wrong clocks");
-                self.set_clocks_right();
+            FaultKind::Wipe(host) => self.wipe(host, duration)?,
+            FaultKind::Clock(host, by) => {
+                self.history.count_event(RareEvent::ClockJumps);
+                self.covered("wrong clocks");
+                self.correct_clocks();
                 self.hosts[host].clock.set_offset(by);
             }
-            What::Drift(host, by) => {
-                self.met("drifting clocks");
-                self.set_clocks_right();
+            FaultKind::Drift(host, by) => {
+                self.covered("drifting clocks");
+                self.correct_clocks();
                 self.hosts[host].clock.set_drift(by);
             }
-            What::Restart(host) => {
+            FaultKind::Restart(host) => {
                 if let Some(up) = &self.hosts[host].up {
                     let tracker = up.tracker.clone();
-                    self.met("graceful shutdowns");
+                    self.covered("graceful shutdowns");
                     self.hosts[host].spawn(async move { tracker.shutdown().await });
                     let start = self.hosts[host].start;
-                    self.after(SIGKILL_AFTER, Happening::Ends { host, start });
+                    self.after(SIGKILL_AFTER, SimEvent::Ends { host, start });
                 }
             }
-            What::HandOver(to) => self.hand_over(to),
-            What::TrackerDies(tracker) => {
-                self.met("dead TaskTrackers");
+            FaultKind::TransferLeadership(to) => self.transfer_leadership(to),
+            FaultKind::TrackerDies(tracker) => {
+                self.covered("dead TaskTrackers");
                 if self.trackers[tracker].alive {
                     self.kill_tracker(tracker);
                 }
             }
-            What::TrackerFreezes(tracker) => {
+            FaultKind::TrackerFreezes(tracker) => {
                 if self.trackers[tracker].alive && !self.is_frozen(tracker) {
-                    self.met("frozen TaskTrackers");
-                    let lasts = lasts * 2;
-                    self.trackers[tracker].frozen_until = self.now + lasts;
-                    self.after(lasts, Happening::Thaw { tracker });
+                    self.covered("frozen TaskTrackers");
+                    let duration = duration * 2;
+                    self.trackers[tracker].frozen_until = self.now + duration;
+                    self.after(duration, SimEvent::Thaw { tracker });
                 }
             }
-            What::TrackerCutOff(tracker) => {
-                self.met("TaskTrackers cut off");
-                self.cut_until[tracker] = self.now + lasts * 2;
-                self.after(KEEPALIVE, Happening::Keepalive { tracker });
+            FaultKind::TrackerCutOff(tracker) => {
+                self.covered("TaskTrackers cut off");
+                self.cut_until[tracker] = self.now + duration * 2;
+                self.after(KEEPALIVE, SimEvent::Keepalive { tracker });
             }
-            What::Snapshot(host) => {
-                self.met("requested snapshots");
+            FaultKind::Snapshot(host) => {
+                self.covered("requested snapshots");
                 if let Some(up) = &self.hosts[host].up {
                     let raft = up.tracker.raft().clone();
                     self.hosts[host].spawn(async move { drop(raft.trigger_snapshot().await) });
@@ -158,83 +158,83 @@ impl World {
         Ok(())
     }
 
-    fn begins(&mut self, number: usize, host: usize, lasts: Ms) {
-        self.active += 1;
-        self.after(lasts, Happening::Heals { number, host });
+    fn schedule_heal(&mut self, number: usize, host: usize, duration: Ms) {
+        self.active_faults += 1;
+        self.after(duration, SimEvent::Heals { number, host });
     }
 
     fn cut(&self, from: usize, to: usize) {
-        let way = self.net.way(from, to);
-        self.net.set_way(from, to, Way { cut: true, ..way });
+        let path = self.net.path(from, to);
+        self.net.set_path(from, to, NetworkPath { cut: true, ..path });
     }
 
     /// Ends a fault. Overlapping faults of the same kind end together.
-    pub(super) fn heals(&mut self, number: usize, host: usize) {
-        self.active = self.active.saturating_sub(1);
-        self.trace.note("heals", &[self.now, number as u64]);
-        match self.options.faults[number].what {
-            What::Isolate(_) | What::Split { .. } | What::OneWay(..) => {
+    pub(super) fn heal_fault(&mut self, number: usize, host: usize) {
+        self.active_faults = self.active_faults.saturating_sub(1);
+        self.trace.record("heals", &[self.now, number as u64]);
+        match self.options.faults[number].kind {
+            FaultKind::Isolate(_) | FaultKind::Split { .. } | FaultKind::OneWay(..) => {
                 for from in 0..self.hosts.len() {
                     for to in 0..self.hosts.len() {
-                        let way = self.net.way(from, to);
-                        self.net.set_way(from, to, Way { cut: false, ..way });
+                        let path = self.net.path(from, to);
+                        self.net.set_path(from, to, NetworkPath { cut: false, ..path });
                     }
                 }
             }
-            What::Lossy(_) => {
+            FaultKind::Lossy(_) => {
                 for from in 0..self.hosts.len() {
                     for to in 0..self.hosts.len() {
-                        let cut = self.net.way(from, to).cut;
-                        self.net.set_way(from, to, Way { cut, ..self.options.way });
+                        let cut = self.net.path(from, to).cut;
+                        self.net.set_path(from, to, NetworkPath { cut, ..self.options.path });
                     }
                 }
             }
-            What::SlowDisk(..) | What::BadDisk(_) | What::FullDisk(_) => {
-                self.hosts[host].disk.set_temper(Temper::default())
+            FaultKind::SlowDisk(..) | FaultKind::BadDisk(_) | FaultKind::FullDisk(_) => {
+                self.hosts[host].disk.set_behavior(DiskBehavior::default())
             }
-            What::Crash(..)
-            | What::Blackout
-            | What::Freeze(_)
-            | What::Wipe(_)
-            | What::Clock(..)
-            | What::Drift(..)
-            | What::Restart(_)
-            | What::HandOver(_)
-            | What::TrackerDies(_)
-            | What::TrackerFreezes(_)
-            | What::TrackerCutOff(_)
-            | What::Snapshot(_) => {}
+            FaultKind::Crash(..)
+            | FaultKind::Blackout
+            | FaultKind::Freeze(_)
+            | FaultKind::Wipe(_)
+            | FaultKind::Clock(..)
+            | FaultKind::Drift(..)
+            | FaultKind::Restart(_)
+            | FaultKind::TransferLeadership(_)
+            | FaultKind::TrackerDies(_)
+            | FaultKind::TrackerFreezes(_)
+            | FaultKind::TrackerCutOff(_)
+            | FaultKind::Snapshot(_) => {}
         }
     }
 
     /// Returns whether to delay a power cut. Every second one waits for an unsynced write.
     fn waits_for_a_write(&mut self, number: usize) -> bool {
         let fault = self.options.faults[number].clone();
-        let hits = match fault.what {
-            What::Crash(aim, Crash::PowerCut) => vec![self.aim(aim)],
-            What::Blackout => (0..self.hosts.len()).collect(),
+        let hits = match fault.kind {
+            FaultKind::Crash(target, Crash::PowerCut) => vec![self.resolve_target(target)],
+            FaultKind::Blackout => (0..self.hosts.len()).collect(),
             _ => return false,
         };
-        let is_writing = hits.iter().any(|host| self.hosts[*host].disk.is_writing());
-        number.is_multiple_of(2) && !is_writing && self.now < fault.at + POWER_CUT_WAITS
+        let is_writing = hits.iter().any(|host| self.hosts[*host].disk.has_unsynced_writes());
+        number.is_multiple_of(2) && !is_writing && self.now < fault.at + POWER_CUT_DELAY_MAX
     }
 
-    pub(super) fn host_down(&mut self, host: usize, how: Crash, lasts: Ms) {
+    pub(super) fn host_down(&mut self, host: usize, how: Crash, duration: Ms) {
         if !self.hosts[host].is_running() {
             return;
         }
-        self.history.saw(Rare::Crashes);
-        self.active += 1;
-        self.trace.note("down", &[self.now, host as u64]);
+        self.history.count_event(RareEvent::Crashes);
+        self.active_faults += 1;
+        self.trace.record("down", &[self.now, host as u64]);
         self.hosts[host].crash(how);
-        self.calls_break(host);
-        self.streams_break(host, how == Crash::Killed);
-        self.after(lasts, Happening::HostUp { host });
+        self.fail_calls_on(host);
+        self.break_streams(host, how == Crash::Killed);
+        self.after(duration, SimEvent::HostUp { host });
     }
 
     pub(super) fn host_up(&mut self, host: usize) {
         if !self.hosts[host].is_running() {
-            self.active = self.active.saturating_sub(1);
+            self.active_faults = self.active_faults.saturating_sub(1);
             self.start_host(host);
         }
     }
@@ -243,11 +243,11 @@ impl World {
     ///
     /// # Errors
     /// Fails unless a disk fault explains the exit.
-    pub(super) fn process_ended(&mut self, host: usize, why: &str) -> Result<(), Broken> {
+    pub(super) fn process_ended(&mut self, host: usize, why: &str) -> Result<(), CheckFailure> {
         if why.contains(IO_ERROR) {
-            self.met("exits caused by a bad disk");
-        } else if why.contains(NO_ROOM) {
-            self.met("exits caused by a full disk");
+            self.covered("exits caused by a bad disk");
+        } else if why.contains(NO_SPACE) {
+            self.covered("exits caused by a full disk");
         } else {
             return Err(format!("X2: n{} exited unexpectedly: {why}", host + 1));
         }
@@ -256,27 +256,27 @@ impl World {
     }
 
     /// Kills a process after a graceful shutdown request, if it has not been restarted since.
-    pub(super) fn process_ends(&mut self, host: usize, start: u64) {
+    pub(super) fn kill_after_shutdown(&mut self, host: usize, start: u64) {
         if self.hosts[host].start == start {
             self.host_down(host, Crash::Killed, 100);
         }
     }
 
     /// Corrects all clocks, so that at most one is wrong at a time.
-    fn set_clocks_right(&mut self) {
+    fn correct_clocks(&mut self) {
         for host in &self.hosts {
             host.clock.set_offset(self.rng.between(0, 2 * SKEW) as i64 - SKEW as i64);
         }
     }
 
-    fn hand_over(&mut self, to: usize) {
+    fn transfer_leadership(&mut self, to: usize) {
         let (Some(leader), Some(id)) = (self.leader().filter(|leader| *leader != to), self.hosts[to].id)
         else {
             return;
         };
         let Some(up) = &self.hosts[leader].up else { return };
         let raft = up.tracker.raft().clone();
-        self.met("leadership transfers");
+        self.covered("leadership transfers");
         // The transfer may fail, which is acceptable.
         self.hosts[leader].spawn(async move { drop(raft.transfer_leader(id).await) });
     }
@@ -288,8 +288,8 @@ impl World {
         }
         let stream = self.links.iter().find(|(_, link)| link.tracker == tracker).map(|(id, _)| *id);
         if let Some(stream) = stream {
-            self.after(1, Happening::Lost { tracker, stream });
-            self.after(1, Happening::Detached { stream });
+            self.after(1, SimEvent::Lost { tracker, stream });
+            self.after(1, SimEvent::Detached { stream });
         }
     }
 }

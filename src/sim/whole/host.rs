@@ -18,10 +18,10 @@ use tokio::sync::{broadcast, watch};
 use super::super::tracker::Ms;
 use super::net::{Net, address_of};
 use crate::domain::{Clock, Millis, Timestamp};
-use crate::jobtracker::{Addresses, JobTracker, NodeOptions, Surroundings};
+use crate::jobtracker::{JobTracker, ListenAddresses, NodeEnvironment, NodeOptions};
 use crate::raft::{Leadership, server};
 use crate::store::mem_disk::{Crash, MemDisk};
-use crate::store::{AppliedEntry, LogStore, NodeId, State, Store, Vote};
+use crate::store::{AppliedEntry, LogStore, NodeId, StateStore, Store, Vote};
 
 /// A host's clocks. The wall clock follows simulated time with an error, and the monotonic clock is that of
 /// the host's runtime.
@@ -69,15 +69,15 @@ impl Clock for HostClock {
 }
 
 /// The handles of a process that has finished starting.
-pub(super) struct Up {
+pub(super) struct RunningNode {
     pub(super) tracker: JobTracker,
     pub(super) log: LogStore,
-    pub(super) state: State,
+    pub(super) state: StateStore,
     pub(super) entries: broadcast::Receiver<AppliedEntry>,
     pub(super) leadership: watch::Receiver<Leadership>,
 }
 
-impl std::fmt::Debug for Up {
+impl std::fmt::Debug for RunningNode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Up").field("tracker", &self.tracker).finish_non_exhaustive()
     }
@@ -85,8 +85,8 @@ impl std::fmt::Debug for Up {
 
 /// The status that a process reports while it starts and when it fails.
 #[derive(Debug, Default)]
-struct Word {
-    opened: Option<(State, LogStore, broadcast::Receiver<AppliedEntry>)>,
+struct ProcessStatus {
+    opened: Option<(StateStore, LogStore, broadcast::Receiver<AppliedEntry>)>,
     up: Option<JobTracker>,
     failed: Option<String>,
     fatal: Option<String>,
@@ -95,7 +95,7 @@ struct Word {
 #[derive(Debug)]
 struct Process {
     runtime: Runtime,
-    word: Arc<Mutex<Word>>,
+    status: Arc<Mutex<ProcessStatus>>,
 }
 
 /// The simulated host of one JobTracker.
@@ -108,15 +108,15 @@ pub(super) struct Host {
     dir: PathBuf,
     options: NodeOptions,
     process: Option<Process>,
-    pub(super) up: Option<Up>,
+    pub(super) up: Option<RunningNode>,
     /// The id of the node that runs or last ran on this host.
     pub(super) id: Option<NodeId>,
     /// The last vote that the node persisted.
-    pub(super) promised: Option<Vote>,
+    pub(super) last_vote: Option<Vote>,
     /// The id of a wiped node of this host that is still a cluster member.
-    pub(super) gone: Option<NodeId>,
+    pub(super) wiped_id: Option<NodeId>,
     /// Whether the host was wiped and is not yet a voter again.
-    pub(super) stranger: bool,
+    pub(super) needs_readmission: bool,
     pub(super) frozen_until: Ms,
     /// How far the runtime's time lags behind simulated time.
     behind: Ms,
@@ -125,7 +125,7 @@ pub(super) struct Host {
 }
 
 /// The arguments of [`Host::new`].
-pub(super) struct Parts {
+pub(super) struct HostConfig {
     pub(super) number: usize,
     pub(super) seed: u64,
     pub(super) epoch: Timestamp,
@@ -136,8 +136,8 @@ pub(super) struct Parts {
 }
 
 impl Host {
-    pub(super) fn new(parts: Parts) -> Host {
-        let Parts { number, seed, epoch, now, net, dir, options } = parts;
+    pub(super) fn new(config: HostConfig) -> Host {
+        let HostConfig { number, seed, epoch, now, net, dir, options } = config;
         Host {
             number,
             clock: Arc::new(HostClock {
@@ -154,9 +154,9 @@ impl Host {
             process: None,
             up: None,
             id: None,
-            promised: None,
-            gone: None,
-            stranger: false,
+            last_vote: None,
+            wiped_id: None,
+            needs_readmission: false,
             frozen_until: 0,
             behind: 0,
             start: 0,
@@ -170,32 +170,32 @@ impl Host {
     /// Starts the process. It finishes starting a few ticks later.
     pub(super) fn start(&mut self, seed: u64) {
         let runtime = runtime(seed);
-        let word = Arc::new(Mutex::new(Word::default()));
-        let surroundings = self.surroundings(&word);
+        let status = Arc::new(Mutex::new(ProcessStatus::default()));
+        let surroundings = self.surroundings(&status);
         let address = address_of(self.number);
         let mut options = self.options.clone();
         options.advertise_peer = Some(address.clone());
         options.data_dir.clone_from(&self.dir);
-        let (net, host, told) = (self.net.clone(), self.number, Arc::clone(&word));
+        let (net, host, startup) = (self.net.clone(), self.number, Arc::clone(&status));
         runtime.spawn(async move {
             let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 5871));
-            let addresses = Addresses { client: anywhere, peer: anywhere };
+            let addresses = ListenAddresses { client: anywhere, peer: anywhere };
             match JobTracker::start_in(options, addresses, surroundings).await {
                 Ok((tracker, port)) => {
                     let incoming = net.listen(host, &address);
                     tokio::spawn(server::serve_on(incoming, port.raft, port.target, port.stop));
-                    told.lock().up = Some(tracker);
+                    startup.lock().up = Some(tracker);
                 }
-                Err(error) => told.lock().failed = Some(error.to_string()),
+                Err(error) => startup.lock().failed = Some(error.to_string()),
             }
         });
-        (self.process, self.behind, self.frozen_until) = (Some(Process { runtime, word }), 0, 0);
+        (self.process, self.behind, self.frozen_until) = (Some(Process { runtime, status }), 0, 0);
         self.start += 1;
     }
 
-    fn surroundings(&self, word: &Arc<Mutex<Word>>) -> Surroundings {
-        let (disk, opened, fatal) = (self.disk.clone(), Arc::clone(word), Arc::clone(word));
-        Surroundings {
+    fn surroundings(&self, status: &Arc<Mutex<ProcessStatus>>) -> NodeEnvironment {
+        let (disk, opened, fatal) = (self.disk.clone(), Arc::clone(status), Arc::clone(status));
+        NodeEnvironment {
             clock: Arc::clone(&self.clock) as Arc<dyn Clock>,
             dial: self.net.dialer(self.number),
             open: Box::new(move |dir, options| {
@@ -226,15 +226,18 @@ impl Host {
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         });
-        let mut word = process.word.lock();
-        if let Some(tracker) = word.up.take()
-            && let Some((state, log, entries)) = word.opened.take()
+        let mut status = process.status.lock();
+        if let Some(tracker) = status.up.take()
+            && let Some((state, log, entries)) = status.opened.take()
         {
             let leadership = tracker.leadership();
             self.id = Some(tracker.raft().id());
-            self.up = Some(Up { tracker, log, state, entries, leadership });
+            self.up = Some(RunningNode { tracker, log, state, entries, leadership });
         }
-        word.fatal.take().or_else(|| word.failed.take().map(|why| format!("the process failed to start: {why}")))
+        status
+            .fatal
+            .take()
+            .or_else(|| status.failed.take().map(|why| format!("the process failed to start: {why}")))
     }
 
     /// Spawns a task in the process.
@@ -250,7 +253,7 @@ impl Host {
         let Some(process) = self.process.take() else { return };
         self.up = None;
         drop(process.runtime);
-        process.word.lock().opened = None;
+        process.status.lock().opened = None;
         self.disk.crash(how);
     }
 
@@ -261,7 +264,7 @@ impl Host {
     pub(super) fn wipe(&mut self) -> std::io::Result<()> {
         self.disk.wipe();
         std::fs::remove_dir_all(&self.dir)?;
-        (self.gone, self.stranger, self.promised) = (self.id.take(), true, None);
+        (self.wiped_id, self.needs_readmission, self.last_vote) = (self.id.take(), true, None);
         Ok(())
     }
 }

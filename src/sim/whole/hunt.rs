@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
-use super::batch::ask_process;
-use crate::planted::{self, ALL, Lane, Planting};
+use super::batch::run_in_child;
+use crate::planted::{self, ALL, BugInfo, Suite};
 
 /// A bug counts as missed if this many seeds do not detect it.
 const SEEDS_MAX: u64 = 50;
@@ -24,25 +24,25 @@ struct Found {
 
 /// Tests all bugs of this suite, or the named bug of any suite.
 pub(super) fn run(only: Option<&str>, jobs: usize) -> ExitCode {
-    let bugs: Vec<&Planting> = match only {
+    let bugs: Vec<&BugInfo> = match only {
         Some(name) => planted::find(name).into_iter().collect(),
-        None => ALL.iter().filter(|planting| planting.lane == Lane::Simulation).collect(),
+        None => ALL.iter().filter(|bug_info| bug_info.suite == Suite::Simulation).collect(),
     };
     if bugs.is_empty() {
         eprintln!("unknown planted bug {only:?}");
         return ExitCode::from(2);
     }
     let mut missed = 0;
-    for planting in &bugs {
-        let found = look_for(planting, jobs);
-        println!("{}", line(planting, &found));
+    for bug_info in &bugs {
+        let found = look_for(bug_info, jobs);
+        println!("{}", line(bug_info, &found));
         missed += usize::from(found.caught.is_none());
     }
     println!("{} of {} planted bugs caught within {SEEDS_MAX} seeds", bugs.len() - missed, bugs.len());
     if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn look_for(planting: &Planting, jobs: usize) -> Found {
+fn look_for(bug_info: &BugInfo, jobs: usize) -> Found {
     let (next, found) = (AtomicU64::new(0), Mutex::new(Found::default()));
     let work = || {
         loop {
@@ -50,16 +50,16 @@ fn look_for(planting: &Planting, jobs: usize) -> Found {
             if seed >= SEEDS_MAX || found.lock().caught.is_some() {
                 return;
             }
-            let said = ask_process(seed, &BTreeSet::new(), Some(planting.name));
-            if said.green {
+            let output = run_in_child(seed, &BTreeSet::new(), Some(bug_info.name));
+            if output.passed {
                 continue;
             }
             let mut found = found.lock();
-            let is_rule = said.broken.contains(&format!(": {}: ", planting.checker));
+            let is_rule = output.failure.contains(&format!(": {}: ", bug_info.checker));
             if !is_rule {
-                found.otherwise.insert(seed, said.broken);
+                found.otherwise.insert(seed, output.failure);
             } else if found.caught.as_ref().is_none_or(|(earlier, _)| seed < *earlier) {
-                found.caught = Some((seed, said.broken));
+                found.caught = Some((seed, output.failure));
             }
         }
     };
@@ -67,16 +67,16 @@ fn look_for(planting: &Planting, jobs: usize) -> Found {
     found.into_inner()
 }
 
-fn line(planting: &Planting, found: &Found) -> String {
-    let Planting { name, checker, .. } = planting;
-    let short = |said: &str| said.chars().take(220).collect::<String>();
+fn line(bug_info: &BugInfo, found: &Found) -> String {
+    let BugInfo { name, checker, .. } = bug_info;
+    let short = |output: &str| output.chars().take(220).collect::<String>();
     let mut line = match &found.caught {
-        Some((seed, said)) => format!("{name}: caught by {checker} at seed {seed}: {}", short(said)),
+        Some((seed, output)) => format!("{name}: caught by {checker} at seed {seed}: {}", short(output)),
         None => format!("{name}: MISSED by {checker} in {SEEDS_MAX} seeds"),
     };
-    if let Some((seed, said)) = found.otherwise.first_key_value() {
+    if let Some((seed, output)) = found.otherwise.first_key_value() {
         let others = found.otherwise.len();
-        line += &format!("\n  {others} seeds failed in another checker, first {seed}: {}", short(said));
+        line += &format!("\n  {others} seeds failed in another checker, first {seed}: {}", short(output));
     }
     line
 }

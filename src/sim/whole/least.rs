@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 const SEEDS_MIN: u64 = 40;
 
 /// Each required event and its minimum count per hundred seeds.
-const LEAST: &[(&str, u64)] = &[
+const REQUIRED_EVENTS: &[(&str, u64)] = &[
     ("TaskTrackers cut off", 10),
     ("blackouts", 10),
     ("cancels that returned ALREADY_FINISHED", 100),
@@ -42,13 +42,13 @@ const LEAST: &[(&str, u64)] = &[
 ];
 
 /// Describes the events that were too rare for this number of seeds.
-pub(super) fn missing(met: &BTreeMap<String, u64>, seeds: u64) -> Vec<String> {
+pub(super) fn missing(covered: &BTreeMap<String, u64>, seeds: u64) -> Vec<String> {
     if seeds < SEEDS_MIN {
         return Vec::new();
     }
-    let missing = |(what, least): &(&str, u64)| {
-        let (count, least) = (met.get(*what).copied().unwrap_or(0), least * seeds / 100);
-        (count < least).then(|| format!("{count} {what}, expected at least {least} in {seeds} seeds"))
+    let missing = |(event, minimum): &(&str, u64)| {
+        let (count, minimum) = (covered.get(*event).copied().unwrap_or(0), minimum * seeds / 100);
+        (count < minimum).then(|| format!("{count} {event}, expected at least {minimum} in {seeds} seeds"))
     };
-    LEAST.iter().filter_map(missing).collect()
+    REQUIRED_EVENTS.iter().filter_map(missing).collect()
 }

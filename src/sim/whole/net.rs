@@ -20,26 +20,26 @@ use tonic::transport::server::Connected;
 use super::super::rng::Rng;
 use super::super::tracker::Ms;
 use super::trace::Trace;
-use crate::raft::{Dial, DialError, Dialing, Socket};
+use crate::raft::{Dial, DialError, DialFuture, Socket};
 use crate::store::mem_disk::Crash;
 
 /// The connect timeout, as in the real TCP connector.
-const CONNECT_WITHIN: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of bytes in flight in one direction.
-const UNDER_WAY_MAX: usize = 1 << 20;
+const BYTES_IN_FLIGHT_MAX: usize = 1 << 20;
 /// The retransmission delay for a segment that was lost or hit a cut path.
-const SENT_AGAIN: Ms = 200;
+const RETRANSMIT_DELAY: Ms = 200;
 
 /// The conditions of the network path from one host to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Way {
+pub(super) struct NetworkPath {
     pub(super) cut: bool,
     pub(super) delay: (Ms, Ms),
     pub(super) loss_percent: u64,
 }
 
-impl Way {
-    pub(super) const GOOD: Way = Way { cut: false, delay: (1, 2), loss_percent: 0 };
+impl NetworkPath {
+    pub(super) const GOOD: NetworkPath = NetworkPath { cut: false, delay: (1, 2), loss_percent: 0 };
 }
 
 #[derive(Debug)]
@@ -53,24 +53,24 @@ enum Packet {
 
 /// One end of a connection.
 #[derive(Debug, Default)]
-struct End {
+struct ConnectionEnd {
     host: usize,
     inbox: BytesMut,
     /// The packets in flight to this end, in order.
-    coming: VecDeque<Packet>,
-    under_way: usize,
+    in_flight: VecDeque<Packet>,
+    bytes_in_flight: usize,
     arrives_at: Ms,
     opened: bool,
     refused: bool,
     /// Whether the other end has closed the connection.
     ended: bool,
     /// Whether this end has been dropped.
-    gone: bool,
+    dropped: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
 
-impl End {
+impl ConnectionEnd {
     fn wake(&mut self) {
         self.reader.take().into_iter().chain(self.writer.take()).for_each(Waker::wake);
     }
@@ -87,11 +87,11 @@ struct Listener {
 struct State {
     now: Ms,
     rng: Rng,
-    ways: Vec<Vec<Way>>,
+    paths: Vec<Vec<NetworkPath>>,
     powered: Vec<bool>,
     queue: BTreeMap<(Ms, u64), (u64, usize)>,
     sequence: u64,
-    connections: BTreeMap<u64, [End; 2]>,
+    connections: BTreeMap<u64, [ConnectionEnd; 2]>,
     next: u64,
     listeners: BTreeMap<String, Listener>,
     trace: Trace,
@@ -106,7 +106,7 @@ impl Net {
         Net(Arc::new(Mutex::new(State {
             now: 0,
             rng: Rng::new(seed),
-            ways: vec![vec![Way::GOOD; hosts]; hosts],
+            paths: vec![vec![NetworkPath::GOOD; hosts]; hosts],
             powered: vec![true; hosts],
             queue: BTreeMap::new(),
             sequence: 0,
@@ -117,12 +117,12 @@ impl Net {
         })))
     }
 
-    pub(super) fn set_way(&self, from: usize, to: usize, way: Way) {
-        self.0.lock().ways[from][to] = way;
+    pub(super) fn set_path(&self, from: usize, to: usize, path: NetworkPath) {
+        self.0.lock().paths[from][to] = path;
     }
 
-    pub(super) fn way(&self, from: usize, to: usize) -> Way {
-        self.0.lock().ways[from][to]
+    pub(super) fn path(&self, from: usize, to: usize) -> NetworkPath {
+        self.0.lock().paths[from][to]
     }
 
     /// Delivers all packets that are due by `now`.
@@ -165,12 +165,12 @@ impl Net {
 impl State {
     fn send(&mut self, connection: u64, to: usize, packet: Packet) {
         let Some(ends) = self.connections.get_mut(&connection) else { return };
-        let way = self.ways[ends[1 - to].host][ends[to].host];
-        let lost = self.rng.percent(way.loss_percent);
-        let delay = self.rng.between(way.delay.0, way.delay.1) + if lost { SENT_AGAIN } else { 0 };
+        let path = self.paths[ends[1 - to].host][ends[to].host];
+        let lost = self.rng.percent(path.loss_percent);
+        let delay = self.rng.between(path.delay.0, path.delay.1) + if lost { RETRANSMIT_DELAY } else { 0 };
         let end = &mut ends[to];
         end.arrives_at = end.arrives_at.max(self.now + delay);
-        end.coming.push_back(packet);
+        end.in_flight.push_back(packet);
         let at = end.arrives_at;
         self.schedule(at, connection, to);
     }
@@ -183,23 +183,23 @@ impl State {
     fn arrive(&mut self, connection: u64, to: usize) {
         let Some(ends) = self.connections.get_mut(&connection) else { return };
         let (from_host, host) = (ends[1 - to].host, ends[to].host);
-        if self.ways[from_host][host].cut {
-            let at = self.now + SENT_AGAIN;
+        if self.paths[from_host][host].cut {
+            let at = self.now + RETRANSMIT_DELAY;
             return self.schedule(at, connection, to);
         }
-        let Some(packet) = ends[to].coming.pop_front() else { return };
+        let Some(packet) = ends[to].in_flight.pop_front() else { return };
         if !self.powered[host] {
             return;
         }
-        self.trace.note("net", &[self.now, connection, to as u64, packet_number(&packet)]);
+        self.trace.record("net", &[self.now, connection, to as u64, packet_number(&packet)]);
         match packet {
             Packet::Open => self.accept(connection, host),
             Packet::Opened => ends[to].opened = true,
             Packet::Refused => ends[to].refused = true,
             Packet::Close => ends[to].ended = true,
             Packet::Data(bytes) => {
-                ends[to].under_way -= bytes.len();
-                if ends[to].gone {
+                ends[to].bytes_in_flight -= bytes.len();
+                if ends[to].dropped {
                     // This end is closed, so respond as a TCP reset would.
                     return self.send(connection, 1 - to, Packet::Close);
                 }
@@ -207,7 +207,7 @@ impl State {
             }
         }
         if let Some(ends) = self.connections.get_mut(&connection) {
-            ends.iter_mut().for_each(End::wake);
+            ends.iter_mut().for_each(ConnectionEnd::wake);
         }
     }
 
@@ -224,17 +224,17 @@ impl State {
     }
 
     /// Closes one end of a connection.
-    fn leave(&mut self, connection: u64, side: usize, says_so: bool) {
+    fn leave(&mut self, connection: u64, side: usize, notifies_peer: bool) {
         let Some(ends) = self.connections.get_mut(&connection) else { return };
-        if ends[side].gone {
+        if ends[side].dropped {
             return;
         }
-        ends[side].gone = true;
+        ends[side].dropped = true;
         ends[side].reader = None;
         ends[side].writer = None;
-        if ends[1 - side].gone {
+        if ends[1 - side].dropped {
             self.connections.remove(&connection);
-        } else if says_so {
+        } else if notifies_peer {
             self.send(connection, 1 - side, Packet::Close);
         }
     }
@@ -257,15 +257,15 @@ struct Dialer {
 }
 
 impl Dial for Dialer {
-    fn dial(&self, address: &str) -> Dialing {
+    fn dial(&self, address: &str) -> DialFuture {
         let (net, host, address) = (self.net.clone(), self.host, address.to_owned());
         Box::pin(async move {
             let Some(to) = host_of(&address) else {
                 return Err(DialError::Failed { address, reason: "no such host".into() });
             };
-            let connecting = Stub { net: net.clone(), connection: net.open(host, to), side: 0 };
-            match tokio::time::timeout(CONNECT_WITHIN, connecting.opened()).await {
-                Err(_) => Err(DialError::Timeout { address, within: CONNECT_WITHIN }),
+            let connecting = SimSocket { net: net.clone(), connection: net.open(host, to), side: 0 };
+            match tokio::time::timeout(CONNECT_TIMEOUT, connecting.opened()).await {
+                Err(_) => Err(DialError::Timeout { address, timeout: CONNECT_TIMEOUT }),
                 Ok(false) => Err(DialError::Refused(address)),
                 Ok(true) => Ok(Box::new(connecting) as Box<dyn Socket>),
             }
@@ -288,7 +288,7 @@ impl Net {
         let mut state = self.0.lock();
         let id = state.next;
         state.next += 1;
-        let end = |host| End { host, ..End::default() };
+        let end = |host| ConnectionEnd { host, ..ConnectionEnd::default() };
         state.connections.insert(id, [end(from), end(to)]);
         state.send(id, 1, Packet::Open);
         id
@@ -297,13 +297,13 @@ impl Net {
 
 /// The socket for one end of a simulated connection.
 #[derive(Debug)]
-pub(super) struct Stub {
+pub(super) struct SimSocket {
     net: Net,
     connection: u64,
     side: usize,
 }
 
-impl Stub {
+impl SimSocket {
     /// Waits for the handshake and returns whether the connection was accepted.
     async fn opened(&self) -> bool {
         std::future::poll_fn(|context| {
@@ -323,19 +323,19 @@ impl Stub {
     }
 }
 
-impl Drop for Stub {
+impl Drop for SimSocket {
     fn drop(&mut self) {
         self.net.0.lock().leave(self.connection, self.side, true);
     }
 }
 
-impl Connected for Stub {
+impl Connected for SimSocket {
     type ConnectInfo = ();
 
     fn connect_info(&self) {}
 }
 
-impl AsyncRead for Stub {
+impl AsyncRead for SimSocket {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -355,7 +355,7 @@ impl AsyncRead for Stub {
     }
 }
 
-impl AsyncWrite for Stub {
+impl AsyncWrite for SimSocket {
     fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let mut state = self.net.0.lock();
         let other = 1 - self.side;
@@ -365,11 +365,11 @@ impl AsyncWrite for Stub {
         if ends[self.side].ended {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        if ends[other].under_way >= UNDER_WAY_MAX {
+        if ends[other].bytes_in_flight >= BYTES_IN_FLIGHT_MAX {
             ends[self.side].writer = Some(context.waker().clone());
             return Poll::Pending;
         }
-        ends[other].under_way += bytes.len();
+        ends[other].bytes_in_flight += bytes.len();
         state.send(self.connection, other, Packet::Data(Bytes::copy_from_slice(bytes)));
         Poll::Ready(Ok(bytes.len()))
     }
@@ -393,13 +393,15 @@ pub(super) struct Incoming {
 }
 
 impl Stream for Incoming {
-    type Item = io::Result<Stub>;
+    type Item = io::Result<SimSocket>;
 
-    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Stub>>> {
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<SimSocket>>> {
         let mut state = self.net.0.lock();
         let Some(listener) = state.listeners.get_mut(&self.address) else { return Poll::Ready(None) };
         match listener.waiting.pop_front() {
-            Some(connection) => Poll::Ready(Some(Ok(Stub { net: self.net.clone(), connection, side: 1 }))),
+            Some(connection) => {
+                Poll::Ready(Some(Ok(SimSocket { net: self.net.clone(), connection, side: 1 })))
+            }
             None => {
                 listener.waker = Some(context.waker().clone());
                 Poll::Pending

@@ -7,26 +7,26 @@ use std::time::Duration;
 
 use super::super::rng::Rng;
 use super::super::tracker::{Ms, RECLAIM_AFTER};
-use super::net::Way;
+use super::net::NetworkPath;
 use crate::domain::Millis;
-use crate::jobtracker::leader::LaneBytes;
+use crate::jobtracker::leader::QueueCapacities;
 use crate::jobtracker::{NodeOptions, SessionTimes};
 use crate::raft::RaftConfig;
 use crate::store::FlushPolicy;
-use crate::store::mem_disk::{Crash, Temper};
+use crate::store::mem_disk::{Crash, DiskBehavior};
 
 #[derive(Clone, Debug)]
 pub(super) struct Options {
     /// The number of JobTrackers.
     pub(super) hosts: usize,
     /// The duration of the fault phase.
-    pub(super) safety: Ms,
+    pub(super) fault_phase: Ms,
     pub(super) trackers: usize,
     /// The average interval between client requests.
-    pub(super) asks_every: Ms,
+    pub(super) request_interval: Ms,
     /// The maximum duration of an execution.
     pub(super) longest_work: Ms,
-    pub(super) way: Way,
+    pub(super) path: NetworkPath,
     pub(super) raft: RaftConfig,
     pub(super) flush: FlushPolicy,
     pub(super) faults: Vec<Fault>,
@@ -35,19 +35,19 @@ pub(super) struct Options {
 #[derive(Clone, Debug)]
 pub(super) struct Fault {
     pub(super) at: Ms,
-    pub(super) lasts: Ms,
-    pub(super) what: What,
+    pub(super) duration: Ms,
+    pub(super) kind: FaultKind,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum FaultKind {
     /// A process or host crashes and restarts.
-    Crash(Aim, Crash),
+    Crash(FaultTarget, Crash),
     /// All hosts lose power at once.
     Blackout,
-    Freeze(Aim),
+    Freeze(FaultTarget),
     /// One host is partitioned from the others.
-    Isolate(Aim),
+    Isolate(FaultTarget),
     /// `count` hosts, starting at `first`, are partitioned from the others.
     Split {
         first: usize,
@@ -55,12 +55,12 @@ pub(super) enum What {
     },
     /// One direction between two hosts is cut.
     OneWay(usize, usize),
-    Lossy(Way),
-    SlowDisk(Aim, Temper),
+    Lossy(NetworkPath),
+    SlowDisk(FaultTarget, DiskBehavior),
     /// Syncs fail, so the node stops itself.
-    BadDisk(Aim),
+    BadDisk(FaultTarget),
     /// Writes fail for lack of space, so the node stops itself.
-    FullDisk(Aim),
+    FullDisk(FaultTarget),
     /// A host loses all its data and returns as a new node that must be admitted.
     Wipe(usize),
     Clock(usize, i64),
@@ -69,7 +69,7 @@ pub(super) enum What {
     /// A process shuts down gracefully and restarts.
     Restart(usize),
     /// The leader is asked to transfer leadership to this host.
-    HandOver(usize),
+    TransferLeadership(usize),
     TrackerDies(usize),
     TrackerFreezes(usize),
     TrackerCutOff(usize),
@@ -77,18 +77,18 @@ pub(super) enum What {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Aim {
+pub(super) enum FaultTarget {
     Leader,
     Host(usize),
 }
 
-const FAMILIES: usize = 19;
+const FAULT_KINDS: usize = 19;
 
 impl Options {
     pub(super) fn draw(seed: u64) -> Options {
         let mut rng = Rng::new(seed ^ 0x6F70_7469_6F6E_7300);
         let rng = &mut rng;
-        let safety = rng.between(15_000, 40_000);
+        let fault_phase = rng.between(15_000, 40_000);
         let election = *rng.pick(&[300, 500, 500]);
         let raft = RaftConfig {
             election_timeout_min: Millis::new(election),
@@ -96,7 +96,7 @@ impl Options {
             snapshot_entries: *rng.pick(&[30, 200, 2_000, 200_000]),
             keep_entries: *rng.pick(&[0, 20, 1_000]),
             snapshot_timeout: Millis::from_secs(20),
-            hand_over: rng.percent(75),
+            fast_failover: rng.percent(75),
             ..RaftConfig::default()
         };
         let flush = FlushPolicy {
@@ -105,18 +105,18 @@ impl Options {
             flush_bytes: *rng.pick(&[4 << 10, 256 << 10, 64 << 20]),
         };
         let delay = *rng.pick(&[(1, 2), (1, 2), (1, 8), (3, 30)]);
-        let (trackers, asks_every) = (2 + rng.below(4), *rng.pick(&[20, 60, 200]));
+        let (trackers, request_interval) = (2 + rng.below(4), *rng.pick(&[20, 60, 200]));
         let (hosts, longest_work) = (if rng.percent(15) { 5 } else { 3 }, *rng.pick(&[3_000, 6_000, 15_000]));
-        let faults = draw_faults(rng, safety, hosts, trackers);
-        let way = Way { delay, ..Way::GOOD };
-        Options { hosts, safety, trackers, asks_every, longest_work, way, raft, flush, faults }
+        let faults = draw_faults(rng, fault_phase, hosts, trackers);
+        let path = NetworkPath { delay, ..NetworkPath::GOOD };
+        Options { hosts, fault_phase, trackers, request_interval, longest_work, path, raft, flush, faults }
     }
 
     pub(super) fn node(&self, number: usize) -> NodeOptions {
         NodeOptions {
             raft: self.raft.clone(),
             flush: self.flush,
-            lanes: LaneBytes::default(),
+            queue_capacities: QueueCapacities::default(),
             sessions: SessionTimes {
                 reclaim_after: Duration::from_millis(RECLAIM_AFTER),
                 terminate_grace: Duration::from_secs(1),
@@ -129,85 +129,86 @@ impl Options {
     }
 }
 
-fn draw_faults(rng: &mut Rng, safety: Ms, hosts: usize, trackers: usize) -> Vec<Fault> {
-    let mut families: Vec<usize> = (0..FAMILIES).filter(|_| rng.percent(40)).collect();
+fn draw_faults(rng: &mut Rng, fault_phase: Ms, hosts: usize, trackers: usize) -> Vec<Fault> {
+    let mut families: Vec<usize> = (0..FAULT_KINDS).filter(|_| rng.percent(40)).collect();
     if families.len() < 2 {
-        families = vec![0, rng.below(FAMILIES)];
+        families = vec![0, rng.below(FAULT_KINDS)];
     }
     let gap = *rng.pick(&[600, 1_500, 4_000]);
     // Only one host per seed gets a wrong clock, because the others trust its last reading for a minute, even
     // while it is down.
     let wrong_clock = rng.below(hosts);
     let (mut faults, mut at) = (Vec::new(), 3_000);
-    while at < safety {
+    while at < fault_phase {
         let family = *rng.pick(&families);
-        let lasts = match rng.between(0, 99) {
+        let duration = match rng.between(0, 99) {
             0..=44 => rng.between(50, 600),
             45..=84 => rng.between(600, 4_000),
             // Long enough to elect another leader and to reclaim a silent TaskTracker's executions.
             _ => rng.between(4_000, 14_000),
         };
-        faults.push(Fault { at, lasts, what: draw(rng, family, hosts, trackers, wrong_clock) });
+        faults.push(Fault { at, duration, kind: draw(rng, family, hosts, trackers, wrong_clock) });
         at += rng.between(gap / 4, gap * 2);
     }
     faults
 }
 
-fn draw(rng: &mut Rng, family: usize, hosts: usize, trackers: usize, wrong_clock: usize) -> What {
-    let aim = if rng.percent(50) { Aim::Leader } else { Aim::Host(rng.below(hosts)) };
+fn draw(rng: &mut Rng, family: usize, hosts: usize, trackers: usize, wrong_clock: usize) -> FaultKind {
+    let target = if rng.percent(50) { FaultTarget::Leader } else { FaultTarget::Host(rng.below(hosts)) };
     let (host, tracker) = (rng.below(hosts), rng.below(trackers));
     match family {
-        0 => What::Crash(aim, Crash::Killed),
-        1 => What::Crash(aim, Crash::PowerCut),
-        2 => What::Blackout,
-        3 => What::Freeze(aim),
-        4 => What::Isolate(aim),
-        5 => What::OneWay(host, (host + 1 + rng.below(hosts - 1)) % hosts),
+        0 => FaultKind::Crash(target, Crash::Killed),
+        1 => FaultKind::Crash(target, Crash::PowerCut),
+        2 => FaultKind::Blackout,
+        3 => FaultKind::Freeze(target),
+        4 => FaultKind::Isolate(target),
+        5 => FaultKind::OneWay(host, (host + 1 + rng.below(hosts - 1)) % hosts),
         6 => {
             let to = rng.between(5, 80);
-            What::Lossy(Way { cut: false, delay: (1, to), loss_percent: *rng.pick(&[0, 2, 20]) })
+            FaultKind::Lossy(NetworkPath { cut: false, delay: (1, to), loss_percent: *rng.pick(&[0, 2, 20]) })
         }
         7 => {
             let to = *rng.pick(&[20, 150, 800]);
-            What::SlowDisk(aim, Temper { sync_ms: (1, to), ..Temper::default() })
+            FaultKind::SlowDisk(target, DiskBehavior { sync_ms: (1, to), ..DiskBehavior::default() })
         }
-        8 => What::BadDisk(aim),
+        8 => FaultKind::BadDisk(target),
         9 => {
             let by = *rng.pick(&[2_000, 60_000, 3_600_000]);
-            What::Clock(wrong_clock, if rng.percent(60) { by } else { -by })
+            FaultKind::Clock(wrong_clock, if rng.percent(60) { by } else { -by })
         }
-        10 => What::TrackerDies(tracker),
+        10 => FaultKind::TrackerDies(tracker),
         11 => {
             if rng.percent(50) {
-                What::TrackerFreezes(tracker)
+                FaultKind::TrackerFreezes(tracker)
             } else {
-                What::TrackerCutOff(tracker)
+                FaultKind::TrackerCutOff(tracker)
             }
         }
-        12 => What::Snapshot(host),
-        13 => What::Split { first: host, count: hosts / 2 },
-        14 => What::FullDisk(aim),
-        15 => What::Wipe(host),
-        16 => What::Drift(wrong_clock, *rng.pick(&[-50_000, -1_000, 1_000, 50_000])),
-        17 => What::Restart(host),
-        _ => What::HandOver(host),
+        12 => FaultKind::Snapshot(host),
+        13 => FaultKind::Split { first: host, count: hosts / 2 },
+        14 => FaultKind::FullDisk(target),
+        15 => FaultKind::Wipe(host),
+        16 => FaultKind::Drift(wrong_clock, *rng.pick(&[-50_000, -1_000, 1_000, 50_000])),
+        17 => FaultKind::Restart(host),
+        _ => FaultKind::TransferLeadership(host),
     }
 }
 
 impl fmt::Display for Options {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let RaftConfig { election_timeout_min, snapshot_entries, keep_entries, hand_over, .. } = &self.raft;
+        let RaftConfig { election_timeout_min, snapshot_entries, keep_entries, fast_failover, .. } =
+            &self.raft;
         write!(
             f,
             "faults {} in {}s, JobTrackers {}, TaskTrackers {}, work {}ms, request/{}ms, delay {:?}ms, election {election_timeout_min}, snapshot/{snapshot_entries} keep \
-             {keep_entries}, fast failover {hand_over}, seal {}B/{:?} flush {}B",
+             {keep_entries}, fast failover {fast_failover}, seal {}B/{:?} flush {}B",
             self.faults.len(),
-            self.safety / 1000,
+            self.fault_phase / 1000,
             self.hosts,
             self.trackers,
             self.longest_work,
-            self.asks_every,
-            self.way.delay,
+            self.request_interval,
+            self.path.delay,
             self.flush.seal_bytes,
             self.flush.seal_age,
             self.flush.flush_bytes,

@@ -8,17 +8,17 @@ use std::collections::VecDeque;
 
 use tokio::sync::mpsc;
 
-use super::super::history::{Broken, End};
+use super::super::history::{CheckFailure, ExecutionEnd};
 use super::super::jobs;
-use super::super::rare::Rare;
+use super::super::rare::RareEvent;
 use super::super::tracker::{
-    Act, FromTracker, Hello, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker,
+    FromTracker, Hello, Ms, RECLAIM_AFTER, STOP_GRACE, Stopping, ToTracker, Tracker, TrackerAction,
 };
-use super::world::{Happening, World};
+use super::world::{SimEvent, World};
 use crate::domain::{Action, ExecutionId, Millis, Outcome};
 use crate::jobtracker::leader::{LeaderHandle, ToLeader, weight_of};
 use crate::jobtracker::session::{
-    self, ExecutionResult, FromTracker as Said, Lines, OUTBOX_MESSAGES_MAX, Outbox, ToTracker as Tells,
+    self, ExecutionResult, FromTracker as Said, LogLines, OUTBOX_MESSAGES_MAX, Outbox, ToTracker as Tells,
 };
 use crate::machine::command::{Completion, ReclaimReason};
 use crate::machine::reply::Push;
@@ -27,11 +27,11 @@ use crate::planted::{self, Bug};
 /// The time after which a silent connection is considered dead.
 pub(super) const KEEPALIVE: Ms = 3_000;
 /// The retransmission delay during a partition.
-const SENT_AGAIN: Ms = 200;
+const RETRANSMIT_DELAY: Ms = 200;
 
 /// One open stream.
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct SessionStream {
     pub(super) tracker: usize,
     pub(super) host: usize,
     leader: LeaderHandle,
@@ -47,57 +47,62 @@ impl World {
     pub(super) fn with_tracker(
         &mut self,
         number: usize,
-        what: impl FnOnce(&mut Tracker, Ms, &mut Vec<Act>),
-    ) -> Result<(), Broken> {
+        item: impl FnOnce(&mut Tracker, Ms, &mut Vec<TrackerAction>),
+    ) -> Result<(), CheckFailure> {
         if !self.trackers[number].alive {
             return Ok(());
         }
-        let mut acts = Vec::new();
-        what(&mut self.trackers[number], self.now, &mut acts);
-        let mut acts = VecDeque::from(acts);
-        while let Some(act) = acts.pop_front() {
+        let mut actions = Vec::new();
+        item(&mut self.trackers[number], self.now, &mut actions);
+        let mut actions = VecDeque::from(actions);
+        while let Some(action) = actions.pop_front() {
             let mut more = Vec::new();
-            self.act(number, act, &mut more)?;
-            acts.extend(more);
+            self.perform(number, action, &mut more)?;
+            actions.extend(more);
         }
         Ok(())
     }
 
-    fn act(&mut self, number: usize, act: Act, more: &mut Vec<Act>) -> Result<(), Broken> {
-        match act {
-            Act::Open => self.open(number, more),
-            Act::Close => {
+    fn perform(
+        &mut self,
+        number: usize,
+        action: TrackerAction,
+        more: &mut Vec<TrackerAction>,
+    ) -> Result<(), CheckFailure> {
+        match action {
+            TrackerAction::Open => self.open(number, more),
+            TrackerAction::Close => {
                 let stream = (self.links.iter()).find(|(_, link)| link.tracker == number).map(|(id, _)| *id);
                 if let Some(stream) = stream {
-                    self.after(2, Happening::Detached { stream });
+                    self.after(2, SimEvent::Detached { stream });
                 }
             }
-            Act::Send(message) => self.say(number, message),
-            Act::Begin(push) => self.begin_execution(number, &push)?,
-            Act::Interrupt(execution, why) => {
+            TrackerAction::Send(message) => self.send_to_leader(number, message),
+            TrackerAction::Begin(push) => self.begin_execution(number, &push)?,
+            TrackerAction::Interrupt(execution, why) => {
                 if why == Stopping::CutOff {
-                    self.history.saw(Rare::SelfFenced);
+                    self.history.count_event(RareEvent::SelfFenced);
                 }
                 let start = self.trackers[number].start;
-                if !self.deaf.contains(&execution) {
+                if !self.ignores_stop.contains(&execution) {
                     let delay = self.rng.between(1, STOP_GRACE);
                     self.after(
                         delay,
-                        Happening::Ended { tracker: number, start, execution, interrupted: true },
+                        SimEvent::Ended { tracker: number, start, execution, interrupted: true },
                     );
                 }
             }
-            Act::Leave => {
-                self.history.saw(Rare::Drains);
+            TrackerAction::Leave => {
+                self.history.count_event(RareEvent::Drains);
                 self.trackers[number].die();
                 let delay = self.rng.between(200, 3_000);
-                self.after(delay, Happening::Restart { tracker: number });
+                self.after(delay, SimEvent::Restart { tracker: number });
             }
         }
         Ok(())
     }
 
-    fn open(&mut self, number: usize, more: &mut Vec<Act>) {
+    fn open(&mut self, number: usize, more: &mut Vec<TrackerAction>) {
         let leads = |host: &usize| {
             let up = self.hosts[*host].up.as_ref();
             up.and_then(|up| up.tracker.leader()).map(|leader| (*host, leader))
@@ -111,7 +116,7 @@ impl World {
         let Some((host, leader)) = order.into_iter().find_map(|host| leads(&host)) else { return };
         let (outbox, inbox) = mpsc::channel(OUTBOX_MESSAGES_MAX);
         self.streams += 1;
-        let link = Link {
+        let link = SessionStream {
             tracker: number,
             host,
             leader,
@@ -126,45 +131,50 @@ impl World {
         self.trackers[number].opened(self.now, self.streams, more);
     }
 
-    fn say(&mut self, number: usize, message: FromTracker) {
+    fn send_to_leader(&mut self, number: usize, message: FromTracker) {
         let delay = self.rng.between(1, 4);
         let Some(stream) = self.trackers[number].stream else { return };
         let Some(link) = self.links.get_mut(&stream) else { return };
         link.to_leader_at = link.to_leader_at.max(self.now + delay);
         link.to_leader.push_back(message);
         let at = link.to_leader_at;
-        self.at(at, Happening::ToLeader { stream });
+        self.at(at, SimEvent::ToLeader { stream });
     }
 
     /// Delivers the next message of a stream to the JobTracker.
-    pub(super) fn tell_leader(&mut self, stream: u64) {
+    pub(super) fn deliver_to_leader(&mut self, stream: u64) {
         let Some(link) = self.links.get_mut(&stream) else { return };
         if self.cut_until[link.tracker] > self.now {
-            return self.after(SENT_AGAIN, Happening::ToLeader { stream });
+            return self.after(RETRANSMIT_DELAY, SimEvent::ToLeader { stream });
         }
         let Some(message) = link.to_leader.pop_front() else { return };
         let (leader, outbox, host, tracker) =
             (link.leader.clone(), link.outbox.clone(), link.host, link.tracker);
         let message = match message {
-            FromTracker::Hello(hello) => ToLeader::Hello { hello: introduce(hello, stream), outbox, stream },
+            FromTracker::Hello(hello) => {
+                ToLeader::Hello { hello: convert_hello(hello, stream), outbox, stream }
+            }
             message => {
                 if let FromTracker::Heartbeat { sequence, .. } = &message {
-                    self.answer_heartbeat(host, outbox, *sequence);
+                    self.acknowledge_heartbeat(host, outbox, *sequence);
                 }
-                let what = said(message);
-                let (lane, weight) = weight_of(&what);
-                let pass = leader.door.enter(lane, weight).expect("the admission queues hold far more than the simulation sends");
-                ToLeader::From { stream, what, pass }
+                let item = to_leader_message(message);
+                let (queue, weight) = weight_of(&item);
+                let permit = leader
+                    .admission
+                    .try_acquire(queue, weight)
+                    .expect("the admission queues hold far more than the simulation sends");
+                ToLeader::FromTracker { stream, message: item, permit }
             }
         };
         if leader.messages.send(message).is_err() {
             self.links.remove(&stream);
-            self.after(2, Happening::Lost { tracker, stream });
+            self.after(2, SimEvent::Lost { tracker, stream });
         }
     }
 
     /// Acknowledges a heartbeat only after a majority confirms this node's leadership, as `rpc` does.
-    fn answer_heartbeat(&self, host: usize, outbox: Outbox, sequence: u64) {
+    fn acknowledge_heartbeat(&self, host: usize, outbox: Outbox, sequence: u64) {
         let Some(up) = self.hosts[host].up.as_ref() else { return };
         let raft = up.tracker.raft().clone();
         self.hosts[host].spawn(async move {
@@ -182,9 +192,9 @@ impl World {
             while let Some(link) = self.links.get_mut(&stream)
                 && let Ok(message) = link.inbox.try_recv()
             {
-                let Some(message) = heard(message) else { continue };
+                let Some(message) = to_tracker_message(message) else { continue };
                 let delay = self.rng.between(1, 4);
-                let is_push = matches!(message, ToTracker::Push { .. }) && !self.calm;
+                let is_push = matches!(message, ToTracker::Push { .. }) && !self.healing;
                 let copies = if is_push && self.rng.percent(2) { 2 } else { 1 };
                 let link = self.links.get_mut(&stream).expect("the stream exists");
                 link.to_tracker_at = link.to_tracker_at.max(self.now + delay);
@@ -193,22 +203,22 @@ impl World {
                     link.to_tracker.push_back(message.clone());
                 }
                 for _ in 0..copies {
-                    self.at(at, Happening::ToTracker { tracker, stream });
+                    self.at(at, SimEvent::ToTracker { tracker, stream });
                 }
             }
         }
     }
 
-    pub(super) fn tell_tracker(&mut self, number: usize, stream: u64) -> Result<(), Broken> {
+    pub(super) fn deliver_to_tracker(&mut self, number: usize, stream: u64) -> Result<(), CheckFailure> {
         if self.cut_until[number] > self.now {
-            self.after(SENT_AGAIN, Happening::ToTracker { tracker: number, stream });
+            self.after(RETRANSMIT_DELAY, SimEvent::ToTracker { tracker: number, stream });
             return Ok(());
         }
         let Some(message) = self.links.get_mut(&stream).and_then(|link| link.to_tracker.pop_front()) else {
             return Ok(());
         };
         if self.trackers[number].alive && self.trackers[number].stream == Some(stream) {
-            self.with_tracker(number, |tracker, now, acts| tracker.heard(now, message, acts))?;
+            self.with_tracker(number, |tracker, now, actions| tracker.received(now, message, actions))?;
         }
         Ok(())
     }
@@ -221,50 +231,50 @@ impl World {
     }
 
     /// Breaks the streams to a host whose process has ended.
-    pub(super) fn streams_break(&mut self, host: usize, says_so: bool) {
-        let on_host = |link: &&Link| link.host == host;
-        let broken: Vec<(u64, usize)> = self
+    pub(super) fn break_streams(&mut self, host: usize, notifies_peer: bool) {
+        let on_host = |link: &&SessionStream| link.host == host;
+        let failure: Vec<(u64, usize)> = self
             .links
             .iter()
             .filter(|(_, link)| on_host(link))
             .map(|(id, link)| (*id, link.tracker))
             .collect();
-        for (stream, tracker) in broken {
+        for (stream, tracker) in failure {
             self.links.remove(&stream);
-            let delay = if says_so { self.rng.between(1, 10) } else { KEEPALIVE };
-            self.after(delay, Happening::Lost { tracker, stream });
+            let delay = if notifies_peer { self.rng.between(1, 10) } else { KEEPALIVE };
+            self.after(delay, SimEvent::Lost { tracker, stream });
         }
     }
 
     /// Starts user code.
-    fn begin_execution(&mut self, number: usize, push: &Push) -> Result<(), Broken> {
+    fn begin_execution(&mut self, number: usize, push: &Push) -> Result<(), CheckFailure> {
         let (tracker, start, execution) = (number, self.trackers[number].start, push.execution);
-        self.may_begin(number, push)?;
+        self.check_start(number, push)?;
         self.history.begun.insert(execution);
-        self.trace.note("begin", &[self.now, number as u64, execution.as_u64()]);
+        self.trace.record("begin", &[self.now, number as u64, execution.as_u64()]);
         // Executions are short after healing, so that the cluster drains in time even if many runs wait for
         // one slot.
         let long = match self.rng.between(0, 9) {
             0..=5 => self.rng.between(2, 100),
-            9 if !self.calm => self.rng.between(1_500, self.options.longest_work),
+            9 if !self.healing => self.rng.between(1_500, self.options.longest_work),
             _ => self.rng.between(100, 1_500),
         };
         if jobs::is_poison(&push.spec) {
-            self.after(long.min(300), Happening::TrackerDies { tracker, start });
+            self.after(long.min(300), SimEvent::TrackerDies { tracker, start });
             return Ok(());
         }
-        if self.rng.percent(3) && !self.calm {
-            self.deaf.insert(execution);
+        if self.rng.percent(3) && !self.healing {
+            self.ignores_stop.insert(execution);
         }
-        self.after(long, Happening::Ended { tracker, start, execution, interrupted: false });
+        self.after(long, SimEvent::Ended { tracker, start, execution, interrupted: false });
         if let Some(timeout) = push.spec.run_timeout {
-            self.after(timeout.get(), Happening::TimedOut { tracker, start, execution });
+            self.after(timeout.get(), SimEvent::TimedOut { tracker, start, execution });
         }
         Ok(())
     }
 
     /// Checks that the execution is committed and that no other healthy TaskTracker is running the same run.
-    fn may_begin(&self, number: usize, push: &Push) -> Result<(), Broken> {
+    fn check_start(&self, number: usize, push: &Push) -> Result<(), CheckFailure> {
         let (run, execution) = (push.run, push.execution);
         let Some(known) = self.history.executions.get(&execution) else {
             return Err(format!("L2: execution {execution} of run {run} was started but never committed"));
@@ -275,7 +285,7 @@ impl World {
                 known.run
             ));
         }
-        if known.end == Some(End::Returned) {
+        if known.end == Some(ExecutionEnd::Returned) {
             return Err(format!(
                 "L2: execution {execution} of run {run} was started after it had been returned"
             ));
@@ -284,7 +294,7 @@ impl World {
             return Ok(());
         }
         for (other, tracker) in self.trackers.iter().enumerate().filter(|(other, _)| *other != number) {
-            if let Some(older) = tracker.running_of(run).filter(|older| !self.is_excused(other, *older)) {
+            if let Some(older) = tracker.running_of(run).filter(|older| !self.may_overlap(other, *older)) {
                 return Err(format!(
                     "L4: run {run} was started as {execution} while {older} was running on \
                      w{other}, which was not stalled"
@@ -296,12 +306,12 @@ impl World {
 
     /// Returns whether an overlap is permitted: the process is dead or stalled, the user code ignores stop
     /// requests, or it was too slow to stop after its run timeout.
-    fn is_excused(&self, tracker: usize, execution: ExecutionId) -> bool {
-        let timed_out = End::Reclaimed(ReclaimReason::TimedOut);
+    fn may_overlap(&self, tracker: usize, execution: ExecutionId) -> bool {
+        let timed_out = ExecutionEnd::Reclaimed(ReclaimReason::TimedOut);
         let end = self.history.executions.get(&execution).and_then(|execution| execution.end);
         !self.trackers[tracker].alive
             || self.is_stalled(tracker)
-            || self.deaf.contains(&execution)
+            || self.ignores_stop.contains(&execution)
             || end == Some(timed_out)
     }
 
@@ -319,19 +329,19 @@ impl World {
         start: u64,
         execution: ExecutionId,
         interrupted: bool,
-    ) -> Result<(), Broken> {
-        let at = self.truth();
+    ) -> Result<(), CheckFailure> {
+        let at = self.true_time();
         let process = &self.trackers[number];
         if !process.alive || process.start != start || !process.is_running(execution) {
             return Ok(());
         }
         let outcome = self.outcome(interrupted);
         let wrote = self.rng.percent(5);
-        self.with_tracker(number, |tracker, _, acts| {
+        self.with_tracker(number, |tracker, _, actions| {
             if wrote {
-                tracker.line(execution, at);
+                tracker.log_line(execution, at);
             }
-            tracker.ended(execution, outcome, acts);
+            tracker.ended(execution, outcome, actions);
         })
     }
 
@@ -343,8 +353,8 @@ impl World {
             73..=86 => Action::ExecuteLater,
             _ => Action::ExecuteException,
         };
-        let wishes = action.is_retryable() && self.rng.percent(10);
-        let retry_after = wishes.then(|| Millis::new(self.rng.between(0, 1_000)));
+        let requests_delay = action.is_retryable() && self.rng.percent(10);
+        let retry_after = requests_delay.then(|| Millis::new(self.rng.between(0, 1_000)));
         Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after }
     }
 
@@ -355,46 +365,60 @@ impl World {
         // A crashed process resets its connections, but a crashed host does not.
         let delay = if self.rng.percent(70) { 3 } else { KEEPALIVE };
         if let Some(stream) = stream {
-            self.after(delay, Happening::Detached { stream });
+            self.after(delay, SimEvent::Detached { stream });
         }
         let delay = self.rng.between(100, 4_000);
-        self.after(delay, Happening::Restart { tracker: number });
+        self.after(delay, SimEvent::Restart { tracker: number });
     }
 
     pub(super) fn restart_tracker(&mut self, number: usize) {
         if self.trackers[number].alive {
             return;
         }
-        let keeps = self.calm || self.rng.percent(75);
-        if self.trackers[number].owes() > 0 {
-            self.history.saw(if keeps { Rare::OwedAfterRestart } else { Rare::OwedLost });
+        let keeps = self.healing || self.rng.percent(75);
+        if self.trackers[number].unacked_count() > 0 {
+            self.history.count_event(if keeps {
+                RareEvent::UnackedAfterRestart
+            } else {
+                RareEvent::UnackedLost
+            });
         }
         self.trackers[number].restart(keeps);
     }
 
-    pub(super) fn thaw_tracker(&mut self, number: usize) -> Result<(), Broken> {
+    pub(super) fn thaw_tracker(&mut self, number: usize) -> Result<(), CheckFailure> {
         if self.is_frozen(number) || self.trackers[number].frozen_until == 0 {
             return Ok(());
         }
         self.trackers[number].frozen_until = 0;
         self.thawed[number] = self.now;
         if self.rng.percent(50) {
-            self.with_tracker(number, |tracker, now, acts| tracker.wake(now, acts))?;
+            self.with_tracker(number, |tracker, now, actions| tracker.wake(now, actions))?;
         }
-        for what in std::mem::take(&mut self.backlogs[number]) {
-            self.happens(what)?;
+        for item in std::mem::take(&mut self.backlogs[number]) {
+            self.handle_event(item)?;
         }
         Ok(())
     }
 }
 
-fn introduce(hello: Hello, stream_number: u64) -> session::Hello {
-    let Hello { node_group, identity, start, capacity, kinds, running, owed, draining } = hello;
-    session::Hello { node_group, identity, start, capacity, kinds, running, owed, draining, stream_number }
+fn convert_hello(hello: Hello, stream_number: u64) -> session::Hello {
+    let Hello { node_group, identity, start, capacity, kinds, running, unacked, draining } = hello;
+    session::Hello {
+        node_group,
+        identity,
+        start,
+        capacity,
+        kinds,
+        running,
+        unacknowledged: unacked,
+        draining,
+        stream_number,
+    }
 }
 
 /// Converts a message other than the hello to the leader's message type.
-fn said(message: FromTracker) -> Said {
+fn to_leader_message(message: FromTracker) -> Said {
     match message {
         FromTracker::Hello(_) | FromTracker::Left => Said::Left,
         FromTracker::Completed(results) => {
@@ -412,20 +436,20 @@ fn said(message: FromTracker) -> Said {
         FromTracker::Unknown(executions) => Said::Unknown(executions),
         FromTracker::BizLogs(of) => Said::BizLogs(
             of.into_iter()
-                .map(|of| Lines { execution: of.execution, first: of.first, lines: of.lines })
+                .map(|of| LogLines { execution: of.execution, first: of.first, lines: of.lines })
                 .collect(),
         ),
         FromTracker::Accepting(accepting) => Said::Accepting(accepting),
     }
 }
 
-fn heard(message: Tells) -> Option<ToTracker> {
+fn to_tracker_message(message: Tells) -> Option<ToTracker> {
     Some(match message {
         Tells::Welcome { term, .. } => ToTracker::Welcome { term },
-        Tells::Refused(_) => ToTracker::Refused,
+        Tells::Rejected(_) => ToTracker::Rejected,
         Tells::Push { term, pushes } => ToTracker::Push { term, pushes },
         Tells::HeartbeatAck(sequence) => ToTracker::HeartbeatAck(sequence),
-        Tells::CompletedAck(answers) => ToTracker::CompletedAck(answers),
+        Tells::CompletedAck(responses) => ToTracker::CompletedAck(responses),
         Tells::BizLogsAck(_) | Tells::SamplesAck(_) => return None,
         // No operator drains or resizes a TaskTracker in this simulation.
         Tells::Drain { .. } | Tells::Resize(_) => return None,

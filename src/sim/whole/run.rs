@@ -52,7 +52,7 @@ struct Args {
     bug: Option<String>,
     faults: bool,
     trace: bool,
-    of: Option<String>,
+    batch_from_args: Option<String>,
     /// Whether to run the seed in this process instead of a child process.
     here: bool,
 }
@@ -75,26 +75,26 @@ pub fn main() -> ExitCode {
     }
     match args.seeds.as_slice() {
         [seed] if args.faults => list_faults(*seed),
-        [seed] if args.here || args.trace || args.of.is_some() => {
-            alone::run(*seed, &args.skip, args.trace, args.of.as_deref())
+        [seed] if args.here || args.trace || args.batch_from_args.is_some() => {
+            alone::run(*seed, &args.skip, args.trace, args.batch_from_args.as_deref())
         }
-        _ if args.planted => hunt(&args),
-        _ => batch::run(&of(args)),
+        _ if args.planted => search_planted_bugs(&args),
+        _ => batch::run(&batch_from_args(args)),
     }
 }
 
-fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
+fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Args, String> {
     let mut args = Args::default();
-    while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} requires a value"));
-        match word.as_str() {
+    while let Some(argument) = arguments.next() {
+        let mut value = || arguments.next().ok_or_else(|| format!("{argument} requires a value"));
+        match argument.as_str() {
             "--help" | "-h" => args.help = true,
             "--seed" => args.seeds.push(number(&value()?)?),
             "--seeds" => args.seeds.extend(range(&value()?)?),
             "--seconds" => args.seconds = Some(number(&value()?)?),
             "--from" => args.from = number(&value()?)?,
             "--at-least" => args.at_least = number(&value()?)?,
-            "--regressions" => args.regressions.extend(listed(&value()?)?),
+            "--regressions" => args.regressions.extend(read_seed_file(&value()?)?),
             "--twice" => args.twice = true,
             "--minimise" => args.minimise = true,
             "--skip" => args.skip = value()?.split(',').map(number).collect::<Result<_, _>>()?,
@@ -103,16 +103,20 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
             "--bug" => args.bug = Some(value()?),
             "--faults" => args.faults = true,
             "--trace" => args.trace = true,
-            "--of" => args.of = Some(value()?),
+            "--of" => args.batch_from_args = Some(value()?),
             "--here" => args.here = true,
             other => return Err(format!("unknown argument {other:?}")),
         }
     }
     let has_work = !args.seeds.is_empty() || !args.regressions.is_empty() || args.seconds.is_some();
-    if has_work || args.planted || args.help { Ok(args) } else { Err("no seeds to run; pass --seed, --seeds, --seconds, --regressions or --planted".into()) }
+    if has_work || args.planted || args.help {
+        Ok(args)
+    } else {
+        Err("no seeds to run; pass --seed, --seeds, --seconds, --regressions or --planted".into())
+    }
 }
 
-fn of(args: Args) -> Batch {
+fn batch_from_args(args: Args) -> Batch {
     let Args { regressions, seeds, seconds, from, at_least, twice, minimise, skip, jobs, .. } = args;
     let listed: Vec<u64> = regressions.into_iter().chain(seeds).collect();
     let seeds = match seconds {
@@ -127,12 +131,12 @@ fn cores() -> usize {
 }
 
 #[cfg(feature = "planted-bugs")]
-fn hunt(args: &Args) -> ExitCode {
+fn search_planted_bugs(args: &Args) -> ExitCode {
     super::hunt::run(args.bug.as_deref(), args.jobs.unwrap_or_else(cores))
 }
 
 #[cfg(not(feature = "planted-bugs"))]
-fn hunt(args: &Args) -> ExitCode {
+fn search_planted_bugs(args: &Args) -> ExitCode {
     eprintln!("this build has no planted bugs (--bug: {:?}); build with the planted-bugs feature", args.bug);
     ExitCode::from(2)
 }
@@ -146,7 +150,7 @@ fn range(text: &str) -> Result<Range<u64>, String> {
     Ok(number(from)?..number(to)?)
 }
 
-fn listed(path: &str) -> Result<Vec<u64>, String> {
+fn read_seed_file(path: &str) -> Result<Vec<u64>, String> {
     let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
     let seeds = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
     seeds.filter(|line| !line.is_empty()).map(number).collect()
@@ -154,7 +158,7 @@ fn listed(path: &str) -> Result<Vec<u64>, String> {
 
 fn list_faults(seed: u64) -> ExitCode {
     for (number, fault) in Options::draw(seed).faults.iter().enumerate() {
-        println!("{number:>3} at {:>6} ms for {:>5} ms: {:?}", fault.at, fault.lasts, fault.what);
+        println!("{number:>3} at {:>6} ms for {:>5} ms: {:?}", fault.at, fault.duration, fault.kind);
     }
     ExitCode::SUCCESS
 }
@@ -163,15 +167,18 @@ fn list_faults(seed: u64) -> ExitCode {
 mod tests {
     use super::parse;
 
-    fn words(line: &str) -> impl Iterator<Item = String> {
+    fn split_arguments(line: &str) -> impl Iterator<Item = String> {
         line.split(' ').map(str::to_owned).collect::<Vec<_>>().into_iter()
     }
 
     #[test]
-    fn a_command_line_without_work_or_with_unknown_words_is_refused() {
+    fn missing_seeds_and_unknown_arguments_are_rejected() {
         for line in ["--twice", "--seeds 3", "--seed x", "--seconds", "--what"] {
-            assert!(parse(words(line)).is_err(), "{line:?} was accepted");
+            assert!(parse(split_arguments(line)).is_err(), "{line:?} was accepted");
         }
-        assert_eq!(parse(words("--seeds 3..5 --seed 9")).expect("the arguments are valid").seeds, [3, 4, 9]);
+        assert_eq!(
+            parse(split_arguments("--seeds 3..5 --seed 9")).expect("the arguments are valid").seeds,
+            [3, 4, 9]
+        );
     }
 }

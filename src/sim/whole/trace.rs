@@ -11,7 +11,7 @@ struct Hash {
     value: u64,
     events: u64,
     /// Whether to print each event.
-    loud: bool,
+    verbose: bool,
 }
 
 /// The event hash of a run. Clones share the same state.
@@ -19,17 +19,17 @@ struct Hash {
 pub(super) struct Trace(Arc<Mutex<Hash>>);
 
 impl Trace {
-    pub(super) fn new(loud: bool) -> Trace {
-        Trace(Arc::new(Mutex::new(Hash { value: 0xCBF2_9CE4_8422_2325, events: 0, loud })))
+    pub(super) fn new(verbose: bool) -> Trace {
+        Trace(Arc::new(Mutex::new(Hash { value: 0xCBF2_9CE4_8422_2325, events: 0, verbose })))
     }
 
-    pub(super) fn note(&self, what: &str, numbers: &[u64]) {
+    pub(super) fn record(&self, event: &str, numbers: &[u64]) {
         let mut hash = self.0.lock();
         hash.events += 1;
-        let bytes = what.bytes().chain(numbers.iter().flat_map(|number| number.to_le_bytes()));
+        let bytes = event.bytes().chain(numbers.iter().flat_map(|number| number.to_le_bytes()));
         hash.value = bytes.fold(hash.value, |value, byte| (value ^ u64::from(byte)).wrapping_mul(PRIME));
-        if hash.loud {
-            eprintln!("{what} {numbers:?}");
+        if hash.verbose {
+            eprintln!("{event} {numbers:?}");
         }
     }
 

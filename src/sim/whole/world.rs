@@ -10,24 +10,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tempfile::TempDir;
 
-use super::super::history::{Broken, History};
+use super::super::history::{CheckFailure, History};
 use super::super::jobs;
-use super::super::rare::Rare;
+use super::super::rare::RareEvent;
 use super::super::rng::Rng;
 use super::super::tracker::{Ms, Tracker};
-use super::asking::Asking;
-use super::book::Book;
-use super::host::{Host, Parts};
+use super::asking::Clients;
+use super::book::AppliedLog;
+use super::host::{Host, HostConfig};
 use super::net::{Net, address_of};
 use super::options::Options;
-use super::people::Link;
+use super::people::SessionStream;
 use super::trace::Trace;
 use crate::domain::{ExecutionId, Identity, Millis, NodeGroup, Timestamp};
 use crate::machine::command::JobRef;
 use crate::raft::Member;
 use crate::store::Node;
 
-const TRACKER_WAKES: Ms = 100;
+const TRACKER_WAKE_INTERVAL: Ms = 100;
 /// The maximum error of a correct clock.
 pub(super) const SKEW: Ms = 15;
 /// The interval between checks of all tables of a JobTracker.
@@ -37,8 +37,8 @@ const CHECK_EVERY: Ms = 1_000;
 const SETTLES_WITHIN: Ms = 6_000;
 
 #[derive(Debug)]
-pub(super) enum Happening {
-    Ask,
+pub(super) enum SimEvent {
+    SendRequest,
     Call { call: u64 },
     CancelAt { job: JobRef },
     ToLeader { stream: u64 },
@@ -66,47 +66,47 @@ pub(super) struct World {
     pub(super) now: Ms,
     clock: Arc<AtomicU64>,
     epoch: Timestamp,
-    queue: BTreeMap<(Ms, u64), Happening>,
-    happenings: u64,
+    queue: BTreeMap<(Ms, u64), SimEvent>,
+    events_scheduled: u64,
     pub(super) trace: Trace,
     pub(super) net: Net,
     pub(super) hosts: Vec<Host>,
-    pub(super) book: Book,
+    pub(super) applied_log: AppliedLog,
     pub(super) history: History,
-    pub(super) asking: Asking,
+    pub(super) clients: Clients,
     /// The host that led each term.
     terms: BTreeMap<u64, usize>,
     pub(super) trackers: Vec<Tracker>,
-    pub(super) backlogs: Vec<Vec<Happening>>,
+    pub(super) backlogs: Vec<Vec<SimEvent>>,
     pub(super) thawed: Vec<Ms>,
     /// The time until which each TaskTracker is partitioned from all JobTrackers.
     pub(super) cut_until: Vec<Ms>,
-    pub(super) links: BTreeMap<u64, Link>,
+    pub(super) links: BTreeMap<u64, SessionStream>,
     pub(super) streams: u64,
-    pub(super) deaf: BTreeSet<ExecutionId>,
+    pub(super) ignores_stop: BTreeSet<ExecutionId>,
     /// The number of active faults.
-    pub(super) active: usize,
+    pub(super) active_faults: usize,
     /// The time at which the last fault ended or the leader last changed.
-    good_since: Ms,
+    healthy_since: Ms,
     led_by: Option<usize>,
     /// Whether the healing phase has begun, in which no faults are injected.
-    pub(super) calm: bool,
-    pub(super) met: BTreeMap<&'static str, u64>,
+    pub(super) healing: bool,
+    pub(super) covered: BTreeMap<&'static str, u64>,
     // The hosts' directories. This field is last so that it is dropped after the hosts.
     _dir: TempDir,
 }
 
 impl World {
-    pub(super) fn new(seed: u64, options: Options, skip: &BTreeSet<usize>, loud: bool) -> World {
+    pub(super) fn new(seed: u64, options: Options, skip: &BTreeSet<usize>, verbose: bool) -> World {
         fastrand::seed(seed);
         let mut rng = Rng::new(seed);
         let epoch = *rng.pick(&[1_900_000_000_000, 1_924_991_970_000, 1_900_630_760_000, 1_901_199_500_000]);
-        let (trace, clock) = (Trace::new(loud), Arc::new(AtomicU64::new(0)));
+        let (trace, clock) = (Trace::new(verbose), Arc::new(AtomicU64::new(0)));
         let net = Net::new(options.hosts, rng.next(), trace.clone());
         let dir = snapshots_dir().expect("a directory for snapshots can be made");
         let epoch = Timestamp::from_millis(epoch);
         let host = |number: usize, rng: &mut Rng| {
-            Host::new(Parts {
+            Host::new(HostConfig {
                 number,
                 seed: rng.next(),
                 epoch,
@@ -124,13 +124,13 @@ impl World {
             clock,
             epoch,
             queue: BTreeMap::new(),
-            happenings: 0,
+            events_scheduled: 0,
             trace,
             net,
             hosts,
-            book: Book::default(),
+            applied_log: AppliedLog::default(),
             history: History::default(),
-            asking: Asking::default(),
+            clients: Clients::default(),
             terms: BTreeMap::new(),
             trackers: Vec::new(),
             backlogs: Vec::new(),
@@ -138,70 +138,70 @@ impl World {
             cut_until: Vec::new(),
             links: BTreeMap::new(),
             streams: 0,
-            deaf: BTreeSet::new(),
-            active: 0,
-            good_since: 0,
+            ignores_stop: BTreeSet::new(),
+            active_faults: 0,
+            healthy_since: 0,
             led_by: None,
-            calm: false,
-            met: BTreeMap::new(),
+            healing: false,
+            covered: BTreeMap::new(),
             _dir: dir,
         };
-        world.people();
-        world.set_ways();
+        world.populate();
+        world.reset_paths();
         for number in (0..world.options.faults.len()).filter(|number| !skip.contains(number)) {
             let at = world.options.faults[number].at;
-            world.at(at, Happening::Fault { number });
+            world.at(at, SimEvent::Fault { number });
         }
-        world.after(CHECK_EVERY, Happening::Check);
+        world.after(CHECK_EVERY, SimEvent::Check);
         world
     }
 
-    fn people(&mut self) {
+    fn populate(&mut self) {
         for host in &self.hosts {
             host.clock.set_offset(self.rng.between(0, 2 * SKEW) as i64 - SKEW as i64);
         }
         for number in 0..self.options.trackers {
             let group = NodeGroup::new(jobs::GROUPS[number % 2]).expect("a short name");
-            let who = Identity::new(format!("w{number}")).expect("a short name");
+            let identity = Identity::new(format!("w{number}")).expect("a short name");
             let kinds = if number < 2 { BTreeSet::new() } else { [jobs::kind(jobs::KINDS[0])].into() };
             let capacity = self.rng.between(1, 6) as u32;
-            self.trackers.push(Tracker::new(group, who, kinds, capacity));
+            self.trackers.push(Tracker::new(group, identity, kinds, capacity));
             self.backlogs.push(Vec::new());
             self.thawed.push(0);
             self.cut_until.push(0);
-            self.after(TRACKER_WAKES, Happening::TrackerWake { tracker: number });
+            self.after(TRACKER_WAKE_INTERVAL, SimEvent::TrackerWake { tracker: number });
         }
     }
 
     /// Resets all network paths to the seed's default conditions.
-    pub(super) fn set_ways(&self) {
+    pub(super) fn reset_paths(&self) {
         for from in 0..self.hosts.len() {
-            (0..self.hosts.len()).for_each(|to| self.net.set_way(from, to, self.options.way));
+            (0..self.hosts.len()).for_each(|to| self.net.set_path(from, to, self.options.path));
         }
     }
 
-    pub(super) fn truth(&self) -> Timestamp {
+    pub(super) fn true_time(&self) -> Timestamp {
         self.epoch + Millis::new(self.now)
     }
 
-    pub(super) fn after(&mut self, delay: Ms, what: Happening) {
-        self.at(self.now + delay.max(1), what);
+    pub(super) fn after(&mut self, delay: Ms, event: SimEvent) {
+        self.at(self.now + delay.max(1), event);
     }
 
-    pub(super) fn at(&mut self, when: Ms, what: Happening) {
-        self.happenings += 1;
-        self.queue.insert((when.max(self.now + 1), self.happenings), what);
+    pub(super) fn at(&mut self, when: Ms, event: SimEvent) {
+        self.events_scheduled += 1;
+        self.queue.insert((when.max(self.now + 1), self.events_scheduled), event);
     }
 
-    pub(super) fn met(&mut self, what: &'static str) {
-        *self.met.entry(what).or_default() += 1;
+    pub(super) fn covered(&mut self, event: &'static str) {
+        *self.covered.entry(event).or_default() += 1;
     }
 
     /// Starts all processes and initialises the cluster on the first one.
     ///
     /// # Errors
     /// Fails if the processes do not start.
-    pub(super) fn begin(&mut self) -> Result<(), Broken> {
+    pub(super) fn begin(&mut self) -> Result<(), CheckFailure> {
         for number in 0..self.hosts.len() {
             self.start_host(number);
         }
@@ -224,19 +224,19 @@ impl World {
                 panic!("cannot initialise the cluster: {error}");
             }
         });
-        self.after(500, Happening::Ask);
+        self.after(500, SimEvent::SendRequest);
         Ok(())
     }
 
     pub(super) fn start_host(&mut self, number: usize) {
         let seed = self.rng.next();
         self.hosts[number].start(seed);
-        self.trace.note("start", &[self.now, number as u64]);
+        self.trace.record("start", &[self.now, number as u64]);
     }
 
     /// # Errors
     /// Returns the first violated guarantee.
-    pub(super) fn run_until(&mut self, when: Ms) -> Result<(), Broken> {
+    pub(super) fn run_until(&mut self, when: Ms) -> Result<(), CheckFailure> {
         while self.now < when {
             self.tick()?;
         }
@@ -247,13 +247,13 @@ impl World {
     ///
     /// # Errors
     /// Returns the first violated guarantee.
-    pub(super) fn tick(&mut self) -> Result<(), Broken> {
+    pub(super) fn tick(&mut self) -> Result<(), CheckFailure> {
         self.now += 1;
         self.clock.store(self.now, Ordering::Relaxed);
         self.net.deliver(self.now);
         while let Some(next) = self.queue.first_entry().filter(|next| next.key().0 <= self.now) {
-            let what = next.remove();
-            self.happens(what)?;
+            let event = next.remove();
+            self.handle_event(event)?;
         }
         let mut ended = Vec::new();
         for number in 0..self.hosts.len() {
@@ -265,15 +265,15 @@ impl World {
         for (number, why) in ended {
             self.process_ended(number, &why)?;
         }
-        self.watch_votes()?;
-        self.watch_leaders()?;
-        self.hear_answers()?;
+        self.check_votes()?;
+        self.check_leaders()?;
+        self.process_responses()?;
         self.collect_outboxes();
         Ok(())
     }
 
     /// Records the entries that the hosts applied in this millisecond.
-    fn read_logs(&mut self) -> Result<(), Broken> {
+    fn read_logs(&mut self) -> Result<(), CheckFailure> {
         let mut missed = 0;
         for host in &mut self.hosts {
             let number = host.number;
@@ -282,8 +282,9 @@ impl World {
                 match up.entries.try_recv() {
                     Ok(applied) => {
                         let digest = applied.outcome.as_ref().map_or(0, |outcome| outcome.digest);
-                        self.trace.note("applied", &[self.now, number as u64, applied.log_id.index, digest]);
-                        self.book.write(number, applied)?;
+                        self.trace
+                            .record("applied", &[self.now, number as u64, applied.log_id.index, digest]);
+                        self.applied_log.record(number, applied)?;
                     }
                     // A replay takes no virtual time and can overflow the channel. The missed entries are the
                     // oldest, which other hosts have already recorded.
@@ -292,16 +293,16 @@ impl World {
                 }
             }
         }
-        *self.met.entry("replayed entries that were not compared").or_default() += missed;
-        let truth = self.truth() + Millis::new(SKEW);
-        self.book.tell(&mut self.history, truth)
+        *self.covered.entry("replayed entries that were not compared").or_default() += missed;
+        let true_time = self.true_time() + Millis::new(SKEW);
+        self.applied_log.feed_history(&mut self.history, true_time)
     }
 
     /// Checks that no node withdraws a vote, even across a restart.
-    fn watch_votes(&mut self) -> Result<(), Broken> {
+    fn check_votes(&mut self) -> Result<(), CheckFailure> {
         for host in &mut self.hosts {
-            let Some(now) = host.up.as_ref().and_then(|up| up.log.promised()) else { continue };
-            let Some(before) = host.promised.replace(now) else { continue };
+            let Some(now) = host.up.as_ref().and_then(|up| up.log.saved_vote()) else { continue };
+            let Some(before) = host.last_vote.replace(now) else { continue };
             let (was, is) = (&before.leader_id, &now.leader_id);
             // A node that voted for another candidate may still follow the term's elected leader.
             let follows = now.committed && !before.committed;
@@ -314,7 +315,7 @@ impl World {
     }
 
     /// Checks that each term has at most one leader, and tracks how long the cluster has been healthy.
-    fn watch_leaders(&mut self) -> Result<(), Broken> {
+    fn check_leaders(&mut self) -> Result<(), CheckFailure> {
         let mut leaders = Vec::new();
         for host in &self.hosts {
             let Some(up) = host.up.as_ref() else { continue };
@@ -326,8 +327,8 @@ impl World {
         for (term, host) in &leaders {
             match self.terms.insert(*term, *host) {
                 None => {
-                    self.trace.note("leads", &[self.now, *host as u64, *term]);
-                    self.history.saw(Rare::LeaderChanges);
+                    self.trace.record("leads", &[self.now, *host as u64, *term]);
+                    self.history.count_event(RareEvent::LeaderChanges);
                 }
                 Some(other) if other != *host => {
                     return Err(format!("M1: n{} and n{} both led term {term}", other + 1, host + 1));
@@ -336,10 +337,10 @@ impl World {
             }
         }
         let leader = leaders.iter().max().map(|(_, host)| *host);
-        if leader != self.led_by || leader.is_none() || self.active > 0 {
-            (self.led_by, self.good_since) = (leader, self.now);
-        } else if self.now > self.good_since + SETTLES_WITHIN {
-            self.history.settled_until = self.epoch + Millis::new(self.now - SETTLES_WITHIN);
+        if leader != self.led_by || leader.is_none() || self.active_faults > 0 {
+            (self.led_by, self.healthy_since) = (leader, self.now);
+        } else if self.now > self.healthy_since + SETTLES_WITHIN {
+            self.history.processed_until = self.epoch + Millis::new(self.now - SETTLES_WITHIN);
         }
         Ok(())
     }
@@ -353,62 +354,64 @@ impl World {
         self.hosts.iter().filter_map(leads).max().map(|(_, host)| host)
     }
 
-    pub(super) fn happens(&mut self, what: Happening) -> Result<(), Broken> {
-        match what {
-            Happening::Ask => {
-                if !self.calm {
-                    let pause = self.rng.between(1, 2 * self.options.asks_every);
-                    self.after(pause, Happening::Ask);
-                    self.ask_anything();
+    pub(super) fn handle_event(&mut self, event: SimEvent) -> Result<(), CheckFailure> {
+        match event {
+            SimEvent::SendRequest => {
+                if !self.healing {
+                    let pause = self.rng.between(1, 2 * self.options.request_interval);
+                    self.after(pause, SimEvent::SendRequest);
+                    self.send_random_request();
                 }
             }
-            Happening::Call { call } => self.call(call),
-            Happening::CancelAt { job } => self.cancel(job),
-            Happening::ToLeader { stream } => self.tell_leader(stream),
-            Happening::Detached { stream } => self.detached(stream),
-            Happening::TrackerWake { tracker } => {
-                self.after(TRACKER_WAKES, Happening::TrackerWake { tracker });
+            SimEvent::Call { call } => self.call(call),
+            SimEvent::CancelAt { job } => self.cancel(job),
+            SimEvent::ToLeader { stream } => self.deliver_to_leader(stream),
+            SimEvent::Detached { stream } => self.detached(stream),
+            SimEvent::TrackerWake { tracker } => {
+                self.after(TRACKER_WAKE_INTERVAL, SimEvent::TrackerWake { tracker });
                 if !self.is_frozen(tracker) {
-                    self.with_tracker(tracker, |tracker, now, acts| tracker.wake(now, acts))?;
+                    self.with_tracker(tracker, |tracker, now, actions| tracker.wake(now, actions))?;
                 }
             }
-            Happening::ToTracker { tracker, .. }
-            | Happening::Lost { tracker, .. }
-            | Happening::Ended { tracker, .. }
+            SimEvent::ToTracker { tracker, .. }
+            | SimEvent::Lost { tracker, .. }
+            | SimEvent::Ended { tracker, .. }
                 if self.is_frozen(tracker) =>
             {
-                self.backlogs[tracker].push(what);
+                self.backlogs[tracker].push(event);
             }
-            Happening::ToTracker { tracker, stream } => self.tell_tracker(tracker, stream)?,
-            Happening::Lost { tracker, stream } => {
+            SimEvent::ToTracker { tracker, stream } => self.deliver_to_tracker(tracker, stream)?,
+            SimEvent::Lost { tracker, stream } => {
                 if self.trackers[tracker].stream == Some(stream) {
                     self.trackers[tracker].lost(self.now);
                 }
             }
-            Happening::Ended { tracker, start, execution, interrupted } => {
+            SimEvent::Ended { tracker, start, execution, interrupted } => {
                 self.ended(tracker, start, execution, interrupted)?;
             }
-            Happening::TimedOut { tracker, start, execution } => {
+            SimEvent::TimedOut { tracker, start, execution } => {
                 if self.trackers[tracker].start == start && !self.is_frozen(tracker) {
                     let terminate = super::super::tracker::ToTracker::Terminate(execution);
-                    self.with_tracker(tracker, |tracker, now, acts| tracker.heard(now, terminate, acts))?;
+                    self.with_tracker(tracker, |tracker, now, actions| {
+                        tracker.received(now, terminate, actions)
+                    })?;
                 }
             }
-            Happening::TrackerDies { tracker, start } => {
+            SimEvent::TrackerDies { tracker, start } => {
                 if self.trackers[tracker].start == start && self.trackers[tracker].alive {
                     self.kill_tracker(tracker);
                 }
             }
-            Happening::Restart { tracker } => self.restart_tracker(tracker),
-            Happening::Thaw { tracker } => self.thaw_tracker(tracker)?,
-            Happening::Keepalive { tracker } => self.keepalive(tracker),
-            Happening::Fault { number } => self.fault(number)?,
-            Happening::Heals { number, host } => self.heals(number, host),
-            Happening::HostUp { host } => self.host_up(host),
-            Happening::Ends { host, start } => self.process_ends(host, start),
-            Happening::Readmit { host } => self.readmit(host),
-            Happening::Check => {
-                self.after(CHECK_EVERY, Happening::Check);
+            SimEvent::Restart { tracker } => self.restart_tracker(tracker),
+            SimEvent::Thaw { tracker } => self.thaw_tracker(tracker)?,
+            SimEvent::Keepalive { tracker } => self.keepalive(tracker),
+            SimEvent::Fault { number } => self.inject_fault(number)?,
+            SimEvent::Heals { number, host } => self.heal_fault(number, host),
+            SimEvent::HostUp { host } => self.host_up(host),
+            SimEvent::Ends { host, start } => self.kill_after_shutdown(host, start),
+            SimEvent::Readmit { host } => self.readmit(host),
+            SimEvent::Check => {
+                self.after(CHECK_EVERY, SimEvent::Check);
                 let host = self.rng.below(self.hosts.len());
                 self.check(host)?;
             }
@@ -420,10 +423,10 @@ impl World {
     ///
     /// # Errors
     /// Returns the first violation.
-    pub(super) fn check(&mut self, host: usize) -> Result<(), Broken> {
+    pub(super) fn check(&mut self, host: usize) -> Result<(), CheckFailure> {
         let Some(up) = self.hosts[host].up.as_ref() else { return Ok(()) };
-        self.history.saw(Rare::Checks);
-        let found = up.tracker.look(|machine| machine.check().map_err(|error| error.to_string()))?;
+        self.history.count_event(RareEvent::Checks);
+        let found = up.tracker.with_state(|machine| machine.check().map_err(|error| error.to_string()))?;
         match found.first() {
             Some(violation) => Err(format!("A1: on n{}: {violation}", host + 1)),
             None => Ok(()),

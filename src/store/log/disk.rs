@@ -15,7 +15,7 @@ use bytes::Bytes;
 use super::super::encoding::{self, EncodingError};
 use super::super::engine::{Change, DiskUsage, EngineError, LogEngine};
 use super::super::types::{Entry, LogId, Vote};
-use super::synced::Synced;
+use super::synced::SyncedPosition;
 
 /// The size of a record's checksum.
 const CRC_BYTES: usize = 4;
@@ -49,17 +49,17 @@ pub enum LogError {
     #[error("the Raft log database failed: {0}")]
     Storage(#[from] EngineError),
     #[error("the log has a gap: expected entry {expected}, found entry {found}")]
-    Hole { expected: u64, found: u64 },
+    MissingEntry { expected: u64, found: u64 },
     #[error("log entry {expected} is missing; expected all entries before index {to}")]
-    Short { expected: u64, to: u64 },
+    EndsEarly { expected: u64, to: u64 },
     #[error("log entry {index} is damaged: {problem}")]
     Damaged { index: u64, problem: String },
-    #[error("cannot decode the log's {what}: {error}")]
-    Mark { what: &'static str, error: EncodingError },
+    #[error("cannot decode the log's {field}: {error}")]
+    Metadata { field: &'static str, error: EncodingError },
     #[error("the log contains an invalid entry key")]
-    ForeignKey,
+    InvalidKey,
     #[error("cannot append entry {index}: the next log index is {expected}")]
-    Gap { expected: u64, index: u64 },
+    NonContiguousAppend { expected: u64, index: u64 },
     #[error("cannot purge the log up to entry {index}: the state is durable only up to {durable:?}")]
     PurgeBeyondState { index: u64, durable: Option<u64> },
     #[error("cannot start the log writer thread: {0}")]
@@ -69,7 +69,7 @@ pub enum LogError {
     #[error("the log has lost its vote: term {synced} was synced, but term {found} was found")]
     LostVote { synced: u64, found: u64 },
     #[error("cannot access the log's sync record: {0}")]
-    Record(std::io::Error),
+    SyncRecord(std::io::Error),
 }
 
 impl From<LogError> for std::io::Error {
@@ -80,7 +80,7 @@ impl From<LogError> for std::io::Error {
 
 /// The verified position and vote of a log that was just opened.
 #[derive(Debug, Default)]
-pub(super) struct Found {
+pub(super) struct RecoveredLog {
     pub(super) purged: Option<LogId>,
     /// The last entry, or `None` if the log is empty or fully purged.
     pub(super) last: Option<LogId>,
@@ -89,58 +89,58 @@ pub(super) struct Found {
 
 /// One write operation on the log database.
 #[derive(Debug)]
-pub(super) enum Step {
+pub(super) enum WriteOp {
     Put(Bytes, Bytes),
     Delete(Bytes),
     DeleteRange(Bytes, Bytes),
 }
 
-impl Step {
+impl WriteOp {
     /// Stores a record that was produced by [`encode`].
-    pub(super) fn entry(index: u64, record: Bytes) -> Step {
-        Step::Put(entry_key(index), record)
+    pub(super) fn entry(index: u64, record: Bytes) -> WriteOp {
+        WriteOp::Put(entry_key(index), record)
     }
 
-    pub(super) fn vote(vote: &Vote) -> Step {
-        Step::Put(Bytes::from_static(key::VOTE), encoding::encode_vote(vote))
+    pub(super) fn vote(vote: &Vote) -> WriteOp {
+        WriteOp::Put(Bytes::from_static(key::VOTE), encoding::encode_vote(vote))
     }
 
-    pub(super) fn committed(committed: Option<&LogId>) -> Step {
+    pub(super) fn committed(committed: Option<&LogId>) -> WriteOp {
         let key = Bytes::from_static(key::COMMITTED);
         match committed {
-            Some(id) => Step::Put(key, encoding::encode_log_id(id)),
-            None => Step::Delete(key),
+            Some(id) => WriteOp::Put(key, encoding::encode_log_id(id)),
+            None => WriteOp::Delete(key),
         }
     }
 
     /// Deletes all entries from index `first` onwards.
-    pub(super) fn cut(first: u64) -> Step {
-        Step::DeleteRange(entry_key(first), Bytes::from_static(key::ENTRIES_END))
+    pub(super) fn truncate(first: u64) -> WriteOp {
+        WriteOp::DeleteRange(entry_key(first), Bytes::from_static(key::ENTRIES_END))
     }
 
     /// Deletes the entries from `first` through `upto`, and records the new purged log id.
-    pub(super) fn purge(first: u64, upto: &LogId) -> Vec<Step> {
-        let purged = Step::Put(Bytes::from_static(key::PURGED), encoding::encode_log_id(upto));
-        let entries = Step::DeleteRange(entry_key(first), entry_key(upto.index + 1));
+    pub(super) fn purge(first: u64, upto: &LogId) -> Vec<WriteOp> {
+        let purged = WriteOp::Put(Bytes::from_static(key::PURGED), encoding::encode_log_id(upto));
+        let entries = WriteOp::DeleteRange(entry_key(first), entry_key(upto.index + 1));
         if first <= upto.index { vec![purged, entries] } else { vec![purged] }
     }
 
     /// Returns whether `later` overwrites the same key as this operation.
-    pub(super) fn is_replaced_by(&self, later: &Step) -> bool {
+    pub(super) fn is_replaced_by(&self, later: &WriteOp) -> bool {
         self.key() == later.key()
     }
 
     fn key(&self) -> &Bytes {
         match self {
-            Step::Put(key, _) | Step::Delete(key) | Step::DeleteRange(key, _) => key,
+            WriteOp::Put(key, _) | WriteOp::Delete(key) | WriteOp::DeleteRange(key, _) => key,
         }
     }
 
     fn as_change(&self) -> Change<'_> {
         match self {
-            Step::Put(key, value) => Change::Put(key, value),
-            Step::Delete(key) => Change::Delete(key),
-            Step::DeleteRange(from, to) => Change::DeleteRange(from, to),
+            WriteOp::Put(key, value) => Change::Put(key, value),
+            WriteOp::Delete(key) => Change::Delete(key),
+            WriteOp::DeleteRange(from, to) => Change::DeleteRange(from, to),
         }
     }
 }
@@ -160,7 +160,7 @@ impl LogDisk {
     }
 
     /// Opens the log, verifies every entry and syncs the recovered data.
-    pub(super) fn open(engine: Arc<dyn LogEngine>) -> Result<(LogDisk, Found), LogError> {
+    pub(super) fn open(engine: Arc<dyn LogEngine>) -> Result<(LogDisk, RecoveredLog), LogError> {
         let disk = LogDisk { engine };
         let found = disk.verify()?;
         // Recovery has flushed the recovered data to SST files. A synced write proves that the new WAL works.
@@ -176,17 +176,17 @@ impl LogDisk {
         self.sync()
     }
 
-    fn verify(&self) -> Result<Found, LogError> {
-        let purged = self.mark(key::PURGED, "purged position", encoding::decode_log_id)?;
-        let vote = self.mark(key::VOTE, "vote", encoding::decode_vote)?;
-        let mut found = Found { purged, last: None, vote };
+    fn verify(&self) -> Result<RecoveredLog, LogError> {
+        let purged = self.read_metadata(key::PURGED, "purged position", encoding::decode_log_id)?;
+        let vote = self.read_metadata(key::VOTE, "vote", encoding::decode_vote)?;
+        let mut found = RecoveredLog { purged, last: None, vote };
         let start = purged.map_or(0, |purged| purged.index + 1);
         for (expected, record) in (start..).zip(self.records(start, u64::MAX)) {
             let (index, value) = record?;
             if index != expected {
-                return Err(LogError::Hole { expected, found: index });
+                return Err(LogError::MissingEntry { expected, found: index });
             }
-            let log_id = encoding::peek_entry_log_id(checked(index, &value)?)
+            let log_id = encoding::peek_entry_log_id(verify_checksum(index, &value)?)
                 .map_err(|error| LogError::Damaged { index, problem: error.to_string() })?;
             let newest = found.last.or(purged);
             if log_id.index != index || newest.is_some_and(|newest| log_id < newest) {
@@ -216,13 +216,13 @@ impl LogDisk {
     }
 
     /// Writes the operations atomically. They become durable with the next sync.
-    pub(super) fn write(&self, steps: &[Step]) -> Result<(), LogError> {
-        let changes: Vec<Change<'_>> = steps.iter().map(Step::as_change).collect();
+    pub(super) fn write(&self, ops: &[WriteOp]) -> Result<(), LogError> {
+        let changes: Vec<Change<'_>> = ops.iter().map(WriteOp::as_change).collect();
         Ok(self.engine.write(&changes)?)
     }
 
     pub(super) fn committed(&self) -> Result<Option<LogId>, LogError> {
-        self.mark(key::COMMITTED, "committed position", encoding::decode_log_id)
+        self.read_metadata(key::COMMITTED, "committed position", encoding::decode_log_id)
     }
 
     /// Deletes the files that contain only purged entries, without waiting for a compaction.
@@ -230,41 +230,42 @@ impl LogDisk {
     /// This may expose an older version of a purged entry, which is harmless because purged indexes are never
     /// read.
     pub(super) fn drop_purged_files(&self, upto: u64) {
-        self.engine.give_back(&key::entry(0), &key::entry(upto));
+        self.engine.free_range(&key::entry(0), &key::entry(upto));
     }
 
     pub(super) fn sync(&self) -> Result<(), LogError> {
         Ok(self.engine.sync()?)
     }
 
-    fn mark<T>(
+    fn read_metadata<T>(
         &self,
         key: &[u8],
-        what: &'static str,
+        field: &'static str,
         decode: impl FnOnce(Bytes) -> Result<T, EncodingError>,
     ) -> Result<Option<T>, LogError> {
-        self.engine.get(key)?.map(decode).transpose().map_err(|error| LogError::Mark { what, error })
+        self.engine.get(key)?.map(decode).transpose().map_err(|error| LogError::Metadata { field, error })
     }
 
     fn records(&self, from: u64, to: u64) -> impl Iterator<Item = Result<(u64, Bytes), LogError>> + '_ {
         let end = if to == u64::MAX { key::ENTRIES_END.to_vec() } else { key::entry(to).to_vec() };
         self.engine.scan(&key::entry(from), &end).map(|record| {
             let (key, value) = record?;
-            Ok((key::index_of(&key).ok_or(LogError::ForeignKey)?, value))
+            Ok((key::index_of(&key).ok_or(LogError::InvalidKey)?, value))
         })
     }
 }
 
 /// Checks that the log contains the term and the last entry named in its sync record. [`LogDisk::open`] later
 /// detects any gap before that entry.
-pub(in super::super) fn check(engine: Arc<dyn LogEngine>, synced: Synced) -> Result<(), LogError> {
+pub(in super::super) fn check(engine: Arc<dyn LogEngine>, synced: SyncedPosition) -> Result<(), LogError> {
     let disk = LogDisk { engine };
-    let term = disk.mark(key::VOTE, "vote", encoding::decode_vote)?.map_or(0, |vote| vote.leader_id.term);
+    let term =
+        disk.read_metadata(key::VOTE, "vote", encoding::decode_vote)?.map_or(0, |vote| vote.leader_id.term);
     if term < synced.term {
         return Err(LogError::LostVote { synced: synced.term, found: term });
     }
     let Some(last) = synced.last else { return Ok(()) };
-    let purged = disk.mark(key::PURGED, "purged position", encoding::decode_log_id)?;
+    let purged = disk.read_metadata(key::PURGED, "purged position", encoding::decode_log_id)?;
     if purged.is_some_and(|purged| purged.index >= last.index) {
         return Ok(());
     }
@@ -288,7 +289,7 @@ pub(in super::super) fn readable_after(
     let from = previous.map_or(0, |previous| previous.index + 1);
     let (mut entries, mut bytes) = (Vec::new(), 0);
     // Below the purged position there may be outdated versions of entries.
-    let purged = disk.mark(key::PURGED, "purged position", encoding::decode_log_id).ok().flatten();
+    let purged = disk.read_metadata(key::PURGED, "purged position", encoding::decode_log_id).ok().flatten();
     if purged.is_some_and(|purged| purged.index >= from) {
         return entries;
     }
@@ -315,7 +316,7 @@ pub(super) fn encode(entry: &Entry) -> Bytes {
 }
 
 fn decode(index: u64, record: Bytes) -> Result<Entry, LogError> {
-    checked(index, &record)?;
+    verify_checksum(index, &record)?;
     let entry = encoding::decode_entry(record.slice(CRC_BYTES..))
         .map_err(|error| LogError::Damaged { index, problem: error.to_string() })?;
     if entry.log_id.index == index {
@@ -326,11 +327,12 @@ fn decode(index: u64, record: Bytes) -> Result<Entry, LogError> {
 }
 
 /// Verifies a record's checksum and returns the entry's bytes.
-fn checked(index: u64, record: &[u8]) -> Result<&[u8], LogError> {
+fn verify_checksum(index: u64, record: &[u8]) -> Result<&[u8], LogError> {
     let damaged = |problem: &str| LogError::Damaged { index, problem: problem.into() };
-    let (crc, bytes) = record.split_first_chunk::<CRC_BYTES>().ok_or_else(|| damaged("the record is too short"))?;
-    let fits = u32::from_be_bytes(*crc) == checksum(index, bytes);
-    if fits { Ok(bytes) } else { Err(damaged("checksum mismatch")) }
+    let (crc, bytes) =
+        record.split_first_chunk::<CRC_BYTES>().ok_or_else(|| damaged("the record is too short"))?;
+    let is_valid = u32::from_be_bytes(*crc) == checksum(index, bytes);
+    if is_valid { Ok(bytes) } else { Err(damaged("checksum mismatch")) }
 }
 
 fn checksum(index: u64, bytes: &[u8]) -> u32 {
@@ -350,7 +352,7 @@ impl LogDisk {
         self.engine.write(&[Change::Put(&key::entry(index), &record)]).unwrap();
     }
 
-    pub(super) fn lose(&self, index: u64) {
+    pub(super) fn delete_entry(&self, index: u64) {
         self.engine.write(&[Change::Delete(&key::entry(index))]).unwrap();
     }
 }

@@ -12,13 +12,13 @@ use parking_lot::{Condvar, Mutex};
 use tokio::time::Instant;
 
 /// The number of recent syncs whose completion times are retained.
-const SYNCS_KEPT: usize = 64;
+const RECENT_SYNCS_MAX: usize = 64;
 
 /// The index up to which all log entries are durable. It is initially `None`.
 #[derive(Debug, Default)]
 pub struct FlushedIndex {
     state: Mutex<State>,
-    moved: Condvar,
+    advanced: Condvar,
 }
 
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ struct State {
     epoch: u64,
     /// The truncations that may affect in-flight entries: the epoch that each one started, and the last index
     /// that it kept.
-    cuts: Vec<(u64, Option<u64>)>,
+    truncations: Vec<(u64, Option<u64>)>,
     /// The last index and the completion time of each recent sync.
     syncs: VecDeque<(u64, Instant)>,
 }
@@ -49,14 +49,14 @@ impl FlushedIndex {
     }
 
     /// Returns the time at which an entry was synced, if that happened recently.
-    pub fn since(&self, index: u64) -> Option<Instant> {
-        self.state.lock().syncs.iter().find(|(last, _)| *last >= index).map(|(_, over)| *over)
+    pub fn synced_at(&self, index: u64) -> Option<Instant> {
+        self.state.lock().syncs.iter().find(|(last, _)| *last >= index).map(|(_, completed_at)| *completed_at)
     }
 
     /// Waits until `index` is durable or the timeout expires. Returns whether it is durable.
-    pub fn wait(&self, index: u64, patience: Duration) -> bool {
+    pub fn wait(&self, index: u64, timeout: Duration) -> bool {
         let mut state = self.state.lock();
-        self.moved.wait_while_for(&mut state, |state| state.index < Some(index), patience);
+        self.advanced.wait_while_for(&mut state, |state| state.index < Some(index), timeout);
         state.index >= Some(index)
     }
 
@@ -67,34 +67,34 @@ impl FlushedIndex {
     }
 
     /// Records that the entries up to `index`, written in `epoch`, and all earlier writes are durable.
-    pub(super) fn synced(&self, index: u64, epoch: u64) {
+    pub(super) fn record_sync(&self, index: u64, epoch: u64) {
         let mut state = self.state.lock();
-        state.cuts.retain(|(opened, _)| *opened > epoch);
-        let left = state.cuts.iter().map(|(_, last)| *last).min();
+        state.truncations.retain(|(opened, _)| *opened > epoch);
+        let left = state.truncations.iter().map(|(_, last)| *last).min();
         let valid = left.map_or(Some(index), |left| left.min(Some(index)));
         state.index = state.index.max(valid);
-        if state.syncs.len() == SYNCS_KEPT {
+        if state.syncs.len() == RECENT_SYNCS_MAX {
             state.syncs.pop_front();
         }
         state.syncs.push_back((index, Instant::now()));
-        self.moved.notify_all();
+        self.advanced.notify_all();
     }
 
     /// Records that the entries up to `index` are durable, or are no longer needed because they were purged.
     pub(in super::super) fn raise(&self, index: u64) {
         let mut state = self.state.lock();
         state.index = state.index.max(Some(index));
-        self.moved.notify_all();
+        self.advanced.notify_all();
     }
 
     /// Records that the entries after `last` were truncated. New entries may reuse their indexes.
-    pub(super) fn cut(&self, last: Option<u64>) {
+    pub(super) fn record_truncation(&self, last: Option<u64>) {
         let mut state = self.state.lock();
         state.index = state.index.min(last);
         state.syncs.clear();
         state.epoch += 1;
         let opened = state.epoch;
-        state.cuts.push((opened, last));
+        state.truncations.push((opened, last));
     }
 }
 
@@ -103,18 +103,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sync_from_before_a_cut_counts_up_to_the_cut_and_no_further() {
+    fn sync_from_before_truncation_counts_only_up_to_truncation() {
         let flushed = FlushedIndex::default();
         let before = flushed.epoch();
-        flushed.synced(1, before);
-        flushed.cut(Some(7));
-        flushed.cut(Some(3));
-        flushed.cut(Some(5));
-        flushed.synced(9, before);
+        flushed.record_sync(1, before);
+        flushed.record_truncation(Some(7));
+        flushed.record_truncation(Some(3));
+        flushed.record_truncation(Some(5));
+        flushed.record_sync(9, before);
         assert_eq!(flushed.get(), Some(3), "entries 4 and 5 may have been replaced");
-        flushed.synced(4, flushed.epoch());
+        flushed.record_sync(4, flushed.epoch());
         assert_eq!(flushed.get(), Some(4));
-        flushed.cut(Some(2));
+        flushed.record_truncation(Some(2));
         assert_eq!(flushed.get(), Some(2));
     }
 

@@ -31,12 +31,12 @@ pub use flushed::FlushedIndex;
 pub(super) use disk::check;
 #[cfg(feature = "server")]
 pub(super) use disk::readable_after;
-pub(super) use synced::Synced;
+pub(super) use synced::SyncedPosition;
 
-use self::disk::{LogDisk, Step};
+use self::disk::{LogDisk, WriteOp};
 use self::synced::SyncRecord;
-use self::tail::Tail;
-use self::writer::{QUEUE_BYTES_MAX, Then, Writer};
+use self::tail::TailCache;
+use self::writer::{Completion, QUEUE_BYTES_MAX, Writer};
 use super::engine::{DiskUsage, LogEngine};
 use super::fatal::OnFatal;
 use super::state::DurableIndex;
@@ -63,7 +63,7 @@ struct Inner {
     // Dropped first, because it joins the thread that uses the disk.
     writer: Writer,
     disk: Arc<LogDisk>,
-    memory: RwLock<Memory>,
+    memory: RwLock<MemoryState>,
     flushed: Arc<FlushedIndex>,
     state: Arc<DurableIndex>,
     on_fatal: OnFatal,
@@ -72,15 +72,15 @@ struct Inner {
 
 /// The in-memory log state that readers and the writer share.
 #[derive(Debug)]
-struct Memory {
+struct MemoryState {
     /// The index of the first entry, or of the next entry if the log is empty.
     start: u64,
     purged: Option<LogId>,
     last: Option<LogId>,
     vote: Option<Vote>,
-    tail: Tail,
+    tail: TailCache,
     /// The number of truncations, which lets a reader detect a truncation during its read.
-    cuts: u64,
+    truncations: u64,
 }
 
 impl LogStore {
@@ -115,44 +115,50 @@ impl LogStore {
         on_fatal: OnFatal,
         sync: impl Fn(&LogDisk) -> Result<(), String> + Send + 'static,
     ) -> Result<LogStore, LogError> {
-        let awaited = engine.awaited();
+        let async_sync = engine.async_sync();
         let (disk, found) = LogDisk::open(engine)?;
         let disk = Arc::new(disk);
         let flushed = Arc::new(FlushedIndex::default());
         if let Some(newest) = found.last.or(found.purged) {
             flushed.raise(newest.index);
         }
-        let writer = match awaited {
+        let writer = match async_sync {
             Some(sync) => Writer::start_task(&disk, sync, &flushed, &on_fatal),
             None => Writer::start(&disk, Box::new(sync), &flushed, &on_fatal).map_err(LogError::Thread)?,
         };
-        let tail = Tail::new(TAIL_BYTES_MAX);
+        let tail = TailCache::new(TAIL_BYTES_MAX);
         let start = found.purged.map_or(0, |purged| purged.index + 1);
-        let memory =
-            Memory { start, purged: found.purged, last: found.last, vote: found.vote, tail, cuts: 0 };
+        let memory = MemoryState {
+            start,
+            purged: found.purged,
+            last: found.last,
+            vote: found.vote,
+            tail,
+            truncations: 0,
+        };
         let (memory, appended_bytes) = (RwLock::new(memory), AtomicU64::new(0));
         let inner = Inner { writer, disk, memory, flushed, state, on_fatal, appended_bytes };
         Ok(LogStore { inner: Arc::new(inner) })
     }
 
     /// Writes the sync record at `path` and keeps it up to date. Call it before anything changes the log.
-    pub(super) fn keep_sync_record(&self, path: &std::path::Path) -> Result<(), LogError> {
+    pub(super) fn maintain_sync_record(&self, path: &std::path::Path) -> Result<(), LogError> {
         let term = self.inner.memory.read().vote.map_or(0, |vote| vote.leader_id.term);
-        let record = SyncRecord::create(path, Synced { term, last: self.last_log_id() });
-        self.inner.writer.keep(record.map_err(LogError::Record)?);
+        let record = SyncRecord::create(path, SyncedPosition { term, last: self.last_log_id() });
+        self.inner.writer.set_sync_record(record.map_err(LogError::SyncRecord)?);
         self.inner.disk.mark_recorded()
     }
 
     /// Returns the last saved vote. The simulation checks that a vote never regresses.
     #[cfg(feature = "simulation")]
-    pub fn promised(&self) -> Option<Vote> {
+    pub fn saved_vote(&self) -> Option<Vote> {
         self.inner.memory.read().vote
     }
 
     /// Opens the log with test hooks that run `before` and `after` each sync. Both run before any
     /// acknowledgement.
     #[cfg(test)]
-    pub(super) fn open_watched(
+    pub(super) fn open_with_sync_hooks(
         engine: Arc<dyn LogEngine>,
         state: Arc<DurableIndex>,
         on_fatal: OnFatal,
@@ -234,7 +240,7 @@ impl Debug for Inner {
 impl Inner {
     /// Reports an inconsistent log as a fatal error. In tests the handler returns, so openraft receives the
     /// error and stops.
-    fn checked<T>(&self, result: Result<T, LogError>) -> io::Result<T> {
+    fn report_if_fatal<T>(&self, result: Result<T, LogError>) -> io::Result<T> {
         result.map_err(|error| {
             (self.on_fatal)(&error.to_string());
             io::Error::from(error)
@@ -244,7 +250,7 @@ impl Inner {
     /// Adds entries to the in-memory cache, which makes them readable.
     fn append(&self, entries: Vec<Entry>, records: &[(u64, Bytes)]) -> Result<(), LogError> {
         let mut memory = self.memory.write();
-        memory.check_follows(records)?;
+        memory.check_contiguous(records)?;
         memory.tail.make_room(records.iter().map(|(_, record)| record.len()).sum());
         for (entry, (_, record)) in entries.into_iter().zip(records) {
             memory.last = Some(entry.log_id);
@@ -254,32 +260,32 @@ impl Inner {
     }
 
     /// Removes the entries after `last` from memory, and returns the matching disk operation.
-    fn cut(&self, last: Option<LogId>) -> Step {
+    fn truncate(&self, last: Option<LogId>) -> WriteOp {
         let mut memory = self.memory.write();
         let next = last.map_or(0, |last| last.index + 1);
         if memory.end() > next {
             memory.last = last.filter(|last| last.index >= memory.start);
         }
-        memory.tail.cut(last.map(|last| last.index));
-        memory.cuts += 1;
-        self.flushed.cut(next.max(memory.start).checked_sub(1));
-        Step::cut(next)
+        memory.tail.truncate(last.map(|last| last.index));
+        memory.truncations += 1;
+        self.flushed.record_truncation(next.max(memory.start).checked_sub(1));
+        WriteOp::truncate(next)
     }
 
     /// Removes the entries through `upto` from memory, and returns the matching disk operations.
-    fn purge(&self, upto: LogId) -> Result<Vec<Step>, LogError> {
+    fn purge(&self, upto: LogId) -> Result<Vec<WriteOp>, LogError> {
         let durable = self.state.get();
         if durable < Some(upto.index) {
             return Err(LogError::PurgeBeyondState { index: upto.index, durable });
         }
         let mut memory = self.memory.write();
-        let steps = Step::purge(memory.start, &upto);
+        let ops = WriteOp::purge(memory.start, &upto);
         memory.start = memory.start.max(upto.index + 1);
         memory.purged = memory.purged.max(Some(upto));
         memory.last = memory.last.filter(|last| last.index > upto.index);
         memory.tail.purge(upto.index);
         self.flushed.raise(upto.index);
-        Ok(steps)
+        Ok(ops)
     }
 
     /// Reads the retained entries in `from..to`, up to `bytes_max` bytes but at least one entry if any
@@ -290,40 +296,40 @@ impl Inner {
             let memory = self.memory.read();
             // A truncation between the cache read and the disk read would look like a gap, so retry in that
             // case.
-            if memory.cuts == read.cuts {
+            if memory.truncations == read.truncations {
                 read.check(from.max(memory.start), bytes_max)?;
                 return Ok(read.entries);
             }
         }
     }
 
-    fn read_once(&self, from: u64, to: u64, bytes_max: usize) -> Result<Read, LogError> {
-        let (newest, from, disk_end, to, cuts) = {
+    fn read_once(&self, from: u64, to: u64, bytes_max: usize) -> Result<UncheckedRead, LogError> {
+        let (newest, from, disk_end, to, truncations) = {
             let memory = self.memory.read();
             // The disk may still contain entries outside this range whose deletion is queued.
-            let (from, to, cuts) = (from.max(memory.start), to.min(memory.end()), memory.cuts);
+            let (from, to, truncations) = (from.max(memory.start), to.min(memory.end()), memory.truncations);
             let disk_end = memory.tail.first().unwrap_or(to).min(to);
             // A bounded read that starts on disk also ends there. The next read then starts in the cache.
             let wanted = from >= disk_end || bytes_max == usize::MAX;
             let newest = if wanted { memory.tail.read(from, to, bytes_max) } else { Vec::new() };
-            (newest, from, disk_end, to, cuts)
+            (newest, from, disk_end, to, truncations)
         };
         let mut entries =
             if from < disk_end { self.disk.read(from, disk_end, bytes_max)? } else { Vec::new() };
         entries.extend(newest);
-        Ok(Read { entries, to, cuts })
+        Ok(UncheckedRead { entries, to, truncations })
     }
 }
 
 /// The result of a read that has not been checked for gaps yet.
-struct Read {
+struct UncheckedRead {
     entries: Vec<Entry>,
     /// The exclusive end of the read: the requested end, or the end of the log at that time if it is lower.
     to: u64,
-    cuts: u64,
+    truncations: u64,
 }
 
-impl Read {
+impl UncheckedRead {
     /// Checks for gaps. Only purged entries (before `start`) and entries beyond the size limit may be
     /// missing.
     fn check(&self, start: u64, bytes_max: usize) -> Result<(), LogError> {
@@ -331,19 +337,19 @@ impl Read {
         let mut expected = first.map_or(start, |first| first.min(start));
         for entry in &self.entries {
             if entry.log_id.index != expected {
-                return Err(LogError::Hole { expected, found: entry.log_id.index });
+                return Err(LogError::MissingEntry { expected, found: entry.log_id.index });
             }
             expected += 1;
         }
         let may_end_early = bytes_max < usize::MAX && !self.entries.is_empty();
         if expected < self.to && !may_end_early {
-            return Err(LogError::Short { expected, to: self.to });
+            return Err(LogError::EndsEarly { expected, to: self.to });
         }
         Ok(())
     }
 }
 
-impl Memory {
+impl MemoryState {
     /// Returns the index after the last entry.
     fn end(&self) -> u64 {
         self.last.map_or(self.start, |last| last.index + 1)
@@ -351,7 +357,7 @@ impl Memory {
 
     /// Checks that the records continue the log without a gap. A new log may start at any index, which only
     /// openraft's test suite relies on.
-    fn check_follows(&mut self, records: &[(u64, Bytes)]) -> Result<(), LogError> {
+    fn check_contiguous(&mut self, records: &[(u64, Bytes)]) -> Result<(), LogError> {
         let Some((first, _)) = records.first() else { return Ok(()) };
         if self.last.is_none() && self.purged.is_none() {
             self.start = *first;
@@ -359,7 +365,7 @@ impl Memory {
         let consecutive = records.iter().zip(self.end()..);
         for ((index, _), expected) in consecutive {
             if *index != expected {
-                return Err(LogError::Gap { expected, index: *index });
+                return Err(LogError::NonContiguousAppend { expected, index: *index });
             }
         }
         Ok(())
@@ -422,12 +428,14 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         failpoint!("vote::before_save");
         if planted::is(Bug::VoteNotSynced) {
-            self.inner.writer.write_later(Step::vote(vote));
+            self.inner.writer.write_deferred(WriteOp::vote(vote));
             self.inner.memory.write().vote = Some(*vote);
             return Ok(());
         }
         let (done, synced) = oneshot::channel();
-        self.inner.writer.write(vec![Step::vote(vote)], Then::Voted { term: vote.leader_id.term, done });
+        self.inner
+            .writer
+            .write(vec![WriteOp::vote(vote)], Completion::Voted { term: vote.leader_id.term, done });
         synced.await.map_err(|_| io::Error::other("the log writer thread has stopped"))??;
         failpoint!("vote::after_save");
         self.inner.memory.write().vote = Some(*vote);
@@ -437,7 +445,7 @@ impl RaftLogStorage<Types> for LogStore {
     /// The committed log id only saves work after a restart, so it is written with the next batch and needs
     /// no sync of its own.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.inner.writer.write_later(Step::committed(committed.as_ref()));
+        self.inner.writer.write_deferred(WriteOp::committed(committed.as_ref()));
         Ok(())
     }
 
@@ -454,33 +462,35 @@ impl RaftLogStorage<Types> for LogStore {
         let records: Vec<_> = entries.iter().map(|entry| (entry.log_id.index, disk::encode(entry))).collect();
         let bytes = records.iter().map(|(_, record)| record.len()).sum();
         let last = entries.last().map(|entry| entry.log_id);
-        let room = self.inner.writer.room(bytes).await;
+        let permits = self.inner.writer.reserve(bytes).await;
         failpoint!("log::before_append");
-        self.inner.checked(self.inner.append(entries, &records))?;
+        self.inner.report_if_fatal(self.inner.append(entries, &records))?;
         failpoint!("log::after_append");
         self.inner.appended_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         let epoch = self.inner.flushed.epoch();
-        let steps = records.into_iter().map(|(index, record)| Step::entry(index, record)).collect();
-        self.inner.writer.write(steps, Then::Appended { last, epoch, room, done: callback });
+        let ops = records.into_iter().map(|(index, record)| WriteOp::entry(index, record)).collect();
+        self.inner.writer.write(ops, Completion::Appended { last, epoch, permits, done: callback });
         Ok(())
     }
 
     /// Does not wait for the disk, because the queue writes later appends after the truncation.
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
         failpoint!("log::before_truncate");
-        self.inner.writer.write(vec![self.inner.cut(last_log_id)], Then::TruncatedAfter(last_log_id));
+        self.inner
+            .writer
+            .write(vec![self.inner.truncate(last_log_id)], Completion::TruncatedAfter(last_log_id));
         Ok(())
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         failpoint!("log::before_purge");
-        let steps = self.inner.checked(self.inner.purge(log_id))?;
+        let ops = self.inner.report_if_fatal(self.inner.purge(log_id))?;
         let disk = Arc::clone(&self.inner.disk);
-        let chore = move || {
+        let cleanup = move || {
             failpoint!("log::after_purge");
             disk.drop_purged_files(log_id.index);
         };
-        self.inner.writer.write(steps, Then::Purged { upto: log_id, chore: Box::new(chore) });
+        self.inner.writer.write(ops, Completion::Purged { upto: log_id, cleanup: Box::new(cleanup) });
         Ok(())
     }
 }

@@ -31,7 +31,7 @@ const BODY_BYTES: usize = 1 + 8 + 1 + 16;
 
 /// The term and the last entry that the log is known to have made durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(in super::super) struct Synced {
+pub(in super::super) struct SyncedPosition {
     /// The term of the last vote.
     pub(in super::super) term: u64,
     /// The last entry, which may be purged by now.
@@ -51,7 +51,7 @@ pub(super) enum Event {
 #[derive(Debug)]
 pub(super) struct SyncRecord {
     file: Arc<RecordFile>,
-    written: Synced,
+    written: SyncedPosition,
     /// Dropping it ends the background thread.
     _running: mpsc::Sender<()>,
 }
@@ -62,28 +62,30 @@ struct RecordFile {
     is_dirty: AtomicBool,
 }
 
-impl Synced {
+impl SyncedPosition {
     /// Reads the sync record. Returns `None` if there is none, as in a directory written by an older release.
     ///
     /// # Errors
     /// `InvalidData` if the record is damaged.
-    pub(in super::super) fn read(path: &Path) -> io::Result<Option<Synced>> {
+    pub(in super::super) fn read(path: &Path) -> io::Result<Option<SyncedPosition>> {
         match fs::read(path) {
-            Ok(bytes) => Synced::decode(&bytes).map(Some).ok_or_else(|| io::ErrorKind::InvalidData.into()),
+            Ok(bytes) => {
+                SyncedPosition::decode(&bytes).map(Some).ok_or_else(|| io::ErrorKind::InvalidData.into())
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    fn after(self, event: Event) -> Synced {
+    fn after(self, event: Event) -> SyncedPosition {
         let index = |id: Option<LogId>| id.map(|id| id.index);
         match event {
-            Event::Appended(last) => Synced { last: Some(last), ..self },
-            Event::TruncatedAfter(last) if index(last) < index(self.last) => Synced { last, ..self },
+            Event::Appended(last) => SyncedPosition { last: Some(last), ..self },
+            Event::TruncatedAfter(last) if index(last) < index(self.last) => SyncedPosition { last, ..self },
             Event::Purged(upto) if Some(upto.index) >= index(self.last) => {
-                Synced { last: Some(upto), ..self }
+                SyncedPosition { last: Some(upto), ..self }
             }
-            Event::Voted { term } => Synced { term, ..self },
+            Event::Voted { term } => SyncedPosition { term, ..self },
             Event::TruncatedAfter(_) | Event::Purged(_) => self,
         }
     }
@@ -99,20 +101,20 @@ impl Synced {
         bytes
     }
 
-    fn decode(bytes: &[u8]) -> Option<Synced> {
+    fn decode(bytes: &[u8]) -> Option<SyncedPosition> {
         let (mut body, checksum) = bytes.split_at_checked(BODY_BYTES)?;
         if checksum != crc32fast::hash(body).to_be_bytes() || body.get_u8() != VERSION {
             return None;
         }
         let (term, has_last) = (body.get_u64(), body.get_u8() != 0);
         let last = log_id(body.get_u64(), body.get_u64());
-        Some(Synced { term, last: has_last.then_some(last) })
+        Some(SyncedPosition { term, last: has_last.then_some(last) })
     }
 }
 
 impl SyncRecord {
     /// Replaces the record durably.
-    pub(super) fn create(path: &Path, synced: Synced) -> io::Result<SyncRecord> {
+    pub(super) fn create(path: &Path, synced: SyncedPosition) -> io::Result<SyncRecord> {
         files::replace_file(path, &synced.encode())?;
         let file = File::options().write(true).open(path)?;
         let file = Arc::new(RecordFile { file, is_dirty: AtomicBool::new(false) });
@@ -133,7 +135,7 @@ impl SyncRecord {
     /// Applies the truncations among `events`. Call it before `events` are written to the log.
     pub(super) fn lower(&mut self, events: &[Event]) -> io::Result<()> {
         let truncations = events.iter().filter(|event| matches!(event, Event::TruncatedAfter(_)));
-        let lowered = truncations.copied().fold(self.written, Synced::after);
+        let lowered = truncations.copied().fold(self.written, SyncedPosition::after);
         if lowered == self.written {
             return Ok(());
         }
@@ -143,13 +145,13 @@ impl SyncRecord {
 
     /// Applies `events`. Call it after they are durable in the log, and before they are acknowledged.
     pub(super) fn raise(&mut self, events: &[Event]) -> io::Result<()> {
-        let raised = events.iter().copied().fold(self.written, Synced::after);
+        let raised = events.iter().copied().fold(self.written, SyncedPosition::after);
         let is_new_term = raised.term != self.written.term;
         self.write(raised)?;
         if is_new_term { self.file.file.sync_data() } else { Ok(()) }
     }
 
-    fn write(&mut self, synced: Synced) -> io::Result<()> {
+    fn write(&mut self, synced: SyncedPosition) -> io::Result<()> {
         self.file.file.write_all_at(&synced.encode(), 0)?;
         self.file.is_dirty.store(true, Ordering::Release);
         self.written = synced;
@@ -163,31 +165,42 @@ mod tests {
 
     #[test]
     fn the_encoding_is_stable_and_every_byte_is_checked() {
-        let synced = Synced { term: 3, last: Some(log_id(2, 77)) };
+        let synced = SyncedPosition { term: 3, last: Some(log_id(2, 77)) };
         let bytes = synced.encode();
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "010000000000000003010000000000000002000000000000004d034a1b2f");
-        assert_eq!(Synced::decode(&bytes), Some(synced));
+        assert_eq!(SyncedPosition::decode(&bytes), Some(synced));
         for at in 0..bytes.len() {
             let mut damaged = bytes.clone();
             damaged[at] ^= 0x10;
-            assert_eq!((Synced::decode(&damaged), Synced::decode(&bytes[..at])), (None, None), "byte {at}");
+            assert_eq!(
+                (SyncedPosition::decode(&damaged), SyncedPosition::decode(&bytes[..at])),
+                (None, None),
+                "byte {at}"
+            );
         }
     }
 
     #[test]
-    fn a_truncation_lowers_the_record_before_the_entries_that_follow_it_raise_it() {
+    fn truncation_lowers_record_before_later_appends_raise_it() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("synced");
-        let mut record = SyncRecord::create(&path, Synced { term: 1, last: Some(log_id(1, 9)) }).unwrap();
+        let mut record =
+            SyncRecord::create(&path, SyncedPosition { term: 1, last: Some(log_id(1, 9)) }).unwrap();
         let batch = [
             Event::Voted { term: 2 },
             Event::TruncatedAfter(Some(log_id(1, 4))),
             Event::Appended(log_id(2, 6)),
         ];
         record.lower(&batch).unwrap();
-        assert_eq!(Synced::read(&path).unwrap(), Some(Synced { term: 1, last: Some(log_id(1, 4)) }));
+        assert_eq!(
+            SyncedPosition::read(&path).unwrap(),
+            Some(SyncedPosition { term: 1, last: Some(log_id(1, 4)) })
+        );
         record.raise(&batch).unwrap();
-        assert_eq!(Synced::read(&path).unwrap(), Some(Synced { term: 2, last: Some(log_id(2, 6)) }));
+        assert_eq!(
+            SyncedPosition::read(&path).unwrap(),
+            Some(SyncedPosition { term: 2, last: Some(log_id(2, 6)) })
+        );
     }
 }

@@ -9,26 +9,26 @@ use super::super::types::Entry;
 
 /// A contiguous suffix of the log with a size limit in bytes.
 #[derive(Debug)]
-pub(super) struct Tail {
-    entries: VecDeque<Sized>,
+pub(super) struct TailCache {
+    entries: VecDeque<CachedEntry>,
     bytes: usize,
     bytes_max: usize,
 }
 
 #[derive(Debug)]
-struct Sized {
+struct CachedEntry {
     entry: Entry,
     bytes: usize,
 }
 
-impl Tail {
-    pub(super) fn new(bytes_max: usize) -> Tail {
-        Tail { entries: VecDeque::new(), bytes: 0, bytes_max }
+impl TailCache {
+    pub(super) fn new(bytes_max: usize) -> TailCache {
+        TailCache { entries: VecDeque::new(), bytes: 0, bytes_max }
     }
 
     /// Returns the index of the oldest cached entry.
     pub(super) fn first(&self) -> Option<u64> {
-        self.entries.front().map(|sized| sized.entry.log_id.index)
+        self.entries.front().map(|cached| cached.entry.log_id.index)
     }
 
     /// Evicts the oldest entries until `bytes` more fit. If `bytes` exceeds the limit, the cache is emptied.
@@ -39,12 +39,12 @@ impl Tail {
     /// Appends the next entry. `bytes` is its encoded size.
     pub(super) fn push(&mut self, entry: Entry, bytes: usize) {
         self.bytes += bytes;
-        self.entries.push_back(Sized { entry, bytes });
+        self.entries.push_back(CachedEntry { entry, bytes });
     }
 
     /// Removes the entries after `last`.
-    pub(super) fn cut(&mut self, last: Option<u64>) {
-        while self.entries.back().is_some_and(|sized| Some(sized.entry.log_id.index) > last) {
+    pub(super) fn truncate(&mut self, last: Option<u64>) {
+        while self.entries.back().is_some_and(|cached| Some(cached.entry.log_id.index) > last) {
             let dropped = self.entries.pop_back().expect("the loop condition found a last entry");
             self.bytes -= dropped.bytes;
         }
@@ -65,18 +65,18 @@ impl Tail {
         self.entries
             .iter()
             .skip(skip)
-            .take_while(|sized| {
-                let fits = bytes == 0 || bytes + sized.bytes <= bytes_max;
-                bytes += sized.bytes;
-                fits && sized.entry.log_id.index < to
+            .take_while(|cached| {
+                let fits = bytes == 0 || bytes + cached.bytes <= bytes_max;
+                bytes += cached.bytes;
+                fits && cached.entry.log_id.index < to
             })
-            .map(|sized| sized.entry.clone())
+            .map(|cached| cached.entry.clone())
             .collect()
     }
 
     fn pop_front(&mut self) -> bool {
         let dropped = self.entries.pop_front();
-        self.bytes -= dropped.as_ref().map_or(0, |sized| sized.bytes);
+        self.bytes -= dropped.as_ref().map_or(0, |cached| cached.bytes);
         dropped.is_some()
     }
 }
@@ -86,8 +86,8 @@ mod tests {
     use super::super::super::types::{Payload, log_id};
     use super::*;
 
-    fn tail(indexes: std::ops::Range<u64>, bytes_max: usize) -> Tail {
-        let mut tail = Tail::new(bytes_max);
+    fn tail(indexes: std::ops::Range<u64>, bytes_max: usize) -> TailCache {
+        let mut tail = TailCache::new(bytes_max);
         for index in indexes {
             tail.make_room(10);
             tail.push(Entry { log_id: log_id(1, index), payload: Payload::Blank }, 10);
@@ -95,21 +95,21 @@ mod tests {
         tail
     }
 
-    fn read(tail: &Tail, from: u64, to: u64, bytes_max: usize) -> Vec<u64> {
+    fn read(tail: &TailCache, from: u64, to: u64, bytes_max: usize) -> Vec<u64> {
         tail.read(from, to, bytes_max).iter().map(|entry| entry.log_id.index).collect()
     }
 
     #[test]
-    fn the_oldest_go_first_and_reads_are_bounded() {
+    fn oldest_entries_are_evicted_first_and_reads_are_bounded() {
         let mut tail = tail(0..10, 55);
         assert_eq!(tail.first(), Some(5));
         assert_eq!(read(&tail, 6, 9, 1000), [6, 7, 8]);
         assert_eq!(read(&tail, 6, 9, 20), [6, 7]);
         assert_eq!(read(&tail, 6, 9, 1), [6], "a read must return at least one entry");
-        tail.cut(Some(7));
+        tail.truncate(Some(7));
         tail.purge(5);
         assert_eq!(read(&tail, 0, 100, 1000), [6, 7]);
-        tail.cut(None);
+        tail.truncate(None);
         assert_eq!((tail.first(), tail.bytes), (None, 0));
         tail.make_room(100);
         assert_eq!(tail.bytes, 0, "an oversized batch must evict all other entries");

@@ -18,11 +18,11 @@ fn blanks(indexes: std::ops::Range<u64>) -> Vec<Entry> {
     indexes.map(|index| Entry { log_id: log_id(1, index), payload: Payload::Blank }).collect()
 }
 
-fn never() -> OnFatal {
+fn panic_on_fatal() -> OnFatal {
     Arc::new(|why| panic!("storage failed: {why}"))
 }
 
-fn everything() -> Arc<DurableIndex> {
+fn fully_durable() -> Arc<DurableIndex> {
     Arc::new(DurableIndex::everything())
 }
 
@@ -45,7 +45,8 @@ fn nothing_is_acknowledged_before_its_sync_and_one_sync_serves_all_that_is_queue
         disk.sync().map_err(|error| error.to_string())
     };
     runtime().block_on(async {
-        let mut log = LogStore::open_with(rocks(dir.path()), everything(), never(), sync).unwrap();
+        let mut log =
+            LogStore::open_with(rocks(dir.path()), fully_durable(), panic_on_fatal(), sync).unwrap();
         let (done, mut first) = Types::oneshot();
         log.append(blanks(0..1), IOFlushed::signal(done)).await.unwrap();
         inside.recv().unwrap();
@@ -56,7 +57,11 @@ fn nothing_is_acknowledged_before_its_sync_and_one_sync_serves_all_that_is_queue
             log.append(blanks(index..index + 1), IOFlushed::signal(done)).await.unwrap();
             later.push(synced);
         }
-        assert_eq!(log.try_get_log_entries(0..10).await.unwrap().len(), 10, "appended entries must be readable immediately");
+        assert_eq!(
+            log.try_get_log_entries(0..10).await.unwrap().len(),
+            10,
+            "appended entries must be readable immediately"
+        );
         assert_eq!((first.try_recv().is_ok(), log.flushed_index().get()), (false, None));
         go.send(()).unwrap();
         first.await.unwrap().unwrap();
@@ -74,11 +79,11 @@ fn nothing_is_acknowledged_before_its_sync_and_one_sync_serves_all_that_is_queue
 fn a_failed_sync_ends_the_process_and_acknowledges_nothing_ever_again() {
     let dir = tempfile::tempdir().unwrap();
     let fatal = Arc::new(Mutex::new(Vec::new()));
-    let told = Arc::clone(&fatal);
-    let on_fatal: OnFatal = Arc::new(move |why| told.lock().push(why.to_owned()));
+    let recorded = Arc::clone(&fatal);
+    let on_fatal: OnFatal = Arc::new(move |why| recorded.lock().push(why.to_owned()));
     runtime().block_on(async {
         let sync = |_: &LogDisk| Err("the disk is on fire".to_owned());
-        let mut log = LogStore::open_with(rocks(dir.path()), everything(), on_fatal, sync).unwrap();
+        let mut log = LogStore::open_with(rocks(dir.path()), fully_durable(), on_fatal, sync).unwrap();
         for index in 0..2 {
             let (done, synced) = Types::oneshot();
             log.append(blanks(index..index + 1), IOFlushed::signal(done)).await.unwrap();
@@ -91,31 +96,31 @@ fn a_failed_sync_ends_the_process_and_acknowledges_nothing_ever_again() {
     assert_eq!(*fatal.lock(), ["failed to sync the Raft log: the disk is on fire"]);
 }
 
-fn damaged(dir: &Path, damage: impl FnOnce(&LogDisk)) -> LogError {
+fn reopen_after_damage(dir: &Path, damage: impl FnOnce(&LogDisk)) -> LogError {
     runtime().block_on(async {
-        let mut log = LogStore::open(dir, everything(), never()).unwrap();
+        let mut log = LogStore::open(dir, fully_durable(), panic_on_fatal()).unwrap();
         let (done, synced) = Types::oneshot();
         log.append(blanks(0..20), IOFlushed::signal(done)).await.unwrap();
         synced.await.unwrap().unwrap();
         log.purge(log_id(1, 4)).await.unwrap();
         damage(&log.inner.disk);
     });
-    LogStore::open(dir, everything(), never()).unwrap_err()
+    LogStore::open(dir, fully_durable(), panic_on_fatal()).unwrap_err()
 }
 
 #[test]
-fn a_log_with_a_hole_is_refused() {
+fn log_with_gap_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let error = damaged(dir.path(), |disk| disk.lose(7));
+    let error = reopen_after_damage(dir.path(), |disk| disk.delete_entry(7));
     assert_eq!(error.to_string(), "the log has a gap: expected entry 7, found entry 8");
     let dir = tempfile::tempdir().unwrap();
-    let error = damaged(dir.path(), |disk| disk.lose(5));
+    let error = reopen_after_damage(dir.path(), |disk| disk.delete_entry(5));
     assert_eq!(error.to_string(), "the log has a gap: expected entry 5, found entry 6");
 }
 
 #[test]
-fn a_log_with_a_damaged_entry_is_refused() {
+fn log_with_damaged_entry_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let error = damaged(dir.path(), |disk| disk.damage(12));
+    let error = reopen_after_damage(dir.path(), |disk| disk.damage(12));
     assert_eq!(error.to_string(), "log entry 12 is damaged: checksum mismatch");
 }

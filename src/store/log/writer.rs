@@ -21,7 +21,7 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 use super::super::engine::SyncTask;
 use super::super::fatal::OnFatal;
 use super::super::types::{LogId, Types};
-use super::disk::{LogDisk, Step};
+use super::disk::{LogDisk, WriteOp};
 use super::flushed::FlushedIndex;
 use super::synced::{Event, SyncRecord};
 use crate::failpoint::failpoint;
@@ -31,18 +31,18 @@ use crate::planted::{self, Bug};
 /// backpressure to the leader's admission control.
 pub(super) const QUEUE_BYTES_MAX: usize = 16 << 20;
 /// The number of queued bytes that one semaphore permit stands for, because the number of permits is limited.
-const ROOM_UNIT: usize = 1024;
+const PERMIT_BYTES: usize = 1024;
 
 /// Makes everything written so far durable.
 pub(super) type SyncFn = Box<dyn Fn(&LogDisk) -> Result<(), String> + Send>;
 
 /// The action to take once a write is durable.
-pub(super) enum Then {
+pub(super) enum Completion {
     /// Acknowledges the entries up to `last`, which were appended in `epoch`.
     Appended {
         last: Option<LogId>,
         epoch: u64,
-        room: u32,
+        permits: u32,
         done: openraft::storage::IOFlushed<Types>,
     },
     Voted {
@@ -52,18 +52,18 @@ pub(super) enum Then {
     /// Runs `cleanup`, which frees the disk space of the purged entries.
     Purged {
         upto: LogId,
-        chore: Box<dyn FnOnce() + Send>,
+        cleanup: Box<dyn FnOnce() + Send>,
     },
     TruncatedAfter(Option<LogId>),
 }
 
-impl Then {
+impl Completion {
     fn event(&self) -> Option<Event> {
         match self {
-            Then::Appended { last, .. } => last.map(Event::Appended),
-            Then::Voted { term, .. } => Some(Event::Voted { term: *term }),
-            Then::Purged { upto, .. } => Some(Event::Purged(*upto)),
-            Then::TruncatedAfter(last) => Some(Event::TruncatedAfter(*last)),
+            Completion::Appended { last, .. } => last.map(Event::Appended),
+            Completion::Voted { term, .. } => Some(Event::Voted { term: *term }),
+            Completion::Purged { upto, .. } => Some(Event::Purged(*upto)),
+            Completion::TruncatedAfter(last) => Some(Event::TruncatedAfter(*last)),
         }
     }
 }
@@ -79,43 +79,43 @@ struct Shared {
     queue: Mutex<Queue>,
     wake: Condvar,
     /// Replaces `wake` when the writer runs as a task instead of a thread.
-    bell: Notify,
-    room: Semaphore,
+    wake_task: Notify,
+    capacity: Semaphore,
     syncs: AtomicU64,
     record: Mutex<Option<SyncRecord>>,
 }
 
 #[derive(Default)]
 struct Queue {
-    steps: Vec<Step>,
-    thens: Vec<Then>,
+    ops: Vec<WriteOp>,
+    completions: Vec<Completion>,
     /// Deferred operations, which are written with the next batch or at shutdown.
-    later: Vec<Step>,
+    deferred: Vec<WriteOp>,
     closed: bool,
 }
 
 /// The operations that are written and synced together.
 struct Batch {
-    steps: Vec<Step>,
-    thens: Vec<Then>,
+    ops: Vec<WriteOp>,
+    completions: Vec<Completion>,
 }
 
 impl Queue {
     /// Takes all queued work. The batch is empty if only deferred operations are waiting and the queue is
     /// still open.
     fn take(&mut self) -> Batch {
-        let mut steps = Vec::new();
-        if !self.thens.is_empty() || self.closed {
-            steps.append(&mut self.later);
-            steps.append(&mut self.steps);
+        let mut ops = Vec::new();
+        if !self.completions.is_empty() || self.closed {
+            ops.append(&mut self.deferred);
+            ops.append(&mut self.ops);
         }
-        Batch { steps, thens: std::mem::take(&mut self.thens) }
+        Batch { ops, completions: std::mem::take(&mut self.completions) }
     }
 }
 
 impl Batch {
     fn is_empty(&self) -> bool {
-        self.steps.is_empty() && self.thens.is_empty()
+        self.ops.is_empty() && self.completions.is_empty()
     }
 }
 
@@ -146,35 +146,35 @@ impl Writer {
     }
 
     /// Updates `record` with every batch from now on.
-    pub(super) fn keep(&self, record: SyncRecord) {
+    pub(super) fn set_sync_record(&self, record: SyncRecord) {
         *self.shared.record.lock() = Some(record);
     }
 
     /// Waits until `bytes` more may be queued. Returns the number of permits to pass in
     /// [`Completion::Appended`].
-    pub(super) async fn room(&self, bytes: usize) -> u32 {
-        let units = bytes.clamp(1, QUEUE_BYTES_MAX).div_ceil(ROOM_UNIT);
+    pub(super) async fn reserve(&self, bytes: usize) -> u32 {
+        let units = bytes.clamp(1, QUEUE_BYTES_MAX).div_ceil(PERMIT_BYTES);
         let units = u32::try_from(units).expect("the queue's permit count fits in a u32");
-        let permit = self.shared.room.acquire_many(units).await.expect("the semaphore is never closed");
+        let permit = self.shared.capacity.acquire_many(units).await.expect("the semaphore is never closed");
         permit.forget();
         units
     }
 
     /// Queues operations to be written and synced after all earlier ones.
-    pub(super) fn write(&self, steps: Vec<Step>, then: Then) {
+    pub(super) fn write(&self, ops: Vec<WriteOp>, completion: Completion) {
         let mut queue = self.shared.queue.lock();
-        queue.steps.extend(steps);
-        queue.thens.push(then);
+        queue.ops.extend(ops);
+        queue.completions.push(completion);
         drop(queue);
         self.shared.wake.notify_one();
-        self.shared.bell.notify_one();
+        self.shared.wake_task.notify_one();
     }
 
     /// Defers an operation until the next batch. A later deferred operation on the same key replaces it.
-    pub(super) fn write_later(&self, step: Step) {
+    pub(super) fn write_deferred(&self, op: WriteOp) {
         let mut queue = self.shared.queue.lock();
-        queue.later.retain(|earlier| !earlier.is_replaced_by(&step));
-        queue.later.push(step);
+        queue.deferred.retain(|earlier| !earlier.is_replaced_by(&op));
+        queue.deferred.push(op);
     }
 
     /// Returns the number of syncs so far.
@@ -187,7 +187,7 @@ impl Drop for Writer {
     fn drop(&mut self) {
         self.shared.queue.lock().closed = true;
         self.shared.wake.notify_one();
-        self.shared.bell.notify_one();
+        self.shared.wake_task.notify_one();
         if let Some(thread) = self.thread.take() {
             thread.join().unwrap_or_else(|_| tracing::error!("the log writer thread panicked"));
         }
@@ -213,8 +213,8 @@ impl Worker {
         let shared = Arc::new(Shared {
             queue: Mutex::default(),
             wake: Condvar::new(),
-            bell: Notify::new(),
-            room: Semaphore::new(QUEUE_BYTES_MAX / ROOM_UNIT),
+            wake_task: Notify::new(),
+            capacity: Semaphore::new(QUEUE_BYTES_MAX / PERMIT_BYTES),
             syncs: AtomicU64::new(0),
             record: Mutex::default(),
         });
@@ -223,18 +223,18 @@ impl Worker {
     }
 
     fn run(mut self, sync: &SyncFn) {
-        while let Some(batch) = self.next() {
-            let events: Vec<Event> = batch.thens.iter().filter_map(Then::event).collect();
+        while let Some(batch) = self.next_batch() {
+            let events: Vec<Event> = batch.completions.iter().filter_map(Completion::event).collect();
             self.update_record(|record| record.lower(&events));
-            self.write(&batch.steps);
-            if self.syncs() {
+            self.write(&batch.ops);
+            if self.should_sync() {
                 failpoint!("log::before_sync");
                 let result = sync(&self.disk);
-                self.synced(result);
+                self.record_sync(result);
                 failpoint!("log::after_sync");
                 self.update_record(|record| record.raise(&events));
             }
-            batch.thens.into_iter().for_each(|then| self.complete(then));
+            batch.completions.into_iter().for_each(|completion| self.complete(completion));
             failpoint!("log::after_ack");
         }
     }
@@ -249,29 +249,29 @@ impl Worker {
                 return;
             }
             if batch.is_empty() {
-                self.shared.bell.notified().await;
+                self.shared.wake_task.notified().await;
                 continue;
             }
-            self.write(&batch.steps);
-            if self.syncs() {
+            self.write(&batch.ops);
+            if self.should_sync() {
                 let result = sync().await;
-                self.synced(result.map_err(|error| error.to_string()));
+                self.record_sync(result.map_err(|error| error.to_string()));
             }
-            batch.thens.into_iter().for_each(|then| self.complete(then));
+            batch.completions.into_iter().for_each(|completion| self.complete(completion));
         }
     }
 
     /// Waits for the next batch. Returns `None` when the queue is closed and empty.
-    fn next(&self) -> Option<Batch> {
+    fn next_batch(&self) -> Option<Batch> {
         let mut queue = self.shared.queue.lock();
-        self.shared.wake.wait_while(&mut queue, |queue| queue.thens.is_empty() && !queue.closed);
+        self.shared.wake.wait_while(&mut queue, |queue| queue.completions.is_empty() && !queue.closed);
         let batch = queue.take();
         (!batch.is_empty()).then_some(batch)
     }
 
-    fn write(&mut self, steps: &[Step]) {
+    fn write(&mut self, ops: &[WriteOp]) {
         if self.failed.is_none()
-            && let Err(error) = self.disk.write(steps)
+            && let Err(error) = self.disk.write(ops)
         {
             self.fail(error.to_string());
         }
@@ -287,11 +287,11 @@ impl Worker {
         }
     }
 
-    fn syncs(&self) -> bool {
+    fn should_sync(&self) -> bool {
         self.failed.is_none() && !planted::is(Bug::LogNotSynced)
     }
 
-    fn synced(&mut self, result: Result<(), String>) {
+    fn record_sync(&mut self, result: Result<(), String>) {
         self.shared.syncs.fetch_add(1, Ordering::Relaxed);
         if let Err(error) = result {
             self.fail(format!("failed to sync the Raft log: {error}"));
@@ -303,22 +303,22 @@ impl Worker {
         self.failed = Some(why);
     }
 
-    fn complete(&self, then: Then) {
+    fn complete(&self, completion: Completion) {
         let result = self.failed.as_ref().map_or(Ok(()), |why| Err(io::Error::other(why.clone())));
-        match then {
-            Then::Appended { last, epoch, room, done } => {
+        match completion {
+            Completion::Appended { last, epoch, permits, done } => {
                 if let (Ok(()), Some(last)) = (&result, last) {
-                    self.flushed.synced(last.index, epoch);
+                    self.flushed.record_sync(last.index, epoch);
                 }
-                self.shared.room.add_permits(room as usize);
+                self.shared.capacity.add_permits(permits as usize);
                 done.io_completed(result);
             }
-            Then::Voted { done, .. } => {
+            Completion::Voted { done, .. } => {
                 // The caller may be gone because Raft has shut down. The vote is durable regardless.
                 let _ = done.send(result);
             }
-            Then::Purged { chore, .. } => chore(),
-            Then::TruncatedAfter(_) => {}
+            Completion::Purged { cleanup, .. } => cleanup(),
+            Completion::TruncatedAfter(_) => {}
         }
     }
 }

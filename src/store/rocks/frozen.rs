@@ -6,16 +6,16 @@ use std::sync::Arc;
 use rocksdb::{IteratorMode, ReadOptions, Snapshot};
 
 use super::many::get_many;
-use super::{Corruption, failed, range, raw_rows};
-use crate::machine::{Base, BaseError, RawRow};
+use super::{FirstCorruption, range, raw_rows, storage_error};
+use crate::machine::{BaseError, BaseStore, RawRow};
 
-pub(super) struct Frozen<'a> {
+pub(super) struct ReadView<'a> {
     pub(super) rows: Snapshot<'a>,
-    pub(super) corruption: &'a Corruption,
+    pub(super) corruption: &'a FirstCorruption,
     pub(super) _reader: Arc<()>,
 }
 
-impl Frozen<'_> {
+impl ReadView<'_> {
     fn rows(
         &self,
         from: &[u8],
@@ -29,17 +29,17 @@ impl Frozen<'_> {
         let mut options: ReadOptions = range(from, to);
         // Long listings must not evict the blocks that writers need from the block cache.
         options.fill_cache(false);
-        self.corruption.watch(raw_rows(self.rows.iterator_opt(mode, options), limit))
+        self.corruption.record(raw_rows(self.rows.iterator_opt(mode, options), limit))
     }
 }
 
-impl Base for Frozen<'_> {
+impl BaseStore for ReadView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
-        self.corruption.watch(self.rows.get(key).map_err(failed))
+        self.corruption.record(self.rows.get(key).map_err(storage_error))
     }
 
     fn get_many(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, BaseError> {
-        self.corruption.watch(get_many(&self.rows, &keys).map_err(failed))
+        self.corruption.record(get_many(&self.rows, &keys).map_err(storage_error))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
@@ -50,12 +50,12 @@ impl Base for Frozen<'_> {
         self.rows(from, to, IteratorMode::End, limit)
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         Arc::new(self)
     }
 }
 
-impl fmt::Debug for Frozen<'_> {
+impl fmt::Debug for ReadView<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Frozen").field(&self.rows.sequence_number()).finish()
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rocksdb::{DB, IngestExternalFileOptions, Options, SstFileWriter};
 
-use super::failed;
+use super::storage_error;
 use crate::machine::{BaseError, RawRow};
 use crate::store::files::remove_dir;
 
@@ -27,7 +27,11 @@ pub(super) fn load(
     let loaded = write(options, &dir, rows).and_then(|files| {
         let mut moved = IngestExternalFileOptions::default();
         moved.set_move_files(true);
-        if files.is_empty() { Ok(()) } else { db.ingest_external_file_opts(&moved, files).map_err(failed) }
+        if files.is_empty() {
+            Ok(())
+        } else {
+            db.ingest_external_file_opts(&moved, files).map_err(storage_error)
+        }
     });
     remove_dir(&dir);
     loaded
@@ -46,13 +50,13 @@ fn write(
         if table != key.first().copied() || bytes >= FILE_BYTES {
             finish(writer.take())?;
             let (next, path) = (SstFileWriter::create(options), dir.join(files.len().to_string()));
-            next.open(&path).map_err(failed)?;
+            next.open(&path).map_err(storage_error)?;
             files.push(path);
             (writer, table, bytes) = (Some(next), key.first().copied(), 0);
         }
         if let Some(writer) = &mut writer {
             bytes += key.len() + row.len();
-            writer.put(key, row).map_err(failed)?;
+            writer.put(key, row).map_err(storage_error)?;
         }
     }
     finish(writer)?;
@@ -60,5 +64,5 @@ fn write(
 }
 
 fn finish(writer: Option<SstFileWriter<'_>>) -> Result<(), BaseError> {
-    writer.map_or(Ok(()), |mut writer| writer.finish().map_err(failed))
+    writer.map_or(Ok(()), |mut writer| writer.finish().map_err(storage_error))
 }

@@ -15,7 +15,7 @@ use rocksdb::{
     DB, DBCompressionType, DBRecoveryMode, IteratorMode, LogLevel, Options, ReadOptions, WriteBatch,
 };
 
-use super::{MANIFEST_BYTES_MAX, ONE_TABLE_A_FILE, files, headers, usage};
+use super::{MANIFEST_BYTES_MAX, SST_PARTITION_BY_TABLE, headers, max_open_files, usage};
 use crate::process::FileShares;
 use crate::store::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
 
@@ -23,7 +23,7 @@ use crate::store::engine::{Change, DiskUsage, EngineError, LogEngine, Records};
 /// enabled, stalls every fsync for tenths of a second. With small files, fsyncs can run in between.
 const FILE_BYTES: usize = 8 << 20;
 /// The number of memtables that may wait in memory while the disk is behind.
-const BUFFERS: i32 = 32;
+const MEMTABLES_MAX: i32 = 32;
 /// Records of at least this size are stored in blob files. The vote and the other metadata must be smaller:
 /// they are long-lived, and would keep their blob file and all later ones from being deleted.
 const BLOB_BYTES_MIN: u64 = 256;
@@ -37,14 +37,17 @@ pub(super) struct RocksLog {
 impl RocksLog {
     pub(super) fn open(dir: &Path) -> Result<RocksLog, EngineError> {
         prepare(dir)?;
-        Ok(RocksLog { db: Arc::new(DB::open(&options(), dir).map_err(failed)?), remover: Mutex::default() })
+        Ok(RocksLog {
+            db: Arc::new(DB::open(&options(), dir).map_err(engine_error)?),
+            remover: Mutex::default(),
+        })
     }
 
     pub(super) fn open_for_reading(dir: &Path) -> Result<RocksLog, EngineError> {
         prepare(dir)?;
         let mut options = options();
         options.create_if_missing(false);
-        let db = DB::open_for_read_only(&options, dir, false).map_err(failed)?;
+        let db = DB::open_for_read_only(&options, dir, false).map_err(engine_error)?;
         Ok(RocksLog { db: Arc::new(db), remover: Mutex::default() })
     }
 
@@ -59,7 +62,7 @@ impl RocksLog {
 
 impl LogEngine for RocksLog {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        Ok(self.db.get(key).map_err(failed)?.map(Bytes::from))
+        Ok(self.db.get(key).map_err(engine_error)?.map(Bytes::from))
     }
 
     fn write(&self, changes: &[Change<'_>]) -> Result<(), EngineError> {
@@ -71,7 +74,7 @@ impl LogEngine for RocksLog {
                 Change::DeleteRange(from, to) => batch.delete_range(*from, *to),
             }
         }
-        self.db.write(batch).map_err(failed)
+        self.db.write(batch).map_err(engine_error)
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Records<'_> {
@@ -79,7 +82,9 @@ impl LogEngine for RocksLog {
         options.set_iterate_lower_bound(from);
         options.set_iterate_upper_bound(to);
         let records = self.db.iterator_opt(IteratorMode::Start, options);
-        Box::new(records.map(|record| record.map(|(key, value)| (key, Bytes::from(value))).map_err(failed)))
+        Box::new(
+            records.map(|record| record.map(|(key, value)| (key, Bytes::from(value))).map_err(engine_error)),
+        )
     }
 
     fn usage(&self) -> DiskUsage {
@@ -87,21 +92,21 @@ impl LogEngine for RocksLog {
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.db.flush_wal(true).map_err(failed)
+        self.db.flush_wal(true).map_err(engine_error)
     }
 
     /// Deletes the files on a separate thread, because they hold hundreds of megabytes and the caller is the
     /// log writer thread.
-    fn give_back(&self, from: &[u8], to: &[u8]) {
-        let kept = |error: &dyn fmt::Display| {
+    fn free_range(&self, from: &[u8], to: &[u8]) {
+        let log_failure = |error: &dyn fmt::Display| {
             tracing::warn!(%error, "failed to delete purged log files; they remain until the next compaction");
         };
         let (db, from, to) = (Arc::clone(&self.db), from.to_vec(), to.to_vec());
-        let remove = move || db.delete_file_in_range(from, to).unwrap_or_else(|error| kept(&error));
+        let remove = move || db.delete_file_in_range(from, to).unwrap_or_else(|error| log_failure(&error));
         // Run one deletion at a time. Purges are minutes apart, so this rarely waits.
         self.wait_for_remover();
         let remover = thread::Builder::new().name("log-purge".into()).spawn(remove);
-        *self.remover.lock() = remover.inspect_err(|error| kept(error)).ok();
+        *self.remover.lock() = remover.inspect_err(|error| log_failure(error)).ok();
     }
 }
 
@@ -124,14 +129,14 @@ pub(in super::super) fn reconstruct_log(dir: &Path) -> Result<(), EngineError> {
     let mut options = options();
     // RocksDB's repair does not register blob files.
     options.set_enable_blob_files(false);
-    DB::repair(&options, dir).map_err(failed)
+    DB::repair(&options, dir).map_err(engine_error)
 }
 
 fn prepare(dir: &Path) -> Result<(), EngineError> {
     headers::invalidate_recycled(dir).map_err(|error| EngineError(format!("{}: {error}", dir.display())))
 }
 
-fn failed(error: rocksdb::Error) -> EngineError {
+fn engine_error(error: rocksdb::Error) -> EngineError {
     EngineError(error.into_string())
 }
 
@@ -140,7 +145,7 @@ pub(super) fn options() -> Options {
     options.create_if_missing(true);
     options.set_compression_type(DBCompressionType::None);
     options.set_write_buffer_size(FILE_BYTES);
-    options.set_max_write_buffer_number(BUFFERS);
+    options.set_max_write_buffer_number(MEMTABLES_MAX);
     options.set_target_file_size_base(FILE_BYTES as u64);
     options.set_enable_blob_files(true);
     options.set_min_blob_size(BLOB_BYTES_MIN);
@@ -152,14 +157,16 @@ pub(super) fn options() -> Options {
     options.set_level_zero_stop_writes_trigger(128);
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(1 << 20);
-    options.set_max_open_files(files(FileShares::now().log));
+    options.set_max_open_files(max_open_files(FileShares::now().log));
     options.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     // The metadata changes with every batch. If it shared a file with entries, each compaction of it would
     // rewrite them too.
-    options.get_options_from_string(ONE_TABLE_A_FILE).expect("this RocksDB version supports the SST partitioner option")
+    options
+        .get_options_from_string(SST_PARTITION_BY_TABLE)
+        .expect("this RocksDB version supports the SST partitioner option")
 }
 
 #[cfg(test)]
@@ -179,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_not_written_again_and_their_files_go_when_they_are_purged() {
+    fn compaction_does_not_rewrite_entries_and_purge_deletes_blob_files() {
         let dir = tempfile::tempdir().unwrap();
         let log = RocksLog::open(dir.path()).unwrap();
         let record = vec![7; RECORD_BYTES];
@@ -200,7 +207,7 @@ mod tests {
         assert!(log.usage().sst_bytes > 60 * RECORD_BYTES as u64, "the usage must include blob files");
 
         log.write(&[Change::DeleteRange(&key(0), &key(30))]).unwrap();
-        log.give_back(&key(0), &key(29));
+        log.free_range(&key(0), &key(29));
         drop(log);
         let log = RocksLog::open(dir.path()).unwrap();
         assert_eq!(blobs(dir.path()), written[3..]);

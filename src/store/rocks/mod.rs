@@ -1,5 +1,5 @@
 //! Stores the state's tables in RocksDB, in one column family. The WAL is used only for the range tombstones
-//! of [`gone`].
+//! of [`purged_ranges`].
 //!
 //! A batch is durable only after its memtable is flushed; until then it is recovered from the Raft log. A
 //! batch is never split, because with one column family a flush covers whole batches in order. Large write
@@ -25,21 +25,21 @@ use rocksdb::{
 };
 
 use super::damage::reports_corruption;
-use super::engine::{DiskUsage, EngineError, Engines, LogEngine, StateEngine, Waiting};
+use super::engine::{DiskUsage, EngineError, Engines, IoMode, LogEngine, StateEngine};
 use super::files::OwnedDir;
-use crate::machine::{Base, BaseError, Layer, RawRow, Told};
+use crate::machine::{BaseError, BaseStore, RawRow, RowVisitor, WriteBuffer};
 use crate::process::FileShares;
 
-use frozen::Frozen;
-use gone::Gone;
+use frozen::ReadView;
+use gone::PurgedRanges;
 use log::RocksLog;
 pub(super) use log::reconstruct_log;
 use many::get_many;
-use tables::Incoming;
+use tables::SstIngester;
 
 /// The memtable size. It is twice the amount written between two explicit flushes, so that RocksDB does not
 /// flush on its own.
-const WRITE_BUFFER_BYTES: usize = 128 << 20;
+const MEMTABLE_BYTES: usize = 128 << 20;
 /// The size of the cache of SST blocks.
 const BLOCK_CACHE_BYTES: usize = 64 << 20;
 /// The read-ahead size for full scans.
@@ -72,32 +72,32 @@ impl Engines for RocksEngines {
         Ok(Arc::new(RocksBase::open(dir)?))
     }
 
-    fn read_state(&self, dir: &Path) -> Result<Arc<dyn Base>, BaseError> {
+    fn read_state(&self, dir: &Path) -> Result<Arc<dyn BaseStore>, BaseError> {
         Ok(Arc::new(RocksBase::open_for_reading(dir)?))
     }
 
-    fn waiting(&self) -> Waiting {
-        Waiting::Threads
+    fn io_mode(&self) -> IoMode {
+        IoMode::Threads
     }
 }
 
 /// The maximum number of open files of a read-only database.
-const READER_FILES: i32 = 128;
+const READ_ONLY_OPEN_FILES_MAX: i32 = 128;
 /// The SST block size. It is large because rows are written and compacted sequentially far more often than
 /// they are looked up.
 const BLOCK_BYTES: usize = 16 << 10;
 /// The number of level-0 files that triggers a compaction. Each write buffer adds a few small ones.
-const NEW_FILES: i32 = 16;
+const L0_COMPACTION_TRIGGER: i32 = 16;
 /// The numbers of level-0 files at which writes slow down and stop, because compaction cannot keep up.
-const SLOW_FROM_NEW_FILES: i32 = 48;
-const STOP_AT_NEW_FILES: i32 = 80;
+const L0_SLOWDOWN_TRIGGER: i32 = 48;
+const L0_STOP_TRIGGER: i32 = 80;
 /// The target SST file size. It is small enough that the rows deleted by one write buffer make up most of the
 /// files compacted with it.
-const TABLE_BYTES: u64 = 1 << 20;
+const SST_FILE_BYTES: u64 = 1 << 20;
 /// Splits SST files at table boundaries. A file that spanned several tables would overlap, and be compacted
 /// with, all new rows of those tables. This is an option string because the Rust binding has no setter for
 /// it.
-const ONE_TABLE_A_FILE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}";
+const SST_PARTITION_BY_TABLE: &str = "sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=1}";
 /// The target size of level 1. Each of the four levels below it is larger by `UPPER_LEVEL_FACTOR`. These
 /// levels hold the data that could not be ingested directly into the lowest level, mostly tombstones. Larger
 /// levels free disk space later; smaller levels compact fewer tombstones at a time. With these values up to a
@@ -121,22 +121,22 @@ pub struct RocksBase {
     db: DB,
     options: Options,
     /// Reused for point lookups, because creating the options takes about as long as a lookup.
-    reading: ReadOptions,
-    incoming: Mutex<Incoming>,
+    read_options: ReadOptions,
+    ingester: Mutex<SstIngester>,
     /// Also held during a checkpoint, which flushes the memtable concurrently with the flusher thread.
-    gone: Mutex<Gone>,
+    purged_ranges: Mutex<PurgedRanges>,
     /// Cloned by every point-in-time view, so that the reference count shows whether any view is open.
     readers: Arc<()>,
-    corruption: Corruption,
+    corruption: FirstCorruption,
     dir: OwnedDir,
 }
 
 /// The first corruption that a read has found. The read itself only fails one request.
 #[derive(Debug, Default)]
-struct Corruption(OnceLock<BaseError>);
+struct FirstCorruption(OnceLock<BaseError>);
 
-impl Corruption {
-    fn watch<T>(&self, read: Result<T, BaseError>) -> Result<T, BaseError> {
+impl FirstCorruption {
+    fn record<T>(&self, read: Result<T, BaseError>) -> Result<T, BaseError> {
         if let Err(error @ BaseError::Storage(message)) = &read
             && reports_corruption(message)
         {
@@ -150,49 +150,49 @@ impl RocksBase {
     /// # Errors
     /// If the database cannot be opened or created.
     pub fn open(dir: &Path) -> Result<RocksBase, BaseError> {
-        let (options, incoming) = (options(), Incoming::below(dir));
+        let (options, ingester) = (options(), SstIngester::new(dir));
         headers::invalidate_recycled(dir)
             .map_err(|error| BaseError::Storage(format!("{}: {error}", dir.display())))?;
-        let db = DB::open(&options, dir).map_err(failed)?;
-        incoming.clear();
-        Ok(RocksBase::of(db, options, incoming, dir))
+        let db = DB::open(&options, dir).map_err(storage_error)?;
+        ingester.remove_leftovers();
+        Ok(RocksBase::new(db, options, ingester, dir))
     }
 
     fn open_for_reading(dir: &Path) -> Result<RocksBase, BaseError> {
-        let (mut options, incoming) = (options(), Incoming::below(dir));
+        let (mut options, ingester) = (options(), SstIngester::new(dir));
         // The live database already uses the state's share of file descriptors. A full scan needs only one
         // open file per level.
-        options.set_max_open_files(READER_FILES);
-        let db = DB::open_for_read_only(&options, dir, false).map_err(failed)?;
-        Ok(RocksBase::of(db, options, incoming, dir))
+        options.set_max_open_files(READ_ONLY_OPEN_FILES_MAX);
+        let db = DB::open_for_read_only(&options, dir, false).map_err(storage_error)?;
+        Ok(RocksBase::new(db, options, ingester, dir))
     }
 
-    fn of(db: DB, options: Options, incoming: Incoming, dir: &Path) -> RocksBase {
-        let (reading, incoming) = (ReadOptions::default(), Mutex::new(incoming));
-        let (readers, dir) = (Arc::default(), OwnedDir::kept(dir.to_owned()));
+    fn new(db: DB, options: Options, ingester: SstIngester, dir: &Path) -> RocksBase {
+        let (read_options, ingester) = (ReadOptions::default(), Mutex::new(ingester));
+        let (readers, dir) = (Arc::default(), OwnedDir::persistent(dir.to_owned()));
         RocksBase {
             db,
             options,
-            reading,
-            incoming,
-            gone: Mutex::default(),
+            read_options,
+            ingester,
+            purged_ranges: Mutex::default(),
             readers,
-            corruption: Corruption::default(),
+            corruption: FirstCorruption::default(),
             dir,
         }
     }
 
     /// Deletes the SST files that a write buffer has emptied. Files that cannot be deleted now are deleted
     /// after a later buffer.
-    fn give_back(&self, layer: &Layer) -> Result<(), BaseError> {
-        let Some(mut gone) = self.gone.try_lock() else { return Ok(()) };
-        let empty = gone.after(&self.db, &layer.cleared().collect::<Vec<_>>())?;
+    fn delete_emptied_files(&self, buffer: &WriteBuffer) -> Result<(), BaseError> {
+        let Some(mut purged_ranges) = self.purged_ranges.try_lock() else { return Ok(()) };
+        let empty = purged_ranges.advance(&self.db, &buffer.deleted_ranges().collect::<Vec<_>>())?;
         if empty.is_empty() {
             return Ok(());
         }
-        gone::cover(&self.db, &empty)?;
+        gone::write_range_tombstones(&self.db, &empty)?;
         // An older point-in-time view may still need the files.
-        if Arc::strong_count(&self.readers) == 1 { gone::give_back(&self.db, empty) } else { Ok(()) }
+        if Arc::strong_count(&self.readers) == 1 { gone::delete_files(&self.db, empty) } else { Ok(()) }
     }
 
     /// Writes arbitrary keys and values, which need not be valid rows of the state machine.
@@ -218,23 +218,23 @@ impl RocksBase {
         if from >= to {
             return Ok(Vec::new());
         }
-        self.corruption.watch(raw_rows(self.db.iterator_opt(mode, range(from, to)), limit))
+        self.corruption.record(raw_rows(self.db.iterator_opt(mode, range(from, to)), limit))
     }
 
     fn write_batch(&self, batch: WriteBatch) -> Result<(), BaseError> {
         let mut without_log = WriteOptions::default();
         without_log.disable_wal(true);
-        self.db.write_opt(batch, &without_log).map_err(failed)
+        self.db.write_opt(batch, &without_log).map_err(storage_error)
     }
 }
 
 impl StateEngine for RocksBase {
-    fn write(&self, layer: &Layer) -> Result<(), BaseError> {
+    fn write(&self, buffer: &WriteBuffer) -> Result<(), BaseError> {
         // Preallocate, because a batch that grows by doubling copies itself and touches fresh pages each
         // time.
-        let mut batch = WriteBatch::with_capacity_bytes(layer.bytes());
-        layer.cleared().for_each(|(from, to)| batch.delete_range(from, to));
-        layer.each_encoded(|key, row| {
+        let mut batch = WriteBatch::with_capacity_bytes(buffer.bytes());
+        buffer.deleted_ranges().for_each(|(from, to)| batch.delete_range(from, to));
+        buffer.for_each_encoded(|key, row| {
             match row {
                 Some(row) => batch.put(key, row),
                 None => batch.delete(key),
@@ -244,25 +244,25 @@ impl StateEngine for RocksBase {
         self.write_batch(batch)
     }
 
-    fn write_durably(&self, layer: &Layer) -> Result<(), BaseError> {
+    fn write_durably(&self, buffer: &WriteBuffer) -> Result<(), BaseError> {
         // The memtable holds older writes, which must become durable first.
         self.flush()?;
-        self.incoming.lock().add(&self.db, &self.options, layer)?;
-        self.give_back(layer)
+        self.ingester.lock().ingest(&self.db, &self.options, buffer)?;
+        self.delete_emptied_files(buffer)
     }
 
     fn flush(&self) -> Result<(), BaseError> {
-        self.db.flush().map_err(failed)
+        self.db.flush().map_err(storage_error)
     }
 
     fn begin_flush(&self) -> Result<(), BaseError> {
         let mut options = FlushOptions::default();
         options.set_wait(false);
-        self.db.flush_opt(&options).map_err(failed)
+        self.db.flush_opt(&options).map_err(storage_error)
     }
 
-    fn flush_ended(&self) -> Result<bool, BaseError> {
-        let waiting = self.db.property_int_value("rocksdb.num-immutable-mem-table").map_err(failed)?;
+    fn is_flush_complete(&self) -> Result<bool, BaseError> {
+        let waiting = self.db.property_int_value("rocksdb.num-immutable-mem-table").map_err(storage_error)?;
         Ok(waiting == Some(0))
     }
 
@@ -272,8 +272,10 @@ impl StateEngine for RocksBase {
 
     /// SST files are hard-linked, not copied.
     fn checkpoint(&self, to: &Path) -> Result<(), BaseError> {
-        let _flushing = self.gone.lock();
-        Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(to)).map_err(failed)
+        let _flushing = self.purged_ranges.lock();
+        Checkpoint::new(&self.db)
+            .and_then(|checkpoint| checkpoint.create_checkpoint(to))
+            .map_err(storage_error)
     }
 
     fn usage(&self) -> DiskUsage {
@@ -284,56 +286,62 @@ impl StateEngine for RocksBase {
         self.corruption.0.get().cloned().map_or(Ok(()), Err)
     }
 
-    fn let_go(&self) {
-        self.dir.let_go();
+    fn mark_obsolete(&self) {
+        self.dir.delete_on_drop();
     }
 
-    fn as_base(self: Arc<Self>) -> Arc<dyn Base> {
+    fn as_base(self: Arc<Self>) -> Arc<dyn BaseStore> {
         self
     }
 }
 
-impl Base for RocksBase {
+impl BaseStore for RocksBase {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, BaseError> {
-        self.corruption.watch(self.db.get_opt(key, &self.reading).map_err(failed))
+        self.corruption.record(self.db.get_opt(key, &self.read_options).map_err(storage_error))
     }
 
     fn get_many(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, BaseError> {
-        self.corruption.watch(get_many(&(&self.db, &self.reading), &keys).map_err(failed))
+        self.corruption.record(get_many(&(&self.db, &self.read_options), &keys).map_err(storage_error))
     }
 
     fn scan(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
         self.rows(from, to, IteratorMode::Start, limit)
     }
 
-    fn each(&self, from: &[u8], to: &[u8], tell: &mut Told<'_>) -> Result<(), BaseError> {
+    fn for_each(&self, from: &[u8], to: &[u8], visit: &mut RowVisitor<'_>) -> Result<(), BaseError> {
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(to);
         // A full scan is not repeated soon, so its blocks are not worth caching.
         options.fill_cache(false);
         options.set_readahead_size(READ_AHEAD_BYTES);
-        self.corruption.watch(tell_rows(self.db.raw_iterator_opt(options), from, usize::MAX, tell))
+        self.corruption.record(visit_rows(self.db.raw_iterator_opt(options), from, usize::MAX, visit))
     }
 
-    fn some(&self, from: &[u8], to: &[u8], limit: usize, tell: &mut Told<'_>) -> Result<(), BaseError> {
+    fn for_each_limited(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        limit: usize,
+        visit: &mut RowVisitor<'_>,
+    ) -> Result<(), BaseError> {
         if from >= to {
             return Ok(());
         }
         let mut options = range(from, to);
         // These rows are about to be purged, and would evict useful blocks from the cache.
         options.fill_cache(false);
-        self.corruption.watch(tell_rows(self.db.raw_iterator_opt(options), from, limit, tell))
+        self.corruption.record(visit_rows(self.db.raw_iterator_opt(options), from, limit, visit))
     }
 
     fn scan_back(&self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<RawRow>, BaseError> {
         self.rows(from, to, IteratorMode::End, limit)
     }
 
-    fn frozen(&self) -> Arc<dyn Base + '_> {
+    fn snapshot(&self) -> Arc<dyn BaseStore + '_> {
         // Register the reader before taking the snapshot. Then a concurrent file deletion either sees the
         // reader, or affects only rows that the snapshot does not contain.
         let reader = Arc::clone(&self.readers);
-        Arc::new(Frozen { rows: self.db.snapshot(), corruption: &self.corruption, _reader: reader })
+        Arc::new(ReadView { rows: self.db.snapshot(), corruption: &self.corruption, _reader: reader })
     }
 }
 
@@ -345,27 +353,28 @@ fn range(from: &[u8], to: &[u8]) -> ReadOptions {
     options
 }
 
-fn tell_rows(
+fn visit_rows(
     mut rows: DBRawIterator<'_>,
     from: &[u8],
     limit: usize,
-    tell: &mut Told<'_>,
+    visit: &mut RowVisitor<'_>,
 ) -> Result<(), BaseError> {
     rows.seek(from);
-    let mut told = 0;
-    while told < limit
+    let mut visited = 0;
+    while visited < limit
         && let Some((key, row)) = rows.item()
     {
-        tell(key, row)?;
-        told += 1;
+        visit(key, row)?;
+        visited += 1;
         rows.next();
     }
-    rows.status().map_err(failed)
+    rows.status().map_err(storage_error)
 }
 
 fn raw_rows(rows: DBIterator<'_>, limit: usize) -> Result<Vec<RawRow>, BaseError> {
     let rows = rows.take(limit);
-    rows.map(|row| row.map(|(key, value)| (key.into_vec(), value.into_vec())).map_err(failed)).collect()
+    rows.map(|row| row.map(|(key, value)| (key.into_vec(), value.into_vec())).map_err(storage_error))
+        .collect()
 }
 
 impl fmt::Debug for RocksBase {
@@ -385,12 +394,12 @@ fn usage(db: &DB) -> DiskUsage {
     }
 }
 
-fn failed(error: rocksdb::Error) -> BaseError {
+fn storage_error(error: rocksdb::Error) -> BaseError {
     BaseError::Storage(error.into_string())
 }
 
 /// Converts a share of the file descriptors to the type of RocksDB's `max_open_files`.
-fn files(share: u64) -> i32 {
+fn max_open_files(share: u64) -> i32 {
     i32::try_from(share).unwrap_or(i32::MAX)
 }
 
@@ -404,31 +413,33 @@ fn options() -> Options {
     options.create_if_missing(true);
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
-    options.set_write_buffer_size(WRITE_BUFFER_BYTES);
+    options.set_write_buffer_size(MEMTABLE_BYTES);
     options.set_max_write_buffer_number(3);
     options.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
     options.set_memtable_whole_key_filtering(true);
-    options.set_level_zero_file_num_compaction_trigger(NEW_FILES);
-    options.set_level_zero_slowdown_writes_trigger(SLOW_FROM_NEW_FILES);
-    options.set_level_zero_stop_writes_trigger(STOP_AT_NEW_FILES);
+    options.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
+    options.set_level_zero_slowdown_writes_trigger(L0_SLOWDOWN_TRIGGER);
+    options.set_level_zero_stop_writes_trigger(L0_STOP_TRIGGER);
     options.set_level_compaction_dynamic_level_bytes(false);
     options.set_max_bytes_for_level_base(UPPER_LEVEL_BYTES);
     options.set_max_bytes_for_level_multiplier(UPPER_LEVEL_FACTOR);
-    options.set_target_file_size_base(TABLE_BYTES);
+    options.set_target_file_size_base(SST_FILE_BYTES);
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(1 << 20);
     // The thread that applies entries may be the last reader of a file, and must not block on deleting it.
     options.set_avoid_unnecessary_blocking_io(true);
     // Retention cleanup reads old runs from disk sequentially, which benefits from the kernel's read-ahead.
     options.set_advise_random_on_open(false);
-    options.set_max_open_files(files(FileShares::now().state));
+    options.set_max_open_files(max_open_files(FileShares::now().state));
     options.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
     // A broken WAL record must not be mistaken for the end of the WAL, or deleted rows would reappear. The
     // state is rebuilt instead.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Error);
-    options.get_options_from_string(ONE_TABLE_A_FILE).expect("this RocksDB version supports the SST partitioner option")
+    options
+        .get_options_from_string(SST_PARTITION_BY_TABLE)
+        .expect("this RocksDB version supports the SST partitioner option")
 }
 
 #[cfg(test)]
@@ -436,7 +447,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_notes_of_files_that_came_and_went_do_not_grow_for_ever() {
+    fn manifest_size_is_bounded() {
         // A file's manifest record contains its first and last key, so large keys make the manifest grow
         // quickly.
         const KEY_BYTES: usize = 64 << 10;

@@ -35,7 +35,7 @@ pub(in super::super) struct FileEntry {
 }
 
 impl FileEntry {
-    pub(in super::super) fn is_table(&self) -> bool {
+    pub(in super::super) fn is_sst(&self) -> bool {
         self.name.ends_with(".sst")
     }
 
@@ -43,7 +43,7 @@ impl FileEntry {
     fn crc_if_same(&self, dir: &Path, path: &Path) -> Option<u32> {
         let (ours, theirs) = (fs::metadata(dir.join(&self.name)).ok()?, fs::metadata(path).ok()?);
         let same = (ours.dev(), ours.ino(), ours.len()) == (theirs.dev(), theirs.ino(), theirs.len());
-        (same && self.is_table()).then_some(self.crc)
+        (same && self.is_sst()).then_some(self.crc)
     }
 }
 
@@ -90,7 +90,9 @@ impl Manifest {
         for file in &self.files {
             let path = dir.join(&file.name);
             let problem = match fs::metadata(&path)?.len() {
-                is if is != file.bytes => format!("{} has {is} bytes instead of {}", file.name, file.bytes),
+                actual if actual != file.bytes => {
+                    format!("{} has {actual} bytes instead of {}", file.name, file.bytes)
+                }
                 _ if checksum(&path)? != file.crc => format!("{} has the wrong checksum", file.name),
                 _ => continue,
             };
@@ -170,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_is_read_as_it_was_written_and_its_bytes_never_change() {
+    fn manifest_round_trips_and_matches_golden_bytes() {
         let bytes = manifest().encode();
         assert_eq!(Manifest::decode(bytes.clone()), Ok(manifest()));
         let golden = "010000001701010000000000000002000000000000004d0000000000000000020a3030303031322e73737400\
@@ -180,13 +182,16 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_manifest_is_refused() {
+    fn damaged_manifest_is_rejected() {
         let bytes = manifest().encode();
         for at in 0..bytes.len() {
             let mut damaged = bytes.to_vec();
             damaged[at] ^= 0x10;
             assert!(Manifest::decode(Bytes::from(damaged)).is_err(), "damage at byte {at} must be detected");
-            assert!(Manifest::decode(bytes.slice(..at)).is_err(), "truncation to {at} bytes must be detected");
+            assert!(
+                Manifest::decode(bytes.slice(..at)).is_err(),
+                "truncation to {at} bytes must be detected"
+            );
         }
     }
 }

@@ -32,16 +32,16 @@ pub struct SnapshotData {
 struct Inner {
     dir: OwnedDir,
     manifest: Manifest,
-    guard: OnceLock<Guard>,
+    verifier: OnceLock<Verifier>,
 }
 
 /// The dependencies that a local snapshot needs to verify itself while it is sent.
-struct Guard {
+struct Verifier {
     engines: Arc<dyn Engines>,
     on_fatal: OnFatal,
 }
 
-impl fmt::Debug for Guard {
+impl fmt::Debug for Verifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Guard").finish_non_exhaustive()
     }
@@ -71,34 +71,37 @@ impl SnapshotData {
     }
 
     pub(super) fn new(dir: OwnedDir, manifest: Manifest) -> SnapshotData {
-        SnapshotData { inner: Arc::new(Inner { dir, manifest, guard: OnceLock::new() }) }
+        SnapshotData { inner: Arc::new(Inner { dir, manifest, verifier: OnceLock::new() }) }
     }
 
     /// Opens a snapshot that was completed earlier, and verifies its files.
     pub(super) fn load(path: &Path) -> io::Result<SnapshotData> {
         let manifest = Manifest::read(path)?;
         manifest.verify(path)?;
-        Ok(SnapshotData::new(OwnedDir::kept(path.to_owned()), manifest))
+        Ok(SnapshotData::new(OwnedDir::persistent(path.to_owned()), manifest))
     }
 
     /// Enables verification during transfers. Damage that is found from now on stops the node.
-    pub(super) fn guard(&self, engines: &Arc<dyn Engines>, on_fatal: &OnFatal) {
+    pub(super) fn enable_verification(&self, engines: &Arc<dyn Engines>, on_fatal: &OnFatal) {
         if super::has_files(&**engines) {
             self.inner
-                .guard
-                .get_or_init(|| Guard { engines: Arc::clone(engines), on_fatal: Arc::clone(on_fatal) });
+                .verifier
+                .get_or_init(|| Verifier { engines: Arc::clone(engines), on_fatal: Arc::clone(on_fatal) });
         }
     }
 
     /// Verifies the files and the rows. File checksums alone would miss damage that happened before the
     /// snapshot was taken.
     fn verify(&self) -> io::Result<()> {
-        let Some(guard) = self.inner.guard.get() else { return Ok(()) };
+        let Some(verifier) = self.inner.verifier.get() else { return Ok(()) };
         if Manifest::read(self.path())? != self.inner.manifest {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot manifest has changed on disk"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the snapshot manifest has changed on disk",
+            ));
         }
         self.inner.manifest.verify(self.path())?;
-        let read = guard.engines.read_state(self.path()).and_then(|base| super::damage::read_all(&*base));
+        let read = verifier.engines.read_state(self.path()).and_then(|base| super::damage::read_all(&*base));
         read.map_err(|error| match super::damage::reports_corruption(&error.to_string()) {
             true => io::Error::new(io::ErrorKind::InvalidData, error),
             false => io::Error::other(error),
@@ -107,13 +110,13 @@ impl SnapshotData {
 
     /// Stops the node if `error` indicates damage, because every retry of the transfer would fail too. The
     /// next startup discards the snapshot.
-    fn report(&self, error: &io::Error) {
+    fn report_damage(&self, error: &io::Error) {
         let is_damage = matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::NotFound);
-        if let Some(guard) = self.inner.guard.get().filter(|_| is_damage) {
-            if let Err(error) = files::if_present(fs::remove_file(self.path().join(MANIFEST))) {
+        if let Some(verifier) = self.inner.verifier.get().filter(|_| is_damage) {
+            if let Err(error) = files::ignore_not_found(fs::remove_file(self.path().join(MANIFEST))) {
                 tracing::error!(%error, "failed to invalidate a damaged snapshot");
             }
-            (guard.on_fatal)(&format!("snapshot {} is damaged: {error}", self.path().display()));
+            (verifier.on_fatal)(&format!("snapshot {} is damaged: {error}", self.path().display()));
         }
     }
 
@@ -127,22 +130,22 @@ impl SnapshotData {
     }
 
     /// Marks this snapshot as replaced. Its directory is deleted with the last handle.
-    pub(super) fn let_go(&self) {
-        self.inner.dir.let_go();
+    pub(super) fn mark_obsolete(&self) {
+        self.inner.dir.delete_on_drop();
     }
 
     /// Creates the directory `to` with the same files, and makes it durable.
-    pub(super) fn link_into(&self, to: &Path, with: Linked) -> io::Result<()> {
+    pub(super) fn link_into(&self, to: &Path, target: LinkTarget) -> io::Result<()> {
         fs::create_dir(to)?;
         for file in &self.inner.manifest.files {
             let (from, to) = (self.path().join(&file.name), to.join(&file.name));
             // SST files are immutable, so two directories may share them. RocksDB may append to the other
             // files.
-            if file.is_table() { files::link_or_copy(&from, &to)? } else { files::copy(&from, &to)? }
+            if file.is_sst() { files::link_or_copy(&from, &to)? } else { files::copy(&from, &to)? }
         }
-        match with {
-            Linked::Snapshot => self.inner.manifest.write(to)?,
-            Linked::Database => {}
+        match target {
+            LinkTarget::Snapshot => self.inner.manifest.write(to)?,
+            LinkTarget::Database => {}
         }
         files::sync_dir(to)
     }
@@ -150,7 +153,7 @@ impl SnapshotData {
 
 /// The purpose of a directory that is created from a snapshot's files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Linked {
+pub(super) enum LinkTarget {
     /// Another snapshot, with a manifest.
     Snapshot,
     /// A writable database, without a manifest.

@@ -39,21 +39,21 @@ pub enum TransferError {
     #[error("cannot write the snapshot: {0}")]
     Io(#[from] io::Error),
     #[error("snapshot stream out of order: received {0}")]
-    Order(&'static str),
+    OutOfOrder(&'static str),
     #[error("invalid snapshot file name {0:?}")]
-    Name(String),
+    InvalidName(String),
     #[error("the snapshot stream ended before its end marker")]
     Incomplete,
-    #[error("{what} is {is}, but the sender announced {claimed}")]
-    Differs { what: &'static str, is: u64, claimed: u64 },
+    #[error("{field} is {actual}, but the sender announced {claimed}")]
+    Mismatch { field: &'static str, actual: u64, claimed: u64 },
     #[error("snapshot file {0} does not match the manifest")]
-    FileDiffers(String),
+    FileMismatch(String),
     #[error("cannot read the snapshot manifest: {0}")]
     Manifest(String),
     #[error("cannot read the state in the snapshot: {0}")]
     State(#[from] BaseError),
     #[error("the last applied log id of the snapshot's state does not match its manifest")]
-    Position,
+    PositionMismatch,
 }
 
 /// Yields a snapshot's chunks in order. It reads files lazily, so use it only where blocking is allowed.
@@ -63,19 +63,19 @@ pub struct SnapshotReader {
     data: SnapshotData,
     names: std::vec::IntoIter<String>,
     open: Option<File>,
-    tally: Tally,
+    totals: Totals,
     ended: bool,
 }
 
 /// The running totals that the sender and the receiver both compute.
 #[derive(Debug, Default)]
-struct Tally {
+struct Totals {
     files: u64,
     bytes: u64,
     hasher: crc32fast::Hasher,
 }
 
-impl Tally {
+impl Totals {
     fn data(&mut self, data: &[u8]) {
         self.bytes += data.len() as u64;
         self.hasher.update(data);
@@ -94,7 +94,7 @@ impl SnapshotReader {
             data,
             names: names.into_iter(),
             open: None,
-            tally: Tally::default(),
+            totals: Totals::default(),
             ended: false,
         })
     }
@@ -104,7 +104,7 @@ impl SnapshotReader {
             let mut data = Vec::with_capacity(CHUNK_BYTES_MAX);
             file.take(CHUNK_BYTES_MAX as u64).read_to_end(&mut data)?;
             if !data.is_empty() {
-                self.tally.data(&data);
+                self.totals.data(&data);
                 return Ok(SnapshotChunk::Data(Bytes::from(data)));
             }
         }
@@ -119,16 +119,16 @@ impl SnapshotReader {
         let file = File::open(self.data.path().join(&name))?;
         let bytes = file.metadata()?.len();
         self.open = Some(file);
-        self.tally.files += 1;
+        self.totals.files += 1;
         Ok(SnapshotChunk::File { name, bytes })
     }
 
     fn end(&mut self) -> SnapshotChunk {
         (self.open, self.ended) = (None, true);
         SnapshotChunk::End {
-            files: self.tally.files,
-            bytes: self.tally.bytes,
-            checksum: self.tally.checksum(),
+            files: self.totals.files,
+            bytes: self.totals.bytes,
+            checksum: self.totals.checksum(),
         }
     }
 }
@@ -140,7 +140,7 @@ impl Iterator for SnapshotReader {
         if self.ended {
             return None;
         }
-        let chunk = self.read().inspect_err(|error| self.data.report(error));
+        let chunk = self.read().inspect_err(|error| self.data.report_damage(error));
         self.ended |= chunk.is_err();
         Some(chunk)
     }
@@ -151,18 +151,18 @@ impl Iterator for SnapshotReader {
 pub struct SnapshotReceiver {
     dir: OwnedDir,
     engines: Arc<dyn Engines>,
-    open: Option<Incoming>,
+    open: Option<IncomingFile>,
     /// The name, size and checksum of each received file, except the manifest.
     arrived: Vec<super::FileEntry>,
-    tally: Tally,
+    totals: Totals,
     ended: bool,
 }
 
 #[derive(Debug)]
-struct Incoming {
+struct IncomingFile {
     file: File,
     name: String,
-    left: u64,
+    remaining: u64,
     bytes: u64,
     hasher: crc32fast::Hasher,
 }
@@ -171,8 +171,8 @@ impl SnapshotReceiver {
     pub(in super::super) fn new(path: PathBuf, engines: Arc<dyn Engines>) -> io::Result<SnapshotReceiver> {
         fs::create_dir(&path)?;
         let dir = OwnedDir::temporary(path);
-        let (arrived, tally) = (Vec::new(), Tally::default());
-        Ok(SnapshotReceiver { dir, engines, open: None, arrived, tally, ended: false })
+        let (arrived, totals) = (Vec::new(), Totals::default());
+        Ok(SnapshotReceiver { dir, engines, open: None, arrived, totals, ended: false })
     }
 
     /// Processes the next chunk, and blocks while writing it.
@@ -181,7 +181,7 @@ impl SnapshotReceiver {
     /// If the chunk is invalid, is out of order or cannot be written. The transfer has then failed.
     pub fn push(&mut self, chunk: SnapshotChunk) -> Result<(), TransferError> {
         if self.ended {
-            return Err(TransferError::Order("a chunk after the end marker"));
+            return Err(TransferError::OutOfOrder("a chunk after the end marker"));
         }
         match chunk {
             SnapshotChunk::File { name, bytes } => self.begin(name, bytes),
@@ -210,26 +210,30 @@ impl SnapshotReceiver {
         self.close()?;
         check_name(&name)?;
         let file = File::create_new(self.dir.path().join(&name))?;
-        self.tally.files += 1;
-        self.open = Some(Incoming { file, name, left: bytes, bytes, hasher: crc32fast::Hasher::new() });
+        self.totals.files += 1;
+        self.open =
+            Some(IncomingFile { file, name, remaining: bytes, bytes, hasher: crc32fast::Hasher::new() });
         Ok(())
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), TransferError> {
-        let open = self.open.as_mut().ok_or(TransferError::Order("data before a file header"))?;
+        let open = self.open.as_mut().ok_or(TransferError::OutOfOrder("data before a file header"))?;
         let length = data.len() as u64;
-        open.left = open.left.checked_sub(length).ok_or(TransferError::Order("data beyond the announced file size"))?;
+        open.remaining = open
+            .remaining
+            .checked_sub(length)
+            .ok_or(TransferError::OutOfOrder("data beyond the announced file size"))?;
         open.file.write_all(data)?;
         open.hasher.update(data);
-        self.tally.data(data);
+        self.totals.data(data);
         Ok(())
     }
 
     /// Completes and syncs the current file.
     fn close(&mut self) -> Result<(), TransferError> {
         let Some(open) = self.open.take() else { return Ok(()) };
-        if open.left > 0 {
-            return Err(TransferError::Order("another chunk before the current file was complete"));
+        if open.remaining > 0 {
+            return Err(TransferError::OutOfOrder("another chunk before the current file was complete"));
         }
         open.file.sync_all()?;
         if open.name != MANIFEST {
@@ -241,37 +245,41 @@ impl SnapshotReceiver {
 
     fn end(&mut self, files: u64, bytes: u64, checksum: u32) -> Result<(), TransferError> {
         self.close()?;
-        same("the number of files", self.tally.files, files)?;
-        same("the number of bytes", self.tally.bytes, bytes)?;
-        same("the checksum", self.tally.checksum().into(), checksum.into())?;
+        check_equal("the number of files", self.totals.files, files)?;
+        check_equal("the number of bytes", self.totals.bytes, bytes)?;
+        check_equal("the checksum", self.totals.checksum().into(), checksum.into())?;
         self.ended = true;
         Ok(())
     }
 }
 
-fn same(what: &'static str, is: u64, claimed: u64) -> Result<(), TransferError> {
-    if is == claimed { Ok(()) } else { Err(TransferError::Differs { what, is, claimed }) }
+fn check_equal(field: &'static str, actual: u64, claimed: u64) -> Result<(), TransferError> {
+    if actual == claimed { Ok(()) } else { Err(TransferError::Mismatch { field, actual, claimed }) }
 }
 
 /// Accepts only plain file names, which cannot escape the directory.
 fn check_name(name: &str) -> Result<(), TransferError> {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
     let fits = (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.starts_with('.');
-    if fits && name.bytes().all(plain) { Ok(()) } else { Err(TransferError::Name(name.to_owned())) }
+    if fits && name.bytes().all(plain) { Ok(()) } else { Err(TransferError::InvalidName(name.to_owned())) }
 }
 
 fn check_files(manifest: &Manifest, arrived: &[super::FileEntry]) -> Result<(), TransferError> {
     let received = by_name(arrived);
     let differs = |file: &&super::FileEntry| received.get(file.name.as_str()) != Some(file);
     if let Some(file) = manifest.files.iter().find(differs) {
-        return Err(TransferError::FileDiffers(file.name.clone()));
+        return Err(TransferError::FileMismatch(file.name.clone()));
     }
-    same("the manifest's number of files", arrived.len() as u64, manifest.files.len() as u64)
+    check_equal("the manifest's number of files", arrived.len() as u64, manifest.files.len() as u64)
 }
 
 fn check_position(engines: &dyn Engines, path: &Path, manifest: &Manifest) -> Result<(), TransferError> {
     let base = engines.read_state(path)?;
-    if marks::read(&*base)?.0 == manifest.meta.last_log_id { Ok(()) } else { Err(TransferError::Position) }
+    if marks::read(&*base)?.0 == manifest.meta.last_log_id {
+        Ok(())
+    } else {
+        Err(TransferError::PositionMismatch)
+    }
 }
 
 #[cfg(all(test, feature = "server"))]
@@ -295,7 +303,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut receiver =
             SnapshotReceiver::new(dir.path().join("incoming"), Arc::new(crate::store::RocksEngines)).unwrap();
-        receiver.tally.files = FILES.into();
-        receiver.push(SnapshotChunk::File { name: "last.sst".into(), bytes: 0 }).expect("the receiver must accept another file");
+        receiver.totals.files = FILES.into();
+        receiver
+            .push(SnapshotChunk::File { name: "last.sst".into(), bytes: 0 })
+            .expect("the receiver must accept another file");
     }
 }

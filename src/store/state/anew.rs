@@ -6,11 +6,11 @@ use super::super::blocking::{blocking, blocking_in_place};
 use super::super::engine::Engines;
 use super::super::log::LogStore;
 use super::super::types::{Entry, LogId, Membership};
-use super::place::{Opened, Place};
-use super::{State, StateError, marks, skip};
-use crate::machine::{BaseError, Inventory, Machine, RawRow, Tally};
+use super::place::{OpenedStateDir, StateDir};
+use super::{StateError, StateStore, marks, skip};
+use crate::machine::{BaseError, Inventory, InventoryBuilder, RawRow, StateMachine};
 
-impl State {
+impl StateStore {
     /// Applies the unapplied log entries before index `end`, as startup does.
     pub(in super::super) async fn replay(&self, log: &LogStore, end: u64) -> Result<(), StateError> {
         let (applied, _) = self.position()?;
@@ -38,22 +38,22 @@ impl State {
 
     /// Calls `step` repeatedly to modify the tables, until it returns `false`. Write buffers are flushed in
     /// between.
-    pub(in super::super) async fn rework(
+    pub(in super::super) async fn modify_in_steps(
         &self,
-        mut part: impl FnMut(&mut Machine) -> Result<bool, BaseError>,
+        mut step: impl FnMut(&mut StateMachine) -> Result<bool, BaseError>,
     ) -> Result<(), StateError> {
         let shared = &self.inner.shared;
         loop {
-            shared.wait_until(|| shared.has_room()).await?;
-            let goes_on = blocking_in_place(|| {
+            shared.wait_until(|| shared.has_capacity()).await?;
+            let has_more = blocking_in_place(|| {
                 let mut machine = shared.machine.write();
-                let goes_on = part(&mut machine);
+                let has_more = step(&mut machine);
                 if machine.active_bytes() >= shared.policy.seal_bytes {
                     shared.seal(&mut machine);
                 }
-                goes_on
+                has_more
             })?;
-            if !goes_on {
+            if !has_more {
                 return Ok(());
             }
         }
@@ -61,7 +61,11 @@ impl State {
 
     /// Sets the last applied log id to `at` and the membership to `members`, then flushes the state and
     /// builds a snapshot.
-    pub(in super::super) async fn begin_at(&self, at: LogId, members: &Membership) -> Result<(), StateError> {
+    pub(in super::super) async fn initialize_at(
+        &self,
+        at: LogId,
+        members: &Membership,
+    ) -> Result<(), StateError> {
         {
             let mut machine = self.inner.shared.machine.write();
             skip(&mut machine, at.index);
@@ -82,9 +86,9 @@ pub(in super::super) fn load_state(
     engines: &dyn Engines,
     mut rows: impl Iterator<Item = Result<RawRow, BaseError>>,
 ) -> Result<Inventory, StateError> {
-    let Opened { base, .. } = Place::open(dir, engines)?;
+    let OpenedStateDir { base, .. } = StateDir::open(dir, engines)?;
     base.load(&mut rows)?;
-    let mut tally = Tally::default();
-    base.each(&[0], &[u8::MAX], &mut |key, row| tally.add(key, row))?;
-    Ok(tally.inventory())
+    let mut tally = InventoryBuilder::default();
+    base.for_each(&[0], &[u8::MAX], &mut |key, row| tally.add(key, row))?;
+    Ok(tally.finish())
 }

@@ -6,51 +6,51 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 
-use super::super::blocking::give_way;
-use super::super::engine::Waiting;
-use crate::machine::{Base, Catalogue, Machine};
+use super::super::blocking::lower_thread_priority;
+use super::super::engine::IoMode;
+use crate::machine::{BaseStore, SecondaryIndex, StateMachine};
 
 /// A handle to the background scan. Dropping it stops the scan and releases the database.
 #[derive(Debug)]
-pub(super) struct Cataloguer {
+pub(super) struct IndexBuilder {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Cataloguer {
-    pub(super) fn start(machine: &Machine, waiting: Waiting) -> io::Result<Cataloguer> {
+impl IndexBuilder {
+    pub(super) fn start(machine: &StateMachine, io_mode: IoMode) -> io::Result<IndexBuilder> {
         let stop = Arc::new(AtomicBool::new(false));
-        let (base, catalogue) =
-            (Arc::clone(machine.tables().base()), Arc::clone(machine.tables().catalogue()));
-        let thread = match waiting {
-            Waiting::Threads => {
+        let (base, index) =
+            (Arc::clone(machine.tables().base()), Arc::clone(machine.tables().secondary_index()));
+        let thread = match io_mode {
+            IoMode::Threads => {
                 let stop = Arc::clone(&stop);
                 let work = move || {
-                    give_way();
-                    fill(&catalogue, &*base, &stop);
+                    lower_thread_priority();
+                    build_index(&index, &*base, &stop);
                 };
                 Some(thread::Builder::new().name("state-catalogue".into()).spawn(work)?)
             }
-            Waiting::Tasks => {
-                fill(&catalogue, &*base, &stop);
+            IoMode::Tasks => {
+                build_index(&index, &*base, &stop);
                 None
             }
         };
-        Ok(Cataloguer { stop, thread })
+        Ok(IndexBuilder { stop, thread })
     }
 }
 
-fn fill(catalogue: &Catalogue, base: &dyn Base, stop: &AtomicBool) {
-    let is_wanted = || !stop.load(Ordering::Relaxed);
-    if let Err(error) = catalogue.fill(base, &is_wanted)
-        && is_wanted()
+fn build_index(index: &SecondaryIndex, base: &dyn BaseStore, stop: &AtomicBool) {
+    let should_continue = || !stop.load(Ordering::Relaxed);
+    if let Err(error) = index.build(base, &should_continue)
+        && should_continue()
     {
         // Listings work without the index, and a read that needs the damaged data reports its own error.
         tracing::warn!(%error, "failed to build the secondary index of jobs; filtered job listings will be slow");
     }
 }
 
-impl Drop for Cataloguer {
+impl Drop for IndexBuilder {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {

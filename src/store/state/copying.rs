@@ -14,26 +14,26 @@ use tokio::time::timeout;
 use super::super::blocking::blocking;
 use super::super::files::OwnedDir;
 use super::super::types::LogId;
-use super::place::Role;
-use super::{State, StateError, marks};
-use crate::machine::Base;
+use super::place::SubdirKind;
+use super::{StateError, StateStore, marks};
+use crate::machine::BaseStore;
 
 /// How long to wait for the previous checkpoint to be released. One whose reader has just disconnected is
 /// released quickly.
-const WAITS_MAX: Duration = Duration::from_secs(5);
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A read-only checkpoint of the state. Dropping it deletes its directory.
 #[derive(Debug)]
-pub struct StateCopy {
+pub struct StateCheckpoint {
     // Declared first, so that the database is closed before its directory is deleted.
-    base: Arc<dyn Base>,
+    base: Arc<dyn BaseStore>,
     _dir: OwnedDir,
     applied: Option<LogId>,
-    _alone: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
-impl StateCopy {
-    pub fn rows(&self) -> &dyn Base {
+impl StateCheckpoint {
+    pub fn rows(&self) -> &dyn BaseStore {
         &*self.base
     }
 
@@ -43,24 +43,24 @@ impl StateCopy {
     }
 }
 
-impl State {
+impl StateStore {
     /// Creates a checkpoint that contains every entry applied before this call. Only one may exist at a time,
     /// so this returns `None` while another one is in use.
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn copy(&self) -> io::Result<Option<StateCopy>> {
-        let alone = timeout(WAITS_MAX, Arc::clone(&self.inner.copies).acquire_owned()).await;
-        let Ok(Ok(alone)) = alone else { return Ok(None) };
+    pub async fn checkpoint(&self) -> io::Result<Option<StateCheckpoint>> {
+        let permit = timeout(PERMIT_TIMEOUT, Arc::clone(&self.inner.checkpoint_permit).acquire_owned()).await;
+        let Ok(Ok(permit)) = permit else { return Ok(None) };
         self.flush().await?;
         let state = self.clone();
         let made = blocking(move || {
             let inner = &state.inner;
-            let dir = OwnedDir::temporary(inner.place.fresh(Role::Building));
+            let dir = OwnedDir::temporary(inner.directory.allocate_path(SubdirKind::Building));
             inner.shared.base().checkpoint(dir.path())?;
             let base = inner.engines.read_state(dir.path())?;
             let (applied, _) = marks::read(&*base)?;
-            Ok::<_, StateError>(StateCopy { base, _dir: dir, applied, _alone: alone })
+            Ok::<_, StateError>(StateCheckpoint { base, _dir: dir, applied, _permit: permit })
         });
         made.await.map_err(io::Error::other)?.map(Some).map_err(io::Error::other)
     }

@@ -11,7 +11,7 @@ use crate::machine::{Effect, LogEntry, Reply};
 
 /// The number of entries buffered for the slowest subscriber. A subscriber can read missed entries from the
 /// log, but without their outcomes.
-const WAITING_MAX: usize = 1024;
+const BUFFERED_ENTRIES_MAX: usize = 1024;
 
 /// A log entry that has been applied.
 #[derive(Clone, Debug)]
@@ -41,7 +41,7 @@ pub(super) struct AppliedFeed {
 
 impl AppliedFeed {
     pub(super) fn new() -> AppliedFeed {
-        AppliedFeed { sender: broadcast::channel(WAITING_MAX).0 }
+        AppliedFeed { sender: broadcast::channel(BUFFERED_ENTRIES_MAX).0 }
     }
 
     pub(super) fn subscribe(&self) -> broadcast::Receiver<AppliedEntry> {
@@ -49,7 +49,7 @@ impl AppliedFeed {
     }
 
     /// Sends the entry to the subscribers. `digest` is called only if there are any.
-    pub(super) fn tell(&self, entry: &Entry, applied: &Applied, digest: impl FnOnce() -> u64) {
+    pub(super) fn publish(&self, entry: &Entry, applied: &Applied, digest: impl FnOnce() -> u64) {
         if self.sender.receiver_count() == 0 {
             return;
         }
@@ -66,10 +66,10 @@ impl AppliedFeed {
 
 impl From<&Entry> for AppliedEntry {
     fn from(entry: &Entry) -> AppliedEntry {
-        let machines = match &entry.payload {
+        let log_entry = match &entry.payload {
             Payload::Normal(proposal) => Some(Arc::clone(proposal.entry())),
             Payload::Blank | Payload::Membership(_) => None,
         };
-        AppliedEntry { log_id: entry.log_id, entry: machines, outcome: None }
+        AppliedEntry { log_id: entry.log_id, entry: log_entry, outcome: None }
     }
 }

@@ -21,24 +21,24 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex, RwLock};
 use tokio::sync::{Notify, oneshot};
 
-use super::super::blocking::{give_way, unhurried};
-use super::super::engine::{StateEngine, Waiting};
+use super::super::blocking::{lower_thread_priority, run_at_background_priority};
+use super::super::engine::{IoMode, StateEngine};
 use super::super::fatal::OnFatal;
 use super::super::log::FlushedIndex;
 use super::durable::DurableIndex;
-use super::haste::{Haste, Hurry};
+use super::haste::{FlushPriority, PriorityChooser};
 use crate::failpoint::failpoint;
-use crate::machine::{BaseError, Layer, Machine};
+use crate::machine::{BaseError, StateMachine, WriteBuffer};
 
 /// How often the flusher checks for shutdown while it waits for the log.
-const PATIENCE: Duration = Duration::from_millis(50);
+const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The maximum number of sealed write buffers. Together with the active buffer, they bound the unwritten
 /// state in memory.
-pub(super) const SEALED_MAX: usize = 2;
+pub(super) const SEALED_BUFFERS_MAX: usize = 2;
 
 /// A write buffer counts as large from `seal_bytes` divided by this value. Buffers that are sealed because of
 /// their age are usually smaller.
-const LARGE_PART: usize = 4;
+const LARGE_BUFFER_DIVISOR: usize = 4;
 
 /// The thresholds for sealing write buffers and flushing the memtable.
 #[derive(Clone, Copy, Debug)]
@@ -60,14 +60,14 @@ impl Default for FlushPolicy {
 }
 
 impl FlushPolicy {
-    fn is_large(&self, layer: &Layer) -> bool {
-        layer.bytes() >= self.seal_bytes / LARGE_PART
+    fn is_large(&self, buffer: &WriteBuffer) -> bool {
+        buffer.bytes() >= self.seal_bytes / LARGE_BUFFER_DIVISOR
     }
 }
 
 /// The data shared between the flusher and the state store.
 pub(super) struct Shared {
-    pub(super) machine: Arc<RwLock<Machine>>,
+    pub(super) machine: Arc<RwLock<StateMachine>>,
     pub(super) log: Arc<FlushedIndex>,
     pub(super) durable: Arc<DurableIndex>,
     pub(super) policy: FlushPolicy,
@@ -79,9 +79,9 @@ pub(super) struct Shared {
     queue: Mutex<Queue>,
     wake: Condvar,
     /// Replaces `wake` when the flusher runs as a task instead of a thread.
-    bell: Notify,
+    wake_task: Notify,
     /// Notified after a write buffer is written, which may allow another one to be sealed.
-    room: Notify,
+    buffer_written: Notify,
     /// Set when writing has stopped permanently, because the disk failed or the state was closed.
     stopped: AtomicBool,
     rows_written: AtomicU64,
@@ -108,14 +108,14 @@ struct Target {
 
 #[derive(Default)]
 struct Queue {
-    jobs: VecDeque<Job>,
+    tasks: VecDeque<FlushTask>,
     generation: u64,
     closed: bool,
 }
 
-enum Job {
+enum FlushTask {
     Write {
-        layer: Arc<Layer>,
+        buffer: Arc<WriteBuffer>,
         generation: u64,
     },
     /// Makes all previously queued write buffers durable.
@@ -124,7 +124,7 @@ enum Job {
 
 impl Shared {
     pub(super) fn new(
-        machine: Machine,
+        machine: StateMachine,
         base: Arc<dyn StateEngine>,
         log: Arc<FlushedIndex>,
         durable: Arc<DurableIndex>,
@@ -142,7 +142,7 @@ impl Shared {
             failed: None,
         };
         let (target, queue) = (Mutex::new(target), Mutex::default());
-        let (wake, bell, room) = (Condvar::new(), Notify::new(), Notify::new());
+        let (wake, wake_task, buffer_written) = (Condvar::new(), Notify::new(), Notify::new());
         let (stopped, rows_written) = (AtomicBool::new(false), AtomicU64::new(0));
         Shared {
             machine,
@@ -154,8 +154,8 @@ impl Shared {
             base: Mutex::new(base),
             queue,
             wake,
-            bell,
-            room,
+            wake_task,
+            buffer_written,
             stopped,
             rows_written,
         }
@@ -168,15 +168,15 @@ impl Shared {
 
     /// Returns whether another entry may be applied: the active write buffer is not full, or can still be
     /// sealed.
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         let machine = self.machine.read();
-        machine.sealed_layers() < SEALED_MAX || machine.active_bytes() < self.policy.seal_bytes
+        machine.sealed_buffers() < SEALED_BUFFERS_MAX || machine.active_bytes() < self.policy.seal_bytes
     }
 
     /// Waits until `ready` returns `true`. It is evaluated again after each write buffer is written.
     pub(super) async fn wait_until(&self, ready: impl Fn() -> bool) -> io::Result<()> {
         loop {
-            let written = self.room.notified();
+            let written = self.buffer_written.notified();
             if self.stopped.load(Ordering::Acquire) {
                 return Err(stopped());
             }
@@ -189,20 +189,19 @@ impl Shared {
 
     /// Returns whether a full write buffer is waiting to be written.
     fn is_behind(&self) -> bool {
-        let is_full =
-            |job: &Job| matches!(job, Job::Write { layer, .. } if layer.bytes() >= self.policy.seal_bytes);
-        self.queue.lock().jobs.iter().any(is_full)
+        let is_full = |job: &FlushTask| matches!(job, FlushTask::Write { buffer, .. } if buffer.bytes() >= self.policy.seal_bytes);
+        self.queue.lock().tasks.iter().any(is_full)
     }
 
     fn wake(&self) {
         self.wake.notify_one();
-        self.bell.notify_one();
+        self.wake_task.notify_one();
     }
 
     /// Marks the flusher as stopped and wakes all waiters, so that they fail instead of hanging.
     fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
-        self.room.notify_waiters();
+        self.buffer_written.notify_waiters();
     }
 
     /// Seals and queues the active write buffer, unless two are already waiting. Returns whether no unsealed
@@ -210,14 +209,14 @@ impl Shared {
     ///
     /// Buffers are queued under the state machine's lock, so they are queued in the order in which they were
     /// sealed.
-    pub(super) fn seal(&self, machine: &mut Machine) -> bool {
-        if machine.sealed_layers() >= SEALED_MAX {
+    pub(super) fn seal(&self, machine: &mut StateMachine) -> bool {
+        if machine.sealed_buffers() >= SEALED_BUFFERS_MAX {
             return machine.active_bytes() == 0;
         }
-        if let Some(layer) = machine.seal() {
+        if let Some(buffer) = machine.seal() {
             let mut queue = self.queue.lock();
             let generation = queue.generation;
-            queue.jobs.push_back(Job::Write { layer, generation });
+            queue.tasks.push_back(FlushTask::Write { buffer, generation });
             self.wake();
         }
         true
@@ -232,7 +231,7 @@ impl Shared {
             if queue.closed {
                 return Err(stopped());
             }
-            queue.jobs.push_back(Job::Flush(done));
+            queue.tasks.push_back(FlushTask::Flush(done));
         }
         self.wake();
         flushed.await.map_err(|_| stopped())?.map_err(io::Error::other)
@@ -247,9 +246,9 @@ impl Shared {
     pub(super) fn replace(
         &self,
         base: Arc<dyn StateEngine>,
-        machine: Machine,
+        machine: StateMachine,
         index: Option<u64>,
-    ) -> (Arc<dyn StateEngine>, Machine) {
+    ) -> (Arc<dyn StateEngine>, StateMachine) {
         let mut target = self.target.lock();
         let old_machine = {
             let mut locked = self.machine.write();
@@ -263,19 +262,19 @@ impl Shared {
         if let Some(index) = index {
             self.durable.raise(index);
         }
-        self.room.notify_waiters();
+        self.buffer_written.notify_waiters();
         (old_base, old_machine)
     }
 
     /// Raises the durable index if a background flush has completed, and stops the node if a read has found
     /// corruption.
-    pub(super) fn look_at_flush(&self) {
+    pub(super) fn poll_flush(&self) {
         let mut target = self.target.lock();
-        let ended = target.see_flush_end(&self.durable).and_then(|()| target.base.check_reads());
-        self.check(&mut target, ended);
+        let ended = target.check_flush_complete(&self.durable).and_then(|()| target.base.check_reads());
+        self.stop_on_error(&mut target, ended);
     }
 
-    fn check(&self, target: &mut Target, result: Result<(), BaseError>) {
+    fn stop_on_error(&self, target: &mut Target, result: Result<(), BaseError>) {
         if let Err(error) = result {
             (self.on_fatal)(&format!("the state database failed: {error}"));
             target.failed = Some(error);
@@ -287,28 +286,28 @@ impl Shared {
 impl Target {
     fn write(
         &mut self,
-        layer: &Layer,
+        buffer: &WriteBuffer,
         policy: &FlushPolicy,
         durable: &DurableIndex,
     ) -> Result<(), BaseError> {
         failpoint!("state::before_layer_write");
         // Only an ingested buffer deletes the files that it has emptied. Ingestion flushes the memtable
         // first, which is cheap right after a flush.
-        let frees_files = self.was_flushed && layer.cleared().next().is_some();
-        let is_durable = frees_files || policy.is_large(layer);
+        let frees_files = self.was_flushed && buffer.deleted_ranges().next().is_some();
+        let is_durable = frees_files || policy.is_large(buffer);
         if is_durable {
-            self.base.write_durably(layer)?;
+            self.base.write_durably(buffer)?;
         } else {
-            self.base.write(layer)?;
+            self.base.write(buffer)?;
         }
         failpoint!("state::after_layer_write");
-        self.written = Some(layer.last_index());
+        self.written = Some(buffer.last_index());
         if is_durable {
             (self.flushing, self.unflushed_bytes, self.was_flushed) = (None, 0, false);
-            durable.raise(layer.last_index());
+            durable.raise(buffer.last_index());
             return Ok(());
         }
-        self.unflushed_bytes += layer.bytes();
+        self.unflushed_bytes += buffer.bytes();
         if self.unflushed_bytes >= policy.flush_bytes && self.flushing.is_none() {
             self.base.begin_flush()?;
             (self.flushing, self.unflushed_bytes) = (self.written, 0);
@@ -316,9 +315,9 @@ impl Target {
         Ok(())
     }
 
-    fn see_flush_end(&mut self, durable: &DurableIndex) -> Result<(), BaseError> {
+    fn check_flush_complete(&mut self, durable: &DurableIndex) -> Result<(), BaseError> {
         if let Some(index) = self.flushing
-            && self.base.flush_ended()?
+            && self.base.is_flush_complete()?
         {
             durable.raise(index);
             (self.flushing, self.was_flushed) = (None, true);
@@ -353,13 +352,13 @@ pub(super) struct Flusher {
 }
 
 impl Flusher {
-    pub(super) fn start(shared: Arc<Shared>, waiting: Waiting) -> io::Result<Flusher> {
+    pub(super) fn start(shared: Arc<Shared>, io_mode: IoMode) -> io::Result<Flusher> {
         let worker = Worker { shared: Arc::clone(&shared) };
-        let thread = match waiting {
-            Waiting::Threads => {
+        let thread = match io_mode {
+            IoMode::Threads => {
                 Some(std::thread::Builder::new().name("state-flush".into()).spawn(move || worker.run())?)
             }
-            Waiting::Tasks => {
+            IoMode::Tasks => {
                 tokio::spawn(worker.run_as_task());
                 None
             }
@@ -384,8 +383,8 @@ struct Worker {
 }
 
 /// The flusher's next action.
-enum Next {
-    Job(Job),
+enum NextAction {
+    Task(FlushTask),
     /// No work arrived within `seal_age`, so the active write buffer must be sealed.
     Idle,
     Closed,
@@ -395,57 +394,57 @@ impl Worker {
     fn run(&self) {
         // A low priority is safe: the backlog is bounded, and once it is full the other threads wait for this
         // one.
-        give_way();
-        let mut hurry = Hurry::default();
+        lower_thread_priority();
+        let mut chooser = PriorityChooser::default();
         loop {
             match self.next() {
-                Next::Job(Job::Write { layer, generation }) => {
-                    if self.wait_for_log(layer.last_index(), generation) {
-                        self.write(&layer, generation, hurry.next(self.shared.policy.is_large(&layer)));
-                        hurry.written(self.shared.is_behind());
+                NextAction::Task(FlushTask::Write { buffer, generation }) => {
+                    if self.wait_for_log(buffer.last_index(), generation) {
+                        self.write(&buffer, generation, chooser.choose(self.shared.policy.is_large(&buffer)));
+                        chooser.record_flush(self.shared.is_behind());
                     }
                 }
-                Next::Job(Job::Flush(done)) => self.flush(done),
-                Next::Idle => self.seal(),
-                Next::Closed => return self.shared.queue.lock().jobs.clear(),
+                NextAction::Task(FlushTask::Flush(done)) => self.flush(done),
+                NextAction::Idle => self.seal(),
+                NextAction::Closed => return self.shared.queue.lock().tasks.clear(),
             }
-            self.shared.look_at_flush();
+            self.shared.poll_flush();
         }
     }
 
     async fn run_as_task(self) {
         loop {
-            match self.next_awaited().await {
-                Next::Job(Job::Write { layer, generation }) => {
-                    while !self.shared.log.covers(layer.last_index()) && self.is_wanted(generation) {
-                        tokio::time::sleep(PATIENCE / 10).await;
+            match self.next_async().await {
+                NextAction::Task(FlushTask::Write { buffer, generation }) => {
+                    while !self.shared.log.covers(buffer.last_index()) && self.is_buffer_needed(generation) {
+                        tokio::time::sleep(SHUTDOWN_POLL_INTERVAL / 10).await;
                     }
-                    if self.shared.log.covers(layer.last_index()) {
-                        self.write(&layer, generation, Haste::AtOnce);
+                    if self.shared.log.covers(buffer.last_index()) {
+                        self.write(&buffer, generation, FlushPriority::Normal);
                     }
                 }
-                Next::Job(Job::Flush(done)) => self.flush(done),
-                Next::Idle => self.seal(),
-                Next::Closed => return self.shared.queue.lock().jobs.clear(),
+                NextAction::Task(FlushTask::Flush(done)) => self.flush(done),
+                NextAction::Idle => self.seal(),
+                NextAction::Closed => return self.shared.queue.lock().tasks.clear(),
             }
-            self.shared.look_at_flush();
+            self.shared.poll_flush();
         }
     }
 
-    async fn next_awaited(&self) -> Next {
+    async fn next_async(&self) -> NextAction {
         let idle_at = tokio::time::Instant::now() + self.shared.policy.seal_age;
         loop {
-            let rung = self.shared.bell.notified();
+            let notified = self.shared.wake_task.notified();
             {
                 let mut queue = self.shared.queue.lock();
-                match queue.jobs.pop_front() {
-                    _ if queue.closed => return Next::Closed,
-                    Some(job) => return Next::Job(job),
+                match queue.tasks.pop_front() {
+                    _ if queue.closed => return NextAction::Closed,
+                    Some(job) => return NextAction::Task(job),
                     None => {}
                 }
             }
-            if tokio::time::timeout_at(idle_at, rung).await.is_err() {
-                return Next::Idle;
+            if tokio::time::timeout_at(idle_at, notified).await.is_err() {
+                return NextAction::Idle;
             }
         }
     }
@@ -454,54 +453,54 @@ impl Worker {
         self.shared.seal(&mut self.shared.machine.write());
     }
 
-    fn next(&self) -> Next {
+    fn next(&self) -> NextAction {
         let mut queue = self.shared.queue.lock();
-        let empty = |queue: &mut Queue| queue.jobs.is_empty() && !queue.closed;
+        let empty = |queue: &mut Queue| queue.tasks.is_empty() && !queue.closed;
         self.shared.wake.wait_while_for(&mut queue, empty, self.shared.policy.seal_age);
-        match queue.jobs.pop_front() {
-            _ if queue.closed => Next::Closed,
-            Some(job) => Next::Job(job),
-            None => Next::Idle,
+        match queue.tasks.pop_front() {
+            _ if queue.closed => NextAction::Closed,
+            Some(job) => NextAction::Task(job),
+            None => NextAction::Idle,
         }
     }
 
-    fn write(&self, layer: &Arc<Layer>, generation: u64, haste: Haste) {
+    fn write(&self, buffer: &Arc<WriteBuffer>, generation: u64, priority: FlushPriority) {
         let mut target = self.shared.target.lock();
         if target.generation != generation || target.failed.is_some() {
             return;
         }
-        let catalogue = Arc::clone(self.shared.machine.read().tables().catalogue());
+        let secondary_index = Arc::clone(self.shared.machine.read().tables().secondary_index());
         let (into, shared) = (&mut *target, &self.shared);
         let mut write = || {
-            into.write(layer, &shared.policy, &shared.durable)?;
+            into.write(buffer, &shared.policy, &shared.durable)?;
             // Update the secondary index before the tables release the buffer, and without holding their
             // lock.
-            catalogue.take_in(layer, &*into.base)
+            secondary_index.add_buffer(buffer, &*into.base)
         };
-        let written = match haste {
-            Haste::AtOnce => write(),
-            Haste::Unhurried => unhurried("state-layer", write),
+        let written = match priority {
+            FlushPriority::Normal => write(),
+            FlushPriority::Low => run_at_background_priority("state-layer", write),
         };
         let is_written = written.is_ok();
-        self.shared.check(&mut target, written);
+        self.shared.stop_on_error(&mut target, written);
         if is_written {
-            self.shared.rows_written.fetch_add(layer.len() as u64, Ordering::Relaxed);
-            self.shared.machine.write().flushed(layer);
-            self.shared.room.notify_waiters();
+            self.shared.rows_written.fetch_add(buffer.len() as u64, Ordering::Relaxed);
+            self.shared.machine.write().flushed(buffer);
+            self.shared.buffer_written.notify_waiters();
         }
     }
 
     /// Waits until the log is durable up to `index`. Returns `false` if the write buffer is no longer needed.
     fn wait_for_log(&self, index: u64, generation: u64) -> bool {
-        while !self.shared.log.wait(index, PATIENCE) {
-            if !self.is_wanted(generation) {
+        while !self.shared.log.wait(index, SHUTDOWN_POLL_INTERVAL) {
+            if !self.is_buffer_needed(generation) {
                 return false;
             }
         }
         true
     }
 
-    fn is_wanted(&self, generation: u64) -> bool {
+    fn is_buffer_needed(&self, generation: u64) -> bool {
         let queue = self.shared.queue.lock();
         !queue.closed && queue.generation == generation
     }
@@ -517,7 +516,7 @@ impl Worker {
             return Err(error.clone());
         }
         let flushed = target.flush(&self.shared.durable);
-        self.shared.check(&mut target, flushed.clone());
+        self.shared.stop_on_error(&mut target, flushed.clone());
         flushed
     }
 }
@@ -527,43 +526,51 @@ mod tests {
     use super::*;
     use crate::domain::JobId;
     use crate::machine::Key;
-    use crate::store::{RocksEngines, State, StateOptions};
+    use crate::store::{RocksEngines, StateOptions, StateStore};
 
     #[test]
-    fn small_layers_that_forget_let_files_go_once_after_each_flush() {
+    fn small_purging_buffer_is_ingested_once_after_each_flush() {
         let dir = tempfile::tempdir().unwrap();
         let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::<DurableIndex>::default());
         // Holding the lock keeps the flusher thread from accessing the target.
-        let state =
-            State::open(dir.path(), Arc::new(RocksEngines), log, Arc::default(), StateOptions::production());
+        let state = StateStore::open(
+            dir.path(),
+            Arc::new(RocksEngines),
+            log,
+            Arc::default(),
+            StateOptions::production(),
+        );
         let state = state.unwrap();
         let mut target = state.inner.shared.target.lock();
         let job = |number| Key::Job(JobId::from_u64(number));
-        let layer = |index| Layer::of(index, [(job(100 + index), None)].into_iter());
-        let forgetting = |index| layer(index).with_cleared([(job(index), job(index + 1))]);
+        let buffer = |index| WriteBuffer::from_changes(index, [(job(100 + index), None)].into_iter());
+        let purging = |index| buffer(index).with_deleted_ranges([(job(index), job(index + 1))]);
         let policy = FlushPolicy::default();
-        target.write(&forgetting(1), &FlushPolicy { flush_bytes: 0, ..policy }, &durable).unwrap();
+        target.write(&purging(1), &FlushPolicy { flush_bytes: 0, ..policy }, &durable).unwrap();
         assert_eq!(durable.get(), None, "the flush must run in the background");
         while target.flushing.is_some() {
-            target.see_flush_end(&durable).unwrap();
+            target.check_flush_complete(&durable).unwrap();
             std::thread::yield_now();
         }
-        for (layer, durable_up_to) in [(layer(2), 1), (forgetting(3), 3), (forgetting(4), 3)] {
-            target.write(&layer, &policy, &durable).unwrap();
+        for (buffer, durable_up_to) in [(buffer(2), 1), (purging(3), 3), (purging(4), 3)] {
+            target.write(&buffer, &policy, &durable).unwrap();
             assert_eq!(durable.get(), Some(durable_up_to));
         }
     }
 
     #[test]
-    fn who_asks_what_the_database_uses_does_not_wait_for_a_layer_that_is_written() {
+    fn reading_usage_does_not_wait_for_buffer_write() {
         let dir = tempfile::tempdir().unwrap();
         let (log, durable) = (Arc::new(FlushedIndex::everything()), Arc::default());
-        let state = State::open(dir.path(), Arc::new(RocksEngines), log, durable, StateOptions::production());
+        let state =
+            StateStore::open(dir.path(), Arc::new(RocksEngines), log, durable, StateOptions::production());
         let state = state.unwrap();
         let _writing = state.inner.shared.target.lock();
-        let (tell, told) = std::sync::mpsc::channel();
-        let asked = state.clone();
-        std::thread::spawn(move || tell.send(asked.usage()));
-        told.recv_timeout(Duration::from_secs(30)).expect("usage() must not block the dispatching thread");
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let reader = state.clone();
+        std::thread::spawn(move || sender.send(reader.usage()));
+        receiver
+            .recv_timeout(Duration::from_secs(30))
+            .expect("usage() must not block the dispatching thread");
     }
 }

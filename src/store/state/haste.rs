@@ -7,27 +7,27 @@
 
 /// The number of buffers flushed at normal priority after a flush took longer than the next buffer took to
 /// fill.
-const LAYERS_AT_ONCE: u32 = 16;
+const CATCH_UP_FLUSHES: u32 = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Haste {
-    AtOnce,
+pub(super) enum FlushPriority {
+    Normal,
     /// Flushes on a separate low-priority thread, which does not lock the tables.
-    Unhurried,
+    Low,
 }
 
 /// Counts the write buffers that remain to be flushed at normal priority.
 #[derive(Debug, Default)]
-pub(super) struct Hurry(u32);
+pub(super) struct PriorityChooser(u32);
 
-impl Hurry {
+impl PriorityChooser {
     /// Returns the priority of the next flush. A small buffer is not worth a separate thread.
-    pub(super) fn next(&self, is_large: bool) -> Haste {
-        if is_large && self.0 == 0 { Haste::Unhurried } else { Haste::AtOnce }
+    pub(super) fn choose(&self, is_large: bool) -> FlushPriority {
+        if is_large && self.0 == 0 { FlushPriority::Low } else { FlushPriority::Normal }
     }
 
-    pub(super) fn written(&mut self, is_next_full: bool) {
-        self.0 = if is_next_full { LAYERS_AT_ONCE } else { self.0.saturating_sub(1) };
+    pub(super) fn record_flush(&mut self, is_next_full: bool) {
+        self.0 = if is_next_full { CATCH_UP_FLUSHES } else { self.0.saturating_sub(1) };
     }
 }
 
@@ -36,14 +36,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_layers_are_unhurried_while_the_writer_keeps_up() {
-        let mut hurry = Hurry::default();
-        assert_eq!((hurry.next(true), hurry.next(false)), (Haste::Unhurried, Haste::AtOnce));
-        hurry.written(true);
-        for _ in 0..LAYERS_AT_ONCE {
-            assert_eq!(hurry.next(true), Haste::AtOnce);
-            hurry.written(false);
+    fn large_buffers_use_low_priority_while_flusher_keeps_up() {
+        let mut chooser = PriorityChooser::default();
+        assert_eq!(
+            (chooser.choose(true), chooser.choose(false)),
+            (FlushPriority::Low, FlushPriority::Normal)
+        );
+        chooser.record_flush(true);
+        for _ in 0..CATCH_UP_FLUSHES {
+            assert_eq!(chooser.choose(true), FlushPriority::Normal);
+            chooser.record_flush(false);
         }
-        assert_eq!(hurry.next(true), Haste::Unhurried);
+        assert_eq!(chooser.choose(true), FlushPriority::Low);
     }
 }

@@ -40,21 +40,21 @@ use tokio::time::Instant;
 
 #[cfg(feature = "server")]
 pub(super) use anew::load_state;
-pub use copying::StateCopy;
+pub use copying::StateCheckpoint;
 pub use durable::DurableIndex;
 pub use feed::{AppliedEntry, AppliedOutcome};
 pub use flusher::FlushPolicy;
-pub use openraft_port::{SnapshotBuilder, StateMachine};
-pub use pace::Pace;
+pub use openraft_port::{SnapshotBuilder, StateMachineAdapter};
+pub use pace::ApplyTimings;
 #[cfg(feature = "server")]
 pub(super) use place::discard_tables;
 
-use self::cataloguer::Cataloguer;
+use self::cataloguer::IndexBuilder;
 use self::feed::AppliedFeed;
 use self::flusher::{Flusher, Shared};
-use self::marks::Position;
-use self::pace::Paces;
-use self::place::{Opened, Place, Role};
+use self::marks::AppliedPosition;
+use self::pace::RecentTimings;
+use self::place::{OpenedStateDir, StateDir, SubdirKind};
 use super::blocking::blocking_in_place;
 use super::data_dir::OnLevel;
 use super::engine::{DiskUsage, Engines};
@@ -63,10 +63,10 @@ use super::log::FlushedIndex;
 use super::snapshot::{SnapshotData, SnapshotReceiver};
 use super::types::{Applied, Entry, Payload};
 use crate::failpoint::failpoint;
-use crate::machine::{BaseError, Command, Machine};
+use crate::machine::{BaseError, Command, StateMachine};
 
 /// Entries above this size are applied as blocking work. An entry of this size takes one or two milliseconds.
-const LONG_BYTES: usize = 64 << 10;
+const SLOW_ENTRY_BYTES: usize = 64 << 10;
 
 /// Called on every node for each applied entry, in log order, after its changes are visible in the state
 /// machine. It must be fast. Installing a snapshot calls it once, with only the snapshot's last index.
@@ -84,7 +84,7 @@ pub enum StateError {
     #[error("the state's CURRENT file names {0:?}, which is not an existing generation")]
     NoGeneration(String),
     #[error("the snapshot's contents do not match its metadata")]
-    Position,
+    PositionMismatch,
 }
 
 /// The flush policy and the callbacks of a state store.
@@ -100,17 +100,17 @@ pub struct StateOptions {
 /// A shared handle to the persistent state. Dropping the last clone stops the flusher and closes the
 /// database.
 #[derive(Clone, Debug)]
-pub struct State {
+pub struct StateStore {
     inner: Arc<Inner>,
 }
 
 struct Inner {
     // These two are dropped first, because they join threads that use the other fields.
     _flusher: Flusher,
-    cataloguer: Mutex<Cataloguer>,
+    index_builder: Mutex<IndexBuilder>,
     shared: Arc<Shared>,
     engines: Arc<dyn Engines>,
-    place: Place,
+    directory: StateDir,
     current_snapshot: Mutex<Option<SnapshotData>>,
     /// Why the newest snapshot was dropped when the state was opened.
     dropped_snapshot: Option<String>,
@@ -119,14 +119,14 @@ struct Inner {
     on_applied: OnApplied,
     on_level: OnLevel,
     feed: AppliedFeed,
-    paces: Paces,
+    timings: RecentTimings,
     /// Limits the number of concurrent large reads.
-    readers: Semaphore,
+    read_permits: Semaphore,
     /// Allows only one checkpoint at a time.
-    copies: Arc<Semaphore>,
+    checkpoint_permit: Arc<Semaphore>,
 }
 
-impl State {
+impl StateStore {
     /// Opens or creates the state in `dir`. Write buffers are written only once `log` covers them, and
     /// `durable` is raised as they become durable.
     ///
@@ -138,41 +138,41 @@ impl State {
         log: Arc<FlushedIndex>,
         durable: Arc<DurableIndex>,
         options: StateOptions,
-    ) -> Result<State, StateError> {
-        let Opened { place, base, snapshot, dropped_snapshot } = Place::open(dir, &*engines)?;
+    ) -> Result<StateStore, StateError> {
+        let OpenedStateDir { directory, base, snapshot, dropped_snapshot } = StateDir::open(dir, &*engines)?;
         if let Some(snapshot) = &snapshot {
-            snapshot.guard(&engines, &options.on_fatal);
+            snapshot.enable_verification(&engines, &options.on_fatal);
         }
         if let (Some(applied), _) = marks::read(&*base)? {
             durable.raise(applied.index);
         }
-        let machine = Machine::open(Arc::clone(&base).as_base())?;
+        let machine = StateMachine::open(Arc::clone(&base).as_base())?;
         (options.on_level)(machine.feature_level())?;
         let shared = Arc::new(Shared::new(machine, base, log, durable, options.flush, options.on_fatal));
-        let cataloguer = Cataloguer::start(&shared.machine.read(), engines.waiting())?;
-        let flusher = Flusher::start(Arc::clone(&shared), engines.waiting())?;
+        let index_builder = IndexBuilder::start(&shared.machine.read(), engines.io_mode())?;
+        let flusher = Flusher::start(Arc::clone(&shared), engines.io_mode())?;
         let inner = Inner {
             _flusher: flusher,
-            cataloguer: Mutex::new(cataloguer),
+            index_builder: Mutex::new(index_builder),
             shared,
             engines,
-            place,
+            directory,
             current_snapshot: Mutex::new(snapshot),
             dropped_snapshot,
             snapshot_work: Mutex::new(()),
             on_applied: options.on_applied,
             on_level: options.on_level,
             feed: AppliedFeed::new(),
-            paces: Paces::default(),
-            readers: reading::places(),
-            copies: Arc::new(Semaphore::new(1)),
+            timings: RecentTimings::default(),
+            read_permits: reading::read_permits(),
+            checkpoint_permit: Arc::new(Semaphore::new(1)),
         };
-        Ok(State { inner: Arc::new(inner) })
+        Ok(StateStore { inner: Arc::new(inner) })
     }
 
     /// Returns the state machine, for reading a few rows. Holding the lock blocks `apply`, so never hold it
     /// across an await.
-    pub fn machine(&self) -> &Arc<RwLock<Machine>> {
+    pub fn machine(&self) -> &Arc<RwLock<StateMachine>> {
         &self.inner.shared.machine
     }
 
@@ -188,7 +188,7 @@ impl State {
 
     /// Returns the index of the last entry whose effects survive a power cut.
     pub fn durable_index(&self) -> Option<u64> {
-        self.inner.shared.look_at_flush();
+        self.inner.shared.poll_flush();
         self.inner.shared.durable.get()
     }
 
@@ -199,16 +199,16 @@ impl State {
     }
 
     /// Returns the timings of a recently applied entry.
-    pub fn pace(&self, index: u64) -> Option<Pace> {
-        self.inner.paces.of(index)
+    pub fn apply_timings(&self, index: u64) -> Option<ApplyTimings> {
+        self.inner.timings.get(index)
     }
 
     /// The last applied log id and the last membership.
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn position(&self) -> Result<Position, BaseError> {
-        marks::of(&self.inner.shared.machine.read())
+    pub fn position(&self) -> Result<AppliedPosition, BaseError> {
+        marks::current(&self.inner.shared.machine.read())
     }
 
     /// Makes all applied entries durable, so that a restart has few entries to replay.
@@ -224,7 +224,10 @@ impl State {
     /// # Errors
     /// If the receiver's directory cannot be created.
     pub fn receive_snapshot(&self) -> io::Result<SnapshotReceiver> {
-        SnapshotReceiver::new(self.inner.place.fresh(Role::Receiving), Arc::clone(&self.inner.engines))
+        SnapshotReceiver::new(
+            self.inner.directory.allocate_path(SubdirKind::Receiving),
+            Arc::clone(&self.inner.engines),
+        )
     }
 
     pub fn current_snapshot(&self) -> Option<SnapshotData> {
@@ -245,30 +248,33 @@ impl State {
     }
 
     /// Returns the adapter through which openraft drives the state.
-    pub fn state_machine(&self) -> StateMachine {
-        StateMachine::new(self.clone())
+    pub fn state_machine(&self) -> StateMachineAdapter {
+        StateMachineAdapter::new(self.clone())
     }
 
     /// Applies one entry, after waiting for space in the write buffers.
     async fn apply(&self, entry: &Entry) -> io::Result<Applied> {
         let shared = &self.inner.shared;
         let committed = Instant::now();
-        shared.wait_until(|| shared.has_room()).await?;
-        let had_room = Instant::now();
+        shared.wait_until(|| shared.has_capacity()).await?;
+        let capacity_available = Instant::now();
         if let Some(level) = raised_level(entry) {
             (self.inner.on_level)(level)?;
         }
         failpoint!("state::before_apply");
-        let applied = if takes_long(entry) {
+        let applied = if is_slow_to_apply(entry) {
             blocking_in_place(|| self.apply_now(entry))
         } else {
             self.apply_now(entry)
         }?;
         failpoint!("state::after_apply");
-        let synced = shared.log.since(applied.index);
-        self.inner.paces.note(applied.index, Pace { synced, committed, had_room, applied: Instant::now() });
+        let synced = shared.log.synced_at(applied.index);
+        self.inner.timings.record(
+            applied.index,
+            ApplyTimings { synced, committed, capacity_available, applied: Instant::now() },
+        );
         // Only this task changes the tables, so the digest is still the one after this entry.
-        self.inner.feed.tell(entry, &applied, || shared.machine.read().digest());
+        self.inner.feed.publish(entry, &applied, || shared.machine.read().digest());
         (self.inner.on_applied)(&applied);
         Ok(applied)
     }
@@ -315,15 +321,15 @@ fn raised_level(entry: &Entry) -> Option<u32> {
 }
 
 /// Returns whether applying the entry may take long enough to delay heartbeats on the same thread.
-fn takes_long(entry: &Entry) -> bool {
+fn is_slow_to_apply(entry: &Entry) -> bool {
     let Payload::Normal(proposal) = &entry.payload else { return false };
-    let forgets = |command: &Command| matches!(command, Command::Expire | Command::Forget(_));
-    proposal.bytes().len() > LONG_BYTES || proposal.entry().commands.iter().any(forgets)
+    let is_purge = |command: &Command| matches!(command, Command::Expire | Command::Purge(_));
+    proposal.bytes().len() > SLOW_ENTRY_BYTES || proposal.entry().commands.iter().any(is_purge)
 }
 
 /// Advances past a blank or membership entry. The very first entry has index 0, at which a new state machine
 /// already starts.
-fn skip(machine: &mut Machine, index: u64) -> Applied {
+fn skip(machine: &mut StateMachine, index: u64) -> Applied {
     if index > 0 {
         machine.skip(index);
     }
@@ -334,7 +340,7 @@ impl fmt::Debug for Inner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Inner")
             .field("shared", &self.shared)
-            .field("place", &self.place)
+            .field("place", &self.directory)
             .finish_non_exhaustive()
     }
 }

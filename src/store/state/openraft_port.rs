@@ -6,33 +6,33 @@ use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
-use super::super::blocking::{blocking, giving_way};
+use super::super::blocking::{blocking, run_low_priority};
 use super::super::snapshot::SnapshotData;
 use super::super::types::{LogId, SnapshotMeta, StoredMembership, Types};
-use super::{State, StateError};
+use super::{StateError, StateStore};
 use crate::failpoint::failpoint;
 
 type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotData>;
 
 /// The state machine that openraft drives. It is the only writer of the state.
 #[derive(Debug)]
-pub struct StateMachine {
-    state: State,
+pub struct StateMachineAdapter {
+    state: StateStore,
 }
 
 /// Builds a snapshot of the current state, concurrently with the applying of entries.
 #[derive(Debug)]
 pub struct SnapshotBuilder {
-    state: State,
+    state: StateStore,
 }
 
-impl StateMachine {
-    pub(super) fn new(state: State) -> StateMachine {
-        StateMachine { state }
+impl StateMachineAdapter {
+    pub(super) fn new(state: StateStore) -> StateMachineAdapter {
+        StateMachineAdapter { state }
     }
 }
 
-impl RaftStateMachine<Types> for StateMachine {
+impl RaftStateMachine<Types> for StateMachineAdapter {
     type SnapshotData = SnapshotData;
     type SnapshotBuilder = SnapshotBuilder;
 
@@ -70,7 +70,7 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: SnapshotData,
     ) -> Result<(), io::Error> {
         let (state, meta) = (self.state.clone(), meta.clone());
-        blocked(blocking(move || state.install(&meta, &snapshot)).await)
+        flatten_join_result(blocking(move || state.install(&meta, &snapshot)).await)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
@@ -85,11 +85,14 @@ impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         self.state.flush().await?;
         let state = self.state.clone();
-        let snapshot = blocked(blocking(move || giving_way(|| state.build_snapshot())).await)?;
+        let snapshot =
+            flatten_join_result(blocking(move || run_low_priority(|| state.build_snapshot())).await)?;
         Ok(Snapshot { meta: snapshot.meta().clone(), snapshot })
     }
 }
 
-fn blocked<T>(done: Result<Result<T, StateError>, tokio::task::JoinError>) -> Result<T, io::Error> {
+fn flatten_join_result<T>(
+    done: Result<Result<T, StateError>, tokio::task::JoinError>,
+) -> Result<T, io::Error> {
     done.map_err(io::Error::other)?.map_err(io::Error::other)
 }

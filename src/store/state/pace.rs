@@ -6,34 +6,34 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The number of entries retained. It is far more than a leader has in flight.
-const KEPT: usize = 64;
+const ENTRIES_MAX: usize = 64;
 
 /// The times at which an applied entry passed each stage.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub struct ApplyTimings {
     /// When the entry became durable in this node's log. `None` if it was committed before that.
     pub synced: Option<Instant>,
     /// When the entry was known to be committed and the previous entry had been applied.
     pub committed: Instant,
     /// When the write buffers had space for the entry's changes.
-    pub had_room: Instant,
+    pub capacity_available: Instant,
     pub applied: Instant,
 }
 
 /// The timings of recent entries, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Paces(Mutex<VecDeque<(u64, Pace)>>);
+pub(super) struct RecentTimings(Mutex<VecDeque<(u64, ApplyTimings)>>);
 
-impl Paces {
-    pub(super) fn note(&self, index: u64, pace: Pace) {
-        let mut paces = self.0.lock();
-        if paces.len() == KEPT {
-            paces.pop_front();
+impl RecentTimings {
+    pub(super) fn record(&self, index: u64, timings: ApplyTimings) {
+        let mut recent = self.0.lock();
+        if recent.len() == ENTRIES_MAX {
+            recent.pop_front();
         }
-        paces.push_back((index, pace));
+        recent.push_back((index, timings));
     }
 
-    pub(super) fn of(&self, index: u64) -> Option<Pace> {
-        self.0.lock().iter().rev().find(|(known, _)| *known == index).map(|(_, pace)| *pace)
+    pub(super) fn get(&self, index: u64) -> Option<ApplyTimings> {
+        self.0.lock().iter().rev().find(|(known, _)| *known == index).map(|(_, timings)| *timings)
     }
 }

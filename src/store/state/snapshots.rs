@@ -6,21 +6,21 @@ use std::sync::Arc;
 
 use super::super::engine::StateEngine;
 use super::super::files::{self, OwnedDir};
-use super::super::snapshot::{Linked, Manifest, SnapshotData};
+use super::super::snapshot::{LinkTarget, Manifest, SnapshotData};
 use super::super::types::{Applied, SnapshotMeta};
-use super::cataloguer::Cataloguer;
-use super::place::Role;
-use super::{Inner, State, StateError, marks};
+use super::cataloguer::IndexBuilder;
+use super::place::SubdirKind;
+use super::{Inner, StateError, StateStore, marks};
 use crate::failpoint::failpoint;
-use crate::machine::Machine;
+use crate::machine::StateMachine;
 
-impl State {
+impl StateStore {
     /// Builds a snapshot of the database. Flush first to include the contents of the write buffers.
     pub(super) fn build_snapshot(&self) -> Result<SnapshotData, StateError> {
         let inner = &self.inner;
-        let _alone = inner.snapshot_work.lock();
+        let _lock = inner.snapshot_work.lock();
         failpoint!("snapshot::before_build");
-        let building = OwnedDir::temporary(inner.place.fresh(Role::Building));
+        let building = OwnedDir::temporary(inner.directory.allocate_path(SubdirKind::Building));
         let base = inner.shared.base();
         base.checkpoint(building.path())?;
         // Entries are applied and flushed concurrently, so the position must be read from the checkpoint
@@ -28,40 +28,40 @@ impl State {
         let (last_log_id, last_membership) = marks::read(&*inner.engines.read_state(building.path())?)?;
         let meta = SnapshotMeta { last_log_id, last_membership };
         failpoint!("snapshot::before_save");
-        let manifest = inner.describe(building.path(), meta)?;
+        let manifest = inner.write_manifest(building.path(), meta)?;
         failpoint!("snapshot::before_rename");
-        let path = inner.place.name_snapshot(building.path())?;
+        let path = inner.directory.publish_snapshot(building.path())?;
         failpoint!("snapshot::after_rename");
         let snapshot = SnapshotData::new(OwnedDir::temporary(path), manifest);
-        inner.take_over(&snapshot);
+        inner.set_current_snapshot(&snapshot);
         Ok(snapshot)
     }
 
     /// Replaces the state with a snapshot that was verified when it was received.
     pub(super) fn install(&self, meta: &SnapshotMeta, data: &SnapshotData) -> Result<(), StateError> {
         let inner = &self.inner;
-        let _alone = inner.snapshot_work.lock();
+        let _lock = inner.snapshot_work.lock();
         if data.meta() != meta {
-            return Err(StateError::Position);
+            return Err(StateError::PositionMismatch);
         }
         failpoint!("snapshot::before_install");
         let adopted = inner.adopt(data)?;
-        let generation = OwnedDir::temporary(inner.place.fresh(Role::Generation));
-        let base = inner.prepare(data, generation.path())?;
-        let machine = Machine::open(Arc::clone(&base).as_base())?;
+        let generation = OwnedDir::temporary(inner.directory.allocate_path(SubdirKind::Generation));
+        let base = inner.open_generation(data, generation.path())?;
+        let machine = StateMachine::open(Arc::clone(&base).as_base())?;
         (inner.on_level)(machine.feature_level())?;
         // From here on a restart finds the new generation.
         failpoint!("snapshot::before_current");
-        inner.place.set_current(generation.path())?;
+        inner.directory.set_current(generation.path())?;
         failpoint!("snapshot::after_current");
         generation.keep();
         let index = meta.last_log_id.map(|last| last.index);
-        let cataloguer = Cataloguer::start(&machine, inner.engines.waiting())?;
+        let index_builder = IndexBuilder::start(&machine, inner.engines.io_mode())?;
         let (old_base, old_machine) = inner.shared.replace(base, machine, index);
-        drop(std::mem::replace(&mut *inner.cataloguer.lock(), cataloguer));
-        old_base.let_go();
+        drop(std::mem::replace(&mut *inner.index_builder.lock(), index_builder));
+        old_base.mark_obsolete();
         drop((old_base, old_machine));
-        inner.take_over(&adopted);
+        inner.set_current_snapshot(&adopted);
         (inner.on_applied)(&Applied { index: index.unwrap_or(0), ..Applied::default() });
         Ok(())
     }
@@ -70,11 +70,11 @@ impl State {
 impl Inner {
     /// Writes the checkpoint's manifest and makes all its files durable. SST files were already synced when
     /// they were flushed.
-    fn describe(&self, dir: &Path, meta: SnapshotMeta) -> Result<Manifest, StateError> {
+    fn write_manifest(&self, dir: &Path, meta: SnapshotMeta) -> Result<Manifest, StateError> {
         let previous = self.current_snapshot.lock().clone();
         let previous = previous.as_ref().map(|snapshot| (snapshot.path(), snapshot.manifest()));
         let manifest = Manifest::describe(dir, meta, previous)?;
-        for file in manifest.files.iter().filter(|file| !file.is_table()) {
+        for file in manifest.files.iter().filter(|file| !file.is_sst()) {
             files::sync_file(&dir.join(&file.name))?;
         }
         manifest.write(dir)?;
@@ -84,35 +84,35 @@ impl Inner {
 
     /// Links a received snapshot into a local snapshot directory.
     fn adopt(&self, data: &SnapshotData) -> Result<SnapshotData, StateError> {
-        let building = OwnedDir::temporary(self.place.fresh(Role::Building));
-        data.link_into(building.path(), Linked::Snapshot)?;
-        let path: PathBuf = self.place.name_snapshot(building.path())?;
+        let building = OwnedDir::temporary(self.directory.allocate_path(SubdirKind::Building));
+        data.link_into(building.path(), LinkTarget::Snapshot)?;
+        let path: PathBuf = self.directory.publish_snapshot(building.path())?;
         Ok(SnapshotData::new(OwnedDir::temporary(path), data.manifest().clone()))
     }
 
     /// Creates and opens a database from a snapshot, and checks its position before it becomes active.
-    fn prepare(&self, data: &SnapshotData, dir: &Path) -> Result<Arc<dyn StateEngine>, StateError> {
-        data.link_into(dir, Linked::Database)?;
+    fn open_generation(&self, data: &SnapshotData, dir: &Path) -> Result<Arc<dyn StateEngine>, StateError> {
+        data.link_into(dir, LinkTarget::Database)?;
         let base = self.engines.open_state(dir)?;
         let (last_log_id, _) = marks::read(&*base)?;
-        if last_log_id == data.meta().last_log_id { Ok(base) } else { Err(StateError::Position) }
+        if last_log_id == data.meta().last_log_id { Ok(base) } else { Err(StateError::PositionMismatch) }
     }
 
     /// Makes `snapshot` the current snapshot, unless a newer one exists. The older snapshot is deleted with
     /// its last handle.
-    fn take_over(&self, snapshot: &SnapshotData) {
+    fn set_current_snapshot(&self, snapshot: &SnapshotData) {
         let mut current = self.current_snapshot.lock();
         let is_newer = |old: &SnapshotData| old.meta().last_log_id > snapshot.meta().last_log_id;
         if current.as_ref().is_some_and(is_newer) {
             return;
         }
         snapshot.keep();
-        snapshot.guard(&self.engines, &self.shared.on_fatal);
+        snapshot.enable_verification(&self.engines, &self.shared.on_fatal);
         let old = current.replace(snapshot.clone());
         // Release the lock first, because deleting the old snapshot's files is slow.
         drop(current);
         if let Some(old) = old {
-            old.let_go();
+            old.mark_obsolete();
         }
     }
 }

@@ -25,7 +25,7 @@ use super::super::state::marks;
 use super::super::types::{Entry, Payload, Vote, log_id};
 use super::super::{LogStore, Store, rocks::RocksBase};
 use super::{EAGER, append, apply, entry, index, options, rocks, runtime, seed};
-use crate::machine::{Base, Machine};
+use crate::machine::{BaseStore, StateMachine};
 
 const CYCLES: u64 = 30;
 const DIR: &str = "RAFTSMAN_CRASH_DIR";
@@ -33,7 +33,7 @@ const CHILD_SEED: &str = "RAFTSMAN_CRASH_SEED";
 /// Every fourth log sync is delayed. The state could then run ahead if nothing prevented it, and power cuts
 /// find unsynced writes.
 const SLOW_EVERY: u64 = 4;
-const SLOW: Duration = Duration::from_millis(15);
+const SYNC_DELAY: Duration = Duration::from_millis(15);
 /// The maximum number of output lines before the child is killed.
 const LINES_MAX: u64 = 250;
 
@@ -46,21 +46,28 @@ fn after_sigkill_nothing_acknowledged_is_lost_and_state_is_whole_and_behind_its_
     let dir = temporary.path().join("node");
     let mut expected = Expected::default();
     for cycle in 0..cycles {
-        run_and_kill(&dir, seed ^ cycle, random.u64(0..LINES_MAX), &mut expected.said);
+        run_and_kill(&dir, seed ^ cycle, random.u64(0..LINES_MAX), &mut expected.reported);
         if cycle % 2 == 1 {
             expected.cut_power(&dir);
         }
         expected.check(&dir);
     }
-    let Expected { said, met, .. } = expected;
-    println!("{cycles} cycles: {said:?}, {met:?}");
-    let reached = [said.acked, said.vote, said.snapshots, met.replayed, met.purged, met.cut];
+    let Expected { reported, coverage, .. } = expected;
+    println!("{cycles} cycles: {reported:?}, {coverage:?}");
+    let reached = [
+        reported.acked,
+        reported.vote,
+        reported.snapshots,
+        coverage.replayed,
+        coverage.purged,
+        coverage.power_cuts,
+    ];
     assert!(reached.iter().all(|count| *count > 0), "the run must reach every rare case");
 }
 
 /// The progress that the children reported before they were killed, over all cycles.
 #[derive(Debug, Default)]
-struct Said {
+struct Reported {
     /// All entries before this index were acknowledged.
     acked: u64,
     vote: u64,
@@ -69,34 +76,34 @@ struct Said {
 
 /// Counts the rare cases that the test reached.
 #[derive(Debug, Default)]
-struct Met {
+struct Coverage {
     /// Entries that were in the log but not yet in the durable state.
     replayed: u64,
     purged: u64,
     /// Uncommitted entries that were awaiting truncation when the child was killed.
-    junk: u64,
+    uncommitted: u64,
     /// Power cuts that lost data.
-    cut: u64,
+    power_cuts: u64,
 }
 
 #[derive(Default)]
 struct Expected {
-    said: Said,
-    met: Met,
+    reported: Reported,
+    coverage: Coverage,
     reference: Reference,
 }
 
 /// A reference model that computes the expected state from the entries alone.
 struct Reference {
     base: Arc<MemBase>,
-    machine: Machine,
+    machine: StateMachine,
     next: u64,
 }
 
 impl Default for Reference {
     fn default() -> Reference {
         let base = Arc::new(MemBase::default());
-        let machine = Machine::open(Arc::clone(&base) as Arc<dyn Base>).unwrap();
+        let machine = StateMachine::open(Arc::clone(&base) as Arc<dyn BaseStore>).unwrap();
         Reference { base, machine, next: 0 }
     }
 }
@@ -116,24 +123,24 @@ impl Reference {
             self.next += 1;
         }
         if let Some(layer) = self.machine.seal() {
-            self.base.clear(layer.cleared());
+            self.base.clear(layer.deleted_ranges());
             self.base.write(layer.encoded());
             self.machine.flushed(&layer);
         }
     }
 }
 
-fn run_and_kill(dir: &Path, seed: u64, lines: u64, said: &mut Said) {
+fn run_and_kill(dir: &Path, seed: u64, lines: u64, reported: &mut Reported) {
     let mut child = spawn(dir, seed);
     let mut output = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
     for line in
         output.by_ref().filter(|line| line.starts_with("crash ")).take(usize::try_from(lines).unwrap())
     {
-        said.hear(&line);
+        reported.parse_line(&line);
     }
     child.kill().unwrap();
     // Lines printed before the kill count, even if the parent had not read them yet.
-    output.filter(|line| line.starts_with("crash ")).for_each(|line| said.hear(&line));
+    output.filter(|line| line.starts_with("crash ")).for_each(|line| reported.parse_line(&line));
     let status = child.wait().unwrap();
     assert_eq!(status.code(), None, "the child must be killed, but it exited by itself: {status}");
 }
@@ -148,8 +155,8 @@ fn spawn(dir: &Path, seed: u64) -> Child {
         .unwrap()
 }
 
-impl Said {
-    fn hear(&mut self, line: &str) {
+impl Reported {
+    fn parse_line(&mut self, line: &str) {
         // The last line may be incomplete. The trailing "." proves that its number is complete.
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["crash", "acked", end, "."] => self.acked = self.acked.max(end.parse().unwrap()),
@@ -186,7 +193,7 @@ impl Expected {
             let synced: u64 = synced.parse().unwrap();
             let file = std::fs::File::options().write(true).open(dir.join("log").join(name)).unwrap();
             file.set_len(synced).unwrap();
-            self.met.cut += u64::from(synced < size);
+            self.coverage.power_cuts += u64::from(synced < size);
         }
     }
 
@@ -201,26 +208,26 @@ impl Expected {
         let snapshot = store.state.current_snapshot();
         let snapshot = snapshot.and_then(|snapshot| index(snapshot.meta().last_log_id));
         assert!(purged <= snapshot && snapshot <= durable, "{purged:?} <= {snapshot:?} <= {durable:?}");
-        self.met.purged = self.met.purged.max(purged.unwrap_or(0));
+        self.coverage.purged = self.coverage.purged.max(purged.unwrap_or(0));
     }
 
     async fn check_log(&mut self, mut log: LogStore, applied: Option<u64>) {
         let vote = log.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
-        assert!(vote >= self.said.vote, "vote {vote}, but {} was acknowledged", self.said.vote);
+        assert!(vote >= self.reported.vote, "vote {vote}, but {} was acknowledged", self.reported.vote);
         let last = index(log.last_log_id());
         assert!(
-            last.map_or(0, |last| last + 1) >= self.said.acked,
+            last.map_or(0, |last| last + 1) >= self.reported.acked,
             "{last:?}, but {} acked",
-            self.said.acked
+            self.reported.acked
         );
         assert!(applied <= last, "applied {applied:?}, log up to {last:?}");
-        let sure = self.said.acked.max(applied.map_or(0, |applied| applied + 1));
+        let committed_end = self.reported.acked.max(applied.map_or(0, |applied| applied + 1));
         for found in log.try_get_log_entries(..).await.unwrap() {
             let at = found.log_id.index;
-            let is_junk = at >= sure && found == junk(at);
-            assert!(is_junk || found == entry(at), "entry {at} is {found:?}");
-            self.met.junk += u64::from(is_junk);
-            self.met.replayed += u64::from(Some(at) > applied);
+            let is_uncommitted = at >= committed_end && found == uncommitted(at);
+            assert!(is_uncommitted || found == entry(at), "entry {at} is {found:?}");
+            self.coverage.uncommitted += u64::from(is_uncommitted);
+            self.coverage.replayed += u64::from(Some(at) > applied);
         }
     }
 
@@ -236,14 +243,14 @@ impl Expected {
         self.reference.advance(applied);
         // Skip the Raft metadata rows, which sort first. The reference does not have them.
         let (from, to) = (crate::machine::Key::Meta.to_bytes(), [255; 4]);
-        let (is, should) =
+        let (actual, expected) =
             (base.scan(&from, &to, usize::MAX), self.reference.base.scan(&from, &to, usize::MAX));
-        assert!(is == should, "the state at index {applied} differs from the reference");
+        assert!(actual == expected, "the state at index {applied} differs from the reference");
     }
 }
 
 /// Returns an entry like one that a deposed leader never committed. It is later truncated and replaced.
-fn junk(index: u64) -> Entry {
+fn uncommitted(index: u64) -> Entry {
     Entry {
         log_id: log_id(1, index),
         payload: Payload::Normal(super::Proposal::new(super::commands(index ^ (1 << 40)))),
@@ -258,13 +265,13 @@ fn child() {
     let seed = std::env::var(CHILD_SEED).unwrap().parse().unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).build().unwrap();
     runtime.block_on(async {
-        let store = open_watched(Path::new(&dir));
-        Victim { store, random: fastrand::Rng::with_seed(seed), next: 0, vote: 0 }.run().await;
+        let store = open_with_sync_hooks(Path::new(&dir));
+        Workload { store, random: fastrand::Rng::with_seed(seed), next: 0, vote: 0 }.run().await;
     });
 }
 
 /// Opens a store that records the durable size of the WAL after each sync, before any acknowledgement.
-fn open_watched(dir: &Path) -> Store {
+fn open_with_sync_hooks(dir: &Path) -> Store {
     let (at, before, file) = (dir.to_owned(), Arc::new(Mutex::new(None)), synced_file(dir));
     let after = Arc::clone(&before);
     let note = std::fs::File::create(file).unwrap();
@@ -273,7 +280,7 @@ fn open_watched(dir: &Path) -> Store {
         let mut before = before.lock();
         *before = Some(wal(&at));
         if syncs.fetch_add(1, Ordering::Relaxed) % SLOW_EVERY == 0 {
-            slow.wait_for(&mut before, SLOW);
+            slow.wait_for(&mut before, SYNC_DELAY);
         }
     };
     let after = move || {
@@ -281,26 +288,26 @@ fn open_watched(dir: &Path) -> Store {
         note.write_all_at(format!("{name} {size:20}").as_bytes(), 0).unwrap();
     };
     Store::open_with(dir, &rocks(), options(EAGER), |engine, durable, on_fatal| {
-        LogStore::open_watched(engine, durable, on_fatal, before, after)
+        LogStore::open_with_sync_hooks(engine, durable, on_fatal, before, after)
     })
     .unwrap()
 }
 
-struct Victim {
+struct Workload {
     store: Store,
     random: fastrand::Rng,
     next: u64,
     vote: u64,
 }
 
-impl Victim {
+impl Workload {
     async fn run(mut self) {
         self.recover().await;
         loop {
             match self.random.u8(0..100) {
                 0..5 => self.save_vote().await,
                 5..7 => self.snapshot_and_purge().await,
-                7..15 => self.append_junk().await,
+                7..15 => self.append_uncommitted().await,
                 _ => self.append().await,
             }
         }
@@ -314,12 +321,12 @@ impl Victim {
         let good =
             found.into_iter().take_while(|found| *found == entry(found.log_id.index)).collect::<Vec<_>>();
         self.next = applied + good.len() as u64;
-        self.cut().await;
+        self.truncate().await;
         apply(&self.store.state, good).await.unwrap();
         println!("crash ready");
     }
 
-    async fn cut(&mut self) {
+    async fn truncate(&mut self) {
         let last = self.next.checked_sub(1).map(|last| log_id(1, last));
         self.store.log.truncate_after(last).await.unwrap();
     }
@@ -340,13 +347,13 @@ impl Victim {
         println!("crash applied");
     }
 
-    async fn append_junk(&mut self) {
+    async fn append_uncommitted(&mut self) {
         let end = self.next + self.random.u64(1..4);
-        let synced = append(&mut self.store.log, (self.next..end).map(junk).collect()).await;
+        let synced = append(&mut self.store.log, (self.next..end).map(uncommitted).collect()).await;
         if self.random.bool() {
             synced.await.unwrap().unwrap();
         }
-        self.cut().await;
+        self.truncate().await;
     }
 
     async fn save_vote(&mut self) {

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::super::engine::Change;
 use super::super::types::{Vote, log_id};
 use super::super::{DataDir, LogStore, Repair, StateOptions, Store, damage, files};
-use super::{EAGER, Told, append_durably, apply, entry, index, options, rocks, runtime};
+use super::{CallbackRecorder, EAGER, append_durably, apply, entry, index, options, rocks, runtime};
 
 const ENTRIES: u64 = 40;
 
@@ -173,10 +173,10 @@ fn a_damaged_table_that_state_and_snapshot_share_needs_a_repair() {
 }
 
 #[test]
-fn damage_that_a_running_node_finds_stops_it() {
+fn damage_found_at_runtime_stops_node() {
     let (dir, store) = runtime().block_on(member_with_snapshot());
     drop(store);
-    let fatal = Told::default();
+    let fatal = CallbackRecorder::default();
     let store =
         Store::open(dir.path(), StateOptions { on_fatal: fatal.on_fatal(), ..options(EAGER) }).unwrap();
     flip_early_bit(&find(&find(&dir.path().join("state"), "db-"), ".sst"));
@@ -190,7 +190,7 @@ fn damage_that_a_running_node_finds_stops_it() {
     assert!(base.check_reads().is_ok());
     assert!(damage::read_all(&*Arc::clone(&base).as_base()).is_err());
     let why = base.check_reads().unwrap_err().to_string();
-    damage::marking(&dir.path().join("state"), &fatal.on_fatal())(&why);
+    damage::with_damage_marker(&dir.path().join("state"), &fatal.on_fatal())(&why);
     assert!(dir.path().join("state/DAMAGED").exists(), "{why}");
 }
 

@@ -6,17 +6,17 @@ use std::sync::Arc;
 use openraft::storage::RaftStateMachine;
 
 use super::super::log::{FlushedIndex, LogStore};
-use super::super::state::{DurableIndex, FlushPolicy, State, StateOptions};
+use super::super::state::{DurableIndex, FlushPolicy, StateOptions, StateStore};
 use super::super::types::log_id;
 use super::super::{Store, StoreError};
-use super::{EAGER, Told, append_durably, apply, entry, index, options, rocks, runtime};
+use super::{CallbackRecorder, EAGER, append_durably, apply, entry, index, options, rocks, runtime};
 
-fn open(dir: &std::path::Path, log: &Arc<FlushedIndex>, options: StateOptions) -> State {
-    State::open(dir, rocks(), Arc::clone(log), Arc::new(DurableIndex::default()), options).unwrap()
+fn open(dir: &std::path::Path, log: &Arc<FlushedIndex>, options: StateOptions) -> StateStore {
+    StateStore::open(dir, rocks(), Arc::clone(log), Arc::new(DurableIndex::default()), options).unwrap()
 }
 
 #[test]
-fn state_reverts_to_its_last_flush_and_applying_the_log_again_gives_the_same() {
+fn restart_reverts_to_last_flush_and_replay_restores_state() {
     let dir = tempfile::tempdir().unwrap();
     let log = Arc::new(FlushedIndex::everything());
     runtime().block_on(async {
@@ -39,7 +39,7 @@ fn state_reverts_to_its_last_flush_and_applying_the_log_again_gives_the_same() {
 }
 
 #[test]
-fn state_goes_to_disk_only_behind_the_log_and_apply_waits_when_two_layers_do() {
+fn flush_waits_for_log_and_apply_stalls_at_two_sealed_buffers() {
     let dir = tempfile::tempdir().unwrap();
     let log = Arc::new(FlushedIndex::default());
     let runtime = runtime();
@@ -47,11 +47,14 @@ fn state_goes_to_disk_only_behind_the_log_and_apply_waits_when_two_layers_do() {
         let state = open(dir.path(), &log, options(EAGER));
         let everything = state.clone();
         let applying = tokio::spawn(async move { apply(&everything, (0..2000).map(entry)).await });
-        while state.machine().read().sealed_layers() < 2 {
+        while state.machine().read().sealed_buffers() < 2 {
             tokio::task::yield_now().await;
         }
         let stuck = state.machine().read().applied_index();
-        assert!(!applying.is_finished() && stuck < 1000, "applying must stall while the log is not durable; reached index {stuck}");
+        assert!(
+            !applying.is_finished() && stuck < 1000,
+            "applying must stall while the log is not durable; reached index {stuck}"
+        );
         assert_eq!(state.durable_index(), None);
         log.raise(500);
         while !log.covers(1999) {
@@ -67,7 +70,7 @@ fn state_goes_to_disk_only_behind_the_log_and_apply_waits_when_two_layers_do() {
 }
 
 #[test]
-fn a_large_layer_is_durable_without_a_flush() {
+fn large_write_buffer_is_durable_without_memtable_flush() {
     let dir = tempfile::tempdir().unwrap();
     let log = Arc::new(FlushedIndex::everything());
     let never = FlushPolicy { flush_bytes: usize::MAX, ..EAGER };
@@ -80,37 +83,40 @@ fn a_large_layer_is_durable_without_a_flush() {
         let durable = state.durable_index();
         drop(state);
         let state = open(dir.path(), &log, options(never));
-        assert!(index(state.position().unwrap().0) >= durable, "entries reported as durable must survive a restart");
+        assert!(
+            index(state.position().unwrap().0) >= durable,
+            "entries reported as durable must survive a restart"
+        );
     });
 }
 
 #[test]
-fn every_applied_entry_is_told_in_order_on_every_node() {
-    let (dir, told) = (tempfile::tempdir().unwrap(), Told::default());
+fn on_applied_is_called_for_every_entry_in_order() {
+    let (dir, recorder) = (tempfile::tempdir().unwrap(), CallbackRecorder::default());
     let log = Arc::new(FlushedIndex::everything());
     let mut options = options(EAGER);
-    options.on_applied = told.on_applied();
+    options.on_applied = recorder.on_applied();
     let state = open(dir.path(), &log, options);
     runtime().block_on(apply(&state, (0..60).map(entry))).unwrap();
-    assert_eq!(told.all(), (0..60).map(|index| index.to_string()).collect::<Vec<_>>());
+    assert_eq!(recorder.all(), (0..60).map(|index| index.to_string()).collect::<Vec<_>>());
 }
 
 #[test]
 fn an_entry_that_cannot_be_applied_stops_the_node() {
-    let (dir, told) = (tempfile::tempdir().unwrap(), Told::default());
+    let (dir, recorder) = (tempfile::tempdir().unwrap(), CallbackRecorder::default());
     let log = Arc::new(FlushedIndex::everything());
     let mut options = options(EAGER);
-    options.on_fatal = told.on_fatal();
+    options.on_fatal = recorder.on_fatal();
     let state = open(dir.path(), &log, options);
     runtime().block_on(async {
         apply(&state, [entry(5)]).await.unwrap();
         apply(&state, [entry(5)]).await.unwrap_err();
     });
-    assert_eq!(told.all(), ["failed to apply entry 1.5: storage failed: the state machine panicked"]);
+    assert_eq!(recorder.all(), ["failed to apply entry 1.5: storage failed: the state machine panicked"]);
 }
 
 #[test]
-fn a_node_whose_log_lost_what_its_state_has_is_refused() {
+fn store_with_log_behind_state_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let mut store = Store::open(dir.path(), options(EAGER)).unwrap();

@@ -10,15 +10,15 @@ use openraft::storage::RaftLogStorage;
 use super::super::log::LogStore;
 use super::super::state::DurableIndex;
 use super::super::types::{Entry, Payload, Vote, log_id};
-use super::{Told, append, append_durably, entry, index, indexes, runtime, seed};
+use super::{CallbackRecorder, append, append_durably, entry, index, indexes, runtime, seed};
 
 fn open(dir: &Path) -> LogStore {
-    let never = Arc::new(|why: &str| panic!("storage failed: {why}"));
-    LogStore::open(dir, Arc::new(DurableIndex::everything()), never).unwrap()
+    let panic_on_fatal = Arc::new(|why: &str| panic!("storage failed: {why}"));
+    LogStore::open(dir, Arc::new(DurableIndex::everything()), panic_on_fatal).unwrap()
 }
 
 #[test]
-fn a_log_is_as_it_was_after_a_restart() {
+fn log_survives_restart() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let mut log = open(dir.path());
@@ -40,7 +40,7 @@ fn a_log_is_as_it_was_after_a_restart() {
 }
 
 #[test]
-fn reads_for_replication_are_bounded_and_the_stream_for_apply_is_whole() {
+fn replication_reads_are_bounded_and_apply_stream_is_complete() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let mut log = open(dir.path());
@@ -52,7 +52,11 @@ fn reads_for_replication_are_bounded_and_the_stream_for_apply_is_whole() {
             }
             let part = log.limited_get_log_entries(100, 3000).await.unwrap();
             assert_eq!(indexes(&part), (100..100 + part.len() as u64).collect::<Vec<_>>());
-            assert!(part.len() > 100 && part.len() < 2000, "expected about 1 MiB of entries, got {} entries", part.len());
+            assert!(
+                part.len() > 100 && part.len() < 2000,
+                "expected about 1 MiB of entries, got {} entries",
+                part.len()
+            );
             let stream = log.entries_stream(5..2999).await;
             let all: Vec<Entry> = stream.try_collect().await.unwrap();
             assert_eq!(all, (5..2999).map(entry).collect::<Vec<_>>());
@@ -61,10 +65,10 @@ fn reads_for_replication_are_bounded_and_the_stream_for_apply_is_whole() {
 }
 
 #[test]
-fn random_operations_leave_what_a_simple_list_would_hold() {
+fn random_operations_match_reference_model() {
     let mut random = fastrand::Rng::with_seed(seed("store_log_random"));
     let dir = tempfile::tempdir().unwrap();
-    let (mut first, mut end, mut reopened, mut cut) = (0, 0, 0, 0);
+    let (mut first, mut end, mut reopened, mut truncations) = (0, 0, 0, 0);
     runtime().block_on(async {
         let mut log = open(dir.path());
         for _ in 0..400 {
@@ -78,7 +82,7 @@ fn random_operations_leave_what_a_simple_list_would_hold() {
                     let last = random.u64(first..end);
                     log.truncate_after(Some(log_id(1, last))).await.unwrap();
                     end = last + 1;
-                    cut += 1;
+                    truncations += 1;
                 }
                 15..25 if end > first => {
                     let upto = random.u64(first..end);
@@ -96,31 +100,34 @@ fn random_operations_leave_what_a_simple_list_would_hold() {
             assert_eq!(read, (from.max(first)..to.min(end)).map(entry).collect::<Vec<_>>());
         }
     });
-    assert!(reopened > 3 && cut > 10 && first > 0, "too little coverage: {reopened} reopens, {cut} truncations, purged to {first}");
+    assert!(
+        reopened > 3 && truncations > 10 && first > 0,
+        "too little coverage: {reopened} reopens, {truncations} truncations, purged to {first}"
+    );
 }
 
 #[test]
-fn a_log_that_would_be_purged_beyond_durable_state_stops_the_node() {
-    let (dir, told) = (tempfile::tempdir().unwrap(), Told::default());
+fn purge_beyond_durable_state_stops_node() {
+    let (dir, recorder) = (tempfile::tempdir().unwrap(), CallbackRecorder::default());
     let state = Arc::new(DurableIndex::default());
     runtime().block_on(async {
-        let mut log = LogStore::open(dir.path(), state, told.on_fatal()).unwrap();
+        let mut log = LogStore::open(dir.path(), state, recorder.on_fatal()).unwrap();
         append(&mut log, vec![entry(0)]).await.await.unwrap().unwrap();
         log.purge(log_id(1, 0)).await.unwrap_err();
     });
-    assert_eq!(told.all(), ["cannot purge the log up to entry 0: the state is durable only up to None"]);
+    assert_eq!(recorder.all(), ["cannot purge the log up to entry 0: the state is durable only up to None"]);
 }
 
 #[test]
 fn an_entry_with_a_gap_before_it_stops_the_node() {
-    let (dir, told) = (tempfile::tempdir().unwrap(), Told::default());
+    let (dir, recorder) = (tempfile::tempdir().unwrap(), CallbackRecorder::default());
     runtime().block_on(async {
         let mut log =
-            LogStore::open(dir.path(), Arc::new(DurableIndex::everything()), told.on_fatal()).unwrap();
+            LogStore::open(dir.path(), Arc::new(DurableIndex::everything()), recorder.on_fatal()).unwrap();
         append_durably(&mut log, vec![entry(0)]).await;
         let (done, _synced) = <super::Types as super::TypeConfigExt>::oneshot();
         let gap = vec![Entry { log_id: log_id(1, 2), payload: Payload::Blank }];
         log.append(gap, super::IOFlushed::signal(done)).await.unwrap_err();
     });
-    assert_eq!(told.all(), ["cannot append entry 2: the next log index is 1"]);
+    assert_eq!(recorder.all(), ["cannot append entry 2: the next log index is 1"]);
 }

@@ -6,7 +6,7 @@ use super::super::rocks::RocksBase;
 use super::seed;
 use crate::domain::{JobId, Position, RunId};
 use crate::machine::row::Row;
-use crate::machine::{Base as _, Key, Layer};
+use crate::machine::{BaseStore as _, Key, WriteBuffer};
 
 const ROWS: u64 = 20_000;
 
@@ -15,16 +15,17 @@ fn run(number: u64) -> RunId {
 }
 
 fn key(number: u64) -> Key {
-    Key::Ledger(run(number))
+    Key::History(run(number))
 }
 
 #[test]
-fn many_rows_at_once_are_what_each_is_alone() {
+fn get_many_matches_point_lookups() {
     let mut random = fastrand::Rng::with_seed(seed("many rows at once"));
     let dir = tempfile::tempdir().unwrap();
     let base = RocksBase::open(dir.path()).unwrap();
     let row = |number| Some(Row::Finished(vec![run(number)]));
-    base.write_durably(&Layer::of(1, (0..ROWS).map(|number| (key(number), row(number))))).unwrap();
+    base.write_durably(&WriteBuffer::from_changes(1, (0..ROWS).map(|number| (key(number), row(number)))))
+        .unwrap();
     for round in 2..40 {
         // Delete a contiguous block and scattered rows, and write some keys again with different values.
         let piece = random.u64(0..ROWS);
@@ -32,8 +33,8 @@ fn many_rows_at_once_are_what_each_is_alone() {
             (piece..piece + random.u64(0..2_000)).map(|number| (key(number), None)).collect();
         changes.extend((0..100).map(|_| (key(random.u64(0..ROWS)), None)));
         changes.extend((0..300).map(|_| (key(random.u64(0..ROWS)), row(random.u64(0..ROWS)))));
-        let layer = Layer::of(round, changes.into_iter());
-        if random.bool() { base.write(&layer) } else { base.write_durably(&layer) }.unwrap();
+        let buffer = WriteBuffer::from_changes(round, changes.into_iter());
+        if random.bool() { base.write(&buffer) } else { base.write_durably(&buffer) }.unwrap();
         let first = random.u64(0..ROWS);
         // Three access patterns: adjacent keys with gaps, evenly spaced keys, and random keys with
         // duplicates.
@@ -44,9 +45,9 @@ fn many_rows_at_once_are_what_each_is_alone() {
         let anywhere = (0..random.u64(0..500)).map(|_| random.u64(0..ROWS + 100)).collect();
         for wanted in [neighbours, apart, anywhere] {
             let keys: Vec<_> = wanted.iter().map(|number| key(*number).to_bytes()).collect();
-            let alone: Vec<_> = keys.iter().map(|key| base.get(key).unwrap()).collect();
+            let expected: Vec<_> = keys.iter().map(|key| base.get(key).unwrap()).collect();
             assert!(
-                base.get_many(keys).unwrap() == alone,
+                base.get_many(keys).unwrap() == expected,
                 "round {round}: get_many differs for {} rows starting at {first}",
                 wanted.len()
             );

@@ -22,7 +22,7 @@ use openraft::type_config::TypeConfigExt;
 use parking_lot::Mutex;
 
 use super::engine::Engines;
-use super::state::{FlushPolicy, OnApplied, State, StateOptions};
+use super::state::{FlushPolicy, OnApplied, StateOptions, StateStore};
 use super::types::{Entry, LogId, Membership, Node, Payload, Proposal, Types, log_id};
 use super::{LogStore, OnFatal, RocksEngines};
 use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId, Timestamp};
@@ -49,17 +49,17 @@ fn options(flush: FlushPolicy) -> StateOptions {
 
 /// Records the arguments of the store's callbacks.
 #[derive(Clone, Debug, Default)]
-struct Told(Arc<Mutex<Vec<String>>>);
+struct CallbackRecorder(Arc<Mutex<Vec<String>>>);
 
-impl Told {
+impl CallbackRecorder {
     fn on_fatal(&self) -> OnFatal {
-        let told = self.clone();
-        Arc::new(move |why| told.0.lock().push(why.to_owned()))
+        let recorder = self.clone();
+        Arc::new(move |why| recorder.0.lock().push(why.to_owned()))
     }
 
     fn on_applied(&self) -> OnApplied {
-        let told = self.clone();
-        Arc::new(move |applied| told.0.lock().push(applied.index.to_string()))
+        let recorder = self.clone();
+        Arc::new(move |applied| recorder.0.lock().push(applied.index.to_string()))
     }
 
     fn all(&self) -> Vec<String> {
@@ -110,7 +110,7 @@ fn commands(index: u64) -> LogEntry {
 }
 
 fn submit(jobs: Vec<Arc<JobSpec>>) -> Command {
-    Command::Submit(Submit { request: RequestKey::None, jobs, refused: Vec::new() })
+    Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() })
 }
 
 fn spec(task: u64, payload: Bytes) -> Arc<JobSpec> {
@@ -139,7 +139,7 @@ async fn append_durably(log: &mut LogStore, entries: Vec<Entry>) {
     append(log, entries).await.await.unwrap().unwrap();
 }
 
-async fn apply(state: &State, entries: impl IntoIterator<Item = Entry> + Send) -> std::io::Result<()> {
+async fn apply(state: &StateStore, entries: impl IntoIterator<Item = Entry> + Send) -> std::io::Result<()> {
     let entries: Vec<_> = entries.into_iter().map(|entry| Ok((entry, None))).collect();
     state.state_machine().apply(futures_util::stream::iter(entries)).await
 }

@@ -4,23 +4,23 @@ use std::ops::Bound;
 use std::sync::{Arc, mpsc};
 
 use super::super::log::FlushedIndex;
-use super::super::state::{DurableIndex, State};
+use super::super::state::{DurableIndex, StateStore};
 use super::{EAGER, apply, entry, options, rocks};
 use crate::machine::{Key, Rows};
 
 fn all(rows: &Rows<'_>) -> Vec<String> {
-    let rows = rows.scan(Bound::Included(&Key::Mark(0)), &Key::end());
+    let rows = rows.scan(Bound::Included(&Key::RaftMeta(0)), &Key::end());
     rows.map(|row| format!("{:?}", row.unwrap())).collect()
 }
 
 #[test]
-fn who_reads_sees_one_moment_and_holds_up_nobody_who_writes() {
+fn reader_sees_consistent_view_without_blocking_writes() {
     let dir = tempfile::tempdir().unwrap();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(async {
         let log = Arc::new(FlushedIndex::everything());
         let durable = Arc::new(DurableIndex::default());
-        let state = State::open(dir.path(), rocks(), log, durable, options(EAGER)).unwrap();
+        let state = StateStore::open(dir.path(), rocks(), log, durable, options(EAGER)).unwrap();
         apply(&state, (0..300).map(entry)).await.unwrap();
         let ((begins, begun), (writes, written)) = (mpsc::channel(), mpsc::channel());
         let reader = state.clone();

@@ -10,25 +10,27 @@ use openraft::storage::RaftStateMachine;
 
 use super::super::log::FlushedIndex;
 use super::super::snapshot::{CHUNK_BYTES_MAX, SnapshotChunk, SnapshotData, TransferError};
-use super::super::state::{DurableIndex, FlushPolicy, State};
+use super::super::state::{DurableIndex, FlushPolicy, StateStore};
 use super::super::types::{Entry, Payload, Proposal, log_id};
-use super::{EAGER, Told, apply, entry, index, options, random_bytes, rocks, runtime, seed, spec, submit};
+use super::{
+    CallbackRecorder, EAGER, apply, entry, index, options, random_bytes, rocks, runtime, seed, spec, submit,
+};
 use crate::domain::Timestamp;
 use crate::machine::LogEntry;
 
-fn open(dir: &Path, policy: FlushPolicy) -> State {
+fn open(dir: &Path, policy: FlushPolicy) -> StateStore {
     let log = Arc::new(FlushedIndex::everything());
-    State::open(dir, rocks(), log, Arc::new(DurableIndex::default()), options(policy)).unwrap()
+    StateStore::open(dir, rocks(), log, Arc::new(DurableIndex::default()), options(policy)).unwrap()
 }
 
-async fn build(state: &State) -> SnapshotData {
+async fn build(state: &StateStore) -> SnapshotData {
     let mut machine = state.state_machine();
     let mut builder = machine.try_create_snapshot_builder(true).await.unwrap();
     builder.build_snapshot().await.unwrap().snapshot
 }
 
 /// Transfers a snapshot chunk by chunk, as the network would.
-fn send(from: &SnapshotData, to: &State) -> Result<SnapshotData, TransferError> {
+fn send(from: &SnapshotData, to: &StateStore) -> Result<SnapshotData, TransferError> {
     let mut receiver = to.receive_snapshot()?;
     for chunk in from.reader()? {
         receiver.push(chunk?)?;
@@ -36,7 +38,7 @@ fn send(from: &SnapshotData, to: &State) -> Result<SnapshotData, TransferError> 
     receiver.finish()
 }
 
-async fn install(state: &State, data: SnapshotData) {
+async fn install(state: &StateStore, data: SnapshotData) {
     let meta = data.meta().clone();
     state.state_machine().install_snapshot(&meta, data).await.unwrap();
 }
@@ -49,10 +51,10 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn a_state_of_more_than_256_mib_goes_to_another_node_and_survives_its_restart() {
+fn snapshot_over_256_mib_transfers_and_survives_restart() {
     const MIB: usize = 1 << 20;
     let mut random = fastrand::Rng::with_seed(seed("store_big_snapshot"));
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (source_dir, target_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut job = |index: u64| {
         let mut payload = vec![0; MIB];
         random.fill(&mut payload);
@@ -62,14 +64,19 @@ fn a_state_of_more_than_256_mib_goes_to_another_node_and_survives_its_restart() 
         Entry { log_id: log_id(1, index), payload }
     };
     runtime().block_on(async {
-        let (source, target) =
-            (open(here.path(), FlushPolicy::default()), open(there.path(), FlushPolicy::default()));
+        let (source, target) = (
+            open(source_dir.path(), FlushPolicy::default()),
+            open(target_dir.path(), FlushPolicy::default()),
+        );
         for index in 1..=270 {
             apply(&source, [job(index)]).await.unwrap();
         }
         let snapshot = build(&source).await;
         assert!(snapshot.bytes() > 256 * MIB as u64, "{} bytes", snapshot.bytes());
-        assert!(source.durable_index() >= index(snapshot.meta().last_log_id), "the state must be durable up to the snapshot");
+        assert!(
+            source.durable_index() >= index(snapshot.meta().last_log_id),
+            "the state must be durable up to the snapshot"
+        );
         let received = send(&snapshot, &target).unwrap();
         install(&target, received).await;
         let digest = source.machine().read().digest();
@@ -78,53 +85,58 @@ fn a_state_of_more_than_256_mib_goes_to_another_node_and_survives_its_restart() 
         apply(&target, [job(271)]).await.unwrap();
         drop(target);
 
-        let target = open(there.path(), FlushPolicy::default());
-        assert_eq!(target.machine().read().digest(), digest, "a restart must revert to the installed snapshot");
+        let target = open(target_dir.path(), FlushPolicy::default());
+        assert_eq!(
+            target.machine().read().digest(),
+            digest,
+            "a restart must revert to the installed snapshot"
+        );
         assert_eq!(target.current_snapshot().unwrap().meta(), snapshot.meta());
         let key = crate::machine::Key::TaskKey(
             crate::domain::NodeGroup::new("trade").unwrap(),
             crate::domain::TaskId::new("t200").unwrap(),
         );
-        let row = |state: &State| state.machine().read().tables().get(&key).unwrap();
+        let row = |state: &StateStore| state.machine().read().tables().get(&key).unwrap();
         assert!(row(&target).is_some() && row(&target) == row(&source));
     });
 }
 
 #[test]
-fn installing_drops_layers_and_indexes_of_before_and_tells_whoever_waits() {
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let told = Told::default();
+fn install_discards_old_buffers_and_indexes_and_calls_on_applied() {
+    let (source_dir, target_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let recorder = CallbackRecorder::default();
     runtime().block_on(async {
-        let source = open(here.path(), EAGER);
+        let source = open(source_dir.path(), EAGER);
         apply(&source, (0..500).map(entry)).await.unwrap();
         let snapshot = build(&source).await;
         // The target's log is not durable, so its write buffers cannot be written. They must be discarded
         // with the old state.
         let (log, mut options) = (Arc::new(FlushedIndex::default()), options(EAGER));
-        options.on_applied = told.on_applied();
+        options.on_applied = recorder.on_applied();
         let target =
-            State::open(there.path(), rocks(), log, Arc::new(DurableIndex::default()), options).unwrap();
+            StateStore::open(target_dir.path(), rocks(), log, Arc::new(DurableIndex::default()), options)
+                .unwrap();
         apply(&target, (0..20).map(entry)).await.unwrap();
         target.machine().write().seal();
         install(&target, send(&snapshot, &target).unwrap()).await;
-        assert_eq!(told.all().last().unwrap(), "499");
-        assert_eq!(target.machine().read().sealed_layers(), 0);
+        assert_eq!(recorder.all().last().unwrap(), "499");
+        assert_eq!(target.machine().read().sealed_buffers(), 0);
         assert_eq!(target.machine().read().digest(), source.machine().read().digest());
         assert_eq!(target.durable_index(), Some(499));
         apply(&target, (500..520).map(entry)).await.unwrap();
         apply(&source, (500..520).map(entry)).await.unwrap();
         assert_eq!(target.machine().read().digest(), source.machine().read().digest());
         assert_eq!(
-            names(there.path()).len(),
+            names(target_dir.path()).len(),
             3,
             "expected CURRENT, one generation and one snapshot: {:?}",
-            names(there.path())
+            names(target_dir.path())
         );
     });
 }
 
 #[test]
-fn a_snapshot_under_transfer_outlives_newer_ones_and_goes_then() {
+fn replaced_snapshot_is_deleted_only_after_its_transfer() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let state = open(dir.path(), EAGER);
@@ -145,11 +157,11 @@ fn a_snapshot_under_transfer_outlives_newer_ones_and_goes_then() {
 }
 
 #[test]
-fn a_broken_stream_is_never_taken_for_a_snapshot() {
-    let (here, there) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+fn broken_snapshot_stream_is_rejected() {
+    let (source_dir, target_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut random = fastrand::Rng::with_seed(seed("store_broken_stream"));
     runtime().block_on(async {
-        let (source, target) = (open(here.path(), EAGER), open(there.path(), EAGER));
+        let (source, target) = (open(source_dir.path(), EAGER), open(target_dir.path(), EAGER));
         apply(&source, (0..400).map(entry)).await.unwrap();
         let snapshot = build(&source).await;
         let chunks: Vec<_> = snapshot.reader().unwrap().map(Result::unwrap).collect();
@@ -174,13 +186,19 @@ fn a_broken_stream_is_never_taken_for_a_snapshot() {
             let at = random.usize(1..chunks.len());
             swapped.swap(at - 1, at);
             receive(&swapped).expect_err("a stream with swapped chunks must be rejected");
-            receive(&flipped(chunks.clone(), &mut random)).expect_err("a stream with a flipped bit must be rejected");
+            receive(&flipped(chunks.clone(), &mut random))
+                .expect_err("a stream with a flipped bit must be rejected");
         }
         for name in ["../CURRENT", "a/b", ".hidden", "", "\n"] {
             let evil = [SnapshotChunk::File { name: name.into(), bytes: 0 }];
-            assert!(matches!(receive(&evil), Err(TransferError::Name(_))), "{name:?}");
+            assert!(matches!(receive(&evil), Err(TransferError::InvalidName(_))), "{name:?}");
         }
-        assert_eq!(names(there.path()).len(), 2, "failed transfers must leave no files: {:?}", names(there.path()));
+        assert_eq!(
+            names(target_dir.path()).len(),
+            2,
+            "failed transfers must leave no files: {:?}",
+            names(target_dir.path())
+        );
         receive(&chunks).expect("the complete stream must be accepted");
     });
 }

@@ -8,11 +8,11 @@ use super::super::rocks::RocksBase;
 use super::seed;
 use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
 use crate::machine::row::Row;
-use crate::machine::{Base as _, Key, Layer};
+use crate::machine::{BaseStore as _, Key, WriteBuffer};
 
 /// The maximum number of new rows per write buffer and table.
-const NEW: u64 = 5_000;
-const KEPT: u64 = 10_000;
+const NEW_ROWS_MAX: u64 = 5_000;
+const RETAINED_ROWS: u64 = 10_000;
 
 type KeyOf = fn(u64) -> Key;
 
@@ -26,22 +26,22 @@ fn finished(number: u64) -> Key {
 }
 
 #[test]
-fn what_layers_delete_is_gone_and_nothing_else() {
+fn point_deletions_remove_exactly_their_rows() {
     let mut random = fastrand::Rng::with_seed(seed("layers as tables"));
     let dir = tempfile::tempdir().unwrap();
     let base = RocksBase::open(dir.path()).unwrap();
     let mut tables: [(KeyOf, BTreeSet<u64>); 2] = [(task_key, BTreeSet::new()), (finished, BTreeSet::new())];
     let mut next = 0;
     for round in 1..60 {
-        let new = next..next + random.u64(0..NEW);
-        let old = new.start.saturating_sub(KEPT);
+        let new = next..next + random.u64(0..NEW_ROWS_MAX);
+        let old = new.start.saturating_sub(RETAINED_ROWS);
         next = new.end;
         // Some buffers delete all old rows, and others retain a few.
-        let one_stays_of = *random.choice(&[usize::MAX, 2_000, 50]).unwrap();
+        let retain_one_in = *random.choice(&[usize::MAX, 2_000, 50]).unwrap();
         let mut changes = Vec::new();
         for (key, rows) in &mut tables {
             rows.retain(|number| {
-                let stays = *number >= old || random.usize(0..one_stays_of) == 0;
+                let stays = *number >= old || random.usize(0..retain_one_in) == 0;
                 if !stays {
                     changes.push((key(*number), None));
                 }
@@ -54,8 +54,8 @@ fn what_layers_delete_is_gone_and_nothing_else() {
                 changes.push((key(number), Some(Row::Finished(Vec::new()))));
             }
         }
-        let layer = Layer::of(round, changes.into_iter());
-        if random.u8(0..5) == 0 { base.write(&layer) } else { base.write_durably(&layer) }.unwrap();
+        let buffer = WriteBuffer::from_changes(round, changes.into_iter());
+        if random.u8(0..5) == 0 { base.write(&buffer) } else { base.write_durably(&buffer) }.unwrap();
         let found = base.scan(&[0], &[u8::MAX], usize::MAX).unwrap();
         let expected =
             tables.iter().flat_map(|(key, rows)| rows.iter().map(|number| key(*number).to_bytes()));
@@ -68,25 +68,25 @@ fn what_layers_delete_is_gone_and_nothing_else() {
 /// Rows are deleted roughly in insertion order, except that some are retained and some neighbours are deleted
 /// earlier or later. Task keys are reused.
 #[test]
-fn what_layers_clear_is_gone_for_all_but_those_who_read_on() {
+fn range_deletions_remove_rows_except_in_open_views() {
     let mut random = fastrand::Rng::with_seed(seed("layers with ranges"));
     let dir = tempfile::tempdir().unwrap();
     let mut base = RocksBase::open(dir.path()).unwrap();
     let job = |number: u64| Key::Job(JobId(Position::from_u64(number)));
-    let first_run = |number: u64| Key::Ledger(RunId { job: JobId(Position::from_u64(number)), number: 0 });
+    let first_run = |number: u64| Key::History(RunId { job: JobId(Position::from_u64(number)), number: 0 });
     let mut tables: [(KeyOf, BTreeSet<u64>); 3] =
         [(job, BTreeSet::new()), (task_key, BTreeSet::new()), (first_run, BTreeSet::new())];
-    let (mut next, mut reopened, mut came_again) = (1, 0, 0);
+    let (mut next, mut reopened, mut reused) = (1, 0, 0);
     for round in 1_u64..80 {
-        let new = next..next + random.u64(0..2 * NEW);
+        let new = next..next + random.u64(0..2 * NEW_ROWS_MAX);
         next = new.end + 1;
         let (mut changes, mut ranges) = (Vec::new(), Vec::new());
         for (key, rows) in &mut tables {
-            let old: Vec<u64> = rows.range(..new.start.saturating_sub(KEPT)).copied().collect();
+            let old: Vec<u64> = rows.range(..new.start.saturating_sub(RETAINED_ROWS)).copied().collect();
             rows.extend(new.clone());
             changes.extend(new.clone().map(|number| (key(number), Some(Row::Finished(Vec::new())))));
-            let one_stays_of = *random.choice(&[usize::MAX, 3_000, 100]).unwrap();
-            let together: Vec<_> = old.split(|_| random.usize(0..one_stays_of) == 0).collect();
+            let retain_one_in = *random.choice(&[usize::MAX, 3_000, 100]).unwrap();
+            let together: Vec<_> = old.split(|_| random.usize(0..retain_one_in) == 0).collect();
             for neighbours in together {
                 let (Some(first), Some(last)) = (neighbours.first(), neighbours.last()) else { continue };
                 neighbours.iter().for_each(|number| assert!(rows.remove(number)));
@@ -99,18 +99,18 @@ fn what_layers_clear_is_gone_for_all_but_those_who_read_on() {
             }
             if matches!(key(1), Key::TaskKey(..)) && random.u8(0..3) == 0 {
                 let number = random.u64(1..next);
-                came_again += u32::from(rows.insert(number));
+                reused += u32::from(rows.insert(number));
                 changes.push((key(number), Some(Row::Finished(Vec::new()))));
             }
         }
-        let all = |base: &dyn crate::machine::Base| {
+        let all = |base: &dyn crate::machine::BaseStore| {
             let rows = base.scan(&[0], &[u8::MAX], usize::MAX).unwrap();
             rows.into_iter().map(|(key, _)| key).collect::<Vec<_>>()
         };
-        let reader = random.bool().then(|| base.frozen());
+        let reader = random.bool().then(|| base.snapshot());
         let before = reader.as_deref().map(all);
-        let layer = Layer::of(round, changes.into_iter()).with_cleared(ranges);
-        if random.u8(0..8) == 0 { base.write(&layer) } else { base.write_durably(&layer) }.unwrap();
+        let buffer = WriteBuffer::from_changes(round, changes.into_iter()).with_deleted_ranges(ranges);
+        if random.u8(0..8) == 0 { base.write(&buffer) } else { base.write_durably(&buffer) }.unwrap();
         assert!(reader.as_deref().map(all) == before, "round {round}: an open view must not change");
         drop(reader);
         let expected =
@@ -124,7 +124,7 @@ fn what_layers_clear_is_gone_for_all_but_those_who_read_on() {
             reopened += 1;
         }
     }
-    assert!(reopened > 3 && came_again > 10, "{reopened}, {came_again}");
+    assert!(reopened > 3 && reused > 10, "{reopened}, {reused}");
     let rows: usize = tables.iter().map(|(_, rows)| rows.len()).sum();
     let per_row = base.usage().sst_bytes / rows as u64;
     assert!(per_row < 100, "{per_row} bytes per row: deleted rows still take disk space");

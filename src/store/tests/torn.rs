@@ -15,7 +15,7 @@ use super::super::types::Vote;
 use super::{append, append_durably, entry, index, runtime, seed};
 
 fn open(dir: &Path) -> LogStore {
-    LogStore::open(dir, Arc::new(DurableIndex::everything()), fatal::end_process()).unwrap()
+    LogStore::open(dir, Arc::new(DurableIndex::everything()), fatal::abort_process()).unwrap()
 }
 
 /// Returns the newest WAL file.
@@ -33,7 +33,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn a_torn_log_keeps_what_was_synced_and_has_no_hole() {
+fn torn_wal_keeps_synced_entries_without_gaps() {
     let mut random = fastrand::Rng::with_seed(seed("store_torn_log"));
     let dir = tempfile::tempdir().unwrap();
     let (original, mut lost, mut kept) = (dir.path().join("log"), 0, 0);
@@ -59,7 +59,11 @@ fn a_torn_log_keeps_what_was_synced_and_has_no_hole() {
             let mut log = open(&torn);
             let (_, entries, term) = *synced.iter().rev().find(|(size, ..)| *size <= length).unwrap();
             let found = log.try_get_log_entries(..).await.unwrap();
-            assert!(found.len() as u64 >= entries, "cut at {length}: only {} of {entries} entries survived", found.len());
+            assert!(
+                found.len() as u64 >= entries,
+                "cut at {length}: only {} of {entries} entries survived",
+                found.len()
+            );
             assert_eq!(found, (0..found.len() as u64).map(entry).collect::<Vec<_>>());
             let vote = log.read_vote().await.unwrap().map_or(0, |vote| vote.leader_id.term);
             assert!(vote >= term, "cut at {length}: vote {vote} instead of {term}");
@@ -74,7 +78,10 @@ fn a_torn_log_keeps_what_was_synced_and_has_no_hole() {
         }
         drop(append(&mut log, vec![entry(end)]).await);
     });
-    assert!(lost > 10 && kept > 10, "too little coverage: {lost} cuts lost entries, {kept} kept synced entries");
+    assert!(
+        lost > 10 && kept > 10,
+        "too little coverage: {lost} cuts lost entries, {kept} kept synced entries"
+    );
 }
 
 /// Truncates the file, or overwrites its end with zeros or garbage. Real disks do all three.

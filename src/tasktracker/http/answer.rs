@@ -24,14 +24,14 @@ const LOCATION_BYTES_MAX: usize = 1 << 10;
 pub(super) async fn result(response: Response) -> JobResult<Bytes> {
     let (status, headers) = (response.status(), response.headers().clone());
     if status.is_success() {
-        return read(response, limits::RESULT_BYTES_MAX).await.context("cannot read the response body");
+        return read_body(response, limits::RESULT_BYTES_MAX).await.context("cannot read the response body");
     }
     // The status determines the outcome. The body only adds detail, so a read error is ignored.
-    let body = read(response, ERROR_BODY_BYTES_MAX).await.unwrap_or_default();
-    let said = [redirected(status, &headers), String::from_utf8_lossy(&body).trim().to_owned()];
-    let said: Vec<String> = said.into_iter().filter(|part| !part.is_empty()).collect();
-    let said = if said.is_empty() { String::new() } else { format!(": {}", said.join("; ")) };
-    Err(failure(status, retry_after(&headers), format!("status {status}{said}")))
+    let body = read_body(response, ERROR_BODY_BYTES_MAX).await.unwrap_or_default();
+    let detail = [describe_redirect(status, &headers), String::from_utf8_lossy(&body).trim().to_owned()];
+    let detail: Vec<String> = detail.into_iter().filter(|part| !part.is_empty()).collect();
+    let detail = if detail.is_empty() { String::new() } else { format!(": {}", detail.join("; ")) };
+    Err(failure(status, retry_after(&headers), format!("status {status}{detail}")))
 }
 
 fn failure(status: StatusCode, after: Option<Duration>, why: String) -> anyhow::Error {
@@ -42,7 +42,7 @@ fn failure(status: StatusCode, after: Option<Duration>, why: String) -> anyhow::
     }
 }
 
-fn redirected(status: StatusCode, headers: &HeaderMap) -> String {
+fn describe_redirect(status: StatusCode, headers: &HeaderMap) -> String {
     let location = headers.get(LOCATION).filter(|_| status.is_redirection());
     location.map_or(String::new(), |location| {
         let location = String::from_utf8_lossy(location.as_bytes()).into_owned();
@@ -55,19 +55,19 @@ fn redirected(status: StatusCode, headers: &HeaderMap) -> String {
 /// header.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name: HeaderName| headers.get(name)?.to_str().ok().map(str::trim);
-    let asked = text(RETRY_AFTER)?;
-    if let Ok(seconds) = asked.parse() {
+    let value = text(RETRY_AFTER)?;
+    if let Ok(seconds) = value.parse() {
         return Some(Duration::from_secs(seconds));
     }
-    let instant = |date: &str| rfc2822::parse(date).ok().map(|date| date.timestamp());
-    let wait = instant(asked)?.duration_since(text(DATE).and_then(instant)?);
+    let parse_date = |date: &str| rfc2822::parse(date).ok().map(|date| date.timestamp());
+    let wait = parse_date(value)?.duration_since(text(DATE).and_then(parse_date)?);
     // A date in the past means no delay.
     Some(wait.try_into().unwrap_or_default())
 }
 
 /// Reads the body and truncates it to `bytes_max`.
-async fn read(mut response: Response, bytes_max: usize) -> Result<Bytes, reqwest::Error> {
-    let mut body = Excerpt::of_at_most(bytes_max);
+async fn read_body(mut response: Response, bytes_max: usize) -> Result<Bytes, reqwest::Error> {
+    let mut body = Excerpt::with_limit(bytes_max);
     while let Some(chunk) = response.chunk().await? {
         body.add(&chunk);
     }

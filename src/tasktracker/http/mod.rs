@@ -18,7 +18,7 @@ use reqwest::{Client, Url};
 
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
 use crate::domain::FieldError;
-use crate::http_client::{Proxies, Trust, client};
+use crate::http_client::{ProxyPolicy, Trust, client};
 
 /// The connect timeout, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,8 +37,8 @@ impl HttpRunner {
     /// Fails if `url` is not an `http://` or `https://` URL, or if it uses HTTPS and the system has no
     /// trusted certificates.
     pub fn new(url: &str) -> Result<HttpRunner, FieldError> {
-        let url = read(url)?;
-        HttpRunner::trusting(&Trust::System, url)
+        let url = parse_url(url)?;
+        HttpRunner::with_trust(&Trust::System, url)
             .map_err(|error| FieldError::new("url", format!("cannot be called: {error:#}")))
     }
 
@@ -59,16 +59,17 @@ impl HttpRunner {
     }
 
     fn over_https(url: &str, trust: &Trust) -> Result<HttpRunner, FieldError> {
-        let url = read(url)?;
+        let url = parse_url(url)?;
         if url.scheme() != "https" {
             return Err(FieldError::new("ca_file", "requires an https:// URL"));
         }
-        HttpRunner::trusting(trust, url)
+        HttpRunner::with_trust(trust, url)
             .map_err(|error| FieldError::new("ca_file", format!("cannot be used: {error:#}")))
     }
 
-    fn trusting(trust: &Trust, url: Url) -> anyhow::Result<HttpRunner> {
-        let client = client(&url, trust, Proxies::Environment)?.connect_timeout(CONNECT_TIMEOUT).build()?;
+    fn with_trust(trust: &Trust, url: Url) -> anyhow::Result<HttpRunner> {
+        let client =
+            client(&url, trust, ProxyPolicy::Environment)?.connect_timeout(CONNECT_TIMEOUT).build()?;
         Ok(HttpRunner { client, url })
     }
 
@@ -79,8 +80,8 @@ impl HttpRunner {
             // Omit the URL from the error. It may contain a password or token, and the error is visible to
             // everyone who can read the job.
             let sent = request.send().await.map_err(reqwest::Error::without_url);
-            let place = || format!("the call to {} failed", self.url.origin().ascii_serialization());
-            answer::result(sent.with_context(place)?).await
+            let describe = || format!("the call to {} failed", self.url.origin().ascii_serialization());
+            answer::result(sent.with_context(describe)?).await
         };
         tokio::select! {
             result = call => result,
@@ -95,7 +96,7 @@ impl RawRunner for HttpRunner {
     }
 }
 
-fn read(url: &str) -> Result<Url, FieldError> {
+fn parse_url(url: &str) -> Result<Url, FieldError> {
     let problem = |why: String| FieldError::new("url", format!("{url:?} {why}"));
     let parsed = Url::parse(url).map_err(|error| problem(format!("is not a URL: {error}")))?;
     if !["http", "https"].contains(&parsed.scheme()) || !parsed.has_host() {

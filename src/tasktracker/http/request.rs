@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 
 use crate::tasktracker::JobContext;
-use crate::tasktracker::facts::FACTS;
+use crate::tasktracker::facts::METADATA_FIELDS;
 
 /// The header that holds the params as JSON.
 const PARAMS: HeaderName = HeaderName::from_static("x-raftsman-params");
@@ -18,10 +18,11 @@ const PARAMS: HeaderName = HeaderName::from_static("x-raftsman-params");
 const ENCODED: HeaderName = HeaderName::from_static("x-raftsman-encoded");
 
 pub(super) fn headers(context: &JobContext) -> HeaderMap {
-    let facts =
-        FACTS.iter().filter_map(|fact| Some((HeaderName::from_static(fact.header), fact.of(context)?)));
+    let facts = METADATA_FIELDS
+        .iter()
+        .filter_map(|fact| Some((HeaderName::from_static(fact.header), fact.value_for(context)?)));
     let content_type = (CONTENT_TYPE, context.content_type().to_owned());
-    let mut headers = texts(std::iter::once(content_type).chain(facts));
+    let mut headers = encode_headers(std::iter::once(content_type).chain(facts));
     if !context.params().is_empty() {
         let params = serde_json::to_string(context.params()).expect("a map of strings serializes to JSON");
         headers.insert(PARAMS, value(escaped(&params)));
@@ -29,9 +30,9 @@ pub(super) fn headers(context: &JobContext) -> HeaderMap {
     headers
 }
 
-fn texts(told: impl Iterator<Item = (HeaderName, String)>) -> HeaderMap {
+fn encode_headers(values: impl Iterator<Item = (HeaderName, String)>) -> HeaderMap {
     let (mut headers, mut encoded) = (HeaderMap::new(), Vec::new());
-    for (name, text) in told {
+    for (name, text) in values {
         // HTTP strips leading and trailing spaces, so such values are encoded too.
         if text.chars().all(is_visible) && text.trim() == text {
             headers.insert(name, value(text));
@@ -89,29 +90,32 @@ mod tests {
     use super::*;
     use crate::tasktracker::tests::context_with;
 
-    fn said(headers: &HeaderMap, name: impl AsHeaderName) -> &str {
+    fn header_text(headers: &HeaderMap, name: impl AsHeaderName) -> &str {
         headers.get(name).map_or("", |value| value.to_str().expect("it is ASCII"))
     }
 
     #[test]
-    fn text_of_ascii_stays_and_other_text_can_be_read_back() {
+    fn ascii_is_unchanged_and_other_text_is_percent_encoded() {
         let task = HeaderName::from_static("x-raftsman-task-id");
-        let told = |text: &str| texts(std::iter::once((task.clone(), text.to_owned())));
+        let values = |text: &str| encode_headers(std::iter::once((task.clone(), text.to_owned())));
         for ascii in ["t1", "order 7", "50%", "a%2Fb"] {
-            assert_eq!((said(&told(ascii), &task), said(&told(ascii), ENCODED)), (ascii, ""));
+            assert_eq!(
+                (header_text(&values(ascii), &task), header_text(&values(ascii), ENCODED)),
+                (ascii, "")
+            );
         }
-        let chinese = told("订单-7 100%");
-        assert_eq!(said(&chinese, &task), "%E8%AE%A2%E5%8D%95-7%20100%25");
-        assert_eq!(said(&chinese, ENCODED), "x-raftsman-task-id");
-        assert_eq!(said(&told(" t1"), &task), "%20t1");
+        let chinese = values("订单-7 100%");
+        assert_eq!(header_text(&chinese, &task), "%E8%AE%A2%E5%8D%95-7%20100%25");
+        assert_eq!(header_text(&chinese, ENCODED), "x-raftsman-task-id");
+        assert_eq!(header_text(&values(" t1"), &task), "%20t1");
     }
 
     #[test]
-    fn params_arrive_with_their_names_as_they_are() {
+    fn params_keep_their_original_names() {
         let params = [("order-id", "77"), ("order.id", "78"), ("订单", "a \"b\"\n🦀"), ("", "\u{7f}")];
         let headers = headers(&context_with(&params).0);
-        let told = said(&headers, PARAMS);
-        let read: BTreeMap<String, String> = serde_json::from_str(told).expect("it is JSON");
+        let values = header_text(&headers, PARAMS);
+        let read: BTreeMap<String, String> = serde_json::from_str(values).expect("it is JSON");
         assert_eq!(read, params.map(|(name, value)| (name.to_owned(), value.to_owned())).into());
         assert!(!super::headers(&context_with(&[]).0).contains_key(PARAMS));
     }

@@ -11,7 +11,7 @@ use crate::planted::{self, Bug};
 
 /// The maximum number of tracked unacknowledged heartbeats. Dropping older ones is safe, because it can only
 /// make the timeout expire earlier.
-const UNANSWERED_MAX: usize = 64;
+const UNACKNOWLEDGED_MAX: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Heartbeats {
@@ -20,21 +20,21 @@ pub(super) struct Heartbeats {
     sequence: u64,
     next_at: Millis,
     /// The sequence number and send time of each unacknowledged heartbeat on this stream.
-    unanswered: VecDeque<(u64, Millis)>,
+    unacknowledged: VecDeque<(u64, Millis)>,
     /// When the last acknowledged heartbeat was sent. `None` before the first acknowledgement.
-    heard: Option<Millis>,
+    last_acknowledged: Option<Millis>,
 }
 
 impl Heartbeats {
     pub(super) fn new(interval: Millis, stop_working_after: Millis) -> Heartbeats {
-        let unanswered = VecDeque::new();
+        let unacknowledged = VecDeque::new();
         Heartbeats {
             interval,
             stop_working_after,
             sequence: 0,
             next_at: Millis::ZERO,
-            unanswered,
-            heard: None,
+            unacknowledged,
+            last_acknowledged: None,
         }
     }
 
@@ -42,13 +42,13 @@ impl Heartbeats {
     pub(super) fn restart(&mut self) {
         self.sequence = 0;
         self.next_at = Millis::ZERO;
-        self.unanswered.clear();
+        self.unacknowledged.clear();
     }
 
     /// Counts the first welcome as an acknowledgement, because the session was committed after its hello was
     /// sent.
     pub(super) fn first_session(&mut self, hello_sent_at: Millis) {
-        self.heard.get_or_insert(hello_sent_at);
+        self.last_acknowledged.get_or_insert(hello_sent_at);
     }
 
     /// Returns when the next heartbeat is due.
@@ -60,31 +60,32 @@ impl Heartbeats {
     pub(super) fn send(&mut self, now: Millis) -> u64 {
         self.sequence += 1;
         self.next_at = plus(now, self.interval);
-        self.unanswered.push_back((self.sequence, now));
-        if self.unanswered.len() > UNANSWERED_MAX {
-            self.unanswered.pop_front();
+        self.unacknowledged.push_back((self.sequence, now));
+        if self.unacknowledged.len() > UNACKNOWLEDGED_MAX {
+            self.unacknowledged.pop_front();
         }
         self.sequence
     }
 
     /// Acknowledges all heartbeats up to and including `sequence`.
-    pub(super) fn answered(&mut self, sequence: u64) {
-        while let Some((_, sent_at)) = self.unanswered.front().copied().filter(|(sent, _)| *sent <= sequence)
+    pub(super) fn acknowledge(&mut self, sequence: u64) {
+        while let Some((_, sent_at)) =
+            self.unacknowledged.front().copied().filter(|(sent, _)| *sent <= sequence)
         {
-            self.unanswered.pop_front();
-            self.heard = self.heard.max(Some(sent_at));
+            self.unacknowledged.pop_front();
+            self.last_acknowledged = self.last_acknowledged.max(Some(sent_at));
         }
     }
 
     /// Returns when to stop working, unless another acknowledgement arrives first.
     pub(super) fn stop_working_at(&self) -> Option<Millis> {
-        let heard = self.heard.filter(|_| !planted::is(Bug::StopWorkingNever));
-        heard.map(|heard| plus(heard, self.stop_working_after))
+        let sent_at = self.last_acknowledged.filter(|_| !planted::is(Bug::StopWorkingNever));
+        sent_at.map(|sent_at| plus(sent_at, self.stop_working_after))
     }
 }
 
-pub(super) fn plus(at: Millis, span: Millis) -> Millis {
-    Millis::new(at.get().saturating_add(span.get()))
+pub(super) fn plus(at: Millis, duration: Millis) -> Millis {
+    Millis::new(at.get().saturating_add(duration.get()))
 }
 
 #[cfg(test)]
@@ -96,36 +97,36 @@ mod tests {
     }
 
     #[test]
-    fn silence_counts_from_the_sending_of_the_last_answered_one() {
+    fn timeout_counts_from_when_the_last_acknowledged_heartbeat_was_sent() {
         let mut beats = Heartbeats::new(ms(1000), ms(7000));
         assert_eq!(beats.stop_working_at(), None);
         let first = beats.send(ms(100));
         beats.send(ms(1100));
-        beats.answered(first);
+        beats.acknowledge(first);
         assert_eq!(beats.stop_working_at(), Some(ms(7100)), "the second heartbeat is not acknowledged");
-        beats.answered(99);
+        beats.acknowledge(99);
         assert_eq!(beats.stop_working_at(), Some(ms(8100)));
         assert_eq!(beats.due_at(), ms(2100));
     }
 
     #[test]
-    fn an_answer_on_a_new_stream_says_nothing_about_the_old_one() {
+    fn acknowledgement_on_a_new_stream_does_not_cover_the_old_one() {
         let mut beats = Heartbeats::new(ms(1000), ms(7000));
         beats.first_session(ms(50));
         beats.send(ms(3000));
         beats.restart();
         assert_eq!(beats.due_at(), Millis::ZERO);
-        beats.answered(1);
+        beats.acknowledge(1);
         assert_eq!(beats.stop_working_at(), Some(ms(7050)));
         assert_eq!(beats.send(ms(9000)), 1);
-        beats.answered(1);
+        beats.acknowledge(1);
         assert_eq!(beats.stop_working_at(), Some(ms(16000)));
     }
 
     #[test]
-    fn what_waits_for_an_answer_is_bounded() {
+    fn unacknowledged_heartbeats_are_bounded() {
         let mut beats = Heartbeats::new(ms(1), ms(7000));
         (0..1000).for_each(|at| assert_eq!(beats.send(ms(at)), at + 1));
-        assert_eq!(beats.unanswered.len(), UNANSWERED_MAX);
+        assert_eq!(beats.unacknowledged.len(), UNACKNOWLEDGED_MAX);
     }
 }

@@ -11,19 +11,19 @@ const WAITING_BYTES_MAX: usize = 4 << 20;
 const MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Debug, Default)]
-pub(super) struct Lines {
-    waiting: BTreeMap<u64, Waiting>,
+pub(super) struct LogBuffer {
+    waiting: BTreeMap<u64, BufferedLines>,
     bytes: usize,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct BufferedLines {
     lines: Vec<pb::BizLogLine>,
     /// How many of `lines` were sent on this stream.
     sent: usize,
 }
 
-impl Lines {
+impl LogBuffer {
     pub(super) fn add(&mut self, execution: u64, lines: Vec<pb::BizLogLine>) {
         let bytes: usize = lines.iter().map(cost).sum();
         if lines.is_empty() || self.bytes + bytes > WAITING_BYTES_MAX {
@@ -44,7 +44,7 @@ impl Lines {
         self.waiting.values_mut().for_each(|waiting| waiting.sent = 0);
     }
 
-    pub(super) fn acknowledged(&mut self, execution: u64, up_to: u64) {
+    pub(super) fn acknowledge(&mut self, execution: u64, up_to: u64) {
         let Some(waiting) = self.waiting.get_mut(&execution) else { return };
         let done = waiting.lines.iter().take_while(|line| line.number <= up_to).count();
         self.bytes -= waiting.lines.drain(..done).map(|line| cost(&line)).sum::<usize>();
@@ -56,12 +56,12 @@ impl Lines {
 
     /// Returns the next message of lines that have not been sent on this stream, if there are any.
     pub(super) fn next_message(&mut self) -> Option<pb::BizLogs> {
-        let mut room = MESSAGE_BYTES_MAX;
+        let mut remaining = MESSAGE_BYTES_MAX;
         let mut executions = Vec::new();
         for (execution, waiting) in &mut self.waiting {
             let fits = |line: &&pb::BizLogLine| {
-                let fits = room > 0;
-                room = room.saturating_sub(cost(line));
+                let fits = remaining > 0;
+                remaining = remaining.saturating_sub(cost(line));
                 fits
             };
             let lines: Vec<pb::BizLogLine> =
@@ -97,23 +97,23 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_sent_once_a_stream_until_they_are_acknowledged() {
-        let mut lines = Lines::default();
+    fn lines_are_sent_once_per_stream_until_acknowledged() {
+        let mut lines = LogBuffer::default();
         lines.add(7, vec![line(1, 1), line(2, 1), line(3, 1)]);
         assert_eq!(numbers(lines.next_message()), [1, 2, 3]);
         assert_eq!(numbers(lines.next_message()), [0; 0]);
-        lines.acknowledged(7, 2);
+        lines.acknowledge(7, 2);
         lines.add(7, vec![line(4, 1)]);
         assert_eq!(numbers(lines.next_message()), [4]);
         lines.restart();
         assert_eq!(numbers(lines.next_message()), [3, 4]);
-        lines.acknowledged(7, 4);
+        lines.acknowledge(7, 4);
         assert!(lines.is_empty() && lines.bytes == 0);
     }
 
     #[test]
-    fn messages_and_what_waits_are_bounded() {
-        let mut lines = Lines::default();
+    fn message_and_buffer_sizes_are_bounded() {
+        let mut lines = LogBuffer::default();
         (0..1000).for_each(|n| lines.add(n, vec![line(1, 8 << 10)]));
         assert!(lines.bytes <= WAITING_BYTES_MAX);
         let mut messages = 0;

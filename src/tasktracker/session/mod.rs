@@ -23,31 +23,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::StopCause;
-use super::kept::{self, Left};
-use super::pool::Ended;
+use super::kept::{self, Recovered};
+use super::pool::EndedExecution;
 use crate::domain::{Action, Millis, Outcome};
 use crate::wire::{Reason, pb, read_duration, result_to_wire, timestamp};
 use heartbeat::{Heartbeats, plus};
-use lines::Lines;
+use lines::LogBuffer;
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
-use reports::LEAVE_PATIENCE;
+use reports::LEAVE_TIMEOUT;
+pub(super) use samples::ProcessUsage as MinuteStanding;
 use samples::Samples;
-pub(super) use samples::Standing as MinuteStanding;
-pub(super) use words::{Act, Event, Me};
+pub(super) use words::{Effect, Event, TaskTrackerInfo};
 
 /// Defaults that apply until the cluster's welcome overrides them.
 const HEARTBEAT_DEFAULT: Millis = Millis::from_secs(1);
 const STOP_WORKING_DEFAULT: Millis = Millis::from_secs(7);
 const GRACE_DEFAULT: Millis = Millis::from_secs(10);
 /// How long to wait for the welcome after a hello. A new leader responds only after its recovery.
-const WELCOME_PATIENCE: Millis = Millis::from_secs(5);
+const WELCOME_TIMEOUT: Millis = Millis::from_secs(5);
 /// Log lines are batched for this long before they are sent.
-const LINES_PAUSE: Millis = Millis::new(100);
+const LOG_BATCH_DELAY: Millis = Millis::new(100);
 /// The number of acknowledged executions that are remembered to detect duplicate pushes.
 const FINISHED_MAX: usize = 4096;
 /// No new work is accepted while this many results are unacknowledged.
-const OWED_MAX: usize = 10_000;
+const UNACKNOWLEDGED_MAX: usize = 10_000;
 
 #[derive(Debug, PartialEq)]
 enum Phase {
@@ -68,12 +68,12 @@ struct Running {
 #[derive(Debug)]
 struct Draining {
     until: Millis,
-    told: bool,
+    reported: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct Session {
-    me: Me,
+    info: TaskTrackerInfo,
     phase: Phase,
     session_id: String,
     /// The number of streams opened so far.
@@ -84,7 +84,7 @@ pub(super) struct Session {
     /// The times at which executions must be stopped or killed.
     timers: BTreeSet<(Millis, u64)>,
     /// Results that are not acknowledged.
-    owed: BTreeMap<u64, Box<pb::ExecutionResult>>,
+    unacknowledged: BTreeMap<u64, Box<pb::ExecutionResult>>,
     /// The unacknowledged results that have not been sent on this stream.
     unsent: BTreeSet<u64>,
     finished: BTreeSet<u64>,
@@ -95,7 +95,7 @@ pub(super) struct Session {
     returned: BTreeMap<pb::ReturnReason, Vec<u64>>,
     heartbeats: Heartbeats,
     grace: Millis,
-    lines: Lines,
+    lines: LogBuffer,
     lines_due: Option<Millis>,
     samples: Samples,
     progress: BTreeMap<u64, pb::ExecutionProgress>,
@@ -104,9 +104,9 @@ pub(super) struct Session {
     /// No heartbeat was acknowledged for too long, so nothing may run.
     cut_off: bool,
     /// The number of free slots must be sent to the cluster.
-    announce: bool,
+    must_report_slots: bool,
     /// The last report had no free slots, so the cluster pushes nothing until the next report.
-    said_full: bool,
+    reported_full: bool,
     draining: Option<Draining>,
     /// The concurrency that an operator set. It overrides the TaskTracker's own value.
     slots: Option<u32>,
@@ -114,19 +114,19 @@ pub(super) struct Session {
     drained: bool,
     /// The reason why the host is too busy for new work, if it is.
     paused: Option<String>,
-    over: bool,
+    has_left: bool,
 }
 
 impl Session {
     /// Creates a session. `recovered` holds the results and log lines that an earlier process left in the
     /// FailStore.
-    pub(super) fn new(me: Me, left: Left) -> Session {
-        let Left { owed, lines: said } = left;
-        let mut lines = Lines::default();
-        said.into_iter().for_each(|of| lines.add(of.execution, of.lines));
-        let unsent = owed.iter().map(|result| result.execution).collect::<BTreeSet<u64>>();
+    pub(super) fn new(info: TaskTrackerInfo, recovered: Recovered) -> Session {
+        let Recovered { results: unacknowledged, lines: log_lines } = recovered;
+        let mut lines = LogBuffer::default();
+        log_lines.into_iter().for_each(|of| lines.add(of.execution, of.lines));
+        let unsent = unacknowledged.iter().map(|result| result.execution).collect::<BTreeSet<u64>>();
         Session {
-            me,
+            info,
             phase: Phase::Detached,
             session_id: String::new(),
             streams: 0,
@@ -135,7 +135,10 @@ impl Session {
             timers: BTreeSet::new(),
             highest_finished: unsent.last().copied().unwrap_or(0),
             unsent,
-            owed: owed.into_iter().map(|result| (result.execution, Box::new(resent(result)))).collect(),
+            unacknowledged: unacknowledged
+                .into_iter()
+                .map(|result| (result.execution, Box::new(resent(result))))
+                .collect(),
             finished: BTreeSet::new(),
             interrupted: BTreeSet::new(),
             returned: BTreeMap::new(),
@@ -147,54 +150,54 @@ impl Session {
             progress: BTreeMap::new(),
             progress_unsent: BTreeSet::new(),
             cut_off: false,
-            announce: false,
-            said_full: false,
+            must_report_slots: false,
+            reported_full: false,
             draining: None,
             slots: None,
             drained: false,
             paused: None,
-            over: false,
+            has_left: false,
         }
     }
 
-    pub(super) fn on(&mut self, event: Event, now: Millis, acts: &mut Vec<Act>) {
+    pub(super) fn on(&mut self, event: Event, now: Millis, effects: &mut Vec<Effect>) {
         match event {
-            Event::Opened => self.greet(now, acts),
-            Event::Heard(message) => self.heard(message, now, acts),
-            Event::Lost => self.phase = Phase::Detached,
-            Event::Ended(ended, lines) => self.ended(ended, lines, now, acts),
+            Event::Opened => self.send_hello(now, effects),
+            Event::Received(message) => self.on_message(message, now, effects),
+            Event::StreamLost => self.phase = Phase::Detached,
+            Event::Ended(ended, lines) => self.on_finished(ended, lines, now, effects),
             Event::Lines(execution, lines) => self.add_lines(execution.as_u64(), lines, now),
-            Event::Progress(told) => {
-                self.lines_due.get_or_insert(plus(now, LINES_PAUSE));
-                for one in told.into_iter().filter(|one| self.running.contains_key(&one.execution)) {
+            Event::Progress(received) => {
+                self.lines_due.get_or_insert(plus(now, LOG_BATCH_DELAY));
+                for one in received.into_iter().filter(|one| self.running.contains_key(&one.execution)) {
                     self.progress_unsent.insert(one.execution);
                     self.progress.insert(one.execution, one);
                 }
             }
             Event::Minute(standing) => {
-                let slots = self.me.capacity.into();
-                self.samples.minute(standing, self.running.len() as u64, slots);
+                let slots = self.info.capacity.into();
+                self.samples.end_minute(standing, self.running.len() as u64, slots);
             }
             Event::Drain { timeout } => self.drain(timeout, now),
-            Event::Slots(slots) => self.wish_slots(slots, acts),
+            Event::Concurrency(slots) => self.set_concurrency(slots, effects),
             Event::Pause(reason) => self.pause(reason),
         }
     }
 
     /// Emits everything that is due: stops, kills, heartbeats and buffered reports. Call it after each batch
     /// of events.
-    pub(super) fn flush(&mut self, now: Millis, acts: &mut Vec<Act>) {
-        self.stop_what_is_late(now, acts);
-        self.stop_working_if_cut_off(now, acts);
-        self.stop_what_drains_too_long(now, acts);
+    pub(super) fn flush(&mut self, now: Millis, effects: &mut Vec<Effect>) {
+        self.fire_timers(now, effects);
+        self.stop_working_if_cut_off(now, effects);
+        self.stop_after_drain_timeout(now, effects);
         match self.phase {
-            Phase::Attached => self.report(now, acts),
-            Phase::Greeting { since } if now >= plus(since, WELCOME_PATIENCE) => {
-                self.reopen("timed out waiting for the welcome".into(), None, acts);
+            Phase::Attached => self.report(now, effects),
+            Phase::Greeting { since } if now >= plus(since, WELCOME_TIMEOUT) => {
+                self.reopen("timed out waiting for the welcome".into(), None, effects);
             }
             Phase::Greeting { .. } | Phase::Detached => {}
         }
-        self.leave_when_done(now, acts);
+        self.leave_when_done(now, effects);
     }
 
     /// Returns when [`Session::flush`] must be called if no event arrives.
@@ -204,15 +207,15 @@ impl Session {
         let cut_off = self.heartbeats.stop_working_at().filter(|_| working);
         let phase = match self.phase {
             Phase::Attached => Some(self.heartbeats.due_at()),
-            Phase::Greeting { since } => Some(plus(since, WELCOME_PATIENCE)),
+            Phase::Greeting { since } => Some(plus(since, WELCOME_TIMEOUT)),
             Phase::Detached => None,
         };
         let lines = self.lines_due.filter(|_| self.phase == Phase::Attached);
-        let drained = self.draining.as_ref().filter(|_| !self.over).and_then(|draining| {
+        let drained = self.draining.as_ref().filter(|_| !self.has_left).and_then(|draining| {
             if working {
                 Some(draining.until)
             } else {
-                self.running.is_empty().then_some(plus(draining.until, LEAVE_PATIENCE))
+                self.running.is_empty().then_some(plus(draining.until, LEAVE_TIMEOUT))
             }
         });
         [timer, cut_off, phase, lines, drained].into_iter().flatten().min()
@@ -226,76 +229,78 @@ impl Session {
     /// Returns how many more executions could start now.
     fn free_slots(&self) -> u32 {
         let takes_nothing = self.cut_off || self.draining.is_some() || self.paused.is_some();
-        if takes_nothing || self.owed.len() >= OWED_MAX {
+        if takes_nothing || self.unacknowledged.len() >= UNACKNOWLEDGED_MAX {
             return 0;
         }
         let running = u32::try_from(self.running.len()).unwrap_or(u32::MAX);
-        self.slots.unwrap_or(self.me.capacity).saturating_sub(running)
+        self.slots.unwrap_or(self.info.capacity).saturating_sub(running)
     }
 
-    fn greet(&mut self, now: Millis, acts: &mut Vec<Act>) {
+    fn send_hello(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         self.phase = Phase::Greeting { since: now };
         self.streams += 1;
-        self.unsent.extend(self.owed.keys());
+        self.unsent.extend(self.unacknowledged.keys());
         self.progress_unsent.extend(self.progress.keys());
         self.returned.clear();
         self.lines.restart();
         self.samples.restart();
         self.heartbeats.restart();
-        acts.push(Act::Send(ToCluster::Hello(pb::Hello {
-            node_group: self.me.node_group.clone(),
-            identity: self.me.identity.clone(),
-            start_number: self.me.start_number,
+        effects.push(Effect::Send(ToCluster::Hello(pb::Hello {
+            node_group: self.info.node_group.clone(),
+            identity: self.info.identity.clone(),
+            start_number: self.info.start_number,
             session_id: self.session_id.clone(),
-            capacity: self.me.capacity,
-            kinds: self.me.kinds.clone(),
+            capacity: self.info.capacity,
+            kinds: self.info.kinds.clone(),
             running: self.running.keys().copied().collect(),
-            owed: self.owed.keys().copied().collect(),
+            owed: self.unacknowledged.keys().copied().collect(),
             highest_finished: self.highest_finished,
             sdk_version: env!("CARGO_PKG_VERSION").into(),
-            host: self.me.host.clone(),
+            host: self.info.host.clone(),
             draining: self.draining.is_some(),
             stream_number: self.streams,
-            pid: self.me.pid,
+            pid: self.info.pid,
         })));
     }
 
-    fn heard(&mut self, message: FromCluster, now: Millis, acts: &mut Vec<Act>) {
+    fn on_message(&mut self, message: FromCluster, now: Millis, effects: &mut Vec<Effect>) {
         match message {
-            FromCluster::Welcome(welcome) => self.welcome(welcome, acts),
-            FromCluster::Refused(refused) => self.refused(refused, acts),
-            FromCluster::Push(push) => push.jobs.into_iter().for_each(|job| self.pushed(job, now, acts)),
-            FromCluster::CompletedAck(ack) => self.acknowledged(ack, acts),
-            FromCluster::HeartbeatAck(ack) => self.heartbeat_answered(ack.sequence, now),
+            FromCluster::Welcome(welcome) => self.on_welcome(welcome, effects),
+            FromCluster::Refused(rejection) => self.on_rejection(rejection, effects),
+            FromCluster::Push(push) => push.jobs.into_iter().for_each(|job| self.on_push(job, now, effects)),
+            FromCluster::CompletedAck(ack) => self.on_completed_ack(ack, effects),
+            FromCluster::HeartbeatAck(ack) => self.on_heartbeat_ack(ack.sequence, now),
             FromCluster::Terminate(order) => {
                 let grace = order.grace.and_then(|grace| read_duration(grace).ok()).unwrap_or(self.grace);
-                self.stop(order.execution, StopCause::Terminated(order.reason), plus(now, grace), acts);
+                self.stop(order.execution, StopCause::Terminated(order.reason), plus(now, grace), effects);
             }
-            FromCluster::Ask(ask) => acts.push(Act::Send(ToCluster::AskAnswer(self.standing(ask)))),
-            FromCluster::Drain(told) => self.drained(&told, now),
-            FromCluster::Resize(pb::Resize { slots }) => self.resized(slots),
-            FromCluster::SamplesAck(ack) => self.samples.acknowledged(ack.up_to),
+            FromCluster::Ask(ask) => {
+                effects.push(Effect::Send(ToCluster::AskAnswer(self.execution_states(ask))))
+            }
+            FromCluster::Drain(received) => self.on_drain(&received, now),
+            FromCluster::Resize(pb::Resize { slots }) => self.on_resize(slots),
+            FromCluster::SamplesAck(ack) => self.samples.acknowledge(ack.up_to),
             FromCluster::BizLogsAck(ack) => {
-                ack.executions.iter().for_each(|one| self.lines.acknowledged(one.execution, one.up_to));
+                ack.executions.iter().for_each(|one| self.lines.acknowledge(one.execution, one.up_to));
             }
         }
     }
 
     /// Handles a heartbeat acknowledgement. A TaskTracker that was cut off accepts work again if the
     /// heartbeat is recent enough.
-    fn heartbeat_answered(&mut self, sequence: u64, now: Millis) {
-        self.heartbeats.answered(sequence);
+    fn on_heartbeat_ack(&mut self, sequence: u64, now: Millis) {
+        self.heartbeats.acknowledge(sequence);
         if self.cut_off && self.heartbeats.stop_working_at().is_some_and(|at| at > now) {
             self.cut_off = false;
-            self.announce = true;
+            self.must_report_slots = true;
         }
     }
 
-    fn welcome(&mut self, welcome: pb::Welcome, acts: &mut Vec<Act>) {
+    fn on_welcome(&mut self, welcome: pb::Welcome, effects: &mut Vec<Effect>) {
         let Phase::Greeting { since } = self.phase else { return };
         if welcome.term < self.term {
             // The welcome comes from a deposed leader that has not noticed yet.
-            return self.reopen(format!("term {} is stale", welcome.term), None, acts);
+            return self.reopen(format!("term {} is stale", welcome.term), None, effects);
         }
         self.term = welcome.term;
         if self.session_id.is_empty() {
@@ -305,76 +310,79 @@ impl Session {
         // Operator overrides are reset. The cluster resends those that still apply.
         (self.slots, self.drained) = (None, false);
         self.phase = Phase::Attached;
-        self.announce = true;
-        let has_said = !self.lines.is_empty() || !self.progress_unsent.is_empty();
-        self.lines_due = self.lines_due.or(has_said.then_some(Millis::ZERO));
-        let span = |told: Option<prost_types::Duration>, or: Millis| {
-            told.and_then(|told| read_duration(told).ok()).filter(|told| !told.is_zero()).unwrap_or(or)
+        self.must_report_slots = true;
+        let has_output = !self.lines.is_empty() || !self.progress_unsent.is_empty();
+        self.lines_due = self.lines_due.or(has_output.then_some(Millis::ZERO));
+        let duration = |received: Option<prost_types::Duration>, or: Millis| {
+            received
+                .and_then(|received| read_duration(received).ok())
+                .filter(|received| !received.is_zero())
+                .unwrap_or(or)
         };
-        self.heartbeats.interval = span(welcome.heartbeat_interval, self.heartbeats.interval);
+        self.heartbeats.interval = duration(welcome.heartbeat_interval, self.heartbeats.interval);
         self.heartbeats.stop_working_after =
-            span(welcome.stop_working_after, self.heartbeats.stop_working_after);
+            duration(welcome.stop_working_after, self.heartbeats.stop_working_after);
         if let Some(limits) = welcome.limits {
-            self.grace = span(limits.terminate_grace, self.grace);
+            self.grace = duration(limits.terminate_grace, self.grace);
             if limits.biz_log_bytes_max > 0 {
-                acts.push(Act::LimitLines(limits.biz_log_bytes_max.into()));
+                effects.push(Effect::LimitLines(limits.biz_log_bytes_max.into()));
             }
         }
         if let Some(draining) = &mut self.draining {
             // The hello has already reported the drain.
-            draining.told = true;
+            draining.reported = true;
         }
     }
 
-    fn refused(&mut self, refused: pb::Refused, acts: &mut Vec<Act>) {
-        let reason = Reason::from_wire(&refused.reason);
-        let after = refused.retry_after.and_then(|after| read_duration(after).ok());
+    fn on_rejection(&mut self, rejection: pb::Refused, effects: &mut Vec<Effect>) {
+        let reason = Reason::from_wire(&rejection.reason);
+        let after = rejection.retry_after.and_then(|after| read_duration(after).ok());
         if reason == Some(Reason::SessionUnknown) {
             self.session_id.clear();
-            self.reopen(refused.message, after, acts);
+            self.reopen(rejection.message, after, effects);
         } else if after.is_some() || reason.is_some_and(Reason::is_retryable) {
-            self.reopen(refused.message, after, acts);
+            self.reopen(rejection.message, after, effects);
         } else {
             self.phase = Phase::Detached;
-            acts.push(Act::GiveUp { reason, message: refused.message });
+            effects.push(Effect::GiveUp { reason, message: rejection.message });
         }
     }
 
-    fn reopen(&mut self, why: String, after: Option<Millis>, acts: &mut Vec<Act>) {
+    fn reopen(&mut self, why: String, after: Option<Millis>, effects: &mut Vec<Effect>) {
         self.phase = Phase::Detached;
-        acts.push(Act::Reopen { why, after });
+        effects.push(Effect::Reopen { why, after });
     }
 
-    fn pushed(&mut self, mut job: pb::JobPush, now: Millis, acts: &mut Vec<Act>) {
+    fn on_push(&mut self, mut job: pb::JobPush, now: Millis, effects: &mut Vec<Effect>) {
         if self.phase != Phase::Attached || job.term < self.term {
             return;
         }
         self.term = job.term;
         let execution = job.execution;
-        if self.owed.contains_key(&execution) {
+        if self.unacknowledged.contains_key(&execution) {
             self.unsent.insert(execution);
         } else if self.running.contains_key(&execution) || self.finished.contains(&execution) {
             // Ignore the duplicate push.
         } else if self.interrupted.contains(&execution) {
             self.returned.entry(pb::ReturnReason::Interrupted).or_default().push(execution);
-        } else if let Some(reason) = self.cannot_take(&job) {
+        } else if let Some(reason) = self.return_reason(&job) {
             self.returned.entry(reason).or_default().push(execution);
         } else {
-            let timeout = job.run_timeout.and_then(|span| read_duration(span).ok());
+            let timeout = job.run_timeout.and_then(|duration| read_duration(duration).ok());
             let timer = timeout.map(|timeout| plus(now, timeout));
             self.timers.extend(timer.map(|at| (at, execution)));
             let payload = std::mem::take(&mut job.payload);
             let push = Arc::new(job);
             let running = Running { push: Arc::clone(&push), since: now, timer, stopping: None };
             self.running.insert(execution, running);
-            acts.push(Act::Begin(push, payload));
+            effects.push(Effect::Start(push, payload));
         }
     }
 
-    fn cannot_take(&self, job: &pb::JobPush) -> Option<pb::ReturnReason> {
+    fn return_reason(&self, job: &pb::JobPush) -> Option<pb::ReturnReason> {
         if self.draining.is_some() {
             Some(pb::ReturnReason::Draining)
-        } else if !self.me.kinds.is_empty() && !self.me.kinds.contains(&job.kind) {
+        } else if !self.info.kinds.is_empty() && !self.info.kinds.contains(&job.kind) {
             Some(pb::ReturnReason::UnknownKind)
         } else if self.free_slots() == 0 {
             Some(pb::ReturnReason::NoSlot)
@@ -383,19 +391,25 @@ impl Session {
         }
     }
 
-    fn ended(&mut self, ended: Ended, lines: Vec<pb::BizLogLine>, now: Millis, acts: &mut Vec<Act>) {
+    fn on_finished(
+        &mut self,
+        ended: EndedExecution,
+        lines: Vec<pb::BizLogLine>,
+        now: Millis,
+        effects: &mut Vec<Effect>,
+    ) {
         let execution = ended.execution.as_u64();
         let Some(running) = self.running.remove(&execution) else { return };
         self.clear_timer(running.timer, execution);
         self.progress.remove(&execution);
         self.progress_unsent.remove(&execution);
-        self.announce = true;
+        self.must_report_slots = true;
         self.add_lines(execution, lines, now);
         self.lines_due = self.lines_due.map(|_| now);
         // An execution that failed before it noticed the stop request failed for its own reasons.
         let cause = running.stopping.filter(|_| ended.interrupted);
-        let own_doing = matches!(cause, Some(StopCause::CutOff | StopCause::Draining));
-        if own_doing && ended.outcome.action == Action::ExecuteException {
+        let stopped_by_tasktracker = matches!(cause, Some(StopCause::CutOff | StopCause::Draining));
+        if stopped_by_tasktracker && ended.outcome.action == Action::ExecuteException {
             self.interrupted.insert(execution);
             if self.interrupted.len() > FINISHED_MAX {
                 self.interrupted.pop_first();
@@ -403,58 +417,58 @@ impl Session {
             return self.returned.entry(pb::ReturnReason::Interrupted).or_default().push(execution);
         }
         let outcome = with_cause(ended.outcome, cause.as_ref());
-        self.samples.ended(outcome.action, ended.ended_at.since(ended.started_at));
+        self.samples.count_execution(outcome.action, ended.ended_at.since(ended.started_at));
         let result = pb::ExecutionResult {
             start_time: Some(timestamp(ended.started_at)),
             end_time: Some(timestamp(ended.ended_at)),
             run_id: running.push.run_id.clone(),
             ..result_to_wire(ended.execution, outcome)
         };
-        acts.push(Act::Keep(kept::result(&result)));
-        if let Some(said) = self.lines.unacknowledged(execution) {
-            acts.push(Act::KeepLines(kept::lines(&said)));
+        effects.push(Effect::SaveResult(kept::result(&result)));
+        if let Some(log_lines) = self.lines.unacknowledged(execution) {
+            effects.push(Effect::SaveLines(kept::lines(&log_lines)));
         }
         self.highest_finished = self.highest_finished.max(execution);
-        self.owed.insert(execution, Box::new(result));
+        self.unacknowledged.insert(execution, Box::new(result));
         self.unsent.insert(execution);
     }
 
     fn add_lines(&mut self, execution: u64, lines: Vec<pb::BizLogLine>, now: Millis) {
         if !lines.is_empty() {
             self.lines.add(execution, lines);
-            self.lines_due.get_or_insert(plus(now, LINES_PAUSE));
+            self.lines_due.get_or_insert(plus(now, LOG_BATCH_DELAY));
         }
     }
 
-    fn acknowledged(&mut self, ack: pb::CompletedAck, acts: &mut Vec<Act>) {
-        let mut forgotten = Vec::with_capacity(ack.answers.len());
-        for answer in ack.answers {
-            if self.owed.remove(&answer.execution).is_some() {
-                self.unsent.remove(&answer.execution);
-                self.finished.insert(answer.execution);
-                forgotten.push(answer.execution);
+    fn on_completed_ack(&mut self, ack: pb::CompletedAck, effects: &mut Vec<Effect>) {
+        let mut acknowledged = Vec::with_capacity(ack.answers.len());
+        for entry in ack.answers {
+            if self.unacknowledged.remove(&entry.execution).is_some() {
+                self.unsent.remove(&entry.execution);
+                self.finished.insert(entry.execution);
+                acknowledged.push(entry.execution);
             }
         }
         while self.finished.len() > FINISHED_MAX {
             self.finished.pop_first();
         }
-        if !forgotten.is_empty() {
-            acts.push(Act::Forget(forgotten));
+        if !acknowledged.is_empty() {
+            effects.push(Effect::RemoveResults(acknowledged));
         }
     }
 
-    fn standing(&self, ask: pb::Ask) -> pb::AskAnswer {
+    fn execution_states(&self, ask: pb::Ask) -> pb::AskAnswer {
         let standing = |execution: &u64| {
             if self.running.contains_key(execution) {
                 pb::Standing::Running
-            } else if self.owed.contains_key(execution) {
+            } else if self.unacknowledged.contains_key(execution) {
                 pb::Standing::Owed
             } else {
                 pb::Standing::Unknown
             }
         };
-        let answer = |execution| pb::ExecutionStanding { standing: standing(&execution).into(), execution };
-        pb::AskAnswer { executions: ask.executions.into_iter().map(answer).collect() }
+        let entry = |execution| pb::ExecutionStanding { standing: standing(&execution).into(), execution };
+        pb::AskAnswer { executions: ask.executions.into_iter().map(entry).collect() }
     }
 }
 

@@ -2,7 +2,7 @@
 //! and read the state.
 
 use super::heartbeat::plus;
-use super::words::Act;
+use super::words::Effect;
 use super::{Phase, Session, ToCluster};
 use crate::domain::{ExecutionId, Millis};
 use crate::tasktracker::StopCause;
@@ -11,38 +11,39 @@ use crate::wire::pb;
 
 impl Session {
     /// Sets the TaskTracker's own concurrency. The hello of the next stream also carries it.
-    pub(super) fn wish_slots(&mut self, slots: u32, acts: &mut Vec<Act>) {
-        self.me.capacity = slots;
-        self.announce = true;
+    pub(super) fn set_concurrency(&mut self, slots: u32, effects: &mut Vec<Effect>) {
+        self.info.capacity = slots;
+        self.must_report_slots = true;
         if self.phase == Phase::Attached {
-            acts.push(Act::Send(ToCluster::Resize(pb::Resize { slots })));
+            effects.push(Effect::Send(ToCluster::Resize(pb::Resize { slots })));
         }
     }
 
     /// Stops accepting new work for `reason`, or resumes if it is `None`.
     pub(super) fn pause(&mut self, reason: Option<String>) {
         self.paused = reason;
-        self.announce = true;
+        self.must_report_slots = true;
     }
 
     /// Asks the executions that match an execution id, run id or job id to stop. Returns how many matched.
     pub(in crate::tasktracker) fn terminate(
         &mut self,
-        which: &str,
+        id: &str,
         reason: &str,
         now: Millis,
-        acts: &mut Vec<Act>,
+        effects: &mut Vec<Effect>,
     ) -> usize {
-        let is_meant = |(execution, running): &(&u64, &super::Running)| {
-            running.push.run_id == which
-                || running.push.job_id == which
-                || ExecutionId::from_u64(**execution).to_string() == which
+        let is_match = |(execution, running): &(&u64, &super::Running)| {
+            running.push.run_id == id
+                || running.push.job_id == id
+                || ExecutionId::from_u64(**execution).to_string() == id
         };
-        let meant: Vec<u64> = self.running.iter().filter(is_meant).map(|(execution, _)| *execution).collect();
-        for execution in &meant {
-            self.stop(*execution, StopCause::Terminated(reason.into()), plus(now, self.grace), acts);
+        let matched: Vec<u64> =
+            self.running.iter().filter(is_match).map(|(execution, _)| *execution).collect();
+        for execution in &matched {
+            self.stop(*execution, StopCause::Terminated(reason.into()), plus(now, self.grace), effects);
         }
-        meant.len()
+        matched.len()
     }
 
     pub(in crate::tasktracker) fn state(&self, now: Millis) -> TaskTrackerState {
@@ -57,15 +58,15 @@ impl Session {
             stopping: running.stopping.as_ref().map(ToString::to_string),
         };
         TaskTrackerState {
-            identity: self.me.identity.clone(),
-            node_group: self.me.node_group.clone(),
+            identity: self.info.identity.clone(),
+            node_group: self.info.node_group.clone(),
             attached: self.phase == Phase::Attached,
-            slots: self.slots.unwrap_or(self.me.capacity),
+            slots: self.slots.unwrap_or(self.info.capacity),
             free_slots: self.free_slots(),
             paused: self.paused.clone(),
             cut_off: self.cut_off,
             draining: self.draining.is_some(),
-            results_owed: self.owed.len(),
+            results_owed: self.unacknowledged.len(),
             running: self.running.iter().map(job).collect(),
         }
     }

@@ -15,7 +15,7 @@ const MESSAGE_MAX: usize = 100;
 
 /// The process's resource usage at the end of a minute.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(in crate::tasktracker) struct Standing {
+pub(in crate::tasktracker) struct ProcessUsage {
     /// The minute that ended.
     pub(in crate::tasktracker) minute: Option<prost_types::Timestamp>,
     pub(in crate::tasktracker) fail_store_bytes: u64,
@@ -40,7 +40,7 @@ pub(super) struct Samples {
 
 impl Samples {
     /// Counts a finished execution and its duration.
-    pub(super) fn ended(&mut self, action: Action, took: Millis) {
+    pub(super) fn count_execution(&mut self, action: Action, took: Millis) {
         match action {
             Action::ExecuteSuccess => self.counts.exe_success += 1,
             Action::ExecuteFailed => self.counts.exe_failed += 1,
@@ -51,21 +51,21 @@ impl Samples {
     }
 
     /// Ends the current minute and queues its sample.
-    pub(super) fn minute(&mut self, standing: Standing, running: u64, slots: u64) {
+    pub(super) fn end_minute(&mut self, usage: ProcessUsage, running: u64, slots: u64) {
         self.number += 1;
         let counts = std::mem::take(&mut self.counts);
         self.waiting.push_back(pb::Sample {
             number: self.number,
-            minute: standing.minute,
+            minute: usage.minute,
             running_time: Some(duration(std::mem::take(&mut self.running_time))),
-            fail_store_bytes: standing.fail_store_bytes,
+            fail_store_bytes: usage.fail_store_bytes,
             running,
             slots,
-            memory_bytes: standing.memory_bytes,
-            cpu: Some(duration(standing.cpu)),
-            threads: standing.threads,
-            tasks: standing.tasks,
-            open_files: standing.open_files,
+            memory_bytes: usage.memory_bytes,
+            cpu: Some(duration(usage.cpu)),
+            threads: usage.threads,
+            tasks: usage.tasks,
+            open_files: usage.open_files,
             ..counts
         });
         if self.waiting.len() > WAITING_MAX {
@@ -79,7 +79,7 @@ impl Samples {
         self.sent = 0;
     }
 
-    pub(super) fn acknowledged(&mut self, up_to: u64) {
+    pub(super) fn acknowledge(&mut self, up_to: u64) {
         while self.waiting.front().is_some_and(|sample| sample.number <= up_to) {
             self.waiting.pop_front();
             self.sent = self.sent.saturating_sub(1);
@@ -104,43 +104,43 @@ mod tests {
     }
 
     #[test]
-    fn what_was_counted_is_of_the_minute_in_which_it_ended() {
+    fn execution_is_counted_in_the_minute_in_which_it_finished() {
         let mut samples = Samples::default();
-        samples.ended(Action::ExecuteSuccess, Millis::new(30));
-        samples.ended(Action::ExecuteLater, Millis::new(12));
-        samples.minute(Standing { memory_bytes: 7, ..Standing::default() }, 1, 4);
-        samples.minute(Standing::default(), 0, 4);
-        let told = samples.next_message().expect("two samples").samples;
+        samples.count_execution(Action::ExecuteSuccess, Millis::new(30));
+        samples.count_execution(Action::ExecuteLater, Millis::new(12));
+        samples.end_minute(ProcessUsage { memory_bytes: 7, ..ProcessUsage::default() }, 1, 4);
+        samples.end_minute(ProcessUsage::default(), 0, 4);
+        let sent = samples.next_message().expect("two samples").samples;
         let counts =
             |it: &pb::Sample| (it.exe_success, it.exe_later, it.running_time, it.memory_bytes, it.running);
-        assert_eq!(counts(&told[0]), (1, 1, Some(duration(Millis::new(42))), 7, 1));
-        assert_eq!(counts(&told[1]), (0, 0, Some(duration(Millis::ZERO)), 0, 0));
+        assert_eq!(counts(&sent[0]), (1, 1, Some(duration(Millis::new(42))), 7, 1));
+        assert_eq!(counts(&sent[1]), (0, 0, Some(duration(Millis::ZERO)), 0, 0));
     }
 
     #[test]
-    fn samples_are_sent_once_a_stream_until_they_are_acknowledged() {
+    fn samples_are_sent_once_per_stream_until_acknowledged() {
         let mut samples = Samples::default();
-        (0..3).for_each(|_| samples.minute(Standing::default(), 0, 1));
+        (0..3).for_each(|_| samples.end_minute(ProcessUsage::default(), 0, 1));
         assert_eq!(numbers(samples.next_message()), [1, 2, 3]);
         assert_eq!(numbers(samples.next_message()), [0; 0]);
-        samples.acknowledged(2);
-        samples.minute(Standing::default(), 0, 1);
+        samples.acknowledge(2);
+        samples.end_minute(ProcessUsage::default(), 0, 1);
         assert_eq!(numbers(samples.next_message()), [4]);
         samples.restart();
         assert_eq!(numbers(samples.next_message()), [3, 4]);
-        samples.acknowledged(9);
+        samples.acknowledge(9);
         assert_eq!(numbers(samples.next_message()), [0; 0]);
     }
 
     #[test]
-    fn of_those_that_nobody_hears_the_newest_500_wait() {
+    fn only_the_newest_500_samples_are_buffered() {
         let mut samples = Samples::default();
-        (0..620).for_each(|_| samples.minute(Standing::default(), 0, 1));
-        let mut told = Vec::new();
+        (0..620).for_each(|_| samples.end_minute(ProcessUsage::default(), 0, 1));
+        let mut sent = Vec::new();
         while let Some(message) = samples.next_message() {
             assert!(message.samples.len() <= MESSAGE_MAX);
-            told.extend(numbers(Some(message)));
+            sent.extend(numbers(Some(message)));
         }
-        assert_eq!(told, (121..=620).collect::<Vec<u64>>());
+        assert_eq!(sent, (121..=620).collect::<Vec<u64>>());
     }
 }

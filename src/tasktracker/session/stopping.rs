@@ -1,7 +1,7 @@
 //! Stops executions after a timeout, a partition or a drain, and kills those that do not stop in time.
 
 use super::heartbeat::plus;
-use super::words::Act;
+use super::words::Effect;
 use super::{Draining, Session};
 use crate::domain::{ExecutionId, Millis};
 use crate::tasktracker::StopCause;
@@ -13,7 +13,13 @@ const CUT_OFF_GRACE: Millis = Millis::from_secs(1);
 
 impl Session {
     /// Asks an execution to stop and schedules its kill. A second request has no effect.
-    pub(super) fn stop(&mut self, execution: u64, cause: StopCause, kill_at: Millis, acts: &mut Vec<Act>) {
+    pub(super) fn stop(
+        &mut self,
+        execution: u64,
+        cause: StopCause,
+        kill_at: Millis,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(running) = self.running.get_mut(&execution).filter(|running| running.stopping.is_none())
         else {
             return;
@@ -22,7 +28,7 @@ impl Session {
         let old = running.timer.replace(kill_at);
         self.clear_timer(old, execution);
         self.timers.insert((kill_at, execution));
-        acts.push(Act::Stop(ExecutionId::from_u64(execution), cause));
+        effects.push(Effect::Stop(ExecutionId::from_u64(execution), cause));
     }
 
     pub(super) fn clear_timer(&mut self, timer: Option<Millis>, execution: u64) {
@@ -31,28 +37,28 @@ impl Session {
         }
     }
 
-    pub(super) fn stop_all(&mut self, cause: &StopCause, kill_at: Millis, acts: &mut Vec<Act>) {
+    pub(super) fn stop_all(&mut self, cause: &StopCause, kill_at: Millis, effects: &mut Vec<Effect>) {
         let running: Vec<u64> = self.running.keys().copied().collect();
-        running.into_iter().for_each(|execution| self.stop(execution, cause.clone(), kill_at, acts));
+        running.into_iter().for_each(|execution| self.stop(execution, cause.clone(), kill_at, effects));
     }
 
-    pub(super) fn stop_what_is_late(&mut self, now: Millis, acts: &mut Vec<Act>) {
+    pub(super) fn fire_timers(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         while let Some((_, execution)) = self.timers.first().copied().filter(|(at, _)| *at <= now) {
             self.timers.pop_first();
             let running = self.running.get_mut(&execution).expect("timers are removed with their execution");
             running.timer = None;
             if running.stopping.is_some() {
-                acts.push(Act::Kill(ExecutionId::from_u64(execution)));
+                effects.push(Effect::Kill(ExecutionId::from_u64(execution)));
             } else {
-                self.stop(execution, StopCause::TimedOut, plus(now, self.grace), acts);
+                self.stop(execution, StopCause::TimedOut, plus(now, self.grace), effects);
             }
         }
     }
 
-    pub(super) fn stop_working_if_cut_off(&mut self, now: Millis, acts: &mut Vec<Act>) {
+    pub(super) fn stop_working_if_cut_off(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         if self.heartbeats.stop_working_at().is_some_and(|at| at <= now) {
             self.cut_off = true;
-            self.stop_all(&StopCause::CutOff, plus(now, self.grace.min(CUT_OFF_GRACE)), acts);
+            self.stop_all(&StopCause::CutOff, plus(now, self.grace.min(CUT_OFF_GRACE)), effects);
         }
     }
 
@@ -60,34 +66,34 @@ impl Session {
         let until = plus(now, timeout);
         match &mut self.draining {
             Some(draining) => draining.until = draining.until.min(until),
-            None => self.draining = Some(Draining { until, told: false }),
+            None => self.draining = Some(Draining { until, reported: false }),
         }
     }
 
     /// Handles an operator's drain. The cluster stops dispatching by itself, so the TaskTracker acts only if
     /// it must also exit.
-    pub(super) fn drained(&mut self, told: &pb::Drain, now: Millis) {
-        if std::mem::replace(&mut self.drained, told.draining) != told.draining {
-            let pb::Drain { draining, leave, reason } = told;
+    pub(super) fn on_drain(&mut self, request: &pb::Drain, now: Millis) {
+        if std::mem::replace(&mut self.drained, request.draining) != request.draining {
+            let pb::Drain { draining, leave, reason } = request;
             tracing::info!(draining, leave, reason, "operator changed this TaskTracker's drain state");
         }
-        if told.draining && told.leave {
+        if request.draining && request.leave {
             self.drain(Millis::new(u64::MAX), now);
         }
     }
 
     /// Applies an operator's concurrency. Running executions above a lower limit are allowed to finish.
-    pub(super) fn resized(&mut self, slots: u32) {
-        if slots > 0 && self.slots.unwrap_or(self.me.capacity) != slots {
+    pub(super) fn on_resize(&mut self, slots: u32) {
+        if slots > 0 && self.slots.unwrap_or(self.info.capacity) != slots {
             tracing::info!(slots, "operator changed the concurrency");
             self.slots = Some(slots);
-            self.announce = true;
+            self.must_report_slots = true;
         }
     }
 
-    pub(super) fn stop_what_drains_too_long(&mut self, now: Millis, acts: &mut Vec<Act>) {
+    pub(super) fn stop_after_drain_timeout(&mut self, now: Millis, effects: &mut Vec<Effect>) {
         if self.draining.as_ref().is_some_and(|draining| draining.until <= now) {
-            self.stop_all(&StopCause::Draining, plus(now, self.grace.min(CUT_OFF_GRACE)), acts);
+            self.stop_all(&StopCause::Draining, plus(now, self.grace.min(CUT_OFF_GRACE)), effects);
         }
     }
 }

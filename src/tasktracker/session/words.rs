@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::samples::Standing;
+use super::samples::ProcessUsage;
 use crate::domain::{ExecutionId, Millis};
 use crate::tasktracker::StopCause;
-use crate::tasktracker::pool::Ended;
+use crate::tasktracker::pool::EndedExecution;
 use crate::wire::{Reason, pb};
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 
 /// The description of this TaskTracker that is sent in the hello.
 #[derive(Clone, Debug)]
-pub(in crate::tasktracker) struct Me {
+pub(in crate::tasktracker) struct TaskTrackerInfo {
     pub(in crate::tasktracker) node_group: String,
     pub(in crate::tasktracker) identity: String,
     pub(in crate::tasktracker) start_number: u64,
@@ -31,40 +31,40 @@ pub(in crate::tasktracker) enum Event {
     /// A stream is being opened. Its first message must be the hello.
     Opened,
     /// A message arrived from the cluster.
-    Heard(FromCluster),
+    Received(FromCluster),
     /// The stream ended.
-    Lost,
+    StreamLost,
     /// An execution finished, with its last log lines.
-    Ended(Ended, Vec<pb::BizLogLine>),
+    Ended(EndedExecution, Vec<pb::BizLogLine>),
     /// User code wrote log lines.
     Lines(ExecutionId, Vec<pb::BizLogLine>),
     /// User code reported its progress.
     Progress(Vec<pb::ExecutionProgress>),
     /// A minute has ended, with the process's resource usage.
-    Minute(Standing),
+    Minute(ProcessUsage),
     /// Stop accepting work, finish the running executions and exit. Executions still running after `timeout`
     /// are interrupted.
     Drain { timeout: Millis },
     /// The TaskTracker's own process changed the concurrency.
-    Slots(u32),
+    Concurrency(u32),
     /// The host is too busy for new work, for this reason. `None` resumes.
     Pause(Option<String>),
 }
 
 /// An action that the event loop must perform. Effects are performed in order.
 #[derive(Debug, PartialEq)]
-pub(in crate::tasktracker) enum Act {
+pub(in crate::tasktracker) enum Effect {
     Send(ToCluster),
     /// Start an execution. The payload has been moved out of the push, so the runner is its only owner.
-    Begin(Arc<pb::JobPush>, Bytes),
+    Start(Arc<pb::JobPush>, Bytes),
     Stop(ExecutionId, StopCause),
     Kill(ExecutionId),
     /// Save a result in the FailStore.
-    Keep((u64, Bytes)),
+    SaveResult((u64, Bytes)),
     /// Save an execution's log lines beside its result.
-    KeepLines((u64, Bytes)),
+    SaveLines((u64, Bytes)),
     /// Remove the acknowledged results of these executions from the FailStore.
-    Forget(Vec<u64>),
+    RemoveResults(Vec<u64>),
     /// Set the maximum number of log bytes per execution.
     LimitLines(u64),
     /// Close the stream and open another, after a delay if one is given.

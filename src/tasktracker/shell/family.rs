@@ -15,12 +15,12 @@ use super::mark;
 
 /// The initial and the maximum interval between scans while waiting for processes to exit. The interval
 /// doubles each time.
-const PAUSE_FIRST: Duration = Duration::from_millis(5);
-const PAUSE_MAX: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(100);
 /// How long to wait for killed processes to exit. A process takes longer only if it belongs to another user
 /// or is stuck in the kernel, for example on a dead network disk. It cannot be ended, and waiting for it
 /// would occupy a slot indefinitely.
-pub(super) const KILLED_PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum length of a command line in a message.
 const NAME_CHARS_MAX: usize = 80;
 /// The maximum number of processes named in a message.
@@ -32,7 +32,7 @@ pub(super) struct Process {
     pub(super) parent: i32,
     pub(super) group: i32,
     /// The start time in clock ticks since boot, which distinguishes processes that reuse a pid.
-    pub(super) began: u64,
+    pub(super) start_time: u64,
     pub(super) name: String,
 }
 
@@ -43,39 +43,39 @@ impl fmt::Display for Process {
 }
 
 /// Formats the first few processes by name, followed by the number of the others.
-pub(super) fn names(processes: &[Process]) -> String {
-    let told: Vec<String> = processes.iter().take(NAMES_MAX).map(ToString::to_string).collect();
+pub(super) fn describe_processes(processes: &[Process]) -> String {
+    let shown: Vec<String> = processes.iter().take(NAMES_MAX).map(ToString::to_string).collect();
     match processes.len().saturating_sub(NAMES_MAX) {
-        0 => told.join(", "),
-        more => format!("{} and {more} more", told.join(", ")),
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
     }
 }
 
 /// Lists all processes except zombies. The list is empty on systems without `/proc`.
 #[cfg(target_os = "linux")]
-pub(super) fn all() -> Vec<Process> {
+pub(super) fn all_processes() -> Vec<Process> {
     let Ok(listed) = procfs::process::all_processes() else { return Vec::new() };
     let stats = listed.filter_map(|process| process.ok()?.stat().ok());
-    let lives = |stat: &procfs::process::Stat| !matches!(stat.state, 'Z' | 'X');
+    let is_running = |stat: &procfs::process::Stat| !matches!(stat.state, 'Z' | 'X');
     stats
-        .filter(lives)
+        .filter(is_running)
         .map(|stat| Process {
             pid: stat.pid,
             parent: stat.ppid,
             group: stat.pgrp,
-            began: stat.starttime,
+            start_time: stat.starttime,
             name: stat.comm,
         })
         .collect()
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(super) fn all() -> Vec<Process> {
+pub(super) fn all_processes() -> Vec<Process> {
     Vec::new()
 }
 
 /// Replaces the names of the first few processes with their command lines.
-pub(super) fn named(mut processes: Vec<Process>) -> Vec<Process> {
+pub(super) fn with_command_lines(mut processes: Vec<Process>) -> Vec<Process> {
     for process in processes.iter_mut().take(NAMES_MAX) {
         let line = std::fs::read(format!("/proc/{}/cmdline", process.pid)).unwrap_or_default();
         let words: Vec<_> = line.split(|byte| *byte == 0).map(String::from_utf8_lossy).collect();
@@ -88,15 +88,15 @@ pub(super) fn named(mut processes: Vec<Process>) -> Vec<Process> {
 }
 
 /// Returns the pids of all descendants of `roots`, excluding `roots` themselves.
-pub(super) fn below(all: &[Process], above: &BTreeSet<i32>) -> BTreeSet<i32> {
-    let mut family = above.clone();
+pub(super) fn descendants(all: &[Process], roots: &BTreeSet<i32>) -> BTreeSet<i32> {
+    let mut tree = roots.clone();
     loop {
-        let children = all.iter().filter(|one| family.contains(&one.parent)).map(|one| one.pid);
-        let grown: BTreeSet<i32> = family.iter().copied().chain(children).collect();
-        if grown.len() == family.len() {
-            return &family - above;
+        let children = all.iter().filter(|process| tree.contains(&process.parent)).map(|process| process.pid);
+        let grown: BTreeSet<i32> = tree.iter().copied().chain(children).collect();
+        if grown.len() == tree.len() {
+            return &tree - roots;
         }
-        family = grown;
+        tree = grown;
     }
 }
 
@@ -105,55 +105,55 @@ pub(super) fn signal(processes: &[Process], signal: Signal) {
     let own = getpgrp().as_raw_nonzero().get();
     // Errors are ignored: the process has exited or belongs to another user.
     for group in
-        processes.iter().map(|one| one.group).filter(|group| *group != own).collect::<BTreeSet<i32>>()
+        processes.iter().map(|process| process.group).filter(|group| *group != own).collect::<BTreeSet<i32>>()
     {
         let _ = Pid::from_raw(group).map(|group| kill_process_group(group, signal));
     }
-    for one in processes.iter().filter(|one| one.group == own) {
-        let _ = Pid::from_raw(one.pid).map(|pid| kill_process(pid, signal));
+    for process in processes.iter().filter(|process| process.group == own) {
+        let _ = Pid::from_raw(process.pid).map(|pid| kill_process(pid, signal));
     }
 }
 
 /// Represents a process group as a single process, for systems without `/proc`.
-pub(super) fn group_as_one(group: Pid) -> Option<Process> {
+pub(super) fn group_as_process(group: Pid) -> Option<Process> {
     let pid = group.as_raw_nonzero().get();
-    let one = Process { pid, parent: 0, group: pid, began: 0, name: "process group".into() };
-    test_kill_process_group(group).is_ok().then_some(one)
+    let process = Process { pid, parent: 0, group: pid, start_time: 0, name: "process group".into() };
+    test_kill_process_group(group).is_ok().then_some(process)
 }
 
 /// The processes of one or more runs.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Family {
+pub(super) struct ProcessTree {
     /// The process group of the run's main process.
     pub(super) group: Option<Pid>,
     /// The marker directories of the runs.
-    marks: Vec<String>,
+    markers: Vec<String>,
     /// The pids and start times of the members at the last scan.
     known: BTreeMap<i32, u64>,
 }
 
-impl Family {
-    pub(super) fn marked(marks: Vec<String>) -> Family {
-        Family { marks, ..Family::default() }
+impl ProcessTree {
+    pub(super) fn with_markers(markers: Vec<String>) -> ProcessTree {
+        ProcessTree { markers, ..ProcessTree::default() }
     }
 
     /// Returns the members that are still running. This reads hundreds of files, so it must not run on an
     /// async worker thread.
-    pub(super) fn living(&mut self) -> Vec<Process> {
-        let mut all = all();
+    pub(super) fn running(&mut self) -> Vec<Process> {
+        let mut all = all_processes();
         if all.is_empty() {
-            return self.group.and_then(group_as_one).into_iter().collect();
+            return self.group.and_then(group_as_process).into_iter().collect();
         }
         let group = self.group.map(|group| group.as_raw_nonzero().get());
-        let belongs = |one: &&Process| {
-            Some(one.group) == group
-                || self.known.get(&one.pid) == Some(&one.began)
-                || mark::is_on(one.pid, &self.marks)
+        let belongs = |process: &&Process| {
+            Some(process.group) == group
+                || self.known.get(&process.pid) == Some(&process.start_time)
+                || mark::has_marker(process.pid, &self.markers)
         };
-        let heads: BTreeSet<i32> = all.iter().filter(belongs).map(|one| one.pid).collect();
-        let children = below(&all, &heads);
-        all.retain(|one| heads.contains(&one.pid) || children.contains(&one.pid));
-        self.known = all.iter().map(|one| (one.pid, one.began)).collect();
+        let heads: BTreeSet<i32> = all.iter().filter(belongs).map(|process| process.pid).collect();
+        let children = descendants(&all, &heads);
+        all.retain(|process| heads.contains(&process.pid) || children.contains(&process.pid));
+        self.known = all.iter().map(|process| (process.pid, process.start_time)).collect();
         all
     }
 
@@ -161,39 +161,39 @@ impl Family {
     /// Returns the processes that cannot be killed.
     pub(super) async fn stop(&mut self, grace: Duration) -> Vec<Process> {
         let kill_at = Instant::now() + grace;
-        let (mut said, mut pause) = (None, PAUSE_FIRST);
+        let (mut last_signal, mut pause) = (None, POLL_INTERVAL_MIN);
         loop {
-            let living = self.look().await;
+            let running = self.scan().await;
             let now = Instant::now();
-            if living.is_empty() || now >= kill_at + KILLED_PATIENCE {
-                return living;
+            if running.is_empty() || now >= kill_at + KILL_TIMEOUT {
+                return running;
             }
-            let says = if now >= kill_at { Signal::KILL } else { Signal::TERM };
-            if said != Some(says) {
-                (said, pause) = (Some(says), PAUSE_FIRST);
-                signal(&living, says);
-            } else if says == Signal::KILL {
+            let next_signal = if now >= kill_at { Signal::KILL } else { Signal::TERM };
+            if last_signal != Some(next_signal) {
+                (last_signal, pause) = (Some(next_signal), POLL_INTERVAL_MIN);
+                signal(&running, next_signal);
+            } else if next_signal == Signal::KILL {
                 // SIGKILL is repeated, but SIGTERM is sent only once, so that processes started by signal
                 // handlers can finish their cleanup.
-                signal(&living, says);
+                signal(&running, next_signal);
             }
             let rest = kill_at.saturating_duration_since(now);
             tokio::time::sleep(if rest.is_zero() { pause } else { pause.min(rest) }).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            pause = (pause * 2).min(POLL_INTERVAL_MAX);
         }
     }
 
     /// Runs [`ProcessTree::running`] on a blocking thread and adds the command lines.
-    pub(super) async fn look(&mut self) -> Vec<Process> {
+    pub(super) async fn scan(&mut self) -> Vec<Process> {
         // Clone instead of taking, so that `self` stays usable if this future is dropped.
-        let mut family = self.clone();
-        let looked = tokio::task::spawn_blocking(move || {
-            let living = named(family.living());
-            (family, living)
+        let mut tree = self.clone();
+        let scan = tokio::task::spawn_blocking(move || {
+            let running = with_command_lines(tree.running());
+            (tree, running)
         });
-        let (family, living) = looked.await.expect("the scan does not panic");
-        *self = family;
-        living
+        let (tree, running) = scan.await.expect("the scan does not panic");
+        *self = tree;
+        running
     }
 }
 
@@ -202,20 +202,20 @@ mod tests {
     use super::*;
 
     fn process(pid: i32, parent: i32) -> Process {
-        Process { pid, parent, group: 1, began: 0, name: "x".into() }
+        Process { pid, parent, group: 1, start_time: 0, name: "x".into() }
     }
 
     #[test]
-    fn what_is_below_is_found_in_any_order() {
+    fn descendants_are_found_in_any_order() {
         let all = [process(5, 4), process(4, 3), process(3, 2), process(2, 1), process(9, 1)];
-        assert_eq!(below(&all, &[3].into()), [4, 5].into());
-        assert_eq!(below(&all, &[5].into()), [].into());
+        assert_eq!(descendants(&all, &[3].into()), [4, 5].into());
+        assert_eq!(descendants(&all, &[5].into()), [].into());
     }
 
     #[test]
-    fn many_names_are_not_all_told() {
+    fn long_process_list_is_abbreviated() {
         let all: Vec<Process> = (1..=12).map(|pid| process(pid, 1)).collect();
-        assert!(names(&all).ends_with("x (pid 10) and 2 more"), "{}", names(&all));
-        assert_eq!(names(&all[..2]), "x (pid 1), x (pid 2)");
+        assert!(describe_processes(&all).ends_with("x (pid 10) and 2 more"), "{}", describe_processes(&all));
+        assert_eq!(describe_processes(&all[..2]), "x (pid 1), x (pid 2)");
     }
 }

@@ -21,8 +21,8 @@ use rustix::process::{Pid, Signal, WaitOptions, getpid, getppid, set_child_subre
 use tokio::signal::unix::{SignalKind, signal as listen};
 use tokio::time::Instant;
 
-use super::family::{self, KILLED_PATIENCE, Process};
-use super::line::{Begin, Line, Order, Report};
+use super::family::{self, KILL_TIMEOUT, Process};
+use super::line::{RunSpec, SupervisorChannel, SupervisorReport, SupervisorRequest};
 use super::mark;
 
 /// The sole argument that starts this binary as a supervisor. In the unit test binary, it selects the test of
@@ -35,76 +35,78 @@ pub(super) const NAME: &str = "job-keeper";
 const KILL_AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 /// Runs the supervisor if this process was started as one. Otherwise returns `None`.
-pub(crate) fn keep_if_told() -> Option<ExitCode> {
+pub(crate) fn run_supervisor_if_requested() -> Option<ExitCode> {
     let mut arguments = std::env::args_os().skip(1);
     if arguments.next()? != ROLE || arguments.next().is_some() {
         return None;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     // Errors are not printed, because the output is discarded. The TaskTracker notices the exit.
-    let kept = runtime.and_then(|runtime| runtime.block_on(keep()));
-    Some(if kept.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let result = runtime.and_then(|runtime| runtime.block_on(supervise()));
+    Some(if result.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-async fn keep() -> io::Result<()> {
+async fn supervise() -> io::Result<()> {
     set_child_subreaper(Some(getpid()))?;
     rustix::thread::set_name(c"job-keeper")?;
     // Install handlers for these signals in order to ignore them.
-    let _deaf = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup(), SignalKind::quit()]
-        .map(listen)
-        .into_iter()
-        .collect::<io::Result<Vec<_>>>()?;
+    let _ignored_signals =
+        [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup(), SignalKind::quit()]
+            .map(listen)
+            .into_iter()
+            .collect::<io::Result<Vec<_>>>()?;
     let mut children = listen(SignalKind::child())?;
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let of_the_first = getppid() == Some(Pid::INIT);
-    let mut keeper = Keeper { line: Some(Line::new(socket)?), run: None, of_the_first };
-    keeper.tell(vec![Report::Ready]).await;
-    while keeper.line.is_some() || keeper.run.is_some() {
-        let Keeper { line, run, .. } = &mut keeper;
-        let order = async {
-            match line {
-                Some(line) => line.hear::<Order>().await,
+    let parent_is_init = getppid() == Some(Pid::INIT);
+    let mut supervisor =
+        Supervisor { channel: Some(SupervisorChannel::new(socket)?), run: None, parent_is_init };
+    supervisor.send_reports(vec![SupervisorReport::Ready]).await;
+    while supervisor.channel.is_some() || supervisor.run.is_some() {
+        let Supervisor { channel, run, .. } = &mut supervisor;
+        let request = async {
+            match channel {
+                Some(channel) => channel.recv::<SupervisorRequest>().await,
                 None => std::future::pending().await,
             }
         };
-        let grace_over = async {
+        let grace_expired = async {
             match run.as_ref().and_then(|run| run.kill_at) {
                 Some(at) => tokio::time::sleep_until(at).await,
                 None => std::future::pending().await,
             }
         };
-        let happened = tokio::select! {
-            order = order => Happened::Ordered(order),
-            _ = children.recv() => Happened::ChildEnded,
-            () = grace_over => Happened::GraceOver,
+        let event = tokio::select! {
+            request = request => Event::Request(request),
+            _ = children.recv() => Event::ChildEnded,
+            () = grace_expired => Event::GraceExpired,
         };
-        let reports = match happened {
-            Happened::Ordered(Some(order)) => keeper.ordered(order),
-            Happened::Ordered(None) => keeper.orphaned(),
-            Happened::ChildEnded => keeper.reap(),
-            Happened::GraceOver => keeper.kill(),
+        let reports = match event {
+            Event::Request(Some(request)) => supervisor.handle_request(request),
+            Event::Request(None) => supervisor.handle_disconnect(),
+            Event::ChildEnded => supervisor.reap(),
+            Event::GraceExpired => supervisor.kill(),
         };
-        keeper.tell(reports).await;
+        supervisor.send_reports(reports).await;
     }
     Ok(())
 }
 
-enum Happened {
-    Ordered(Option<Order>),
+enum Event {
+    Request(Option<SupervisorRequest>),
     ChildEnded,
-    GraceOver,
+    GraceExpired,
 }
 
-struct Keeper {
+struct Supervisor {
     /// The channel to the TaskTracker, or `None` after it has exited.
-    line: Option<Line>,
-    run: Option<Run>,
+    channel: Option<SupervisorChannel>,
+    run: Option<SupervisedRun>,
     /// Whether the TaskTracker is PID 1, as in a container. It would then adopt orphaned processes, but it
     /// reaps only its own supervisors.
-    of_the_first: bool,
+    parent_is_init: bool,
 }
 
-struct Run {
+struct SupervisedRun {
     main: Pid,
     has_ended: bool,
     directory: String,
@@ -115,28 +117,30 @@ struct Run {
     killed_since: Option<Instant>,
 }
 
-impl Keeper {
-    async fn tell(&mut self, reports: Vec<Report>) {
+impl Supervisor {
+    async fn send_reports(&mut self, reports: Vec<SupervisorReport>) {
         for report in reports {
-            if let Some(line) = &mut self.line {
+            if let Some(channel) = &mut self.channel {
                 // If the TaskTracker has exited, the next receive detects that.
-                let _ = line.say(&report, &[]).await;
+                let _ = channel.send(&report, &[]).await;
             }
         }
     }
 
-    fn ordered(&mut self, order: Order) -> Vec<Report> {
-        match order {
-            Order::Run(begin) => self.begin(*begin),
-            Order::Look if self.run.is_some() => vec![Report::Left(self.living())],
-            Order::Stop { grace } => self.stop(grace),
-            Order::Look => Vec::new(),
+    fn handle_request(&mut self, request: SupervisorRequest) -> Vec<SupervisorReport> {
+        match request {
+            SupervisorRequest::Run(begin) => self.begin(*begin),
+            SupervisorRequest::ListProcesses if self.run.is_some() => {
+                vec![SupervisorReport::Remaining(self.running())]
+            }
+            SupervisorRequest::Stop { grace } => self.stop(grace),
+            SupervisorRequest::ListProcesses => Vec::new(),
         }
     }
 
-    fn begin(&mut self, begin: Begin) -> Vec<Report> {
-        let Some([stdin, stdout, stderr]) = self.line.as_mut().and_then(Line::files) else {
-            return vec![Report::NotBegun(Errno::BADF.raw_os_error())];
+    fn begin(&mut self, begin: RunSpec) -> Vec<SupervisorReport> {
+        let Some([stdin, stdout, stderr]) = self.channel.as_mut().and_then(SupervisorChannel::files) else {
+            return vec![SupervisorReport::StartFailed(Errno::BADF.raw_os_error())];
         };
         if let Some(mask) = begin.umask {
             rustix::process::umask(rustix::fs::Mode::from_bits_truncate(mask));
@@ -144,12 +148,14 @@ impl Keeper {
         let mut command = Command::new(&begin.program);
         command.args(&begin.arguments).envs(begin.environment).process_group(0);
         command.stdin(Stdio::from(stdin)).stdout(Stdio::from(stdout)).stderr(Stdio::from(stderr));
-        let child = match mark::on_what_begins(&begin.directory, || command.spawn()) {
+        let child = match mark::spawn_marked(&begin.directory, || command.spawn()) {
             Ok(child) => child,
-            Err(error) => return vec![Report::NotBegun(error.raw_os_error().unwrap_or_default())],
+            Err(error) => {
+                return vec![SupervisorReport::StartFailed(error.raw_os_error().unwrap_or_default())];
+            }
         };
         let main = i32::try_from(child.id()).ok().and_then(Pid::from_raw).expect("a pid is positive");
-        self.run = Some(Run {
+        self.run = Some(SupervisedRun {
             main,
             has_ended: false,
             directory: begin.directory,
@@ -158,11 +164,11 @@ impl Keeper {
             kill_at: None,
             killed_since: None,
         });
-        vec![Report::Began(main.as_raw_nonzero().get())]
+        vec![SupervisorReport::Started(main.as_raw_nonzero().get())]
     }
 
     /// Reaps all children that have exited, which may include the main process.
-    fn reap(&mut self) -> Vec<Report> {
+    fn reap(&mut self) -> Vec<SupervisorReport> {
         let mut main_status = None;
         let alone = loop {
             match wait(WaitOptions::NOHANG) {
@@ -184,69 +190,69 @@ impl Keeper {
             self.end();
         }
         match main_status {
-            Some(status) => vec![Report::Ended { status, alone }],
-            None if is_over => vec![Report::Gone],
+            Some(status) => vec![SupervisorReport::Ended { status, alone }],
+            None if is_over => vec![SupervisorReport::AllExited],
             None => Vec::new(),
         }
     }
 
     fn end(&mut self) {
-        if let Some(run) = self.run.take().filter(|_| self.line.is_none()) {
+        if let Some(run) = self.run.take().filter(|_| self.channel.is_none()) {
             mark::remove(Path::new(&run.directory));
         }
     }
 
-    fn stop(&mut self, grace: Duration) -> Vec<Report> {
-        let living = self.living();
+    fn stop(&mut self, grace: Duration) -> Vec<SupervisorReport> {
+        let running = self.running();
         let Some(run) = &mut self.run else { return Vec::new() };
         let kill_at = Instant::now() + grace;
         // Send SIGTERM only once, so that processes started by signal handlers can finish their cleanup. A
         // second stop request can only shorten the grace period.
         if run.kill_at.is_none() && !grace.is_zero() {
-            family::signal(&living, Signal::TERM);
+            family::signal(&running, Signal::TERM);
         }
         run.kill_at = Some(run.kill_at.map_or(kill_at, |at| at.min(kill_at)));
         Vec::new()
     }
 
     /// Handles the TaskTracker's exit by stopping the run, because another TaskTracker will run it again.
-    fn orphaned(&mut self) -> Vec<Report> {
-        self.line = None;
+    fn handle_disconnect(&mut self) -> Vec<SupervisorReport> {
+        self.channel = None;
         let Some(run) = &self.run else { return Vec::new() };
         let may_stay = run.has_ended && run.may_stay && run.kill_at.is_none();
         if !may_stay {
             return self.stop(run.orphan_grace);
         }
-        if !self.of_the_first {
+        if !self.parent_is_init {
             self.end();
         }
         Vec::new()
     }
 
-    fn kill(&mut self) -> Vec<Report> {
-        let living = self.living();
+    fn kill(&mut self) -> Vec<SupervisorReport> {
+        let running = self.running();
         let Some(run) = &mut self.run else { return Vec::new() };
-        family::signal(&living, Signal::KILL);
+        family::signal(&running, Signal::KILL);
         let now = Instant::now();
         let since = *run.killed_since.get_or_insert(now);
-        if now < since + KILLED_PATIENCE {
+        if now < since + KILL_TIMEOUT {
             run.kill_at = Some(now + KILL_AGAIN_AFTER);
             return Vec::new();
         }
         // These processes cannot be killed from here. Keep waiting for them, but retry less often.
-        run.kill_at = Some(now + KILLED_PATIENCE);
-        vec![Report::Stuck(living)]
+        run.kill_at = Some(now + KILL_TIMEOUT);
+        vec![SupervisorReport::Stuck(running)]
     }
 
     /// Returns the running descendants of this process.
-    fn living(&self) -> Vec<Process> {
-        let mut all = family::all();
-        let below = family::below(&all, &[getpid().as_raw_nonzero().get()].into());
-        all.retain(|one| below.contains(&one.pid));
+    fn running(&self) -> Vec<Process> {
+        let mut all = family::all_processes();
+        let below = family::descendants(&all, &[getpid().as_raw_nonzero().get()].into());
+        all.retain(|process| below.contains(&process.pid));
         match &self.run {
             // Without a process list, fall back to the process group.
-            Some(run) if all.is_empty() => family::group_as_one(run.main).into_iter().collect(),
-            Some(_) | None => family::named(all),
+            Some(run) if all.is_empty() => family::group_as_process(run.main).into_iter().collect(),
+            Some(_) | None => family::with_command_lines(all),
         }
     }
 }
@@ -258,27 +264,27 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::tasktracker::shell::keepers::Keepers;
+    use crate::tasktracker::shell::keepers::SupervisorPool;
     use crate::tasktracker::shell::output::Streams;
-    use crate::tasktracker::shell::processes::{Plan, Processes};
+    use crate::tasktracker::shell::processes::{LaunchOptions, Processes};
     use crate::tasktracker::shell::script::Program;
 
     /// The entry point when a test starts this binary as a supervisor. It does nothing in a normal test run.
     /// Its name must equal `ROLE`.
     #[test]
     fn keep_a_run() {
-        keep_if_told();
+        run_supervisor_if_requested();
     }
 
     /// A script whose processes all hold a file lock, so the lock is free only after all have exited.
     struct Script {
         directory: tempfile::TempDir,
-        keepers: Arc<Keepers>,
+        supervisors: Arc<SupervisorPool>,
     }
 
     impl Script {
         fn new() -> Script {
-            Script { directory: tempfile::tempdir().unwrap(), keepers: Arc::default() }
+            Script { directory: tempfile::tempdir().unwrap(), supervisors: Arc::default() }
         }
 
         /// Starts the script and waits for its first output.
@@ -288,7 +294,7 @@ mod tests {
             let (streams, files) = Streams::open().unwrap();
             let program = Program::command(&script);
             let orphan_grace = Duration::from_millis(100);
-            let plan = Plan {
+            let plan = LaunchOptions {
                 program,
                 tasktracker: "w1".into(),
                 environment: Vec::new(),
@@ -296,19 +302,19 @@ mod tests {
                 orphan_grace,
                 may_stay: true,
             };
-            let processes = Processes::begin(plan, Some(&self.keepers)).await.unwrap();
+            let processes = Processes::start(plan, Some(&self.supervisors)).await.unwrap();
             streams.first_output().await;
             processes
         }
 
-        fn is_over(&self) -> bool {
+        fn has_exited(&self) -> bool {
             let mut flock = Flock::new("flock");
             flock.arg("--nonblock").arg(self.directory.path().join("alive")).arg("true");
             flock.status().unwrap().success()
         }
 
-        async fn until_over(&self) {
-            while !self.is_over() {
+        async fn wait_for_exit(&self) {
+            while !self.has_exited() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
@@ -322,20 +328,20 @@ mod tests {
         let script = Script::new();
         let mut processes = script.begin(&format!("{DAEMON}; sleep 1000")).await;
         let stuck = processes.stop(Duration::from_millis(100)).await;
-        assert!(stuck.is_empty() && script.is_over());
+        assert!(stuck.is_empty() && script.has_exited());
         assert_eq!(processes.status().and_then(|status| status.signal()), Some(15));
     }
 
     #[tokio::test]
-    async fn when_the_tasktracker_is_gone_its_run_is_stopped() {
+    async fn run_is_stopped_when_the_tasktracker_exits() {
         let script = Script::new();
         drop(script.begin(&format!("{DAEMON}; sleep 1000")).await);
-        script.until_over().await;
+        script.wait_for_exit().await;
     }
 
     #[test]
-    fn in_a_container_a_keeper_stays_with_what_a_run_left_behind() {
-        let run = || Run {
+    fn supervisor_keeps_reaping_background_processes_in_a_container() {
+        let run = || SupervisedRun {
             main: getpid(),
             has_ended: true,
             directory: "/nowhere".into(),
@@ -344,32 +350,32 @@ mod tests {
             kill_at: None,
             killed_since: None,
         };
-        let stays = |of_the_first| {
-            let mut keeper = Keeper { line: None, run: Some(run()), of_the_first };
-            keeper.orphaned();
-            keeper.run.is_some_and(|run| run.kill_at.is_none())
+        let stays = |parent_is_init| {
+            let mut supervisor = Supervisor { channel: None, run: Some(run()), parent_is_init };
+            supervisor.handle_disconnect();
+            supervisor.run.is_some_and(|run| run.kill_at.is_none())
         };
         assert!(stays(true) && !stays(false));
     }
 
     #[tokio::test]
-    async fn when_the_keeper_is_killed_its_run_can_still_be_stopped() {
+    async fn run_can_be_stopped_after_its_supervisor_is_killed() {
         let script = Script::new();
         let mut processes = script.begin(&format!("{DAEMON}; kill -9 $PPID; sleep 1000")).await;
-        assert_eq!(processes.ended().await.unwrap(), None, "the exit status is unknown");
-        assert!(!script.is_over());
-        assert!(processes.stop(Duration::from_millis(100)).await.is_empty() && script.is_over());
+        assert_eq!(processes.wait_for_main().await.unwrap(), None, "the exit status is unknown");
+        assert!(!script.has_exited());
+        assert!(processes.stop(Duration::from_millis(100)).await.is_empty() && script.has_exited());
     }
 
     #[tokio::test]
-    async fn a_keeper_serves_one_run_after_another() {
+    async fn supervisor_is_reused_for_later_runs() {
         let script = Script::new();
         for _ in 0..3 {
             let mut processes = script.begin("echo begun; exit 3").await;
-            assert_eq!(processes.ended().await.unwrap().and_then(|status| status.code()), Some(3));
-            assert!(processes.left().await.is_empty());
-            processes.let_go();
+            assert_eq!(processes.wait_for_main().await.unwrap().and_then(|status| status.code()), Some(3));
+            assert!(processes.remaining().await.is_empty());
+            processes.release();
         }
-        assert_eq!(script.keepers.idle(), 2, "the reused supervisor and one spare");
+        assert_eq!(script.supervisors.idle(), 2, "the reused supervisor and one spare");
     }
 }

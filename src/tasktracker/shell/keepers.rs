@@ -10,28 +10,28 @@ use parking_lot::Mutex;
 use tokio::process::Command;
 
 use super::keeper::{NAME, ROLE};
-use super::line::{Line, Report};
+use super::line::{SupervisorChannel, SupervisorReport};
 
 /// The maximum number of idle supervisors. Further ones exit, because each uses several MiB.
 const IDLE_MAX: usize = 16;
 
 #[derive(Debug, Default)]
-pub(super) struct Keepers {
-    idle: Mutex<Vec<Idle>>,
+pub(super) struct SupervisorPool {
+    idle: Mutex<Vec<IdleSupervisor>>,
 }
 
 #[derive(Debug)]
-struct Idle {
-    line: Line,
+struct IdleSupervisor {
+    channel: SupervisorChannel,
     /// Whether the supervisor's `Ready` report has been received.
     is_ready: bool,
 }
 
-impl Keepers {
+impl SupervisorPool {
     /// Starts a spare supervisor.
-    pub(super) fn prepare(&self) {
+    pub(super) fn start_spare(&self) {
         match start() {
-            Ok(keeper) => self.idle.lock().push(keeper),
+            Ok(supervisor) => self.idle.lock().push(supervisor),
             Err(error) => {
                 tracing::warn!(%error, "cannot start a job supervisor; job processes may survive if the tasktracker \
                  is killed")
@@ -41,19 +41,19 @@ impl Keepers {
 
     /// Takes a supervisor from the pool. Returns `None` if supervisors do not work on this system, in which
     /// case the run proceeds without one.
-    pub(super) async fn take(&self) -> Option<Line> {
+    pub(super) async fn take(&self) -> Option<SupervisorChannel> {
         loop {
             let waiting = self.idle.lock().pop();
-            let Idle { mut line, is_ready } = waiting.map_or_else(start, Ok).ok()?;
+            let IdleSupervisor { mut channel, is_ready } = waiting.map_or_else(start, Ok).ok()?;
             if self.idle.lock().is_empty() {
-                self.prepare();
+                self.start_spare();
             }
             if !is_ready {
-                return line.hear::<Report>().await.map(|_ready| line);
+                return channel.recv::<SupervisorReport>().await.map(|_ready| channel);
             }
             // Skip a supervisor that was killed while it was idle.
-            if line.is_open() {
-                return Some(line);
+            if channel.is_open() {
+                return Some(channel);
             }
         }
     }
@@ -64,15 +64,15 @@ impl Keepers {
     }
 
     /// Returns a supervisor to the pool after all processes of its run have exited.
-    pub(super) fn give_back(&self, line: Line) {
+    pub(super) fn release(&self, channel: SupervisorChannel) {
         let mut idle = self.idle.lock();
         if idle.len() < IDLE_MAX {
-            idle.push(Idle { line, is_ready: true });
+            idle.push(IdleSupervisor { channel, is_ready: true });
         }
     }
 }
 
-fn start() -> io::Result<Idle> {
+fn start() -> io::Result<IdleSupervisor> {
     let (ours, theirs) = UnixStream::pair()?;
     // `/proc/self/exe` is the running binary, even if its file has been replaced. A separate process group
     // shields the supervisor from Ctrl-C.
@@ -81,5 +81,5 @@ fn start() -> io::Result<Idle> {
     command.stdin(Stdio::from(OwnedFd::from(theirs))).stdout(Stdio::null()).stderr(Stdio::null());
     // Tokio reaps the child when it exits.
     command.spawn()?;
-    Ok(Idle { line: Line::new(ours)?, is_ready: false })
+    Ok(IdleSupervisor { channel: SupervisorChannel::new(ours)?, is_ready: false })
 }

@@ -7,7 +7,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::family::{Family, names};
+use super::family::{ProcessTree, describe_processes};
 use super::mark;
 
 /// The same short grace period that executions get when the TaskTracker is cut off.
@@ -16,23 +16,28 @@ const GRACE: Duration = Duration::from_secs(1);
 /// Stops the job processes that an earlier process of `identity` left running on this host.
 pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
     let identity = identity.to_owned();
-    let look = tokio::task::spawn_blocking(move || mark::left_by_the_dead(&identity));
-    let directories: Vec<PathBuf> = look.await.expect("the scan does not panic");
+    let scan = tokio::task::spawn_blocking(move || mark::abandoned_directories(&identity));
+    let directories: Vec<PathBuf> = scan.await.expect("the scan does not panic");
     if directories.is_empty() {
         return;
     }
-    let mut family = Family::marked(directories.iter().map(|one| one.display().to_string()).collect());
-    let left = family.look().await;
+    let mut tree = ProcessTree::with_markers(
+        directories.iter().map(|directory| directory.display().to_string()).collect(),
+    );
+    let left = tree.scan().await;
     if !left.is_empty() {
         tracing::warn!(
-            left = names(&left),
+            left = describe_processes(&left),
             "stopping job processes left by an earlier process of this tasktracker"
         );
     }
-    let stuck = family.stop(GRACE).await;
+    let stuck = tree.stop(GRACE).await;
     if stuck.is_empty() {
         directories.iter().for_each(|directory| mark::remove(directory));
     } else {
-        tracing::error!(stuck = names(&stuck), "cannot kill leftover job processes; they may run concurrently with the next execution");
+        tracing::error!(
+            stuck = describe_processes(&stuck),
+            "cannot kill leftover job processes; they may run concurrently with the next execution"
+        );
     }
 }

@@ -34,19 +34,19 @@ use bytes::Bytes;
 use super::environment::environment;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
 #[cfg(target_os = "linux")]
-pub(crate) use keeper::keep_if_told;
+pub(crate) use keeper::run_supervisor_if_requested;
 #[cfg(target_os = "linux")]
-use keepers::Keepers;
+use keepers::SupervisorPool;
 #[cfg(target_os = "linux")]
 pub(super) use leftovers::stop_leftovers;
-use output::{Following, Said, Streams};
-use processes::{Plan, Processes};
-use run::Run;
+use output::{CapturedOutput, OutputReader, Streams};
+use processes::{LaunchOptions, Processes};
+use run::CommandRun;
 use script::Program;
 
 /// Supervisors exist only on Linux.
 #[cfg(not(target_os = "linux"))]
-type Keepers = std::convert::Infallible;
+type SupervisorPool = std::convert::Infallible;
 
 /// The default time between SIGTERM and SIGKILL.
 const GRACE_DEFAULT: Duration = Duration::from_secs(5);
@@ -96,24 +96,24 @@ pub struct ShellRunner {
     grace: Duration,
     background: Background,
     /// `None` in programs whose binary cannot act as a supervisor.
-    keepers: Option<Arc<Keepers>>,
+    supervisors: Option<Arc<SupervisorPool>>,
 }
 
 impl ShellRunner {
     /// Creates a runner that executes the same command for every job, with the payload on stdin.
     pub fn command(command: impl Into<String>) -> ShellRunner {
-        ShellRunner::of(Script::Command(command.into()))
+        ShellRunner::with_script(Script::Command(command.into()))
     }
 
     /// Creates a runner that executes the payload as a script, with the interpreter from its `#!` line or
     /// `/bin/sh`. Anyone who can submit jobs to the node group can then run arbitrary code on this host.
     pub fn script_from_payload() -> ShellRunner {
-        ShellRunner::of(Script::Payload)
+        ShellRunner::with_script(Script::Payload)
     }
 
-    fn of(script: Script) -> ShellRunner {
+    fn with_script(script: Script) -> ShellRunner {
         let (exit_codes, background) = (ExitCodes::default(), Background::default());
-        ShellRunner { script, exit_codes, grace: GRACE_DEFAULT, background, keepers: None }
+        ShellRunner { script, exit_codes, grace: GRACE_DEFAULT, background, supervisors: None }
     }
 
     #[must_use]
@@ -142,12 +142,12 @@ impl ShellRunner {
     /// a Tokio runtime.
     #[must_use]
     #[cfg_attr(not(target_os = "linux"), expect(unused_mut, reason = "supervisors exist only on Linux"))]
-    pub(crate) fn kept(mut self) -> ShellRunner {
+    pub(crate) fn supervised(mut self) -> ShellRunner {
         #[cfg(target_os = "linux")]
         {
-            let keepers = Arc::new(Keepers::default());
-            keepers.prepare();
-            self.keepers = Some(keepers);
+            let supervisors = Arc::new(SupervisorPool::default());
+            supervisors.start_spare();
+            self.supervisors = Some(supervisors);
         }
         self
     }
@@ -162,7 +162,7 @@ impl ShellRunner {
             None => format!("cannot run {}", program.program),
         };
         let (streams, files) = Streams::open().context("cannot open pipes")?;
-        let plan = Plan {
+        let plan = LaunchOptions {
             program,
             tasktracker: context.tasktracker().into(),
             environment: environment(&context),
@@ -170,37 +170,40 @@ impl ShellRunner {
             orphan_grace: self.grace.min(ORPHAN_GRACE_MAX),
             may_stay: self.background == Background::Stay,
         };
-        let begun = Processes::begin(plan, self.keepers.as_ref()).await;
-        let run = Run::new(begun.with_context(|| cannot_run.clone())?, context.clone());
-        let (mut said, logger) = (Said::nothing(), context.biz_logger());
+        let started = Processes::start(plan, self.supervisors.as_ref()).await;
+        let run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone());
+        let (mut output, logger) = (CapturedOutput::empty(), context.biz_logger());
         let status = {
-            let following = std::pin::pin!(streams.follow(&input, &logger, &mut said));
-            run.until_its_end(Following::new(following), self.grace, self.background)
-                .await
-                .context(cannot_run)?
+            let following = std::pin::pin!(streams.capture(&input, &logger, &mut output));
+            run.wait(OutputReader::new(following), self.grace, self.background).await.context(cannot_run)?
         };
-        self.outcome(status, &context, said)
+        self.outcome(status, &context, output)
     }
 
-    fn outcome(&self, status: Option<ExitStatus>, context: &JobContext, said: Said) -> JobResult<Bytes> {
+    fn outcome(
+        &self,
+        status: Option<ExitStatus>,
+        context: &JobContext,
+        output: CapturedOutput,
+    ) -> JobResult<Bytes> {
         let Some(code) = status.and_then(|status| status.code()) else {
-            let what = match status {
+            let message = match status {
                 Some(status) => format!("killed by signal {}", status.signal().unwrap_or_default()),
                 None => "the job's supervisor process was killed, so the job's processes were stopped".into(),
             };
             let stopped = context
                 .is_cancelled()
-                .then(|| anyhow::Error::from(JobError::Cancelled).context(what.clone()));
-            return Err(stopped.unwrap_or_else(|| anyhow::anyhow!(what)));
+                .then(|| anyhow::Error::from(JobError::Cancelled).context(message.clone()));
+            return Err(stopped.unwrap_or_else(|| anyhow::anyhow!(message)));
         };
         let text = || {
-            let stderr = said.stderr.into_bytes();
+            let stderr = output.stderr.into_bytes();
             let stderr = String::from_utf8_lossy(&stderr);
             let last = stderr.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or_default();
             if last.is_empty() { format!("exit code {code}") } else { format!("exit code {code}: {last}") }
         };
         if self.exit_codes.success.contains(&code) {
-            Ok(said.stdout.into_bytes().into())
+            Ok(output.stdout.into_bytes().into())
         } else if self.exit_codes.later.contains(&code) {
             Err(JobError::later(text()))
         } else if self.exit_codes.failed.contains(&code) {
@@ -228,12 +231,12 @@ mod tests {
     async fn run(runner: ShellRunner, payload: &str) -> (Action, String) {
         let (context, _, _) = context();
         let outcome = outcome(runner.run(context, Bytes::copy_from_slice(payload.as_bytes())).await);
-        let said = if outcome.action == Action::ExecuteSuccess {
+        let output = if outcome.action == Action::ExecuteSuccess {
             String::from_utf8_lossy(&outcome.result).into_owned()
         } else {
             outcome.error
         };
-        (outcome.action, said)
+        (outcome.action, output)
     }
 
     #[tokio::test]
@@ -247,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_exit_code_is_an_outcome_and_stderr_says_why() {
+    async fn exit_code_determines_the_outcome_and_stderr_the_message() {
         let fails =
             async |code: i32| run(ShellRunner::command(format!("echo why >&2; exit {code}")), "").await;
         assert_eq!(fails(75).await, (Action::ExecuteLater, "exit code 75: why".into()));
@@ -270,7 +273,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn output_becomes_lines_and_of_a_long_result_both_ends_are_kept() {
+    async fn output_is_logged_and_long_result_keeps_both_ends() {
         let (context, journal, _) = context();
         let script = "printf 'one\\ntwo\\n'; echo three >&2; seq 30000; echo last";
         let result =
@@ -285,14 +288,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn long_lines_are_told_in_whole_characters() {
+    async fn long_lines_are_split_at_character_boundaries() {
         let lines = lines("for i in $(seq 400); do printf '订单同步完成'; done; echo; echo end").await;
         assert_eq!(lines.concat(), format!("{}end", "订单同步完成".repeat(400)));
         assert_eq!((lines.len(), lines[0].len()), (3, 4095));
     }
 
     #[tokio::test]
-    async fn the_last_words_say_why_it_failed() {
+    async fn last_stderr_line_is_the_error_message() {
         let script =
             "seq -f 'debug: row %g was read' 5000 >&2; echo 'FATAL: disk quota exceeded' >&2; exit 3";
         let failed = run(ShellRunner::script_from_payload(), script).await;
@@ -300,13 +303,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_first_line_of_a_script_names_who_runs_it() {
-        let said = async |script: &str| run(ShellRunner::script_from_payload(), script).await;
+    async fn shebang_selects_the_interpreter() {
+        let output = async |script: &str| run(ShellRunner::script_from_payload(), script).await;
         let bash = "#!/bin/bash\r\n[[ a == a ]] && echo yes\r\n";
-        assert_eq!(said(bash).await, (Action::ExecuteSuccess, "yes\n".into()));
-        let awk = said("#!/usr/bin/awk -f\nBEGIN { print 6 * 7 }").await;
+        assert_eq!(output(bash).await, (Action::ExecuteSuccess, "yes\n".into()));
+        let awk = output("#!/usr/bin/awk -f\nBEGIN { print 6 * 7 }").await;
         assert_eq!(awk, (Action::ExecuteSuccess, "42\n".into()));
-        let (action, error) = said("#!/usr/bin/none such\n").await;
+        let (action, error) = output("#!/usr/bin/none such\n").await;
         assert_eq!(action, Action::ExecuteException);
         assert!(
             error.starts_with("cannot run the script's interpreter /usr/bin/none: No such file"),
@@ -315,7 +318,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stop_reaches_the_whole_group_also_one_that_ignores_term() {
+    async fn stop_kills_the_whole_group_even_if_it_ignores_sigterm() {
         let (context, journal, stop) = context_with(&[]);
         let runner = ShellRunner::script_from_payload().grace(Duration::from_millis(50));
         let script = Bytes::from_static(
@@ -323,7 +326,7 @@ mod tests {
         );
         let running = tokio::spawn(async move { runner.run(context, script).await });
         journal.written().await;
-        stop.give(StopCause::TimedOut);
+        stop.request_stop(StopCause::TimedOut);
         let error = running.await.expect("no panic").expect_err("it was stopped");
         assert_eq!(format!("{error:#}"), "killed by signal 9: cancelled");
         assert!(error.downcast_ref::<JobError>().is_some());
@@ -352,17 +355,17 @@ mod tests {
         let running = tokio::spawn(async move { runner.run(context, script.into()).await });
         journal.written().await;
         let stop_requested_at = tokio::time::Instant::now();
-        stop.give(StopCause::TimedOut);
+        stop.request_stop(StopCause::TimedOut);
         let error = running.await.expect("no panic").expect_err("it was stopped");
         (format!("{error:#}"), stop_requested_at.elapsed())
     }
 
     /// A file lock that is held as long as any process of a script has descriptor 9 open.
-    struct Alive(tempfile::TempDir);
+    struct LivenessLock(tempfile::TempDir);
 
-    impl Alive {
-        fn new() -> Alive {
-            Alive(tempfile::tempdir().unwrap())
+    impl LivenessLock {
+        fn new() -> LivenessLock {
+            LivenessLock(tempfile::tempdir().unwrap())
         }
 
         fn lock(&self) -> String {
@@ -370,68 +373,69 @@ mod tests {
             format!("exec 9>{0}; flock 9", path.display())
         }
 
-        fn is_over(&self) -> bool {
+        fn is_released(&self) -> bool {
             let mut flock = std::process::Command::new("flock");
             flock.arg("--nonblock").arg(self.0.path().join("alive")).arg("true").status().unwrap().success()
         }
     }
 
     #[tokio::test]
-    async fn a_stopped_run_ends_when_all_that_it_started_is_gone() {
-        let alive = Alive::new();
+    async fn stopped_run_ends_after_all_its_processes_exit() {
+        let alive = LivenessLock::new();
         // The outer shell exits immediately on SIGTERM.
         let slow = "sh -c 'trap \"sleep 0.2; exit\" TERM; echo begun; while :; do sleep 0.01; done' & wait";
         let (error, took) = stopped(&format!("{}; {slow}", alive.lock()), Duration::from_secs(60)).await;
         assert_eq!(error, "killed by signal 15: cancelled");
-        assert!(alive.is_over() && took >= Duration::from_millis(200), "{took:?}");
+        assert!(alive.is_released() && took >= Duration::from_millis(200), "{took:?}");
     }
 
     #[tokio::test]
     #[cfg(target_os = "linux")]
-    async fn what_left_the_group_of_a_stopped_run_is_killed_after_the_grace() {
+    async fn daemons_of_a_stopped_run_are_killed_after_the_grace_period() {
         for daemon in ["setsid sh -c", "(setsid sh -c", "env -i setsid sh -c", "(env -i setsid sh -c"] {
-            let (alive, grace) = (Alive::new(), Duration::from_millis(100));
+            let (alive, grace) = (LivenessLock::new(), Duration::from_millis(100));
             let end = if daemon.starts_with('(') { "&);" } else { "&" };
             let script = format!(
                 "{}; {daemon} 'trap \"\" TERM; echo begun; sleep 1000' {end} wait; sleep 1000",
                 alive.lock()
             );
             let (_, took) = stopped(&script, grace).await;
-            assert!(alive.is_over() && took >= grace, "{daemon}: {took:?}");
+            assert!(alive.is_released() && took >= grace, "{daemon}: {took:?}");
         }
     }
 
     #[tokio::test]
-    async fn what_stays_in_the_background_does_not_hold_the_job() {
+    async fn background_process_does_not_delay_the_job() {
         let ended = run(ShellRunner::script_from_payload(), "sleep 1000 & echo done").await;
         assert_eq!(ended, (Action::ExecuteSuccess, "done\n".into()));
     }
 
     #[tokio::test]
     #[cfg(target_os = "linux")]
-    async fn what_a_run_leaves_behind_is_named_and_may_be_stopped() {
-        let alive = Alive::new();
+    async fn background_processes_are_logged_and_can_be_stopped() {
+        let alive = LivenessLock::new();
         let script = format!("{}; sleep 1007 >/dev/null 2>&1 & echo done", alive.lock());
-        let told = lines(&script).await;
-        let of =
-            |what: &str| told.iter().find(|line| line.contains(what)).unwrap_or_else(|| panic!("{told:?}"));
-        let left = of("left in the background: sleep 1007 (pid ");
-        assert!(!alive.is_over());
+        let logged = lines(&script).await;
+        let find_line = |message: &str| {
+            logged.iter().find(|line| line.contains(message)).unwrap_or_else(|| panic!("{logged:?}"))
+        };
+        let left = find_line("left in the background: sleep 1007 (pid ");
+        assert!(!alive.is_released());
         let pid = left.rsplit("pid ").next().unwrap().trim_end_matches(')');
         assert!(std::process::Command::new("kill").arg(pid).status().unwrap().success());
         let (context, journal, _) = context();
         let runner = ShellRunner::script_from_payload().background(Background::Stop);
-        let alive = Alive::new();
+        let alive = LivenessLock::new();
         let script = format!("{}; sleep 1008 >/dev/null 2>&1 & echo done", alive.lock());
         assert_eq!(runner.run(context, script.into()).await.expect("it succeeds"), "done\n");
-        assert!(alive.is_over());
-        let told = Journal::fetch(&journal).lines.remove(0).1;
+        assert!(alive.is_released());
+        let logged = Journal::fetch(&journal).lines.remove(0).1;
         assert!(
-            told.iter().any(|line| line.text.starts_with("stopped in the background: sleep 1008")),
-            "{told:?}"
+            logged.iter().any(|line| line.text.starts_with("stopped in the background: sleep 1008")),
+            "{logged:?}"
         );
-        let told = lines("sleep 1009 & echo done").await;
-        assert!(told.iter().any(|line| {
+        let logged = lines("sleep 1009 & echo done").await;
+        assert!(logged.iter().any(|line| {
             line.starts_with("killed background processes that kept the output open: sleep 1009")
         }));
     }

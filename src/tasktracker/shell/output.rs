@@ -10,7 +10,7 @@ use tokio::net::unix::pipe;
 
 use crate::domain::{BizLogLevel, limits};
 use crate::tasktracker::BizLogger;
-use crate::tasktracker::excerpt::{Excerpt, whole};
+use crate::tasktracker::excerpt::{Excerpt, complete_utf8_len};
 
 /// Longer lines are split into several log lines.
 const LINE_BYTES_MAX: usize = 4 << 10;
@@ -25,15 +25,15 @@ pub(super) struct Streams {
 
 /// A command's stdout and stderr, truncated if they are too long.
 #[derive(Debug)]
-pub(super) struct Said {
+pub(super) struct CapturedOutput {
     pub(super) stdout: Excerpt,
     pub(super) stderr: Excerpt,
 }
 
-impl Said {
-    pub(super) fn nothing() -> Said {
-        let [stdout, stderr] = [(), ()].map(|()| Excerpt::of_at_most(limits::RESULT_BYTES_MAX));
-        Said { stdout, stderr }
+impl CapturedOutput {
+    pub(super) fn empty() -> CapturedOutput {
+        let [stdout, stderr] = [(), ()].map(|()| Excerpt::with_limit(limits::RESULT_BYTES_MAX));
+        CapturedOutput { stdout, stderr }
     }
 }
 
@@ -59,62 +59,67 @@ impl Streams {
     }
 
     /// Writes the input and reads the output until all processes have closed it.
-    pub(super) async fn follow(self, input: &[u8], logger: &BizLogger, said: &mut Said) {
+    pub(super) async fn capture(self, input: &[u8], logger: &BizLogger, output: &mut CapturedOutput) {
         let Streams { mut stdin, stdout, stderr } = self;
         let feed = async {
             // A command need not read its input, so a write error is ignored.
             let _ = stdin.write_all(input).await;
             drop(stdin);
         };
-        let out = gather(stdout, logger, BizLogLevel::Info, &mut said.stdout);
-        let err = gather(stderr, logger, BizLogLevel::Warn, &mut said.stderr);
+        let out = capture_stream(stdout, logger, BizLogLevel::Info, &mut output.stdout);
+        let err = capture_stream(stderr, logger, BizLogLevel::Warn, &mut output.stderr);
         // Read stderr first, because a flood on stdout could leave no room for it in the job log.
         tokio::join!(biased; err, out, feed);
     }
 }
 
 /// Keeps reading a command's output while the caller waits for something else.
-pub(super) struct Following<'a, F> {
-    following: Pin<&'a mut F>,
+pub(super) struct OutputReader<'a, F> {
+    reading: Pin<&'a mut F>,
     closed: bool,
 }
 
-impl<'a, F: Future<Output = ()>> Following<'a, F> {
-    pub(super) fn new(following: Pin<&'a mut F>) -> Following<'a, F> {
-        Following { following, closed: false }
+impl<'a, F: Future<Output = ()>> OutputReader<'a, F> {
+    pub(super) fn new(reading: Pin<&'a mut F>) -> OutputReader<'a, F> {
+        OutputReader { reading, closed: false }
     }
 
     pub(super) async fn during<T>(&mut self, other: impl Future<Output = T>) -> T {
         let mut other = std::pin::pin!(other);
         loop {
             tokio::select! {
-                () = &mut self.following, if !self.closed => self.closed = true,
+                () = &mut self.reading, if !self.closed => self.closed = true,
                 result = &mut other => return result,
             }
         }
     }
 
     /// Returns whether the output is closed within `timeout`.
-    pub(super) async fn ends_within(&mut self, patience: Duration) -> bool {
-        self.closed = self.closed || tokio::time::timeout(patience, &mut self.following).await.is_ok();
+    pub(super) async fn closes_within(&mut self, timeout: Duration) -> bool {
+        self.closed = self.closed || tokio::time::timeout(timeout, &mut self.reading).await.is_ok();
         self.closed
     }
 }
 
-async fn gather(mut stream: pipe::Receiver, logger: &BizLogger, level: BizLogLevel, kept: &mut Excerpt) {
+async fn capture_stream(
+    mut stream: pipe::Receiver,
+    logger: &BizLogger,
+    level: BizLogLevel,
+    excerpt: &mut Excerpt,
+) {
     let (mut line, mut buffer) = (Vec::new(), vec![0; 8 << 10]);
     while let Ok(read @ 1..) = stream.read(&mut buffer).await {
-        kept.add(&buffer[..read]);
+        excerpt.add(&buffer[..read]);
         // Yield, so that earlier output on the other stream is read and logged first.
         tokio::task::yield_now().await;
         line.extend_from_slice(&buffer[..read]);
-        let mut told = 0;
-        while let Some(length) = line_length(&line[told..]) {
-            let text = &line[told..told + length];
+        let mut logged = 0;
+        while let Some(length) = line_length(&line[logged..]) {
+            let text = &line[logged..logged + length];
             logger.log(level, String::from_utf8_lossy(text.strip_suffix(b"\n").unwrap_or(text)));
-            told += length;
+            logged += length;
         }
-        line.drain(..told);
+        line.drain(..logged);
     }
     if !line.is_empty() {
         logger.log(level, String::from_utf8_lossy(&line));
@@ -123,8 +128,8 @@ async fn gather(mut stream: pipe::Receiver, logger: &BizLogger, level: BizLogLev
 
 /// Returns the length of the next line to log: a complete line with its newline, or as many whole characters
 /// as fit in a log line.
-fn line_length(said: &[u8]) -> Option<usize> {
-    let end = said.iter().take(LINE_BYTES_MAX + 1).position(|byte| *byte == b'\n');
-    let part = || (said.len() > LINE_BYTES_MAX).then(|| whole(&said[..LINE_BYTES_MAX]));
+fn line_length(output: &[u8]) -> Option<usize> {
+    let end = output.iter().take(LINE_BYTES_MAX + 1).position(|byte| *byte == b'\n');
+    let part = || (output.len() > LINE_BYTES_MAX).then(|| complete_utf8_len(&output[..LINE_BYTES_MAX]));
     end.map(|end| end + 1).or_else(part)
 }

@@ -14,16 +14,16 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::process::{Child, Command};
 
-use super::Keepers;
-use super::family::{Family, Process};
+use super::SupervisorPool;
+use super::family::{Process, ProcessTree};
 #[cfg(target_os = "linux")]
-use super::line::{Begin, Line, Order, Report};
-use super::mark::Mark;
+use super::line::{RunSpec, SupervisorChannel, SupervisorReport, SupervisorRequest};
+use super::mark::RunMarker;
 use super::script::Program;
 
 /// The parameters for starting a run.
 #[derive(Debug)]
-pub(super) struct Plan {
+pub(super) struct LaunchOptions {
     pub(super) program: Program,
     /// The identity of the TaskTracker.
     pub(super) tasktracker: String,
@@ -35,82 +35,91 @@ pub(super) struct Plan {
 }
 
 #[derive(Debug)]
-enum By {
+enum Parent {
     #[cfg(target_os = "linux")]
-    Keeper(Line, Arc<Keepers>),
-    Us(Child),
+    Supervisor(SupervisorChannel, Arc<SupervisorPool>),
+    ThisProcess(Child),
     /// The supervisor was killed.
-    Nobody,
+    Lost,
 }
 
 /// An event about the processes of a run.
-enum News {
-    Ended,
+enum ProcessEvent {
+    MainExited,
     /// All processes have exited.
-    Gone,
-    Left(Vec<Process>),
+    AllExited,
+    Remaining(Vec<Process>),
     Stuck(Vec<Process>),
     /// No further events will arrive.
-    Silence,
+    Closed,
 }
 
 #[derive(Debug)]
 pub(super) struct Processes {
-    by: By,
-    family: Family,
+    parent: Parent,
+    tree: ProcessTree,
     /// The exit status of the main process.
     status: Option<ExitStatus>,
-    gone: bool,
+    all_exited: bool,
     /// Removes the marker directory when the run ends.
-    _mark: Mark,
+    _marker: RunMarker,
 }
 
 impl Processes {
     /// # Errors
     /// Fails if the program cannot be started. With a supervisor, [`Processes::wait_for_main`] returns that
     /// error instead.
-    pub(super) async fn begin(plan: Plan, keepers: Option<&Arc<Keepers>>) -> io::Result<Processes> {
-        let mark = Mark::make(&plan.tasktracker);
-        let Program { program, mut arguments, script } = plan.program;
+    pub(super) async fn start(
+        options: LaunchOptions,
+        supervisors: Option<&Arc<SupervisorPool>>,
+    ) -> io::Result<Processes> {
+        let marker = RunMarker::create(&options.tasktracker);
+        let Program { program, mut arguments, script } = options.program;
         if let Some(script) = script {
-            arguments.push(mark.keep_script(&script)?);
+            arguments.push(marker.write_script(&script)?);
         }
-        let mut environment = plan.environment;
-        environment.push((super::mark::VARIABLE.into(), mark.directory().into()));
-        let mut family = Family::marked(vec![mark.directory().to_owned()]);
+        let mut environment = options.environment;
+        environment.push((super::mark::VARIABLE.into(), marker.directory().into()));
+        let mut tree = ProcessTree::with_markers(vec![marker.directory().to_owned()]);
         #[cfg(target_os = "linux")]
-        if let Some(keepers) = keepers
-            && let Some(mut line) = keepers.take().await
+        if let Some(supervisors) = supervisors
+            && let Some(mut channel) = supervisors.take().await
         {
-            let begin = Begin {
+            let spec = RunSpec {
                 program,
                 arguments,
                 environment,
-                directory: mark.directory().into(),
-                orphan_grace: plan.orphan_grace,
-                may_stay: plan.may_stay,
+                directory: marker.directory().into(),
+                orphan_grace: options.orphan_grace,
+                may_stay: options.may_stay,
                 umask: crate::process::private::original_umask(),
             };
-            line.say(&Order::Run(Box::new(begin)), &plan.files).await?;
-            let by = By::Keeper(line, Arc::clone(keepers));
-            return Ok(Processes { by, family, status: None, gone: false, _mark: mark });
+            channel.send(&SupervisorRequest::Run(Box::new(spec)), &options.files).await?;
+            let parent = Parent::Supervisor(channel, Arc::clone(supervisors));
+            return Ok(Processes { parent, tree, status: None, all_exited: false, _marker: marker });
         }
-        let [stdin, stdout, stderr] = plan.files.map(Stdio::from);
+        let [stdin, stdout, stderr] = options.files.map(Stdio::from);
         let mut command = Command::new(program);
         command.args(arguments).envs(environment).process_group(0);
         command.stdin(stdin).stdout(stdout).stderr(stderr);
         let child = crate::process::private::with_original_umask(|| command.spawn())?;
-        family.group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+        tree.group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         #[cfg(target_os = "linux")]
-        if let Some(main) = family.group {
-            super::mark::put_on(main, mark.directory());
+        if let Some(main) = tree.group {
+            super::mark::mark_process(main, marker.directory());
         }
-        Ok(Processes { by: By::Us(child), family, status: None, gone: false, _mark: mark })
+        Ok(Processes {
+            parent: Parent::ThisProcess(child),
+            tree,
+            status: None,
+            all_exited: false,
+            _marker: marker,
+        })
     }
 
     /// The process group of the main process, once it is known.
     pub(super) fn group(&self) -> Option<Pid> {
-        self.family.group
+        self.tree.group
     }
 
     /// Waits for the main process to exit. Returns `None` if its status is lost, in which case the caller
@@ -118,55 +127,56 @@ impl Processes {
     ///
     /// # Errors
     /// Fails if the program could not be started.
-    pub(super) async fn ended(&mut self) -> io::Result<Option<ExitStatus>> {
-        while self.status.is_none() && !matches!(self.hear().await?, News::Silence) {}
+    pub(super) async fn wait_for_main(&mut self) -> io::Result<Option<ExitStatus>> {
+        while self.status.is_none() && !matches!(self.next_event().await?, ProcessEvent::Closed) {}
         Ok(self.status)
     }
 
     /// Returns the processes that remain after the main process has exited. Without a supervisor, they are
     /// detected only if the main process group is not empty.
-    pub(super) async fn left(&mut self) -> Vec<Process> {
+    pub(super) async fn remaining(&mut self) -> Vec<Process> {
         #[cfg(target_os = "linux")]
-        if let By::Keeper(line, _) = &mut self.by
-            && !self.gone
-            && line.say(&Order::Look, &[]).await.is_ok()
+        if let Parent::Supervisor(channel, _) = &mut self.parent
+            && !self.all_exited
+            && channel.send(&SupervisorRequest::ListProcesses, &[]).await.is_ok()
         {
             loop {
-                match self.hear().await {
-                    Ok(News::Left(left)) => return left,
-                    Ok(News::Gone) | Err(_) => return Vec::new(),
-                    Ok(News::Silence) => break,
-                    Ok(News::Ended | News::Stuck(_)) => {}
+                match self.next_event().await {
+                    Ok(ProcessEvent::Remaining(remaining)) => return remaining,
+                    Ok(ProcessEvent::AllExited) | Err(_) => return Vec::new(),
+                    Ok(ProcessEvent::Closed) => break,
+                    Ok(ProcessEvent::MainExited | ProcessEvent::Stuck(_)) => {}
                 }
             }
         }
-        let group_lives = self.group().is_some_and(|group| test_kill_process_group(group).is_ok());
-        if self.gone || !group_lives { Vec::new() } else { self.family.look().await }
+        let group_exists = self.group().is_some_and(|group| test_kill_process_group(group).is_ok());
+        if self.all_exited || !group_exists { Vec::new() } else { self.tree.scan().await }
     }
 
     /// Sends SIGTERM to all processes of the run, waits for them to exit, and sends SIGKILL after the grace
     /// period. Returns the processes that cannot be killed.
     pub(super) async fn stop(&mut self, grace: Duration) -> Vec<Process> {
         #[cfg(target_os = "linux")]
-        if let By::Keeper(line, _) = &mut self.by
-            && !self.gone
-            && line.say(&Order::Stop { grace }, &[]).await.is_ok()
+        if let Parent::Supervisor(channel, _) = &mut self.parent
+            && !self.all_exited
+            && channel.send(&SupervisorRequest::Stop { grace }, &[]).await.is_ok()
         {
-            while !self.gone {
-                match self.hear().await {
-                    Ok(News::Stuck(stuck)) => return stuck,
-                    Ok(News::Silence) => break,
-                    Ok(News::Gone | News::Ended | News::Left(_)) | Err(_) => {}
+            while !self.all_exited {
+                match self.next_event().await {
+                    Ok(ProcessEvent::Stuck(stuck)) => return stuck,
+                    Ok(ProcessEvent::Closed) => break,
+                    Ok(ProcessEvent::AllExited | ProcessEvent::MainExited | ProcessEvent::Remaining(_))
+                    | Err(_) => {}
                 }
             }
         }
-        if self.gone {
+        if self.all_exited {
             return Vec::new();
         }
-        let stuck = self.family.stop(grace).await;
-        self.gone = stuck.is_empty();
-        if let By::Us(child) = &mut self.by
-            && self.gone
+        let stuck = self.tree.stop(grace).await;
+        self.all_exited = stuck.is_empty();
+        if let Parent::ThisProcess(child) = &mut self.parent
+            && self.all_exited
         {
             self.status = child.wait().await.ok();
         }
@@ -180,53 +190,55 @@ impl Processes {
 
     /// Kills the main process group without waiting.
     pub(super) fn kill_group(&self) {
-        if let Some(group) = self.group().filter(|_| !self.gone) {
+        if let Some(group) = self.group().filter(|_| !self.all_exited) {
             // The group may have exited already.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
 
     /// Ends the run and leaves any remaining processes running. The supervisor is reused if none remain.
-    pub(super) fn let_go(self) {
+    pub(super) fn release(self) {
         #[cfg(target_os = "linux")]
-        if let By::Keeper(line, keepers) = self.by
-            && self.gone
+        if let Parent::Supervisor(channel, supervisors) = self.parent
+            && self.all_exited
         {
-            keepers.give_back(line);
+            supervisors.release(channel);
         }
     }
 
-    async fn hear(&mut self) -> io::Result<News> {
-        match &mut self.by {
+    async fn next_event(&mut self) -> io::Result<ProcessEvent> {
+        match &mut self.parent {
             #[cfg(target_os = "linux")]
-            By::Keeper(line, _) => loop {
-                match line.hear().await {
-                    Some(Report::Ready) => {}
-                    Some(Report::Began(pid)) => self.family.group = Pid::from_raw(pid),
-                    Some(Report::NotBegun(error)) => {
-                        self.gone = true;
+            Parent::Supervisor(channel, _) => loop {
+                match channel.recv().await {
+                    Some(SupervisorReport::Ready) => {}
+                    Some(SupervisorReport::Started(pid)) => self.tree.group = Pid::from_raw(pid),
+                    Some(SupervisorReport::StartFailed(error)) => {
+                        self.all_exited = true;
                         return Err(io::Error::from_raw_os_error(error));
                     }
-                    Some(Report::Ended { status, alone }) => {
-                        (self.status, self.gone) = (Some(ExitStatus::from_raw(status)), alone);
-                        return Ok(News::Ended);
+                    Some(SupervisorReport::Ended { status, alone }) => {
+                        (self.status, self.all_exited) = (Some(ExitStatus::from_raw(status)), alone);
+                        return Ok(ProcessEvent::MainExited);
                     }
-                    Some(Report::Gone) => {
-                        self.gone = true;
-                        return Ok(News::Gone);
+                    Some(SupervisorReport::AllExited) => {
+                        self.all_exited = true;
+                        return Ok(ProcessEvent::AllExited);
                     }
-                    Some(Report::Left(left)) => return Ok(News::Left(left)),
-                    Some(Report::Stuck(stuck)) => return Ok(News::Stuck(stuck)),
+                    Some(SupervisorReport::Remaining(remaining)) => {
+                        return Ok(ProcessEvent::Remaining(remaining));
+                    }
+                    Some(SupervisorReport::Stuck(stuck)) => return Ok(ProcessEvent::Stuck(stuck)),
                     None => break,
                 }
             },
-            By::Us(child) if self.status.is_none() => {
+            Parent::ThisProcess(child) if self.status.is_none() => {
                 self.status = Some(child.wait().await?);
-                return Ok(News::Ended);
+                return Ok(ProcessEvent::MainExited);
             }
-            By::Us(_) | By::Nobody => return Ok(News::Silence),
+            Parent::ThisProcess(_) | Parent::Lost => return Ok(ProcessEvent::Closed),
         }
-        self.by = By::Nobody;
-        Ok(News::Silence)
+        self.parent = Parent::Lost;
+        Ok(ProcessEvent::Closed)
     }
 }

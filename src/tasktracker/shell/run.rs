@@ -7,29 +7,29 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use super::Background;
-use super::family::names;
-use super::output::Following;
+use super::family::describe_processes;
+use super::output::OutputReader;
 use super::processes::Processes;
 use crate::tasktracker::{BizLogger, JobContext};
 
 /// How long the output may stay open after the command has ended.
-const OUTPUT_PATIENCE: Duration = Duration::from_secs(1);
+const OUTPUT_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A process that exits within this time after the command does not count as a background process.
-const TOGETHER: Duration = Duration::from_millis(50);
+const BACKGROUND_SETTLE_TIME: Duration = Duration::from_millis(50);
 
 /// A running command. Dropping it kills its processes, and the execution ends only after they have exited.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct CommandRun {
     /// `None` after the run has ended.
     processes: Option<Processes>,
     context: JobContext,
     logger: BizLogger,
 }
 
-impl Run {
-    pub(super) fn new(processes: Processes, context: JobContext) -> Run {
+impl CommandRun {
+    pub(super) fn new(processes: Processes, context: JobContext) -> CommandRun {
         let logger = context.biz_logger();
-        Run { processes: Some(processes), context, logger }
+        CommandRun { processes: Some(processes), context, logger }
     }
 
     /// Waits for the run to end and returns the exit status of the main process, or `None` if its supervisor
@@ -37,90 +37,93 @@ impl Run {
     ///
     /// # Errors
     /// Fails if the program could not be started.
-    pub(super) async fn until_its_end<F: Future<Output = ()>>(
+    pub(super) async fn wait<F: Future<Output = ()>>(
         mut self,
-        mut output: Following<'_, F>,
+        mut output: OutputReader<'_, F>,
         grace: Duration,
         background: Background,
     ) -> io::Result<Option<ExitStatus>> {
         let processes = self.processes.as_mut().expect("the run has not ended");
         let ended = async {
             tokio::select! {
-                ended = processes.ended() => ended,
+                ended = processes.wait_for_main() => ended,
                 () = self.context.cancelled() => Ok(None),
             }
         };
-        let by_itself = output.during(ended).await?.is_some();
-        let stuck = if by_itself {
-            if !output.ends_within(OUTPUT_PATIENCE).await {
-                close(processes, &self.logger).await;
+        let exited_unprompted = output.during(ended).await?.is_some();
+        let stuck = if exited_unprompted {
+            if !output.closes_within(OUTPUT_CLOSE_TIMEOUT).await {
+                kill_output_holders(processes, &self.logger).await;
             }
-            see_off(processes, &self.logger, grace, background).await
+            handle_background(processes, &self.logger, grace, background).await
         } else {
             output.during(processes.stop(grace)).await
         };
         if !stuck.is_empty() {
-            self.logger.error(format_args!("cannot kill these processes, which keep running: {}", names(&stuck)));
+            self.logger.error(format_args!(
+                "cannot kill these processes, which keep running: {}",
+                describe_processes(&stuck)
+            ));
         }
-        output.ends_within(OUTPUT_PATIENCE).await;
+        output.closes_within(OUTPUT_CLOSE_TIMEOUT).await;
         let processes = self.processes.take().expect("the run has not ended");
         let status = processes.status();
-        processes.let_go();
+        processes.release();
         Ok(status)
     }
 }
 
 /// Kills the main process group if it keeps the output open, because that output would not be read.
-async fn close(processes: &mut Processes, logger: &BizLogger) {
+async fn kill_output_holders(processes: &mut Processes, logger: &BizLogger) {
     let group = processes.group().map(|group| group.as_raw_nonzero().get());
-    let mut holders = processes.left().await;
-    holders.retain(|one| Some(one.group) == group);
+    let mut holders = processes.remaining().await;
+    holders.retain(|process| Some(process.group) == group);
     if !holders.is_empty() {
         processes.kill_group();
         logger.warn(format_args!(
             "killed background processes that kept the output open: {}",
-            names(&holders)
+            describe_processes(&holders)
         ));
     }
 }
 
 /// Leaves or stops the background processes, according to `background`. Returns those that cannot be killed.
-async fn see_off(
+async fn handle_background(
     processes: &mut Processes,
     logger: &BizLogger,
     grace: Duration,
     background: Background,
 ) -> Vec<super::family::Process> {
-    if processes.left().await.is_empty() {
+    if processes.remaining().await.is_empty() {
         return Vec::new();
     }
-    tokio::time::sleep(TOGETHER).await;
-    let left = processes.left().await;
-    if left.is_empty() {
+    tokio::time::sleep(BACKGROUND_SETTLE_TIME).await;
+    let remaining = processes.remaining().await;
+    if remaining.is_empty() {
         return Vec::new();
     }
     match background {
         Background::Stay => {
-            logger.info(format_args!("left in the background: {}", names(&left)));
+            logger.info(format_args!("left in the background: {}", describe_processes(&remaining)));
             Vec::new()
         }
         Background::Stop => {
-            logger.info(format_args!("stopped in the background: {}", names(&left)));
+            logger.info(format_args!("stopped in the background: {}", describe_processes(&remaining)));
             processes.stop(grace).await
         }
     }
 }
 
-impl Drop for Run {
+impl Drop for CommandRun {
     fn drop(&mut self) {
         let Some(mut processes) = self.processes.take() else { return };
         processes.kill_group();
         if let Ok(runtime) = Handle::try_current() {
-            let rest = runtime.spawn(async move {
+            let cleanup = runtime.spawn(async move {
                 processes.stop(Duration::ZERO).await;
-                processes.let_go();
+                processes.release();
             });
-            self.context.ends_after(rest);
+            self.context.add_cleanup_task(cleanup);
         }
     }
 }

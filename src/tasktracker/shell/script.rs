@@ -39,14 +39,14 @@ impl Program {
                 script.len()
             ))),
             Some(_) | None => {
-                let script = String::from_utf8(script).map_err(|_| no_text())?;
+                let script = String::from_utf8(script).map_err(|_| not_text_error())?;
                 Ok(Program::command(&script))
             }
         }
     }
 }
 
-fn no_text() -> anyhow::Error {
+fn not_text_error() -> anyhow::Error {
     JobError::fail("the script is not text")
 }
 
@@ -55,7 +55,7 @@ fn decoded(payload: &[u8]) -> JobResult<Cow<'_, [u8]>> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = bytes.chunks(2).map(|pair| unit([pair[0], pair.get(1).copied().unwrap_or(0)]));
         let text: Result<String, _> = char::decode_utf16(units).collect();
-        text.map(String::into_bytes).map_err(|_| no_text())
+        text.map(String::into_bytes).map_err(|_| not_text_error())
     };
     let script: Cow<'_, [u8]> = match payload {
         [0xef, 0xbb, 0xbf, rest @ ..] => rest.into(),
@@ -63,15 +63,15 @@ fn decoded(payload: &[u8]) -> JobResult<Cow<'_, [u8]>> {
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?.into(),
         all => all.into(),
     };
-    if script.contains(&0) { Err(no_text()) } else { Ok(script) }
+    if script.contains(&0) { Err(not_text_error()) } else { Ok(script) }
 }
 
 /// Converts CR LF to LF if most lines end in CR LF. A few in an otherwise LF script are kept, because they
 /// are probably data that the script prints.
 fn unix_lines(script: &[u8]) -> Cow<'_, [u8]> {
     let lines = script.iter().filter(|byte| **byte == b'\n').count();
-    let of_windows = script.windows(2).filter(|two| two == b"\r\n").count();
-    if 2 * of_windows <= lines {
+    let crlf_lines = script.windows(2).filter(|two| two == b"\r\n").count();
+    if 2 * crlf_lines <= lines {
         return script.into();
     }
     let is_end = |at: usize| script[at] == b'\r' && script.get(at + 1) == Some(&b'\n');
@@ -91,7 +91,7 @@ fn interpreter(script: &[u8]) -> Option<(String, Option<String>)> {
 mod tests {
     use super::*;
 
-    fn of(payload: impl AsRef<[u8]>) -> (String, Vec<String>, Option<String>) {
+    fn parse(payload: impl AsRef<[u8]>) -> (String, Vec<String>, Option<String>) {
         let Program { program, arguments, script } = Program::payload(payload.as_ref()).expect("it can run");
         (program, arguments, script.map(|script| String::from_utf8(script).unwrap()))
     }
@@ -103,33 +103,34 @@ mod tests {
     #[test]
     fn the_first_line_names_the_interpreter_and_one_argument() {
         let script = "#!/usr/bin/env python3\nprint(1)";
-        assert_eq!(of(script), ("/usr/bin/env".into(), vec!["python3".into()], Some(script.into())));
-        assert_eq!(of("#! /bin/bash -e -u \n").1, ["-e -u"]);
-        assert_eq!(of("#!/bin/bash").0, "/bin/bash");
+        assert_eq!(parse(script), ("/usr/bin/env".into(), vec!["python3".into()], Some(script.into())));
+        assert_eq!(parse("#! /bin/bash -e -u \n").1, ["-e -u"]);
+        assert_eq!(parse("#!/bin/bash").0, "/bin/bash");
         let shell = |script: &str| ("/bin/sh".into(), vec!["-c".into(), script.into()], None);
         for script in ["echo 1", "", "#!\necho 1", "# !/bin/bash\n", "#!/bin/sh\necho 1"] {
-            assert_eq!(of(script), shell(script));
+            assert_eq!(parse(script), shell(script));
         }
-        assert_eq!(of("#!/bin/sh -e\nfalse").1, ["-e"]);
+        assert_eq!(parse("#!/bin/sh -e\nfalse").1, ["-e"]);
     }
 
     #[test]
     fn files_from_windows_run() {
         let script = "#!/bin/bash\necho 订单\n";
-        let expected = of(script);
+        let expected = parse(script);
         let windows = script.replace('\n', "\r\n");
-        assert_eq!(of(&windows), expected);
-        assert_eq!(of(format!("\u{feff}{windows}")), expected);
-        assert_eq!(of(utf16(&windows)), expected);
+        assert_eq!(parse(&windows), expected);
+        assert_eq!(parse(format!("\u{feff}{windows}")), expected);
+        assert_eq!(parse(utf16(&windows)), expected);
         let own = "printf 'GET / HTTP/1.1\r\n'\necho\n";
-        assert_eq!(of(own).1[1], own, "a script that prints CR LF is unchanged");
+        assert_eq!(parse(own).1[1], own, "a script that prints CR LF is unchanged");
     }
 
     #[test]
-    fn what_is_no_text_is_refused_and_another_charset_is_the_interpreters_own() {
-        for wrong in [&b"echo \0"[..], b"echo \xb6\xa9", b"\xff\xfe\x00\xd8", &[b'#'; ARGUMENT_BYTES_MAX + 1]]
+    fn binary_payload_is_rejected_and_other_charsets_are_left_to_the_interpreter() {
+        for invalid in
+            [&b"echo \0"[..], b"echo \xb6\xa9", b"\xff\xfe\x00\xd8", &[b'#'; ARGUMENT_BYTES_MAX + 1]]
         {
-            assert!(Program::payload(wrong).is_err(), "{:?}", &wrong[..4]);
+            assert!(Program::payload(invalid).is_err(), "{:?}", &invalid[..4]);
         }
         let gbk = b"#!/usr/bin/python3\n# coding: gbk\nprint('\xb6\xa9')";
         assert_eq!(Program::payload(gbk).expect("it can run").script.as_deref(), Some(&gbk[..]));

@@ -22,11 +22,12 @@ pub(super) fn read(json: &str) -> Result<Bytes, String> {
         return Ok(json.as_bytes().to_vec().into());
     }
     let text = serde_json::from_str::<String>(json);
-    text.map(Bytes::from).map_err(|_| "is a string with an unpaired surrogate; send the bytes as base64".into())
+    text.map(Bytes::from)
+        .map_err(|_| "is a string with an unpaired surrogate; send the bytes as base64".into())
 }
 
 pub(super) fn from_base64(text: &str) -> Result<Bytes, String> {
-    BASE64_STANDARD.decode(text).map(Bytes::from).map_err(|wrong| format!("is not valid base64: {wrong}"))
+    BASE64_STANDARD.decode(text).map(Bytes::from).map_err(|error| format!("is not valid base64: {error}"))
 }
 
 pub fn base64(bytes: &[u8]) -> String {
@@ -35,28 +36,29 @@ pub fn base64(bytes: &[u8]) -> String {
 
 /// Returns the JSON representation of the bytes, and whether a typical client can recover the bytes from it.
 /// Such a client takes a string as UTF-8 text and serializes any other value without whitespace.
-pub fn shown(bytes: &[u8]) -> (Json, bool) {
+pub fn bytes_to_json(bytes: &[u8]) -> (Json, bool) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return (json!({ "binary_bytes": bytes.len() }).into(), false);
     };
     let Ok(value) = serde_json::from_str::<Value>(text) else {
         return (Value::String(text.into()).into(), true);
     };
-    let (tight, is_usual) = tight(text);
-    let again = value.to_string();
+    let (minified, is_canonical) = minify(text);
+    let reserialized = value.to_string();
     // A duplicate member is lost in parsing, which changes the length. Reordered members do not change it.
-    let reads_back = is_usual && tight == text && again.len() == tight.len() && !value.is_string();
-    if again == tight {
-        return (value.into(), reads_back);
+    let round_trips =
+        is_canonical && minified == text && reserialized.len() == minified.len() && !value.is_string();
+    if reserialized == minified {
+        return (value.into(), round_trips);
     }
-    let raw = RawValue::from_string(tight).expect("JSON stays valid without its whitespace");
-    (Json::AsItCame(raw), reads_back)
+    let raw = RawValue::from_string(minified).expect("JSON stays valid without its whitespace");
+    (Json::AsItCame(raw), round_trips)
 }
 
 /// Removes the whitespace between JSON tokens. Also returns whether a typical serializer would write every
 /// token the same way.
-fn tight(json: &str) -> (String, bool) {
-    let (mut text, mut is_usual) = (String::with_capacity(json.len()), true);
+fn minify(json: &str) -> (String, bool) {
+    let (mut text, mut is_canonical) = (String::with_capacity(json.len()), true);
     let mut rest = json;
     while let Some(first) = rest.chars().next() {
         let length = match first {
@@ -65,9 +67,9 @@ fn tight(json: &str) -> (String, bool) {
             _ => Some(first.len_utf8()),
         };
         let (part, after) = rest.split_at(length.unwrap_or(rest.len()));
-        is_usual &= match first {
+        is_canonical &= match first {
             '"' => !part.contains("\\u") && !part.contains("\\/"),
-            '-' | '0'..='9' => is_usual_number(part),
+            '-' | '0'..='9' => is_canonical_number(part),
             _ => true,
         };
         if !first.is_ascii_whitespace() {
@@ -75,7 +77,7 @@ fn tight(json: &str) -> (String, bool) {
         }
         rest = after;
     }
-    (text, is_usual)
+    (text, is_canonical)
 }
 
 /// Returns the length of the string token at the start of `text`, including both quotes.
@@ -89,7 +91,7 @@ fn string_length(text: &str) -> Option<usize> {
     end.map(|end| end + 2)
 }
 
-fn is_usual_number(text: &str) -> bool {
+fn is_canonical_number(text: &str) -> bool {
     let Ok(number) = text.parse::<Number>() else { return false };
     let whole = number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs));
     number.to_string() == text && whole.is_none_or(|whole| whole <= DOUBLE_EXACT_MAX)
@@ -100,19 +102,19 @@ mod tests {
     use super::super::Object;
     use super::*;
 
-    fn told(bytes: &[u8]) -> String {
-        let (json, reads_back) = shown(bytes);
+    fn render(bytes: &[u8]) -> String {
+        let (json, round_trips) = bytes_to_json(bytes);
         let mut object = Object::default();
         object.add("result", json);
-        if !reads_back {
+        if !round_trips {
             object.add("result_base64", base64(bytes));
         }
         Json::from(object).to_string()
     }
 
     #[test]
-    fn what_came_is_what_is_shown() {
-        let given: [&[u8]; 15] = [
+    fn bytes_are_shown_without_loss() {
+        let inputs: [&[u8]; 15] = [
             b"{\"hi\":1}",
             b"{\"z\":1,\"a\":[true,null,-2.5]}",
             b"hello\n",
@@ -129,7 +131,7 @@ mod tests {
             "\u{8ba2}".as_bytes(),
             &"\u{8ba2}".as_bytes()[..2],
         ];
-        let told: Vec<String> = given.iter().map(|bytes| told(bytes)).collect();
+        let rendered: Vec<String> = inputs.iter().map(|bytes| render(bytes)).collect();
         expect_test::expect![[r#"
             {"result":{"hi":1}}
             {"result":{"z":1,"a":[true,null,-2.5]}}
@@ -145,19 +147,21 @@ mod tests {
             {"result":"quoted","result_base64":"InF1b3RlZCI="}
             {"result":"\u00e9","result_base64":"Ilx1MDBlOSI="}
             {"result":"订"}
-            {"result":{"binary_bytes":2},"result_base64":"6K4="}"#]].assert_eq(&told.join("\n"));
+            {"result":{"binary_bytes":2},"result_base64":"6K4="}"#]].assert_eq(&rendered.join("\n"));
     }
 
     #[test]
-    fn the_bytes_are_always_there_to_be_read() {
+    fn original_bytes_can_always_be_recovered() {
         for bytes in [&b"1.10"[..], b" [1 , 2]\n", b"\xd6\xd0", b"\"\"", b"-0", b"[1,[\"\\\\\"]]", b"{}"] {
-            let told: Value = serde_json::from_str(&told(bytes)).expect("the output is valid JSON");
-            let read = match (&told["result_base64"], &told["result"]) {
-                (Value::String(base64), _) => BASE64_STANDARD.decode(base64).expect("the field is valid base64"),
+            let rendered: Value = serde_json::from_str(&render(bytes)).expect("the output is valid JSON");
+            let read = match (&rendered["result_base64"], &rendered["result"]) {
+                (Value::String(base64), _) => {
+                    BASE64_STANDARD.decode(base64).expect("the field is valid base64")
+                }
                 (_, Value::String(text)) => text.clone().into_bytes(),
                 (_, value) => value.to_string().into_bytes(),
             };
-            assert_eq!(read, bytes, "{told}");
+            assert_eq!(read, bytes, "{rendered}");
         }
     }
 }

@@ -15,8 +15,8 @@ pub(crate) type Members<'a> = BTreeMap<String, &'a RawValue>;
 /// Returns the members of an object. Keeps at most `max + 1`, so that the caller can detect that there are
 /// too many.
 pub(super) fn members(json: &RawValue, max: usize) -> Result<Members<'_>, String> {
-    if what(json) != "an object" {
-        return Err(format!("is {}; expected an object", what(json)));
+    if type_name(json) != "an object" {
+        return Err(format!("is {}; expected an object", type_name(json)));
     }
     let mut parser = serde_json::Deserializer::from_str(json.get());
     parser.deserialize_map(FirstMembers(max)).map_err(|error| error.to_string())
@@ -25,15 +25,15 @@ pub(super) fn members(json: &RawValue, max: usize) -> Result<Members<'_>, String
 /// Returns the items of an array. Keeps at most `max + 1`, so that the caller can detect that there are too
 /// many.
 pub(super) fn items(json: &RawValue, max: usize) -> Result<Vec<&RawValue>, String> {
-    if what(json) != "a list" {
-        return Err(format!("is {}; expected a list", what(json)));
+    if type_name(json) != "a list" {
+        return Err(format!("is {}; expected a list", type_name(json)));
     }
     let mut parser = serde_json::Deserializer::from_str(json.get());
     parser.deserialize_seq(FirstItems(max)).map_err(|error| error.to_string())
 }
 
 /// The JSON type of a value, for error messages.
-pub(super) fn what(json: &RawValue) -> &'static str {
+pub(super) fn type_name(json: &RawValue) -> &'static str {
     match json.get().as_bytes()[0] {
         b'{' => "an object",
         b'[' => "a list",
@@ -63,7 +63,10 @@ impl<'de> Visitor<'de> for FirstMembers {
         let mut members = Members::new();
         while let Some((name, value)) = object.next_entry::<String, &RawValue>()? {
             if members.contains_key(&name) {
-                return Err(A::Error::custom(format_args!("has {:?} twice; remove one of them", excerpt(&name))));
+                return Err(A::Error::custom(format_args!(
+                    "has {:?} twice; remove one of them",
+                    excerpt(&name)
+                )));
             }
             members.insert(name, value);
             if members.len() > self.0 {

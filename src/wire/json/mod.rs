@@ -19,14 +19,14 @@ use std::sync::LazyLock;
 
 use prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
 
-pub use bytes::{base64, shown as shown_bytes};
+pub use bytes::{base64, bytes_to_json as shown_bytes};
 #[cfg(feature = "server")]
 pub(crate) use members::Members;
-pub use read::{named, read, read_text_at};
+pub use read::{present_field_paths, read, read_text_at};
 #[cfg(feature = "server")]
 pub(crate) use read::{read_request, request_members};
 pub use tree::{Json, Object};
-pub use words::word;
+pub use words::enum_name;
 pub use write::write;
 
 /// The encoded descriptors of the public protocol, with comments, as served by gRPC reflection.

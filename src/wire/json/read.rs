@@ -16,16 +16,16 @@ use prost_reflect::{
 };
 use serde_json::value::RawValue;
 
-use super::members::{Members, excerpt, items, members, what};
-use super::write::{AsText, entry_value};
+use super::members::{Members, excerpt, items, members, type_name};
+use super::write::{WellKnownType, entry_value};
 use super::{BASE64, bytes, words};
 use crate::domain::{FieldError, Millis, Timestamp, nearest_name};
 use crate::wire::limits::{ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
-use crate::wire::{Fault, duration, timestamp};
+use crate::wire::{RpcError, duration, timestamp};
 
 /// Parsing stops after this many violations. No caller corrects more at once, and it bounds the work for
 /// untrusted input.
-const WRONG_MAX: usize = 100;
+const VIOLATIONS_MAX: usize = 100;
 /// No number, enum value, time or field mask is longer. Longer text is rejected before an error message could repeat it.
 const SCALAR_BYTES_MAX: usize = 4096;
 
@@ -37,7 +37,7 @@ pub fn read(message: &mut DynamicMessage, json: &RawValue) -> Result<(), Vec<Fie
     let mut reader = Reader::new(None);
     let lists = reader.message(message, "", json);
     message.merge(lists.as_slice()).expect("the lists were encoded with this descriptor");
-    if reader.wrong.is_empty() { Ok(()) } else { Err(reader.wrong) }
+    if reader.violations.is_empty() { Ok(()) } else { Err(reader.violations) }
 }
 
 /// Reads the members of an untrusted request into `message`, within the limits of `wire::limits`. Returns its lists of
@@ -49,13 +49,13 @@ pub(crate) fn read_request(
     message: &mut DynamicMessage,
     members: &Members<'_>,
     bytes_max: usize,
-) -> Result<Vec<u8>, Fault> {
+) -> Result<Vec<u8>, RpcError> {
     let mut reader = Reader::new(Some(bytes_max));
     let lists = reader.fields(message, "", members);
     match reader.too_large {
-        Some(fault) => Err(fault),
-        None if reader.wrong.is_empty() => Ok(lists),
-        None => Err(Fault::wrong_fields(reader.wrong)),
+        Some(rpc_error) => Err(rpc_error),
+        None if reader.violations.is_empty() => Ok(lists),
+        None => Err(RpcError::invalid_fields(reader.violations)),
     }
 }
 
@@ -63,11 +63,11 @@ pub(crate) fn read_request(
 ///
 /// # Errors
 /// If it is not an object, or has too many members.
-pub(crate) fn request_members<'a>(at: &'static str, json: &'a RawValue) -> Result<Members<'a>, Fault> {
+pub(crate) fn request_members<'a>(at: &'static str, json: &'a RawValue) -> Result<Members<'a>, RpcError> {
     match members(json, ENTRIES_MAX) {
         Ok(members) if members.len() > ENTRIES_MAX => Err(too_many_items(at, ENTRIES_MAX)),
         Ok(members) => Ok(members),
-        Err(problem) => Err(Fault::wrong_fields(vec![FieldError::new(at, problem)])),
+        Err(problem) => Err(RpcError::invalid_fields(vec![FieldError::new(at, problem)])),
     }
 }
 
@@ -77,80 +77,82 @@ pub(crate) fn request_members<'a>(at: &'static str, json: &'a RawValue) -> Resul
 /// # Errors
 /// If the field is unknown or the text is not a valid value for it.
 pub fn read_text_at(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), FieldError> {
-    take(message, path, text).map_err(|problem| FieldError::new(excerpt(path).to_owned(), problem))
+    set_from_text(message, path, text).map_err(|problem| FieldError::new(excerpt(path).to_owned(), problem))
 }
 
-fn take(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), String> {
+fn set_from_text(message: &mut DynamicMessage, path: &str, text: &str) -> Result<(), String> {
     let (name, inner) = path.split_once('.').map_or((path, None), |(name, inner)| (name, Some(inner)));
     let descriptor = message.descriptor();
-    let field = descriptor.get_field_by_name(name).ok_or_else(|| unknown(&descriptor, name))?;
+    let field = descriptor.get_field_by_name(name).ok_or_else(|| unknown_field_problem(&descriptor, name))?;
     if field.is_map() {
         return Err("is a map; send it in the body".into());
     }
-    if let Some(other) = other_of_oneof(message, &field) {
+    if let Some(other) = conflicting_oneof_field(message, &field) {
         return Err(format!("cannot be combined with {other}; give only one of them"));
     }
     if let Some(inner) = inner {
         let message = message.get_field_mut(&field).as_message_mut().ok_or("is unknown")?;
-        return take(message, inner, text);
+        return set_from_text(message, inner, text);
     }
     let value = from_text(&field.kind(), text)?;
     match message.get_field_mut(&field) {
         Value::List(values) => values.push(value),
-        place => *place = value,
+        slot => *slot = value,
     }
     Ok(())
 }
 
 /// Returns the field mask paths of the fields that are present in a JSON object. A nested message contributes
 /// the paths of its present fields, unless it consists only of a oneof, in which case it is named as a whole.
-pub fn named(of: &MessageDescriptor, json: &RawValue) -> BTreeSet<String> {
-    paths(of, json, true)
+pub fn present_field_paths(descriptor: &MessageDescriptor, json: &RawValue) -> BTreeSet<String> {
+    paths(descriptor, json, true)
 }
 
-fn paths(of: &MessageDescriptor, json: &RawValue, is_outermost: bool) -> BTreeSet<String> {
+fn paths(descriptor: &MessageDescriptor, json: &RawValue, is_outermost: bool) -> BTreeSet<String> {
     let members = members(json, usize::MAX).unwrap_or_default();
-    let mut named = BTreeSet::new();
+    let mut present = BTreeSet::new();
     for (name, json) in members {
-        let Some(field) = of.get_field_by_name(name.strip_suffix(BASE64).unwrap_or(&name)) else { continue };
+        let Some(field) = descriptor.get_field_by_name(name.strip_suffix(BASE64).unwrap_or(&name)) else {
+            continue;
+        };
         let parts = match field.kind() {
-            Kind::Message(inner) if is_outermost && !field.is_map() && has_parts(&inner) => {
+            Kind::Message(inner) if is_outermost && !field.is_map() && has_non_oneof_fields(&inner) => {
                 paths(&inner, json, false)
             }
             _ => BTreeSet::new(),
         };
         if parts.is_empty() {
-            named.insert(field.name().to_owned());
+            present.insert(field.name().to_owned());
         }
-        named.extend(parts.iter().map(|part| format!("{}.{part}", field.name())));
+        present.extend(parts.iter().map(|part| format!("{}.{part}", field.name())));
     }
-    named
+    present
 }
 
-fn has_parts(message: &MessageDescriptor) -> bool {
-    AsText::of(message).is_none() && message.fields().any(|field| field.containing_oneof().is_none())
+fn has_non_oneof_fields(message: &MessageDescriptor) -> bool {
+    WellKnownType::of(message).is_none() && message.fields().any(|field| field.containing_oneof().is_none())
 }
 
 struct Reader {
-    wrong: Vec<FieldError>,
+    violations: Vec<FieldError>,
     /// The limit on the encoded size. None reads trusted JSON, without any limits.
     bytes_max: Option<usize>,
-    too_large: Option<Fault>,
+    too_large: Option<RpcError>,
 }
 
 impl Reader {
     fn new(bytes_max: Option<usize>) -> Reader {
-        Reader { wrong: Vec::new(), bytes_max, too_large: None }
+        Reader { violations: Vec::new(), bytes_max, too_large: None }
     }
 
     fn has_stopped(&self) -> bool {
-        self.wrong.len() >= WRONG_MAX || self.too_large.is_some()
+        self.violations.len() >= VIOLATIONS_MAX || self.too_large.is_some()
     }
 
-    fn refuse(&mut self, at: &str, problem: impl Into<String>) {
+    fn reject(&mut self, at: &str, problem: impl Into<String>) {
         let at = if at.is_empty() { "body" } else { at };
         if !self.has_stopped() {
-            self.wrong.push(FieldError::new(at.to_owned(), problem));
+            self.violations.push(FieldError::new(at.to_owned(), problem));
         }
     }
 
@@ -174,19 +176,21 @@ impl Reader {
                 }
                 let value = self.field(&field, &at, json, &mut lists);
                 (field, value)
-            } else if let Some(field) = exact(message, name) {
+            } else if let Some(field) = base64_target(message, name) {
                 let value = self.text(&at, json).and_then(|text| {
                     let read = bytes::from_base64(&text);
-                    self.or_refuse(&at, read.map(Value::Bytes))
+                    self.or_reject(&at, read.map(Value::Bytes))
                 });
                 (field, value)
             } else {
-                self.refuse(&at, unknown(&descriptor, name));
+                self.reject(&at, unknown_field_problem(&descriptor, name));
                 continue;
             };
             let Some(value) = value else { continue };
-            match other_of_oneof(message, &field) {
-                Some(other) => self.refuse(&at, format!("cannot be combined with {other}; give only one of them")),
+            match conflicting_oneof_field(message, &field) {
+                Some(other) => {
+                    self.reject(&at, format!("cannot be combined with {other}; give only one of them"))
+                }
                 None => message.set_field(&field, value),
             }
         }
@@ -208,12 +212,12 @@ impl Reader {
         if field.is_map() {
             let kind = entry_value(field).kind();
             let entries = self.members(at, json)?.into_iter().filter_map(|(name, json)| {
-                let value = self.one(&kind, &format!("{at}.{}", excerpt(&name)), json)?;
+                let value = self.scalar(&kind, &format!("{at}.{}", excerpt(&name)), json)?;
                 Some((MapKey::String(name), value))
             });
             return Some(Value::Map(entries.collect()));
         }
-        let object = kind.as_message().filter(|descriptor| AsText::of(descriptor).is_none());
+        let object = kind.as_message().filter(|descriptor| WellKnownType::of(descriptor).is_none());
         if field.is_list() {
             let items = self.items(field, at, json)?;
             let mut values = Vec::with_capacity(if object.is_some() { 0 } else { items.len() });
@@ -227,12 +231,12 @@ impl Reader {
                     let inner_lists = self.message(&mut item, &at, json);
                     self.append(lists, field, &item, &inner_lists);
                 } else {
-                    values.extend(self.one(&kind, &at, json));
+                    values.extend(self.scalar(&kind, &at, json));
                 }
             }
             return object.is_none().then_some(Value::List(values));
         }
-        let Some(descriptor) = object else { return self.one(&kind, at, json) };
+        let Some(descriptor) = object else { return self.scalar(&kind, at, json) };
         let mut inner = DynamicMessage::new(descriptor.clone());
         let inner_lists = self.message(&mut inner, at, json);
         if !inner_lists.is_empty() {
@@ -256,7 +260,7 @@ impl Reader {
 
     fn members<'a>(&mut self, at: &str, json: &'a RawValue) -> Option<Members<'a>> {
         let max = self.bytes_max.map_or(usize::MAX, |_| ENTRIES_MAX);
-        let members = self.or_refuse(at, members(json, max))?;
+        let members = self.or_reject(at, members(json, max))?;
         self.fits(at, members.len(), max).then_some(members)
     }
 
@@ -267,7 +271,7 @@ impl Reader {
         json: &'a RawValue,
     ) -> Option<Vec<&'a RawValue>> {
         let max = self.bytes_max.map_or(usize::MAX, |_| items_max(field));
-        let items = self.or_refuse(at, items(json, max))?;
+        let items = self.or_reject(at, items(json, max))?;
         self.fits(at, items.len(), max).then_some(items)
     }
 
@@ -279,42 +283,45 @@ impl Reader {
     }
 
     /// Parses a value that is not represented as a JSON object. No map has messages as its values.
-    fn one(&mut self, kind: &Kind, at: &str, json: &RawValue) -> Option<Value> {
+    fn scalar(&mut self, kind: &Kind, at: &str, json: &RawValue) -> Option<Value> {
         let text = match kind {
             Kind::Bytes => {
                 let read = bytes::read(json.get());
-                return self.or_refuse(at, read).map(Value::Bytes);
+                return self.or_reject(at, read).map(Value::Bytes);
             }
             Kind::String => return self.text(at, json).map(Value::String),
             _ if json.get().len() > SCALAR_BYTES_MAX => {
-                self.refuse(at, format!("has {} bytes; at most {SCALAR_BYTES_MAX} are allowed", json.get().len()));
+                self.reject(
+                    at,
+                    format!("has {} bytes; at most {SCALAR_BYTES_MAX} are allowed", json.get().len()),
+                );
                 return None;
             }
             Kind::Bool if ["true", "false"].contains(&json.get()) => json.get().to_owned(),
             Kind::Bool => {
-                self.refuse(at, format!("is {}; expected true or false", what(json)));
+                self.reject(at, format!("is {}; expected true or false", type_name(json)));
                 return None;
             }
             Kind::Enum(_) => self.text(at, json)?,
             // This includes a duration without a unit, so that the duration parser reports the missing unit.
-            _ if what(json) == "a number" => json.get().to_owned(),
+            _ if type_name(json) == "a number" => json.get().to_owned(),
             _ => self.text(at, json)?,
         };
-        self.or_refuse(at, from_text(kind, &text))
+        self.or_reject(at, from_text(kind, &text))
     }
 
     fn text(&mut self, at: &str, json: &RawValue) -> Option<String> {
         let text = serde_json::from_str::<String>(json.get());
-        self.or_refuse(at, text.map_err(|_| format!("is {}; expected a string", what(json))))
+        self.or_reject(at, text.map_err(|_| format!("is {}; expected a string", type_name(json))))
     }
 
-    fn or_refuse<T>(&mut self, at: &str, read: Result<T, String>) -> Option<T> {
-        read.map_err(|problem| self.refuse(at, problem)).ok()
+    fn or_reject<T>(&mut self, at: &str, read: Result<T, String>) -> Option<T> {
+        read.map_err(|problem| self.reject(at, problem)).ok()
     }
 }
 
 /// Describes a name that is not a field of the message, and suggests a similar field name if there is one.
-fn unknown(message: &MessageDescriptor, name: &str) -> String {
+fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> String {
     let fields = message.fields().map(|field| field.name().to_owned());
     match nearest_name(excerpt(name), fields) {
         Some(nearest) => format!("is unknown; did you mean {nearest}?"),
@@ -323,13 +330,13 @@ fn unknown(message: &MessageDescriptor, name: &str) -> String {
 }
 
 /// Returns the bytes field for a companion name such as `payload_base64`.
-fn exact(message: &DynamicMessage, name: &str) -> Option<FieldDescriptor> {
+fn base64_target(message: &DynamicMessage, name: &str) -> Option<FieldDescriptor> {
     let field = message.descriptor().get_field_by_name(name.strip_suffix(BASE64)?)?;
     matches!(field.kind(), Kind::Bytes).then_some(field)
 }
 
 /// Returns the name of another field of the same oneof that is already set.
-fn other_of_oneof(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
+fn conflicting_oneof_field(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
     let others = field.containing_oneof()?;
     let other = others.fields().find(|other| other != field && message.has_field(other));
     other.map(|other| other.name().to_owned())
@@ -345,7 +352,7 @@ fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
         Kind::Bool => {
             text.parse().map(Value::Bool).map_err(|_| format!("is {text:?}; expected true or false"))
         }
-        Kind::Enum(words) => words::read(words, text).map(Value::EnumNumber),
+        Kind::Enum(enum_type) => words::read(enum_type, text).map(Value::EnumNumber),
         Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => number(text, Value::I32),
         Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => number(text, Value::I64),
         Kind::Uint32 | Kind::Fixed32 => number(text, Value::U32),
@@ -354,10 +361,10 @@ fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
         Kind::Double => number(text, Value::F64),
         Kind::Message(descriptor) => {
             let mut message = DynamicMessage::new(descriptor.clone());
-            let read = match AsText::of(descriptor).ok_or("is an object; name one of its fields")? {
-                AsText::Time => message.transcode_from(&timestamp(text.parse::<Timestamp>()?)),
-                AsText::Span => message.transcode_from(&duration(text.parse::<Millis>()?)),
-                AsText::Fields => {
+            let read = match WellKnownType::of(descriptor).ok_or("is an object; name one of its fields")? {
+                WellKnownType::Timestamp => message.transcode_from(&timestamp(text.parse::<Timestamp>()?)),
+                WellKnownType::Duration => message.transcode_from(&duration(text.parse::<Millis>()?)),
+                WellKnownType::FieldMask => {
                     let paths = text.split(',').map(|path| path.trim().to_owned());
                     let paths = paths.filter(|path| !path.is_empty()).collect();
                     message.transcode_from(&prost_types::FieldMask { paths })

@@ -10,14 +10,14 @@ use prost_reflect::{
 };
 use serde_json::value::RawValue;
 
-use super::write::{AsText, SECRET, entry_value};
+use super::write::{SECRET_PARAMS_FIELD, WellKnownType, entry_value};
 use super::{PROTOCOL, is_id, read, read_text_at, write};
 use crate::domain::{Millis, Timestamp};
 use crate::wire::{duration, timestamp};
 
 const SEEDS: u64 = 40;
 
-fn ours() -> Vec<MessageDescriptor> {
+fn public_messages() -> Vec<MessageDescriptor> {
     let messages = PROTOCOL.all_messages().filter(|message| message.package_name() == "raftsman.v1");
     messages.filter(|message| !message.is_map_entry()).collect()
 }
@@ -64,8 +64,8 @@ fn value(random: &mut Rng, kind: &Kind, depth: u32) -> Value {
         Kind::Double => Value::F64(random.f64() * 1e9),
         Kind::String => Value::String(text(random)),
         Kind::Bytes => Value::Bytes(bytes(random).into()),
-        Kind::Enum(words) => {
-            let numbers: Vec<i32> = words.values().map(|word| word.number()).collect();
+        Kind::Enum(enum_type) => {
+            let numbers: Vec<i32> = enum_type.values().map(|enum_value| enum_value.number()).collect();
             Value::EnumNumber(random.choice(numbers).expect("an enum has at least one value"))
         }
         Kind::Message(descriptor) => Value::Message(message(random, descriptor, depth + 1)),
@@ -74,20 +74,22 @@ fn value(random: &mut Rng, kind: &Kind, depth: u32) -> Value {
 
 fn message(random: &mut Rng, descriptor: &MessageDescriptor, depth: u32) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
-    let known = match AsText::of(descriptor) {
-        Some(AsText::Time) => {
+    let known = match WellKnownType::of(descriptor) {
+        Some(WellKnownType::Timestamp) => {
             let at = Timestamp::from_millis(random.u64(..=Timestamp::MAX.as_millis()));
             message.transcode_from(&timestamp(at))
         }
-        Some(AsText::Span) => message.transcode_from(&duration(Millis::new(random.u64(..1 << 50)))),
-        Some(AsText::Fields) => {
+        Some(WellKnownType::Duration) => {
+            message.transcode_from(&duration(Millis::new(random.u64(..1 << 50))))
+        }
+        Some(WellKnownType::FieldMask) => {
             let paths = (0..random.usize(..3)).map(|_| "cron.expression".to_owned()).collect();
             message.transcode_from(&prost_types::FieldMask { paths })
         }
         None => {
             for field in descriptor.fields().filter(|_| depth < 6) {
                 // Secret params are never written, so they cannot round-trip.
-                if random.bool() && field.name() != SECRET {
+                if random.bool() && field.name() != SECRET_PARAMS_FIELD {
                     let value = field_value(random, &field, depth);
                     message.set_field(&field, value);
                 }
@@ -113,7 +115,7 @@ fn field_value(random: &mut Rng, field: &FieldDescriptor, depth: u32) -> Value {
 }
 
 /// Encodes and decodes the message, which makes absent fields and default values equal.
-fn travelled(message: &DynamicMessage) -> DynamicMessage {
+fn normalized(message: &DynamicMessage) -> DynamicMessage {
     let bytes = message.encode_to_vec();
     DynamicMessage::decode(message.descriptor(), bytes.as_slice()).expect("the message was just encoded")
 }
@@ -129,13 +131,13 @@ fn every_message_survives_json_and_back() {
     let (mut exact, mut plain) = (0, 0);
     for seed in seeds {
         let mut random = Rng::with_seed(seed);
-        for descriptor in ours() {
-            let made = travelled(&message(&mut random, &descriptor, 0));
-            let text = serde_json::to_string(&write(&made)).expect("all keys are strings");
+        for descriptor in public_messages() {
+            let original = normalized(&message(&mut random, &descriptor, 0));
+            let text = serde_json::to_string(&write(&original)).expect("all keys are strings");
             let mut back = DynamicMessage::new(descriptor.clone());
-            let wrong = read(&mut back, json(&text));
-            assert_eq!(wrong, Ok(()), "SEED={seed} {}\n{text}", descriptor.full_name());
-            assert_eq!(travelled(&back), made, "SEED={seed} {}\n{text}", descriptor.full_name());
+            let violations = read(&mut back, json(&text));
+            assert_eq!(violations, Ok(()), "SEED={seed} {}\n{text}", descriptor.full_name());
+            assert_eq!(normalized(&back), original, "SEED={seed} {}\n{text}", descriptor.full_name());
             if text.contains("_base64") { exact += 1 } else { plain += 1 }
         }
     }
@@ -143,12 +145,16 @@ fn every_message_survives_json_and_back() {
 }
 
 #[test]
-fn a_field_shows_in_one_way() {
+fn every_field_has_an_unambiguous_json_form() {
     let mut ids = BTreeSet::new();
-    for field in ours().iter().flat_map(|message| message.fields().collect::<Vec<_>>()) {
+    for field in public_messages().iter().flat_map(|message| message.fields().collect::<Vec<_>>()) {
         let is_many = field.is_list() || field.is_map();
         let of = if field.is_map() { entry_value(&field).kind() } else { field.kind() };
-        assert!(!(is_many && matches!(of, Kind::Bytes)), "{} is a collection of bytes, which cannot have a base64 companion field", field.full_name());
+        assert!(
+            !(is_many && matches!(of, Kind::Bytes)),
+            "{} is a collection of bytes, which cannot have a base64 companion field",
+            field.full_name()
+        );
         if is_id(&field) {
             ids.insert(field.name().to_owned());
         }
@@ -157,14 +163,16 @@ fn a_field_shows_in_one_way() {
     assert_eq!(ids.join(" "), "execution executions owed running start_number");
 }
 
-fn wrong(message: &str, text: &str) -> String {
-    let descriptor = PROTOCOL.get_message_by_name(&format!("raftsman.v1.{message}")).expect("the message type exists");
-    let wrong = read(&mut DynamicMessage::new(descriptor), json(text)).expect_err("the JSON is invalid for this message");
-    wrong.iter().map(|wrong| format!("{wrong}\n")).collect()
+fn violations_of(message: &str, text: &str) -> String {
+    let descriptor =
+        PROTOCOL.get_message_by_name(&format!("raftsman.v1.{message}")).expect("the message type exists");
+    let violations = read(&mut DynamicMessage::new(descriptor), json(text))
+        .expect_err("the JSON is invalid for this message");
+    violations.iter().map(|violations| format!("{violations}\n")).collect()
 }
 
 #[test]
-fn everything_that_is_wrong_is_named_at_once() {
+fn all_violations_are_reported_together() {
     let job = r#"{"jobs": [{"task_id": 7, "priorty": 5, "priority": 5000000000, "cron": {"expression": "x", "dst": "TWICE"},
         "repeat": {"interval": "10"}, "run_timeout": 10, "params": {"a": 1}, "payload_base64": "?", "need_feedback": "yes",
         "trigger_time": "tomorrow", "misfire": []}], "idempotency": null}"#;
@@ -182,20 +190,22 @@ fn everything_that_is_wrong_is_named_at_once() {
         jobs[0].task_id: is a number; expected a string
         jobs[0].trigger_time: "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z
     "#]]
-    .assert_eq(&wrong("SubmitRequest", job));
+    .assert_eq(&violations_of("SubmitRequest", job));
     assert!(
-        wrong("CancelRequest", r#"{"reason": "a", "reason": "b"}"#).starts_with("body: has \"reason\" twice")
+        violations_of("CancelRequest", r#"{"reason": "a", "reason": "b"}"#)
+            .starts_with("body: has \"reason\" twice")
     );
-    assert_eq!(wrong("CancelRequest", "[]"), "body: is a list; expected an object\n");
+    assert_eq!(violations_of("CancelRequest", "[]"), "body: is a list; expected an object\n");
     assert_eq!(
-        wrong("SubmitRequest", &format!(r#"{{"jobs":[{}]}}"#, ["1"; 500].join(","))).lines().count(),
+        violations_of("SubmitRequest", &format!(r#"{{"jobs":[{}]}}"#, ["1"; 500].join(","))).lines().count(),
         100
     );
 }
 
 #[test]
-fn a_path_and_a_query_reach_each_field() {
-    let descriptor = PROTOCOL.get_message_by_name("raftsman.v1.ListJobsRequest").expect("the message type exists");
+fn path_and_query_values_set_fields() {
+    let descriptor =
+        PROTOCOL.get_message_by_name("raftsman.v1.ListJobsRequest").expect("the message type exists");
     let mut message = DynamicMessage::new(descriptor);
     for (path, text) in [
         ("states", "ready"),
@@ -206,8 +216,8 @@ fn a_path_and_a_query_reach_each_field() {
     ] {
         assert_eq!(read_text_at(&mut message, path, text), Ok(()));
     }
-    let told = serde_json::to_string(&write(&message)).expect("all keys are strings");
-    expect_test::expect![[r#"{"states":["READY","DEAD"],"page_size":10,"job_ids":[],"create_time":{"from_time":"2031-04-05T04:07:08.000Z"},"newest_first":true}"#]].assert_eq(&told);
+    let written = serde_json::to_string(&write(&message)).expect("all keys are strings");
+    expect_test::expect![[r#"{"states":["READY","DEAD"],"page_size":10,"job_ids":[],"create_time":{"from_time":"2031-04-05T04:07:08.000Z"},"newest_first":true}"#]].assert_eq(&written);
     for (path, text) in
         [("page_size", "many"), ("nothing", "1"), ("create_time", "1"), ("create_time.x", "1")]
     {

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::scene::{Scene, Snapshot, changed};
+use super::scene::{Fixture, Snapshot, changed};
 use crate::cluster::Cluster;
-use crate::gates::Gate;
+use crate::gates::TcpProxy;
 use crate::processes::{Node, Processes};
 
 /// A cluster with a live job, dead runs and feedback, none of which a command may touch.
-pub(super) async fn with_bystanders(nodes: usize) -> Scene {
-    let mut scene = Scene::on(Cluster::of(nodes).await).await;
+pub(super) async fn with_bystanders(nodes: usize) -> Fixture {
+    let mut scene = Fixture::on(Cluster::of(nodes).await).await;
     scene.schedule_with_dead_runs("bystander").await;
     scene.dead_job("dead").await;
     scene.freeze().await;
@@ -21,7 +21,7 @@ pub(super) async fn with_bystanders(nodes: usize) -> Scene {
 }
 
 /// The flags with which a command reaches the first node.
-pub(super) fn reach(scene: &Scene) -> String {
+pub(super) fn reach(scene: &Fixture) -> String {
     format!("--addr {} --patience 60s", scene.cluster.nodes[0].client_addr())
 }
 
@@ -107,7 +107,7 @@ async fn cluster_recover_changes_only_the_named_directory_and_only_once() {
 
     let recovered = Cluster::on(dir, "n1").await;
     recovered.leader().await;
-    let scene = Scene::on(recovered).await;
+    let scene = Fixture::on(recovered).await;
     assert!(cli.fail(&format!("{recover} --yes {new_id}")).contains("cannot be used"), "the node runs");
     assert_eq!(changed(&before, &scene.snapshot().await), names(&[]));
     scene.cluster.stop().await;
@@ -142,7 +142,7 @@ async fn snapshot_restore_fills_only_an_empty_directory() {
 
     let cluster = Cluster::on(target, "r1").await;
     cluster.leader().await;
-    let scene = Scene::on(cluster).await;
+    let scene = Fixture::on(cluster).await;
     assert_eq!(changed(&before, &scene.snapshot().await), names(&[]), "the restored cluster");
     scene.cluster.stop().await;
 }
@@ -150,7 +150,7 @@ async fn snapshot_restore_fills_only_an_empty_directory() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fail_store_commands_touch_only_the_named_dead_letters() {
     let (scene, cli) = (with_bystanders(1).await, Processes::new());
-    let closed = Gate::new(&Arc::new(tokio::sync::watch::Sender::new(false))).await;
+    let closed = TcpProxy::new(&Arc::new(tokio::sync::watch::Sender::new(false))).await;
     let (online, offline) = (reach(&scene), format!("--addr {} --patience 100ms", closed.address));
     let submit = |task: &str| format!("job submit k -g trade --task-id {task} --on-conflict reject");
     // A saved job becomes a dead letter if a live job has its task id.

@@ -4,12 +4,12 @@ use raftsman::wire::pb;
 use serde_json::json;
 
 use super::commands::reach;
-use super::scene::{Scene, one_shot, periodic};
+use super::scene::{Fixture, one_shot, periodic};
 use crate::cluster::Cluster;
 use crate::processes::Processes;
 
 /// The ids that a dry run lists, after checking that the real command rejects or skips all other selected ids.
-fn predicted(scene: &Scene, filter: &str, selected: usize) -> Vec<String> {
+fn predicted(scene: &Fixture, filter: &str, selected: usize) -> Vec<String> {
     let (cli, command) = (Processes::new(), format!("job bulk retry {filter} {}", reach(scene)));
     let ids = |flag: &str| -> Vec<String> {
         let rows = cli.rows(&format!("{command} {flag}"));
@@ -24,7 +24,7 @@ fn predicted(scene: &Scene, filter: &str, selected: usize) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retried_and_dismissed_runs_are_not_listed() {
-    let mut scene = Scene::on(Cluster::of(1).await).await;
+    let mut scene = Fixture::on(Cluster::of(1).await).await;
     let (schedule, recovered) = (scene.schedule_with_dead_runs("a").await, scene.dead_job("b").await);
     scene.call(&format!("POST /v1/jobs/{recovered}/retry"), json!({})).await;
     scene.finish_next(pb::Action::ExecuteSuccess).await;
@@ -38,7 +38,7 @@ async fn retried_and_dismissed_runs_are_not_listed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn jobs_without_an_unresolved_dead_run_are_not_listed() {
-    let mut scene = Scene::on(Cluster::of(1).await).await;
+    let mut scene = Fixture::on(Cluster::of(1).await).await;
     let (dead, dismissed) = (scene.dead_job("a").await, scene.dead_job("b").await);
     scene.freeze().await;
     scene.call(&format!("POST /v1/jobs/{dismissed}/dismiss"), json!({})).await;
@@ -51,7 +51,7 @@ async fn jobs_without_an_unresolved_dead_run_are_not_listed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_that_was_retried_before_the_upgrade_is_not_listed() {
-    let mut scene = Scene::on(Cluster::as_released_first(1).await).await;
+    let mut scene = Fixture::on(Cluster::as_released_first(1).await).await;
     let job = scene.dead_job("a").await;
     scene.freeze().await;
     assert_eq!(predicted(&scene, "--queue dead", 1), [format!("{job}/0")]);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::commands::{reach, with_bystanders};
 use super::scene::changed;
-use crate::gates::Gate;
+use crate::gates::TcpProxy;
 use crate::process::Server;
 use crate::processes::Processes;
 
@@ -131,7 +131,7 @@ async fn a_dry_run_predicts_the_import() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dry_run_works_without_a_cluster_and_reports_that() {
-    let closed = Gate::new(&Arc::new(tokio::sync::watch::Sender::new(false))).await;
+    let closed = TcpProxy::new(&Arc::new(tokio::sync::watch::Sender::new(false))).await;
     let flags = format!("--dry-run --addr {} --patience 200ms", closed.address);
     let report = import(&Processes::new(), &["new"], &flags);
     assert_eq!((outcomes(&report), &report["cluster_checked"]), (vec!["WOULD_IMPORT"], &json!(false)));

@@ -13,7 +13,7 @@ use raftsman::wire::pb;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use scene::{Scene, changed, one_shot, periodic};
+use scene::{Fixture, changed, one_shot, periodic};
 
 /// The calls that may change something but neither delete, replace nor rerun.
 const OTHER_CALLS: &str = "OpenClient Resume SelectJobs PreviewCron Hear Poll Report Complete Return CreateToken Init AddNode \
@@ -23,8 +23,8 @@ const OTHER_CALLS: &str = "OpenClient Resume SelectJobs PreviewCron Hear Poll Re
 #[test]
 fn every_call_that_changes_something_is_classified() {
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-    let manual =
-        std::fs::read_to_string(root.join("docs/operations/destructive-operations.md")).expect("the page exists");
+    let manual = std::fs::read_to_string(root.join("docs/operations/destructive-operations.md"))
+        .expect("the page exists");
     let mut calls = 0;
     for file in std::fs::read_dir(root.join("proto/raftsman/v1")).expect("the protos exist") {
         let proto = std::fs::read_to_string(file.expect("a file").path()).expect("it is text");
@@ -65,7 +65,7 @@ fn bulk(act: &str, ids: &[String], touches: &'static [&'static str]) -> Case {
     case("POST /v1/jobs/act", json!({ "act": act, "ids": ids }), touches)
 }
 
-async fn job_cases(scene: &mut Scene) -> Vec<Case> {
+async fn job_cases(scene: &mut Fixture) -> Vec<Case> {
     for task in ["a", "b", "c", "d", "e"] {
         scene.schedule_with_dead_runs(task).await;
     }
@@ -82,7 +82,7 @@ async fn job_cases(scene: &mut Scene) -> Vec<Case> {
     ]
 }
 
-async fn run_cases(scene: &mut Scene) -> Vec<Case> {
+async fn run_cases(scene: &mut Fixture) -> Vec<Case> {
     let (f, g) = (scene.schedule_with_dead_runs("f").await, scene.schedule_with_dead_runs("g").await);
     let (h, i) = (scene.schedule_with_dead_runs("h").await, scene.executing_job("i").await);
     vec![
@@ -99,7 +99,7 @@ async fn run_cases(scene: &mut Scene) -> Vec<Case> {
     ]
 }
 
-async fn bulk_cases(scene: &mut Scene) -> Vec<Case> {
+async fn bulk_cases(scene: &mut Fixture) -> Vec<Case> {
     let (j, k) = (scene.schedule_with_dead_runs("j").await, scene.schedule_with_dead_runs("k").await);
     let (l, m) = (scene.dead_job("l").await, scene.submit(periodic("m")).await);
     let runs = |job: &str| [format!("{job}/0"), format!("{job}/1")];
@@ -113,7 +113,7 @@ async fn bulk_cases(scene: &mut Scene) -> Vec<Case> {
     ]
 }
 
-async fn other_cases(scene: &mut Scene) -> Vec<Case> {
+async fn other_cases(scene: &mut Fixture) -> Vec<Case> {
     let n = scene.dead_job("n").await;
     scene.dead_job("o").await;
     scene.call("POST /v1/access/tokens", json!({ "name": "bystander", "role": "VIEWER" })).await;
@@ -133,7 +133,7 @@ async fn each_operation_touches_only_what_it_names_and_is_harmless_when_repeated
     // The test's TaskTracker sends no heartbeats, and its execution must not be reclaimed between two snapshots.
     let cluster =
         Cluster::with(1, |options| options.sessions.reclaim_after = Duration::from_secs(3600)).await;
-    let mut scene = Scene::on(cluster).await;
+    let mut scene = Fixture::on(cluster).await;
     let mut cases = job_cases(&mut scene).await;
     cases.extend(run_cases(&mut scene).await);
     cases.extend(bulk_cases(&mut scene).await);
@@ -159,7 +159,7 @@ async fn each_operation_touches_only_what_it_names_and_is_harmless_when_repeated
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bulk_actions_spare_live_jobs_and_retried_runs_before_the_upgrade_is_finished() {
-    let mut scene = Scene::on(Cluster::as_released_first(1).await).await;
+    let mut scene = Fixture::on(Cluster::as_released_first(1).await).await;
     let (schedule, once) = (scene.schedule_with_dead_runs("a").await, scene.dead_job("b").await);
     scene.freeze().await;
     let runs = [format!("{schedule}/0"), format!("{once}/0")];
@@ -186,7 +186,7 @@ async fn bulk_actions_spare_live_jobs_and_retried_runs_before_the_upgrade_is_fin
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_retry_keeps_the_planned_time_and_waits_for_the_earlier_one() {
-    let mut scene = Scene::on(Cluster::of(1).await).await;
+    let mut scene = Fixture::on(Cluster::of(1).await).await;
     let job = scene.schedule_with_dead_runs("a").await;
     for (number, state) in [(0, "READY"), (1, "WAITING")] {
         let retried = scene.call(&format!("POST /v1/jobs/{job}/runs/{number}/retry"), json!({})).await;
@@ -206,7 +206,7 @@ async fn a_retry_keeps_the_planned_time_and_waits_for_the_earlier_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_a_replacement_that_changes_the_job_is_audited() {
-    let scene = Scene::on(Cluster::of(1).await).await;
+    let scene = Fixture::on(Cluster::of(1).await).await;
     let mut job = periodic("a");
     let id = scene.submit(job.clone()).await;
     let result = |response: Value| json!([response["outcome"], response["revision"], response["unchanged"]]);
@@ -222,7 +222,7 @@ async fn only_a_replacement_that_changes_the_job_is_audited() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retention_spares_a_dead_run_and_names_the_limit_that_removed_a_job() {
-    let mut scene = Scene::on(Cluster::of(1).await).await;
+    let mut scene = Fixture::on(Cluster::of(1).await).await;
     let missing = scene.keyed("GET /v1/jobs/1.7", &Value::Null, "").await["error"]["message"].to_string();
     assert!(missing.contains("`finished_kept` = 7d") && !missing.contains("finished_runs_max"), "{missing}");
     let dead = scene.dead_job("dead").await;
@@ -234,7 +234,7 @@ async fn retention_spares_a_dead_run_and_names_the_limit_that_removed_a_job() {
     scene.call("PATCH /v1/limits", json!({ "changes": [{ "name": "finished_runs_max", "value": 1 }] })).await;
     let expire = raftsman::machine::Command::Expire;
     let within = Duration::from_secs(60);
-    scene.cluster.nodes[0].command(expire.lane(), expire, within).await.expect("it is applied");
+    scene.cluster.nodes[0].command(expire.admission_queue(), expire, within).await.expect("it is applied");
     let removed = scene.keyed(&format!("GET /v1/jobs/{}", succeeded[0]), &Value::Null, "").await;
     assert!(removed["error"]["message"].to_string().contains("`finished_runs_max` = 1"), "{removed}");
     assert_eq!(scene.call(&format!("POST /v1/jobs/{dead}/retry"), json!({})).await["outcome"], "ACCEPTED");

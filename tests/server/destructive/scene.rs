@@ -18,7 +18,7 @@ use crate::jobs::{RawTracker, message};
 pub(super) type Snapshot = BTreeMap<String, Value>;
 
 /// A cluster with jobs in known states, together with a TaskTracker and an HTTP client.
-pub(super) struct Scene {
+pub(super) struct Fixture {
     pub(super) cluster: Cluster,
     pub(super) tracker: RawTracker,
     http: Client,
@@ -40,10 +40,10 @@ pub(super) fn changed(before: &Snapshot, after: &Snapshot) -> BTreeSet<String> {
     before.keys().chain(after.keys()).filter(|name| before.get(*name) != after.get(*name)).cloned().collect()
 }
 
-impl Scene {
-    pub(super) async fn on(cluster: Cluster) -> Scene {
+impl Fixture {
+    pub(super) async fn on(cluster: Cluster) -> Fixture {
         let tracker = RawTracker::attach(cluster.channel(0).await, "trade", 64).await;
-        Scene { cluster, tracker, http: http() }
+        Fixture { cluster, tracker, http: http() }
     }
 
     /// Disconnects, so that the nodes can release their directories.

@@ -3,15 +3,15 @@
 
 use serde_json::json;
 
-use super::lies::{Lie, answered, ok};
-use crate::history::{Applied, AppliedCommand, EventKind, Exec, ExecEvent, Save, SaveEvent};
+use super::lies::{Mutation, answered, ok};
+use crate::history::{AppliedCommand, AppliedEntry, EventKind, Exec, ExecEvent, Save, SaveEvent};
 
 fn save(task: &str, t: u64, ev: SaveEvent) -> Save {
     Save { t, client: "c1".into(), task: task.into(), ev, spec: serde_json::Value::Null, err: None }
 }
 
-pub(super) const LIES: &[Lie] = &[
-    Lie {
+pub(super) const LIES: &[Mutation] = &[
+    Mutation {
         says: "a JobClient was answered that its job is saved, and it never came",
         noticed_by: &["F2"],
         tell: |evidence| {
@@ -22,7 +22,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "what a JobClient submitted was done twice",
         noticed_by: &["F2"],
         tell: |evidence| {
@@ -36,7 +36,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "what a JobClient submitted later came first",
         noticed_by: &["F2"],
         tell: |evidence| {
@@ -51,7 +51,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a JobClient saved nothing",
         noticed_by: &["F2"],
         tell: |evidence| {
@@ -63,12 +63,12 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "what was suspended and not resumed was dispatched",
         noticed_by: &["A2", "C5"],
         tell: |evidence| {
             evidence.logs.values_mut().try_for_each(|log| {
-                let resumes = |entry: &&mut Applied| {
+                let resumes = |entry: &&mut AppliedEntry| {
                     entry.commands.iter().any(|one| one.command.get("resume").is_some())
                 };
                 log.iter_mut().find(resumes)?.commands.clear();
@@ -76,12 +76,12 @@ pub(super) const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "what was deleted was dispatched",
         noticed_by: &["A2", "C5"],
         tell: |evidence| {
             evidence.logs.values_mut().try_for_each(|log| {
-                let suspends = |entry: &&mut Applied| {
+                let suspends = |entry: &&mut AppliedEntry| {
                     entry.commands.iter().any(|one| one.command.get("suspend").is_some())
                 };
                 let entry = log.iter_mut().find(suspends)?;
@@ -93,7 +93,7 @@ pub(super) const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a job was answered as suspended, and it was so before",
         noticed_by: &["A2"],
         tell: |evidence| {
@@ -102,7 +102,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a job did not come to its end until its JobTrackers lost their power",
         noticed_by: &["B4"],
         tell: |evidence| {
@@ -110,7 +110,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "an instant that became due just before its job was cancelled has no row in the ledger",
         noticed_by: &["K1"],
         tell: |evidence| {
@@ -118,7 +118,7 @@ pub(super) const LIES: &[Lie] = &[
             ledger.v["runs"].as_array_mut()?.pop().map(drop)
         },
     },
-    Lie {
+    Mutation {
         says: "an instant of a repeat has no row in the ledger",
         noticed_by: &["K5"],
         tell: |evidence| {
@@ -128,7 +128,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "what replaced a revision that had run was cancelled, and had begun",
         noticed_by: &["C2", "L2"],
         tell: |evidence| {
@@ -143,7 +143,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "the replaced revision was executed again after the cancel, by nobody's leave",
         noticed_by: &["C2", "L2"],
         tell: |evidence| {
@@ -157,7 +157,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a list by type left a job out",
         noticed_by: &["Q1"],
         tell: |evidence| {
@@ -165,7 +165,7 @@ pub(super) const LIES: &[Lie] = &[
             list.v["jobs"].as_array_mut()?.pop().map(drop)
         },
     },
-    Lie {
+    Mutation {
         says: "a list by type shows a job of another one",
         noticed_by: &["Q1"],
         tell: |evidence| {
@@ -176,7 +176,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a stale read went back behind the one before it",
         noticed_by: &["Q1"],
         tell: |evidence| {
@@ -187,7 +187,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "who flooded the cluster was sent away, and not told when to come again",
         noticed_by: &["O1"],
         tell: |evidence| {
@@ -196,7 +196,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "who flooded the cluster was told of a fault of the cluster's own",
         noticed_by: &["O1"],
         tell: |evidence| {
@@ -205,7 +205,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "most of the flood had no answer in time",
         noticed_by: &["O1"],
         tell: |evidence| {
@@ -222,7 +222,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "the jobs of the quiet group stood in the line of the flood",
         noticed_by: &["O2"],
         tell: |evidence| {
@@ -233,7 +233,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "the quiet group was sent away with the flood",
         noticed_by: &["O2"],
         tell: |evidence| {
@@ -243,7 +243,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "after the flood a JobTracker kept its memory",
         noticed_by: &["O3"],
         tell: |evidence| {
@@ -251,7 +251,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "after the flood its connections stayed open",
         noticed_by: &["O3"],
         tell: |evidence| {
@@ -259,7 +259,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "after the flood submits stayed slow",
         noticed_by: &["O3"],
         tell: |evidence| {
@@ -267,7 +267,7 @@ pub(super) const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "the machine stood still",
         noticed_by: &["X1"],
         tell: |evidence| {

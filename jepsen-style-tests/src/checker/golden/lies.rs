@@ -4,14 +4,14 @@
 use serde_json::{Value, json};
 
 use super::world::{NODES, honest};
-use crate::checker::evidence::{CrashMarker, Digested, Evidence};
-use crate::checker::{Case, Judged, Verdict, check};
-use crate::history::{Applied, Event, EventKind, Exec, ExecEvent, FaultEdge};
+use crate::checker::evidence::{CrashMarker, Evidence, NodeDigest};
+use crate::checker::{Analysis, RuleFinding, Verdict, check};
+use crate::history::{AppliedEntry, Event, EventKind, Exec, ExecEvent, FaultEdge};
 
 pub(super) fn judge(evidence: &Evidence) -> (Verdict, Vec<(&'static str, Verdict, String)>) {
-    let case = Case::new(evidence);
+    let case = Analysis::new(evidence);
     let (verdict, judged) = check(&case);
-    let told = judged.into_iter().map(|Judged { rule, finding }| {
+    let told = judged.into_iter().map(|RuleFinding { rule, finding }| {
         let why = finding.examples.first().or(finding.doubts.first()).cloned().unwrap_or_default();
         (rule.id, finding.verdict(), why)
     });
@@ -33,18 +33,18 @@ fn an_honest_world_is_valid_and_exercises_the_rules() {
 }
 
 /// A change that corrupts the evidence, and the rules that must detect it. Other rules may detect it too.
-pub(super) struct Lie {
+pub(super) struct Mutation {
     pub(super) says: &'static str,
     pub(super) noticed_by: &'static [&'static str],
     /// Whether there was something to lie about.
     pub(super) tell: fn(&mut Evidence) -> Option<()>,
 }
 
-fn on_all(evidence: &mut Evidence, change: impl Fn(&mut Vec<Applied>) -> Option<()>) -> Option<()> {
+fn on_all(evidence: &mut Evidence, change: impl Fn(&mut Vec<AppliedEntry>) -> Option<()>) -> Option<()> {
     NODES.iter().try_for_each(|node| change(evidence.logs.get_mut(*node).expect("all nodes have logs")))
 }
 
-fn reply(log: &mut [Applied], of: impl Fn(&Value, &Value) -> bool) -> Option<&mut Value> {
+fn reply(log: &mut [AppliedEntry], of: impl Fn(&Value, &Value) -> bool) -> Option<&mut Value> {
     let commands = log.iter_mut().flat_map(|entry| entry.commands.iter_mut());
     let mut found = commands.filter(|one| one.reply.as_ref().is_some_and(|reply| of(&one.command, reply)));
     found.next()?.reply.as_mut()
@@ -72,8 +72,8 @@ fn begun(execs: &[Exec]) -> Option<usize> {
     execs.iter().position(|exec| exec.execution == ended && exec.ev == ExecEvent::Begin)
 }
 
-const LIES: &[Lie] = &[
-    Lie {
+const LIES: &[Mutation] = &[
+    Mutation {
         says: "an end was heard by nobody",
         noticed_by: &["B5"],
         tell: |evidence| {
@@ -82,7 +82,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "feedback was acknowledged although its handler failed",
         noticed_by: &["B5"],
         tell: |evidence| {
@@ -91,7 +91,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "feedback tells another fate than the ledger",
         noticed_by: &["B5"],
         tell: |evidence| {
@@ -100,7 +100,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "feedback came of a run that never was",
         noticed_by: &["B5"],
         tell: |evidence| {
@@ -110,7 +110,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "one node replied otherwise",
         noticed_by: &["A1"],
         tell: |evidence| {
@@ -119,7 +119,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "one node has another digest",
         noticed_by: &["A1"],
         tell: |evidence| {
@@ -127,16 +127,16 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "one node, asked, has another digest",
         noticed_by: &["A1"],
         tell: |evidence| {
             let index = evidence.logs["n1"].last()?.index;
-            evidence.digests.push(Digested { node: "n2".into(), index, digest: "beef".into() });
+            evidence.digests.push(NodeDigest { node: "n2".into(), index, digest: "beef".into() });
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "all nodes accepted a stale completion",
         noticed_by: &["A2", "B3"],
         tell: |evidence| {
@@ -147,7 +147,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "all nodes called a good completion stale",
         noticed_by: &["A2", "B3"],
         tell: |evidence| {
@@ -158,7 +158,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "an acknowledged job is not in the log",
         noticed_by: &["A2", "B1"],
         tell: |evidence| {
@@ -173,7 +173,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a job was acknowledged under another id",
         noticed_by: &["A2", "A3"],
         tell: |evidence| {
@@ -182,7 +182,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "an acknowledged job was not found at the end",
         noticed_by: &["A3", "B1", "Q1"],
         tell: |evidence| {
@@ -195,7 +195,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "what surely failed is in the log",
         noticed_by: &["A2"],
         tell: |evidence| {
@@ -204,7 +204,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a read saw the past",
         noticed_by: &["A2"],
         tell: |evidence| {
@@ -212,7 +212,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a cancel was answered otherwise to its client",
         noticed_by: &["A2", "A3"],
         tell: |evidence| {
@@ -221,7 +221,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "what executed was cancelled, in the log too",
         noticed_by: &["A2", "C3"],
         tell: |evidence| {
@@ -233,7 +233,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a known job was not found, in the log too",
         noticed_by: &["A2", "C3"],
         tell: |evidence| {
@@ -244,7 +244,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a cancelled job was dispatched",
         noticed_by: &["A2", "C1"],
         tell: |evidence| {
@@ -260,7 +260,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a cancelled job was begun",
         noticed_by: &["C2", "L2"],
         tell: |evidence| {
@@ -273,7 +273,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "nobody was told to stop",
         noticed_by: &["C4"],
         tell: |evidence| {
@@ -281,11 +281,11 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a request that came again was done again",
         noticed_by: &["A2", "B2"],
         tell: |evidence| {
-            let count = |request: &Value, log: &[Applied]| {
+            let count = |request: &Value, log: &[AppliedEntry]| {
                 let commands = log.iter().flat_map(|entry| &entry.commands);
                 commands.filter(|one| one.command["submit"]["request"] == *request).count()
             };
@@ -301,7 +301,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a success that nobody began",
         noticed_by: &["B4"],
         tell: |evidence| {
@@ -311,7 +311,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a result was never reported",
         noticed_by: &["F1"],
         tell: |evidence| {
@@ -325,7 +325,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "nothing had happened to a TaskTracker that lost its executions",
         noticed_by: &["L5"],
         tell: |evidence| {
@@ -333,7 +333,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "one execution was begun twice",
         noticed_by: &["L2"],
         tell: |evidence| {
@@ -344,7 +344,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "an execution that nobody agreed on",
         noticed_by: &["L2"],
         tell: |evidence| {
@@ -353,7 +353,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a run was dispatched twice at once",
         noticed_by: &["A2", "L1"],
         tell: |evidence| {
@@ -367,7 +367,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a fencing token fell",
         noticed_by: &["L1"],
         tell: |evidence| {
@@ -379,7 +379,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "the outside store took a zombie's effect",
         noticed_by: &["L3"],
         tell: |evidence| {
@@ -387,7 +387,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "the paused TaskTracker was never paused",
         noticed_by: &["L4"],
         tell: |evidence| {
@@ -395,7 +395,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "an instant of the calendar was left out",
         noticed_by: &["K1"],
         tell: |evidence| {
@@ -407,7 +407,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a run began before it was due",
         noticed_by: &["K2"],
         tell: |evidence| {
@@ -416,7 +416,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a run began late without a reason",
         noticed_by: &["K3"],
         tell: |evidence| {
@@ -429,7 +429,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a count of three was a count of two",
         noticed_by: &["A2", "K5"],
         tell: |evidence| {
@@ -441,7 +441,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "what was missed was to be skipped",
         noticed_by: &["K4"],
         tell: |evidence| {
@@ -454,7 +454,7 @@ const LIES: &[Lie] = &[
             })
         },
     },
-    Lie {
+    Mutation {
         says: "a node fell silent after the heal",
         noticed_by: &["V1"],
         tell: |evidence| {
@@ -463,7 +463,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a node lags behind for ever",
         noticed_by: &["V1"],
         tell: |evidence| {
@@ -472,7 +472,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "next to nothing was asked",
         noticed_by: &["X1"],
         tell: |evidence| {
@@ -480,7 +480,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "no fault came about",
         noticed_by: &["X1"],
         tell: |evidence| {
@@ -488,7 +488,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a node panicked",
         noticed_by: &["X2"],
         tell: |evidence| {
@@ -497,7 +497,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a node panicked elsewhere than at its failpoint",
         noticed_by: &["X2"],
         tell: |evidence| {
@@ -511,7 +511,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a line was lost",
         noticed_by: &["A0"],
         tell: |evidence| {
@@ -520,7 +520,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "a fault never ended",
         noticed_by: &["A0"],
         tell: |evidence| {
@@ -528,7 +528,7 @@ const LIES: &[Lie] = &[
             Some(())
         },
     },
-    Lie {
+    Mutation {
         says: "an entry was not exported",
         noticed_by: &["A2"],
         tell: |evidence| on_all(evidence, |log| (log.len() > 30).then(|| drop(log.remove(20)))),

@@ -23,7 +23,7 @@ fn a_random_lie_makes_no_run_valid() {
     let mut missed = Vec::new();
     for seed in seeds {
         let mut evidence = honest(seed % 4);
-        let mut draw = Draw(seed.wrapping_mul(0x2545_F491_4F6C_DD1D));
+        let mut draw = MutationRng(seed.wrapping_mul(0x2545_F491_4F6C_DD1D));
         let (kind, lie) = LIES[usize::try_from(seed).unwrap() % LIES.len()];
         let Some(what) = lie(&mut evidence, &mut draw) else { continue };
         *told.entry(kind).or_default() += 1;
@@ -37,9 +37,9 @@ fn a_random_lie_makes_no_run_valid() {
 }
 
 /// A seeded random number generator that chooses what to mutate.
-struct Draw(u64);
+struct MutationRng(u64);
 
-impl Draw {
+impl MutationRng {
     fn below(&mut self, n: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let x = (self.0 ^ (self.0 >> 31)).wrapping_mul(0x94D0_49BB_1331_11EB);
@@ -52,9 +52,9 @@ impl Draw {
 }
 
 /// Mutates the evidence and describes the change. Returns `None` if there is nothing to mutate.
-type Tell = fn(&mut Evidence, &mut Draw) -> Option<String>;
+type MutateFn = fn(&mut Evidence, &mut MutationRng) -> Option<String>;
 
-const LIES: [(&str, Tell); 7] = [
+const LIES: [(&str, MutateFn); 7] = [
     ("a reply turned over", turn_a_reply),
     ("an answer turned over", turn_an_answer),
     ("an answer dropped", drop_an_answer),
@@ -81,7 +81,7 @@ fn turned(reply: &Value) -> Option<Value> {
     })
 }
 
-fn turn_a_reply(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
+fn turn_a_reply(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     let log = &evidence.logs["n1"];
     let places: Vec<(usize, usize)> = (0..log.len())
         .flat_map(|entry| (0..log[entry].commands.len()).map(move |place| (entry, place)))
@@ -102,7 +102,7 @@ fn ended(evidence: &Evidence, mutations: bool) -> Vec<usize> {
         .collect()
 }
 
-fn turn_an_answer(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
+fn turn_an_answer(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     let i = draw.one(&ended(evidence, true))?;
     let event = &mut evidence.history[i];
     let answer = event.v.get_mut("answer")?;
@@ -114,7 +114,7 @@ fn turn_an_answer(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
     Some(event.req.clone())
 }
 
-fn drop_an_answer(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
+fn drop_an_answer(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     // The last of a process may stay open.
     let last_of =
         |i: &usize| !evidence.history[i + 1..].iter().any(|later| later.p == evidence.history[*i].p);
@@ -123,7 +123,7 @@ fn drop_an_answer(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
     Some(evidence.history.remove(i).req)
 }
 
-fn drop_an_entry(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
+fn drop_an_entry(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     let entry = draw.below(evidence.logs["n1"].len() - 1);
     for node in NODES {
         evidence.logs.get_mut(node)?.remove(entry);
@@ -149,12 +149,12 @@ fn beginnings(evidence: &Evidence) -> Vec<usize> {
     (0..execs.len()).filter(|i| execs[*i].ev == ExecEvent::Begin && is_well(execs[*i].execution)).collect()
 }
 
-fn drop_a_beginning(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
+fn drop_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     let i = draw.one(&beginnings(evidence))?;
     Some(evidence.execs.remove(i).run)
 }
 
-fn double_a_beginning(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
+fn double_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     let i = draw.one(&beginnings(evidence))?;
     let mut again = evidence.execs[i].clone();
     again.t += 50_000;
@@ -162,7 +162,7 @@ fn double_a_beginning(evidence: &mut Evidence, draw: &mut Draw) -> Option<String
     Some(evidence.execs[i].run.clone())
 }
 
-fn move_a_beginning(evidence: &mut Evidence, draw: &mut Draw) -> Option<String> {
+fn move_a_beginning(evidence: &mut Evidence, draw: &mut MutationRng) -> Option<String> {
     let i = draw.one(&beginnings(evidence))?;
     let exec = &mut evidence.execs[i];
     // Before it was due, whenever that was.

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use crate::checker::command::Command;
 use crate::checker::model::{Model, State};
-use crate::checker::reply::{ActAnswer, CancelAnswer, CompleteAnswer, Fate, Reply, SubmitAnswer};
-use crate::checker::words::{At, Id, RunRef};
+use crate::checker::reply::{ActionResult, CancelResult, CompleteResult, FinalState, Reply, SubmitResult};
+use crate::checker::words::{Id, RunRef, WallTime};
 
 /// What the model says it does not follow; of requests that come again it cannot tell whether they are the same, since no log
 /// export shows payloads. No workload updates jobs, pauses groups, drains TaskTrackers or asks for alarms, so the model knows
@@ -53,7 +53,7 @@ fn the_model_tells_every_story_as_the_product_does() {
         if BEYOND.contains(&name) {
             continue;
         }
-        let mut story = Story { name, ..Story::default() };
+        let mut story = ScenarioRunner { name, ..ScenarioRunner::default() };
         std::fs::read_to_string(path).unwrap().lines().for_each(|line| story.line(line));
         replies += story.replies;
         shown += story.shown;
@@ -65,7 +65,7 @@ fn the_model_tells_every_story_as_the_product_does() {
 
 /// The state of the model while it runs one scenario.
 #[derive(Default)]
-struct Story<'a> {
+struct ScenarioRunner<'a> {
     name: &'a str,
     model: Model,
     index: u64,
@@ -75,7 +75,7 @@ struct Story<'a> {
     shown: usize,
 }
 
-impl Story<'_> {
+impl ScenarioRunner<'_> {
     fn line(&mut self, line: &str) {
         if let Some(shown) = line.strip_prefix("    | ") {
             return self.show(shown);
@@ -238,7 +238,7 @@ fn list(text: Option<&str>) -> Vec<&str> {
 }
 
 fn time(ms: &str) -> String {
-    At(ms.parse().unwrap()).to_string()
+    WallTime(ms.parse().unwrap()).to_string()
 }
 
 fn spec(words: &[&str]) -> Value {
@@ -308,18 +308,18 @@ fn tell(reply: &Reply) -> Vec<String> {
         Reply::Refused(refusal) => one(format!("refused: {}", refusal.reason)),
         Reply::Submitted(answers) => answers.iter().map(tell_submit).collect(),
         Reply::Cancelled(answer) => one(match answer {
-            CancelAnswer::Cancelled(id) => format!("CANCELLED {id}"),
-            CancelAnswer::CancelRequested(id) => format!("CANCEL_REQUESTED {id}"),
-            CancelAnswer::AlreadyFinished { job, fate } => {
+            CancelResult::Cancelled(id) => format!("CANCELLED {id}"),
+            CancelResult::CancelRequested(id) => format!("CANCEL_REQUESTED {id}"),
+            CancelResult::AlreadyFinished { job, fate } => {
                 format!("ALREADY_FINISHED {job} {}", fate_word(*fate))
             }
-            CancelAnswer::NotFound => "NOT_FOUND".into(),
+            CancelResult::NotFound => "NOT_FOUND".into(),
         }),
         Reply::Acted(answer) => one(tell_act(answer)),
         Reply::Completed(answers) => {
-            let word = |answer: &CompleteAnswer| match answer {
-                CompleteAnswer::Accepted => "accepted".into(),
-                CompleteAnswer::Stale => "stale".into(),
+            let word = |answer: &CompleteResult| match answer {
+                CompleteResult::Accepted => "accepted".into(),
+                CompleteResult::Stale => "stale".into(),
             };
             answers.iter().map(word).collect()
         }
@@ -337,35 +337,37 @@ fn tell(reply: &Reply) -> Vec<String> {
     }
 }
 
-fn tell_submit(answer: &SubmitAnswer) -> String {
+fn tell_submit(answer: &SubmitResult) -> String {
     match answer {
-        SubmitAnswer::Accepted(id) => format!("accepted {id}"),
-        SubmitAnswer::Exists(id) => format!("exists {id}"),
-        SubmitAnswer::Conflict(id) => format!("conflict {id}"),
-        SubmitAnswer::Replaced { job, revision } => format!("replaced {job} rev {revision}"),
-        SubmitAnswer::Refused(refusal) => format!("refused: {refusal}"),
+        SubmitResult::Accepted(id) => format!("accepted {id}"),
+        SubmitResult::Exists(id) => format!("exists {id}"),
+        SubmitResult::Conflict(id) => format!("conflict {id}"),
+        SubmitResult::Replaced { job, revision } => format!("replaced {job} rev {revision}"),
+        SubmitResult::Refused(refusal) => format!("refused: {refusal}"),
     }
 }
 
-fn tell_act(answer: &ActAnswer) -> String {
+fn tell_act(answer: &ActionResult) -> String {
     let word = answer.word().to_uppercase();
     match answer {
-        ActAnswer::StillExecuting(run) => format!("STILL_EXECUTING {run}"),
-        ActAnswer::AlreadyFinished { job, fate } => format!("{word} {job} {}", fate_word(*fate)),
-        ActAnswer::Triggered(run) | ActAnswer::AlreadyReady(run) | ActAnswer::AlreadyRunning(run) => {
+        ActionResult::StillExecuting(run) => format!("STILL_EXECUTING {run}"),
+        ActionResult::AlreadyFinished { job, fate } => format!("{word} {job} {}", fate_word(*fate)),
+        ActionResult::Triggered(run)
+        | ActionResult::AlreadyReady(run)
+        | ActionResult::AlreadyRunning(run) => {
             format!("{word} {run}")
         }
         _ => answer.job().map_or(word.clone(), |job| format!("{word} {job}")),
     }
 }
 
-fn fate_word(fate: Fate) -> &'static str {
+fn fate_word(fate: FinalState) -> &'static str {
     match fate {
-        Fate::Succeeded => "succeeded",
-        Fate::Failed => "failed",
-        Fate::Dead => "dead",
-        Fate::Cancelled => "cancelled",
-        Fate::Skipped => "skipped",
+        FinalState::Succeeded => "succeeded",
+        FinalState::Failed => "failed",
+        FinalState::Dead => "dead",
+        FinalState::Cancelled => "cancelled",
+        FinalState::Skipped => "skipped",
     }
 }
 

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 use super::written::reply_json;
 use crate::checker::command::{Command, JobType};
 use crate::checker::evidence::Evidence;
-use crate::checker::model::{Model, Settled, State};
-use crate::checker::reply::{CancelAnswer, Push, Reply, SubmitAnswer};
-use crate::checker::words::{At, Id, RunRef};
+use crate::checker::model::{Model, SettledRange, State};
+use crate::checker::reply::{CancelResult, Push, Reply, SubmitResult};
+use crate::checker::words::{Id, RunRef, WallTime};
 use crate::history::{
-    Applied, AppliedCommand, Effect, Event, EventKind, Exec, ExecEvent, Fault, FaultEdge, FaultOutcome,
-    Flood, Heard, RunInfo, Save, SaveEvent, Usage,
+    AppliedCommand, AppliedEntry, Effect, Event, EventKind, Exec, ExecEvent, Fault, FaultEdge, FaultOutcome,
+    Flood, ReceivedFeedback, RunInfo, Save, SaveEvent, Usage,
 };
 
 /// The monotonic clock when the world begins.
@@ -27,18 +27,18 @@ const TRACKERS: [&str; 2] = ["w1", "w2"];
 const LOUD: &str = "w3";
 
 /// A correct cluster that produces evidence from a seed.
-pub(super) struct World {
+pub(super) struct FakeCluster {
     rng: u64,
     /// Milliseconds since the world began.
     ms: i64,
     index: u64,
     term: u64,
     model: Model,
-    entries: Vec<Applied>,
+    entries: Vec<AppliedEntry>,
     history: Vec<Event>,
     execs: Vec<Exec>,
     effects: Vec<Effect>,
-    heard: Vec<Heard>,
+    heard: Vec<ReceivedFeedback>,
     faults: Vec<Fault>,
     process: u64,
     names: u64,
@@ -68,7 +68,7 @@ struct Cron {
 
 /// The evidence of a world that lived some seconds.
 pub(super) fn honest(seed: u64) -> Evidence {
-    let world = World {
+    let world = FakeCluster {
         rng: seed,
         ms: 0,
         index: 0,
@@ -115,7 +115,7 @@ fn saves(history: &[Event]) -> Vec<Save> {
     saves
 }
 
-impl World {
+impl FakeCluster {
     fn live(mut self) -> Evidence {
         TRACKERS.iter().for_each(|tracker| self.online(tracker, 1));
         let cron = json!({"job_type": "cron", "expression": "* * * * * ?", "zone": "UTC", "rely_on_prev_cycle": false});
@@ -184,7 +184,7 @@ impl World {
             settings: Vec::new(),
             stalled_ms: 0,
             filesystem: "ext4".into(),
-            started_at: At(EPOCH_MS).to_string(),
+            started_at: WallTime(EPOCH_MS).to_string(),
             started_ns: START_NS,
             faults_from_ns: ns(quiet),
             healed_ns: ns(healed),
@@ -244,8 +244,8 @@ impl World {
             replies.push(reply);
         }
         let digest = Some(format!("{:016x}", self.index * 7919));
-        let at = At(self.wall()).to_string();
-        self.entries.push(Applied { index: self.index, term: self.term, at, digest, commands: applied });
+        let at = WallTime(self.wall()).to_string();
+        self.entries.push(AppliedEntry { index: self.index, term: self.term, at, digest, commands: applied });
         replies
     }
 
@@ -329,7 +329,7 @@ impl World {
         let command = json!({"submit": {"request": null, "jobs": [spec]}});
         let reply = self.operate("submit", &task, node, json!({"spec": spec}), Some(command));
         let Some(Reply::Submitted(answers)) = reply else { panic!("{reply:?}") };
-        let SubmitAnswer::Accepted(id) = answers[0] else { panic!("{answers:?}") };
+        let SubmitResult::Accepted(id) = answers[0] else { panic!("{answers:?}") };
         self.jobs.push((task, id));
         id
     }
@@ -338,7 +338,7 @@ impl World {
         let command = json!({"cancel": {"request": null, "job": {"id": id.to_string()}}});
         let asked = json!({"job_id": id.to_string()});
         let reply = self.operate("cancel", task, NODES[0], asked, Some(command));
-        if let Some(Reply::Cancelled(CancelAnswer::CancelRequested(_))) = reply {
+        if let Some(Reply::Cancelled(CancelResult::CancelRequested(_))) = reply {
             let stopped: Vec<Id> =
                 self.running.iter().filter(|(_, run)| run.push.run.job == id).map(|(id, _)| *id).collect();
             for execution in stopped {
@@ -357,9 +357,9 @@ impl World {
     /// One page holds it all.
     fn read_ledger(&mut self, task: &str, id: Id) {
         let asked = json!({"job_id": id.to_string(), "page_token": ""});
-        let row = |settled: &Settled| {
-            let until = At(settled.last()).to_string();
-            json!({"planned": At(settled.first()).to_string(), "until": until, "state": "succeeded"})
+        let row = |settled: &SettledRange| {
+            let until = WallTime(settled.last()).to_string();
+            json!({"planned": WallTime(settled.first()).to_string(), "until": until, "state": "succeeded"})
         };
         let rows: Vec<Value> = self.model.settled(id).iter().map(row).collect();
         self.read("runs", Some(task), asked, json!({"runs": rows, "next_page_token": ""}));
@@ -411,7 +411,7 @@ impl World {
         match self.chance(10) {
             0..3 => drop(self.submit(&json!({"job_type": "real_time", "max_retries": 1}))),
             3 => {
-                let due = At(self.wall() + 80 + i64::try_from(self.chance(200)).unwrap()).to_string();
+                let due = WallTime(self.wall() + 80 + i64::try_from(self.chance(200)).unwrap()).to_string();
                 self.submit(&json!({"job_type": "trigger_time", "due": due}));
             }
             4..6 => {
@@ -443,9 +443,9 @@ impl World {
             let Cron { id, after } = self.crons[i];
             if after < wall + 3000 && self.model.jobs[&id].lives {
                 let instants: Vec<i64> = (1..=5).map(|n| (after.div_euclid(1000) + n) * 1000).collect();
-                let told: Vec<String> = instants.iter().map(|at| At(*at).to_string()).collect();
+                let told: Vec<String> = instants.iter().map(|at| WallTime(*at).to_string()).collect();
                 self.commit(vec![json!({"plan": {
-                    "job": id.to_string(), "revision": 1, "after": At(after).to_string(), "instants": told,
+                    "job": id.to_string(), "revision": 1, "after": WallTime(after).to_string(), "instants": told,
                 }})]);
                 self.crons[i].after = instants[4];
             }
@@ -598,7 +598,7 @@ impl World {
         ]);
         self.wait(650);
         self.cancel(id, &task);
-        let due = At(self.wall() + 500).to_string();
+        let due = WallTime(self.wall() + 500).to_string();
         let id = self.submit(&json!({"job_type": "trigger_time", "due": due}));
         let (task, _) = self.jobs.last().cloned().unwrap();
         self.act("suspend", id, &task);
@@ -631,7 +631,7 @@ impl World {
         }
         self.pass(200, 300);
         self.lead();
-        let due = At(self.wall() + 20_000).to_string();
+        let due = WallTime(self.wall() + 20_000).to_string();
         let next = json!({
             "task_id": task, "node_group": "g", "kind": "k", "backoff": {"fixed_ms": 50},
             "job_type": "trigger_time", "due": due, "on_conflict": "replace",
@@ -639,7 +639,7 @@ impl World {
         let command = json!({"submit": {"request": null, "jobs": [next]}});
         let reply = self.operate("submit", &task, NODES[0], json!({"spec": next}), Some(command));
         assert!(
-            matches!(&reply, Some(Reply::Submitted(answers)) if matches!(answers[0], SubmitAnswer::Replaced { .. }))
+            matches!(&reply, Some(Reply::Submitted(answers)) if matches!(answers[0], SubmitResult::Replaced { .. }))
         );
         self.cancel(id, &task);
     }
@@ -713,7 +713,7 @@ impl World {
             for ok in times {
                 self.pass(1, 5);
                 let (t, run, state) = (self.t(), run.to_string(), state.clone());
-                self.heard.push(Heard {
+                self.heard.push(ReceivedFeedback {
                     t,
                     client: "c1".into(),
                     run,

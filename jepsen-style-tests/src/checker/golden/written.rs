@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::checker::reply::{ActAnswer, CancelAnswer, CompleteAnswer, Fate, Reply, SubmitAnswer};
+use crate::checker::reply::{ActionResult, CancelResult, CompleteResult, FinalState, Reply, SubmitResult};
 
 pub(super) fn reply_json(reply: &Reply) -> Value {
     match reply {
@@ -18,9 +18,9 @@ pub(super) fn reply_json(reply: &Reply) -> Value {
         Reply::Cancelled(answer) => json!({"cancelled": cancelled(answer)}),
         Reply::Acted(answer) => json!({"acted": acted(answer)}),
         Reply::Completed(answers) => {
-            let word = |answer: &CompleteAnswer| match answer {
-                CompleteAnswer::Accepted => "accepted",
-                CompleteAnswer::Stale => "stale",
+            let word = |answer: &CompleteResult| match answer {
+                CompleteResult::Accepted => "accepted",
+                CompleteResult::Stale => "stale",
             };
             json!({"completed": answers.iter().map(word).collect::<Vec<_>>()})
         }
@@ -40,53 +40,53 @@ pub(super) fn reply_json(reply: &Reply) -> Value {
     }
 }
 
-fn submitted(answer: &SubmitAnswer) -> Value {
+fn submitted(answer: &SubmitResult) -> Value {
     match answer {
-        SubmitAnswer::Accepted(id) => json!({"accepted": id.to_string()}),
-        SubmitAnswer::Exists(id) => json!({"exists": id.to_string()}),
-        SubmitAnswer::Conflict(id) => json!({"conflict": id.to_string()}),
-        SubmitAnswer::Replaced { job, revision } => {
+        SubmitResult::Accepted(id) => json!({"accepted": id.to_string()}),
+        SubmitResult::Exists(id) => json!({"exists": id.to_string()}),
+        SubmitResult::Conflict(id) => json!({"conflict": id.to_string()}),
+        SubmitResult::Replaced { job, revision } => {
             json!({"replaced": {"job": job.to_string(), "revision": revision}})
         }
-        SubmitAnswer::Refused(refusal) => json!({"refused": {"reason": refusal.reason}}),
+        SubmitResult::Refused(refusal) => json!({"refused": {"reason": refusal.reason}}),
     }
 }
 
-fn acted(answer: &ActAnswer) -> Value {
+fn acted(answer: &ActionResult) -> Value {
     let word = match answer {
-        ActAnswer::NotFound => return json!("not_found"),
-        ActAnswer::StillExecuting(_) => "still_executing",
+        ActionResult::NotFound => return json!("not_found"),
+        ActionResult::StillExecuting(_) => "still_executing",
         _ => answer.word(),
     };
     match answer {
-        ActAnswer::AlreadyFinished { job, fate } => {
+        ActionResult::AlreadyFinished { job, fate } => {
             json!({word: {"job": job.to_string(), "fate": fate_json(*fate)}})
         }
-        ActAnswer::Triggered(run)
-        | ActAnswer::AlreadyReady(run)
-        | ActAnswer::AlreadyRunning(run)
-        | ActAnswer::StillExecuting(run) => json!({word: run.to_string()}),
+        ActionResult::Triggered(run)
+        | ActionResult::AlreadyReady(run)
+        | ActionResult::AlreadyRunning(run)
+        | ActionResult::StillExecuting(run) => json!({word: run.to_string()}),
         _ => json!({word: answer.job().map(|job| job.to_string())}),
     }
 }
 
-fn fate_json(fate: Fate) -> Value {
+fn fate_json(fate: FinalState) -> Value {
     match fate {
-        Fate::Succeeded => json!("succeeded"),
-        Fate::Failed => json!("failed"),
-        Fate::Dead => json!("dead"),
-        Fate::Cancelled => json!("cancelled"),
-        Fate::Skipped => json!({"skipped": {"reason": "misfired"}}),
+        FinalState::Succeeded => json!("succeeded"),
+        FinalState::Failed => json!("failed"),
+        FinalState::Dead => json!("dead"),
+        FinalState::Cancelled => json!("cancelled"),
+        FinalState::Skipped => json!({"skipped": {"reason": "misfired"}}),
     }
 }
 
-fn cancelled(answer: &CancelAnswer) -> Value {
+fn cancelled(answer: &CancelResult) -> Value {
     match answer {
-        CancelAnswer::Cancelled(id) => json!({"cancelled": id.to_string()}),
-        CancelAnswer::CancelRequested(id) => json!({"cancel_requested": id.to_string()}),
-        CancelAnswer::AlreadyFinished { job, fate } => {
+        CancelResult::Cancelled(id) => json!({"cancelled": id.to_string()}),
+        CancelResult::CancelRequested(id) => json!({"cancel_requested": id.to_string()}),
+        CancelResult::AlreadyFinished { job, fate } => {
             json!({"already_finished": {"job": job.to_string(), "fate": fate_json(*fate)}})
         }
-        CancelAnswer::NotFound => json!("not_found"),
+        CancelResult::NotFound => json!("not_found"),
     }
 }

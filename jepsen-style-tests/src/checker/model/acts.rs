@@ -1,9 +1,9 @@
 //! Models the job actions: suspend, resume, trigger, delete, and the retry of the last dead run.
 
-use super::rhythm::Rhythm;
-use super::{Beyond, Model, Skip, State, Stop};
-use crate::checker::command::{JobRef, OnJob};
-use crate::checker::reply::{ActAnswer, Fate, Reply};
+use super::rhythm::Recurrence;
+use super::{Model, SkipReason, State, Stop, Unsupported};
+use crate::checker::command::{JobActionCommand, JobRef};
+use crate::checker::reply::{ActionResult, FinalState, Reply};
 use crate::checker::words::{Id, RunRef};
 
 /// How many of the last runs a retry of the last dead one looks at.
@@ -11,7 +11,7 @@ const LAST_RUNS_SEEN: u64 = 256;
 
 /// The result of an action or the reason for its rejection. The outer error means that the model cannot
 /// continue.
-type Acted = Result<Result<ActAnswer, &'static str>, Beyond>;
+type ModeledAction = Result<Result<ActionResult, &'static str>, Unsupported>;
 
 impl Model {
     pub(super) fn find(&self, job: &JobRef) -> Option<Id> {
@@ -24,16 +24,16 @@ impl Model {
 
     pub(super) fn act(
         &mut self,
-        act: &OnJob,
+        act: &JobActionCommand,
         recorded: Option<&Reply>,
-        does: fn(&mut Model, Id, Option<Fate>) -> Acted,
-    ) -> Result<Reply, Beyond> {
-        let Some(id) = self.find(&act.job) else { return Ok(Reply::Acted(ActAnswer::NotFound)) };
+        does: fn(&mut Model, Id, Option<FinalState>) -> ModeledAction,
+    ) -> Result<Reply, Unsupported> {
+        let Some(id) = self.find(&act.job) else { return Ok(Reply::Acted(ActionResult::NotFound)) };
         if ![0, self.jobs[&id].revision].contains(&act.expected_revision) {
             return Ok(Reply::refused("revision_differs"));
         }
         let told = match recorded {
-            Some(Reply::Acted(ActAnswer::AlreadyFinished { fate, .. })) => Some(*fate),
+            Some(Reply::Acted(ActionResult::AlreadyFinished { fate, .. })) => Some(*fate),
             _ => None,
         };
         let answer = does(self, id, told)?;
@@ -43,27 +43,27 @@ impl Model {
     }
 
     /// Why it can neither be suspended nor resumed.
-    fn is_beyond(&self, id: Id, told: Option<Fate>) -> Option<ActAnswer> {
+    fn is_beyond(&self, id: Id, told: Option<FinalState>) -> Option<ActionResult> {
         let job = &self.jobs[&id];
         if !job.lives {
-            return Some(ActAnswer::AlreadyFinished { job: id, fate: job.ended_as(told) });
+            return Some(ActionResult::AlreadyFinished { job: id, fate: job.ended_as(told) });
         }
         let mut live = job.runs.values().filter(|run| !matches!(run.state, State::Ended(_)));
         let cancelled = if job.periodic { job.cancelled } else { live.any(|run| run.stop == Stop::Cancel) };
-        cancelled.then_some(ActAnswer::CancelRequested(id))
+        cancelled.then_some(ActionResult::CancelRequested(id))
     }
 
-    pub(super) fn suspend(&mut self, id: Id, told: Option<Fate>) -> Acted {
+    pub(super) fn suspend(&mut self, id: Id, told: Option<FinalState>) -> ModeledAction {
         self.settle_before_the_end(id);
         if let Some(answer) = self.is_beyond(id, told) {
             return Ok(Ok(answer));
         }
         let job = self.jobs.get_mut(&id).expect("it was found");
         if std::mem::replace(&mut job.suspended, true) {
-            return Ok(Ok(ActAnswer::AlreadySuspended(id)));
+            return Ok(Ok(ActionResult::AlreadySuspended(id)));
         }
         job.resumed = None;
-        if let Rhythm::Planned { ahead, ended, .. } = &mut job.rhythm {
+        if let Recurrence::Planned { ahead, ended, .. } = &mut job.rhythm {
             *ended &= ahead.is_empty();
             ahead.clear();
         }
@@ -77,14 +77,14 @@ impl Model {
             }
         }
         let lives = self.jobs[&id].lives;
-        Ok(Ok(if lives { ActAnswer::Suspended(id) } else { ActAnswer::Ended(id) }))
+        Ok(Ok(if lives { ActionResult::Suspended(id) } else { ActionResult::Ended(id) }))
     }
 
     /// It would be dispatched if its job were not suspended: a one-shot job's run is held, that of an instant ends.
     pub(super) fn hold(&mut self, at: RunRef) {
         let run = self.run(at).expect("only called for a run that is there");
         if run.periodic {
-            let fate = if run.executions == 0 { Fate::Skipped } else { Fate::Failed };
+            let fate = if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
             return self.finish(at, fate);
         }
         let until = match run.state {
@@ -96,14 +96,14 @@ impl Model {
         self.make_held(at, until);
     }
 
-    pub(super) fn resume(&mut self, id: Id, told: Option<Fate>) -> Acted {
+    pub(super) fn resume(&mut self, id: Id, told: Option<FinalState>) -> ModeledAction {
         if let Some(answer) = self.is_beyond(id, told) {
             return Ok(Ok(answer));
         }
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("it was found");
         if !std::mem::replace(&mut job.suspended, false) {
-            return Ok(Ok(ActAnswer::NotSuspended(id)));
+            return Ok(Ok(ActionResult::NotSuspended(id)));
         }
         for number in self.jobs[&id].live_numbers() {
             let at = RunRef { job: id, number };
@@ -117,39 +117,39 @@ impl Model {
         self.go_on(id)?;
         self.end_job_if_over(id);
         let lives = self.jobs[&id].lives;
-        Ok(Ok(if lives { ActAnswer::Resumed(id) } else { ActAnswer::Ended(id) }))
+        Ok(Ok(if lives { ActionResult::Resumed(id) } else { ActionResult::Ended(id) }))
     }
 
     /// What of a grid fell due meanwhile is skipped; a cron's next plan says it.
-    fn go_on(&mut self, id: Id) -> Result<(), Beyond> {
+    fn go_on(&mut self, id: Id) -> Result<(), Unsupported> {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("it was found");
         match &job.rhythm {
-            Rhythm::Planned { ended: false, .. } => job.resumed = Some(now),
-            Rhythm::Grid { .. } => {
+            Recurrence::Planned { ended: false, .. } => job.resumed = Some(now),
+            Recurrence::Grid { .. } => {
                 let due = job.rhythm.all_due(now)?;
                 if let (Some(first), Some(last)) = (due.first(), due.last()) {
-                    job.skip(*first, *last, Skip::Suspended);
+                    job.skip(*first, *last, SkipReason::Suspended);
                     job.rhythm.settle(due.len());
                 }
             }
-            Rhythm::Planned { ended: true, .. } | Rhythm::None => {}
+            Recurrence::Planned { ended: true, .. } | Recurrence::None => {}
         }
         Ok(())
     }
 
-    pub(super) fn trigger(&mut self, id: Id, _: Option<Fate>) -> Acted {
+    pub(super) fn trigger(&mut self, id: Id, _: Option<FinalState>) -> ModeledAction {
         let now = self.now;
         let job = &self.jobs[&id];
         let has_one_run = !job.periodic || job.restart;
         let Some(number) = job.live_numbers().first().copied().filter(|_| has_one_run) else {
-            return Ok(self.by_hand(id).map(ActAnswer::Triggered));
+            return Ok(self.by_hand(id).map(ActionResult::Triggered));
         };
         let at = RunRef { job: id, number };
         let run = self.run(at).expect("just listed");
         match run.state {
-            State::Ready => return Ok(Ok(ActAnswer::AlreadyReady(at))),
-            State::Executing(_) => return Ok(Ok(ActAnswer::AlreadyRunning(at))),
+            State::Ready => return Ok(Ok(ActionResult::AlreadyReady(at))),
+            State::Executing(_) => return Ok(Ok(ActionResult::AlreadyRunning(at))),
             State::Suspended { .. } => run.despite = true,
             State::Waiting { .. } | State::Ended(_) => {}
         }
@@ -157,14 +157,14 @@ impl Model {
         let run = self.run(at).expect("just listed");
         (run.due, run.asked) = (run.due.min(now), true);
         self.make_ready(at);
-        Ok(Ok(ActAnswer::Triggered(at)))
+        Ok(Ok(ActionResult::Triggered(at)))
     }
 
-    pub(super) fn delete(&mut self, id: Id, _: Option<Fate>) -> Acted {
+    pub(super) fn delete(&mut self, id: Id, _: Option<FinalState>) -> ModeledAction {
         for number in self.jobs[&id].live_numbers() {
             let at = RunRef { job: id, number };
             if let State::Executing(_) = self.run(at).expect("just listed").state {
-                return Ok(Ok(ActAnswer::StillExecuting(at)));
+                return Ok(Ok(ActionResult::StillExecuting(at)));
             }
         }
         for number in self.jobs[&id].live_numbers() {
@@ -174,14 +174,15 @@ impl Model {
         self.deleted.insert(id, job.settled);
         self.periodic.remove(&id);
         self.keys.retain(|_, holder| *holder != id);
-        Ok(Ok(ActAnswer::Deleted(id)))
+        Ok(Ok(ActionResult::Deleted(id)))
     }
 
     pub(super) fn retry_last_dead(&mut self, job: &JobRef, recorded: Option<&Reply>) -> Reply {
         let Some(id) = self.find(job) else { return Reply::refused("unknown_job") };
         let job = &self.jobs[&id];
         let seen = job.runs.range(job.next_number().saturating_sub(LAST_RUNS_SEEN)..).rev();
-        let dead = seen.filter(|(_, run)| run.state == State::Ended(Fate::Dead)).map(|(number, _)| *number);
+        let dead =
+            seen.filter(|(_, run)| run.state == State::Ended(FinalState::Dead)).map(|(number, _)| *number);
         match dead.take(1).next() {
             Some(number) => self.retry(RunRef { job: id, number }, recorded),
             None => Reply::refused("no_dead_run"),

@@ -3,26 +3,26 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::rhythm::{LIVE_MAX, Rhythm};
-use super::{Beyond, Job, Model, QUEUED, Run, Settled, Skip, State, Stop, Tracker};
+use super::rhythm::{LIVE_MAX, Recurrence};
+use super::{Job, Model, QUEUED, Run, SettledRange, SkipReason, State, Stop, Tracker, Unsupported};
 use crate::checker::command::{JobType, OnConflict, Spec};
-use crate::checker::reply::{Fate, Push, Reply, SubmitAnswer};
-use crate::checker::words::{At, Id, RunRef};
+use crate::checker::reply::{FinalState, Push, Reply, SubmitResult};
+use crate::checker::words::{Id, RunRef, WallTime};
 
 impl Model {
     pub(super) fn submit(
         &mut self,
         spec: &Spec,
-        recorded: Option<&SubmitAnswer>,
-    ) -> Result<SubmitAnswer, Beyond> {
+        recorded: Option<&SubmitResult>,
+    ) -> Result<SubmitResult, Unsupported> {
         let key = (spec.node_group.clone(), spec.task_id.clone());
         let holder = self.keys.get(&key).copied().filter(|id| self.jobs[id].lives);
         match (holder, spec.on_conflict) {
-            (Some(id), OnConflict::Ignore) => return Ok(SubmitAnswer::Exists(id)),
-            (Some(id), OnConflict::Reject) => return Ok(SubmitAnswer::Conflict(id)),
+            (Some(id), OnConflict::Ignore) => return Ok(SubmitResult::Exists(id)),
+            (Some(id), OnConflict::Reject) => return Ok(SubmitResult::Conflict(id)),
             (Some(id), OnConflict::Replace) => {
                 // The log export has no payloads, so only the recorded revision shows that they were equal too.
-                let unchanged = SubmitAnswer::Replaced { job: id, revision: self.jobs[&id].revision };
+                let unchanged = SubmitResult::Replaced { job: id, revision: self.jobs[&id].revision };
                 if self.may_be_unchanged(id, spec) && recorded == Some(&unchanged) {
                     return Ok(unchanged);
                 }
@@ -44,7 +44,7 @@ impl Model {
             lives: true,
             runs: BTreeMap::new(),
             live: 0,
-            rhythm: Rhythm::None,
+            rhythm: Recurrence::None,
             periodic: false,
             suspended: false,
             resumed: None,
@@ -56,7 +56,7 @@ impl Model {
         };
         self.jobs.insert(id, job);
         self.start_schedule(id)?;
-        Ok(SubmitAnswer::Accepted(id))
+        Ok(SubmitResult::Accepted(id))
     }
 
     fn may_be_unchanged(&self, id: Id, spec: &Spec) -> bool {
@@ -66,7 +66,7 @@ impl Model {
     }
 
     /// A one-shot job gets its run, a periodic one its rhythm.
-    pub(super) fn start_schedule(&mut self, id: Id) -> Result<(), Beyond> {
+    pub(super) fn start_schedule(&mut self, id: Id) -> Result<(), Unsupported> {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("only called for a job that is there");
         match job.spec.job_type {
@@ -78,7 +78,7 @@ impl Model {
                 self.new_run(id, due);
             }
             JobType::Cron => {
-                job.rhythm = Rhythm::Planned { settled: now, ahead: Vec::new(), ended: false };
+                job.rhythm = Recurrence::Planned { settled: now, ahead: Vec::new(), ended: false };
                 job.periodic = true;
                 self.periodic.insert(id);
             }
@@ -86,7 +86,7 @@ impl Model {
                 let every = job.spec.interval_ms.ok_or("a repeat job without interval")?.0;
                 // As a trigger time that is past: now.
                 let next = job.spec.first.map_or(now, |first| first.0.max(now));
-                job.rhythm = Rhythm::Grid { next, every, left: job.spec.repeats() };
+                job.rhythm = Recurrence::Grid { next, every, left: job.spec.repeats() };
                 job.periodic = true;
                 self.periodic.insert(id);
             }
@@ -144,11 +144,11 @@ impl Model {
     }
 
     /// A live job takes a new specification: what did not start gives way, what executes goes on without another try.
-    fn replace(&mut self, id: Id, spec: &Spec) -> Result<SubmitAnswer, Beyond> {
+    fn replace(&mut self, id: Id, spec: &Spec) -> Result<SubmitResult, Unsupported> {
         let job = self.jobs.get_mut(&id).expect("the holder of a key is a job");
         job.revision += 1;
         job.spec = Rc::new(spec.clone());
-        job.rhythm = Rhythm::None;
+        job.rhythm = Recurrence::None;
         job.restart = false;
         job.cancelled = false;
         (job.periodic, job.resumed, job.skipping) = (false, None, None);
@@ -161,7 +161,7 @@ impl Model {
             match run.state {
                 State::Executing(_) => (run.superseded, run.periodic) = (true, true),
                 State::Waiting { .. } | State::Ready | State::Suspended { .. } => {
-                    let fate = if run.executions == 0 { Fate::Skipped } else { Fate::Failed };
+                    let fate = if run.executions == 0 { FinalState::Skipped } else { FinalState::Failed };
                     self.set_ended(at, fate);
                 }
                 State::Ended(_) => {}
@@ -173,7 +173,7 @@ impl Model {
         } else {
             self.start_schedule(id)?;
         }
-        Ok(SubmitAnswer::Replaced { job: id, revision })
+        Ok(SubmitResult::Replaced { job: id, revision })
     }
 
     /// Runs an ended run again, as a new run of the same job. Whether a periodic job whose other runs live may be
@@ -293,7 +293,7 @@ impl Model {
             self.ready.remove(&key);
             let at = key.3;
             if late {
-                self.finish(at, Fate::Skipped);
+                self.finish(at, FinalState::Skipped);
                 continue;
             }
             let execution = self.ids.make();
@@ -304,7 +304,15 @@ impl Model {
             run.state = State::Executing(execution);
             run.executions += 1;
             let (attempt, retries, reclaims) = (run.executions, run.retries, run.reclaims);
-            pushes.push(Push { execution, run: at, task_id, due: At(key.2), attempt, retries, reclaims });
+            pushes.push(Push {
+                execution,
+                run: at,
+                task_id,
+                due: WallTime(key.2),
+                attempt,
+                retries,
+                reclaims,
+            });
         }
         Reply::Dispatched { session, pushes }
     }
@@ -346,14 +354,14 @@ impl Job {
     }
 
     /// A row for instants that never ran; neighbours of the same reason share it.
-    pub(super) fn skip(&mut self, due: i64, last: i64, why: Skip) {
-        self.settled.push(Settled { first: due, last, skipped: Some(why) });
+    pub(super) fn skip(&mut self, due: i64, last: i64, why: SkipReason) {
+        self.settled.push(SettledRange { first: due, last, skipped: Some(why) });
         let number = self.next_number();
         if self.skipping.is_some_and(|(_, before)| before == why) {
             return;
         }
-        self.runs.insert(number, Run::new(due, Rc::clone(&self.spec), State::Ended(Fate::Skipped)));
+        self.runs.insert(number, Run::new(due, Rc::clone(&self.spec), State::Ended(FinalState::Skipped)));
         self.skipping = Some((number, why));
-        self.last_ended = Some(Fate::Skipped);
+        self.last_ended = Some(FinalState::Skipped);
     }
 }

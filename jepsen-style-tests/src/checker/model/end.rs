@@ -1,13 +1,13 @@
 //! Models how executions, runs and jobs finish.
 
-use super::{Beyond, Model, QUEUED, State, Stop};
+use super::{Model, QUEUED, State, Stop, Unsupported};
 use crate::checker::command::{Action, Backoff, Completion, JobRef};
-use crate::checker::reply::{CancelAnswer, CompleteAnswer, Fate, Reply};
+use crate::checker::reply::{CancelResult, CompleteResult, FinalState, Reply};
 use crate::checker::words::{Id, RunRef};
 
 impl Model {
     /// The execution's result counts if it is the run's current one; the same result again is acknowledged again.
-    pub(super) fn complete(&mut self, result: &Completion) -> Result<CompleteAnswer, Beyond> {
+    pub(super) fn complete(&mut self, result: &Completion) -> Result<CompleteResult, Unsupported> {
         let Completion { execution, action, retry_after } = result;
         let Some((at, _)) = self.executing.get(execution).copied() else {
             let known = self.known.get(execution).copied().and_then(|at| self.run(at));
@@ -15,7 +15,7 @@ impl Model {
             // A stale completion of a run that is known is noted under an id.
             self.ids.unsure |= again == Some(false);
             let again = again.unwrap_or(false);
-            return Ok(if again { CompleteAnswer::Accepted } else { CompleteAnswer::Stale });
+            return Ok(if again { CompleteResult::Accepted } else { CompleteResult::Stale });
         };
         let now = self.now;
         let next_instant = self.next_instant_before_retry(at.job);
@@ -26,12 +26,12 @@ impl Model {
         // The runner's own verdict stands.
         run.is_retry &= !matches!(action, Action::Failed);
         let fate = match (action, run.stop, run.superseded) {
-            (Action::Success, _, _) => Fate::Succeeded,
-            (Action::Failed, _, _) | (_, Stop::Terminate, _) | (_, Stop::No, true) => Fate::Failed,
-            (_, Stop::Cancel, _) => Fate::Cancelled,
+            (Action::Success, _, _) => FinalState::Succeeded,
+            (Action::Failed, _, _) | (_, Stop::Terminate, _) | (_, Stop::No, true) => FinalState::Failed,
+            (_, Stop::Cancel, _) => FinalState::Cancelled,
             (Action::Later | Action::Exception, Stop::No, false) => {
                 if run.retries >= run.spec.max_retries {
-                    Fate::Dead
+                    FinalState::Dead
                 } else {
                     let delay = match retry_after {
                         Some(wished) => wished.0,
@@ -42,23 +42,23 @@ impl Model {
                     let (held, periodic) = (suspended && !run.despite, run.periodic);
                     if held && !periodic {
                         self.make_held(at, Some(until));
-                        return Ok(CompleteAnswer::Accepted);
+                        return Ok(CompleteResult::Accepted);
                     }
                     if held {
-                        self.finish(at, Fate::Failed);
-                        return Ok(CompleteAnswer::Accepted);
+                        self.finish(at, FinalState::Failed);
+                        return Ok(CompleteResult::Accepted);
                     }
                     if next_instant.is_none_or(|next| next >= until) {
                         // With no delay at all it still waits, for the next tick.
                         self.make_wait(at, until);
-                        return Ok(CompleteAnswer::Accepted);
+                        return Ok(CompleteResult::Accepted);
                     }
-                    Fate::Failed
+                    FinalState::Failed
                 }
             }
         };
         self.finish(at, fate);
-        Ok(CompleteAnswer::Accepted)
+        Ok(CompleteResult::Accepted)
     }
 
     /// Taken back from its TaskTracker: ready again, unless that happened too often or there is to be no further attempt.
@@ -69,9 +69,9 @@ impl Model {
         run.reclaims += 1;
         let too_often = run.reclaims > limit;
         match (run.stop, run.superseded) {
-            (Stop::Cancel, _) => self.finish(at, Fate::Cancelled),
-            (Stop::Terminate, _) | (Stop::No, true) => self.finish(at, Fate::Failed),
-            (Stop::No, false) if timed_out || too_often => self.finish(at, Fate::Dead),
+            (Stop::Cancel, _) => self.finish(at, FinalState::Cancelled),
+            (Stop::Terminate, _) | (Stop::No, true) => self.finish(at, FinalState::Failed),
+            (Stop::No, false) if timed_out || too_often => self.finish(at, FinalState::Dead),
             (Stop::No, false) => self.ready_or_held(at),
         }
     }
@@ -82,8 +82,8 @@ impl Model {
         let run = self.run(at).expect("what executes is a run");
         run.executions -= u64::from(!began);
         match (run.stop, run.superseded) {
-            (Stop::Cancel, _) => self.finish(at, Fate::Cancelled),
-            (Stop::Terminate, _) | (Stop::No, true) => self.finish(at, Fate::Failed),
+            (Stop::Cancel, _) => self.finish(at, FinalState::Cancelled),
+            (Stop::Terminate, _) | (Stop::No, true) => self.finish(at, FinalState::Failed),
             (Stop::No, false) => self.ready_or_held(at),
         }
     }
@@ -107,20 +107,20 @@ impl Model {
         Reply::Terminating(execution)
     }
 
-    pub(super) fn cancel(&mut self, job: &JobRef, recorded: Option<&Reply>) -> CancelAnswer {
-        let Some(id) = self.find(job) else { return CancelAnswer::NotFound };
+    pub(super) fn cancel(&mut self, job: &JobRef, recorded: Option<&Reply>) -> CancelResult {
+        let Some(id) = self.find(job) else { return CancelResult::NotFound };
         self.settle_before_the_end(id);
         let job = self.jobs.get_mut(&id).expect("it is there");
         if !job.lives {
             let told = match recorded {
-                Some(Reply::Cancelled(CancelAnswer::AlreadyFinished { fate, .. })) => Some(*fate),
+                Some(Reply::Cancelled(CancelResult::AlreadyFinished { fate, .. })) => Some(*fate),
                 _ => None,
             };
-            return CancelAnswer::AlreadyFinished { job: id, fate: job.ended_as(told) };
+            return CancelResult::AlreadyFinished { job: id, fate: job.ended_as(told) };
         }
         job.cancelled = true;
         job.restart = false;
-        job.rhythm = super::Rhythm::None;
+        job.rhythm = super::Recurrence::None;
         self.periodic.remove(&id);
         let mut touched = false;
         for number in self.jobs[&id].live_numbers() {
@@ -130,16 +130,16 @@ impl Model {
             match run.state {
                 State::Executing(_) => run.stop = Stop::Cancel,
                 State::Waiting { .. } | State::Ready | State::Suspended { .. } => {
-                    self.set_ended(at, Fate::Cancelled);
+                    self.set_ended(at, FinalState::Cancelled);
                 }
                 State::Ended(_) => {}
             }
         }
         self.end_job_if_over(id);
-        if touched { CancelAnswer::CancelRequested(id) } else { CancelAnswer::Cancelled(id) }
+        if touched { CancelResult::CancelRequested(id) } else { CancelResult::Cancelled(id) }
     }
 
-    pub(super) fn finish(&mut self, at: RunRef, fate: Fate) {
+    pub(super) fn finish(&mut self, at: RunRef, fate: FinalState) {
         self.set_ended(at, fate);
         let job = &self.jobs[&at.job];
         if job.live > 0
@@ -153,11 +153,11 @@ impl Model {
         self.end_job_if_over(at.job);
     }
 
-    pub(super) fn set_ended(&mut self, at: RunRef, fate: Fate) {
+    pub(super) fn set_ended(&mut self, at: RunRef, fate: FinalState) {
         self.unqueue(at);
         let run = self.run(at).expect("only called for a run that is there");
-        let is_cut_short = fate == Fate::Failed && run.is_retry && run.stop == Stop::No;
-        let fate = if is_cut_short { Fate::Dead } else { fate };
+        let is_cut_short = fate == FinalState::Failed && run.is_retry && run.stop == Stop::No;
+        let fate = if is_cut_short { FinalState::Dead } else { fate };
         run.state = State::Ended(fate);
         let job = self.jobs.get_mut(&at.job).expect("it has the run");
         job.live -= 1;
@@ -192,7 +192,7 @@ impl Model {
 }
 
 /// The delay before a retry.
-fn delay(backoff: &Backoff, retry: u64) -> Result<i64, Beyond> {
+fn delay(backoff: &Backoff, retry: u64) -> Result<i64, Unsupported> {
     match backoff {
         Backoff::Fixed { fixed_ms } => Ok(fixed_ms.0),
         Backoff::Exponential { initial_ms: initial, max_ms: max, jitter_percent: 0 } => {

@@ -19,13 +19,13 @@ use std::rc::Rc;
 use serde_json::Value;
 
 use super::command::{Command, Spec};
-use super::reply::{CompleteAnswer, Fate, Reply};
+use super::reply::{CompleteResult, FinalState, Reply};
 use super::words::{Id, RunRef};
 use request::Requests;
-use rhythm::Rhythm;
+use rhythm::Recurrence;
 
 /// The reason why the model cannot continue.
-pub(crate) type Beyond = String;
+pub(crate) type Unsupported = String;
 
 #[derive(Debug, Default)]
 pub(crate) struct Model {
@@ -33,7 +33,7 @@ pub(crate) struct Model {
     pub(crate) now: i64,
     pub(crate) jobs: BTreeMap<Id, Job>,
     /// What became of the instants of jobs that were deleted since.
-    deleted: BTreeMap<Id, Vec<Settled>>,
+    deleted: BTreeMap<Id, Vec<SettledRange>>,
     /// The live job that has a key, else the last one that had it.
     keys: BTreeMap<(String, String), Id>,
     trackers: BTreeMap<(String, String), Tracker>,
@@ -48,7 +48,7 @@ pub(crate) struct Model {
     reclaims_max: Option<u64>,
     /// The feature level is 7 or higher: unchanged jobs are not replaced, and retries wait for earlier runs.
     is_level_7: bool,
-    ids: Ids,
+    ids: IdAllocator,
 }
 
 /// The time until which a queued retry waits: it becomes ready when the earlier runs of its job have ended.
@@ -64,7 +64,7 @@ pub(crate) struct Job {
     pub(crate) lives: bool,
     pub(crate) runs: BTreeMap<u64, Run>,
     live: usize,
-    rhythm: Rhythm,
+    rhythm: Recurrence,
     /// Whether it counts as periodic: it has instants, runs of them, or a one-shot revision waits for such runs.
     periodic: bool,
     pub(crate) suspended: bool,
@@ -73,22 +73,22 @@ pub(crate) struct Job {
     /// A new revision of a one-shot job begins when the last execution of the old one has ended.
     restart: bool,
     cancelled: bool,
-    last_ended: Option<Fate>,
+    last_ended: Option<FinalState>,
     /// Why the latest rows were skipped, if they were skipped as instants: neighbours share a row.
-    skipping: Option<(u64, Skip)>,
-    settled: Vec<Settled>,
+    skipping: Option<(u64, SkipReason)>,
+    settled: Vec<SettledRange>,
 }
 
 /// The outcome of one occurrence of a recurring job, or of a range of occurrences.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Settled {
+pub(crate) struct SettledRange {
     first: i64,
     last: i64,
     /// None of one that became a run.
-    skipped: Option<Skip>,
+    skipped: Option<SkipReason>,
 }
 
-impl Settled {
+impl SettledRange {
     pub(crate) fn first(&self) -> i64 {
         self.first
     }
@@ -108,18 +108,18 @@ impl Settled {
     pub(crate) fn word(&self) -> &'static str {
         match self.skipped {
             None => "became a run that was never dispatched",
-            Some(Skip::PreviousLive) => "skipped, previous still live",
-            Some(Skip::Misfired) => "skipped, missed",
-            Some(Skip::Deadline) => "skipped, past the start deadline",
-            Some(Skip::TooManyLive) => "skipped, too many live",
-            Some(Skip::Suspended) => "skipped, suspended",
+            Some(SkipReason::PreviousLive) => "skipped, previous still live",
+            Some(SkipReason::Misfired) => "skipped, missed",
+            Some(SkipReason::Deadline) => "skipped, past the start deadline",
+            Some(SkipReason::TooManyLive) => "skipped, too many live",
+            Some(SkipReason::Suspended) => "skipped, suspended",
         }
     }
 }
 
 /// The reason why an occurrence was skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Skip {
+enum SkipReason {
     PreviousLive,
     Misfired,
     Deadline,
@@ -154,9 +154,9 @@ impl Run {
     /// before anything of it was executed.
     pub(crate) fn is_told(&self) -> bool {
         let ran = match self.state {
-            State::Ended(Fate::Succeeded | Fate::Failed | Fate::Dead) => true,
-            State::Ended(Fate::Cancelled) => self.executions > 0,
-            State::Ended(Fate::Skipped)
+            State::Ended(FinalState::Succeeded | FinalState::Failed | FinalState::Dead) => true,
+            State::Ended(FinalState::Cancelled) => self.executions > 0,
+            State::Ended(FinalState::Skipped)
             | State::Waiting { .. }
             | State::Ready
             | State::Suspended { .. }
@@ -177,7 +177,7 @@ pub(crate) enum State {
         until: Option<i64>,
     },
     Executing(Id),
-    Ended(Fate),
+    Ended(FinalState),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -198,7 +198,7 @@ struct Tracker {
 
 /// Allocates the ids of one log entry. All kinds of id share one counter.
 #[derive(Debug, Default)]
-struct Ids {
+struct IdAllocator {
     index: u64,
     next: u64,
     /// The ids that the recorded reply made, in their order.
@@ -209,7 +209,7 @@ struct Ids {
     guessed: bool,
 }
 
-impl Ids {
+impl IdAllocator {
     fn make(&mut self) -> Id {
         let hint = (!self.hints.is_empty()).then(|| self.hints.remove(0));
         let hint = hint.filter(|id| id.index() == self.index && id.ordinal() >= self.next);
@@ -224,12 +224,16 @@ impl Model {
     /// A new entry begins.
     pub(crate) fn enter(&mut self, index: u64, at: i64) {
         self.now = self.now.max(at);
-        self.ids = Ids { index, ..Ids::default() };
+        self.ids = IdAllocator { index, ..IdAllocator::default() };
     }
 
     /// # Errors
     /// What of it the model does not know.
-    pub(crate) fn apply(&mut self, command: &Command, recorded: Option<&Reply>) -> Result<Reply, Beyond> {
+    pub(crate) fn apply(
+        &mut self,
+        command: &Command,
+        recorded: Option<&Reply>,
+    ) -> Result<Reply, Unsupported> {
         let index = self.ids.index;
         let hints = recorded.map(Reply::ids).unwrap_or_default();
         self.ids.hints = hints.into_iter().filter(|id| id.index() == index).collect();
@@ -244,7 +248,7 @@ impl Model {
         Ok(reply)
     }
 
-    fn perform(&mut self, command: &Command, recorded: Option<&Reply>) -> Result<Reply, Beyond> {
+    fn perform(&mut self, command: &Command, recorded: Option<&Reply>) -> Result<Reply, Unsupported> {
         Ok(match command {
             Command::ClientOpen {} => {
                 let client = self.ids.make();
@@ -300,7 +304,7 @@ impl Model {
             }
             Command::Complete { results } => {
                 let answers = results.iter().map(|result| self.complete(result));
-                Reply::Completed(answers.collect::<Result<Vec<CompleteAnswer>, _>>()?)
+                Reply::Completed(answers.collect::<Result<Vec<CompleteResult>, _>>()?)
             }
             Command::Reclaim { executions, reason } => {
                 executions.iter().for_each(|execution| self.reclaim(*execution, reason == "timed_out"));
@@ -352,7 +356,7 @@ impl Model {
     }
 
     /// What became of the instants of a periodic job.
-    pub(crate) fn settled(&self, id: Id) -> &[Settled] {
+    pub(crate) fn settled(&self, id: Id) -> &[SettledRange] {
         let deleted = self.deleted.get(&id).map(Vec::as_slice);
         self.jobs.get(&id).map(|job| job.settled.as_slice()).or(deleted).unwrap_or_default()
     }
@@ -386,36 +390,36 @@ impl Model {
     }
 }
 
-fn fate_word(fate: Fate) -> &'static str {
+fn fate_word(fate: FinalState) -> &'static str {
     match fate {
-        Fate::Succeeded => "succeeded",
-        Fate::Failed => "failed",
-        Fate::Dead => "dead",
-        Fate::Cancelled => "cancelled",
-        Fate::Skipped => "skipped",
+        FinalState::Succeeded => "succeeded",
+        FinalState::Failed => "failed",
+        FinalState::Dead => "dead",
+        FinalState::Cancelled => "cancelled",
+        FinalState::Skipped => "skipped",
     }
 }
 
 impl Job {
     /// The fates by one of which an ended job may be judged: of its last run, and of the one that ended last.
-    fn judged_by(&self) -> Vec<Fate> {
+    fn judged_by(&self) -> Vec<FinalState> {
         let last = self.runs.values().next_back().map(|run| run.state);
         let last = match last {
             Some(State::Ended(fate)) => Some(fate),
             _ => None,
         };
-        let mut fates: Vec<Fate> = last.into_iter().chain(self.last_ended).collect();
+        let mut fates: Vec<FinalState> = last.into_iter().chain(self.last_ended).collect();
         if fates.is_empty() || self.cancelled {
-            fates.push(Fate::Cancelled);
+            fates.push(FinalState::Cancelled);
         }
         fates.dedup();
         fates
     }
 
     /// How the ended job ended: as it was told, where that is allowed.
-    fn ended_as(&self, told: Option<Fate>) -> Fate {
+    fn ended_as(&self, told: Option<FinalState>) -> FinalState {
         let fates = self.judged_by();
         let told = told.filter(|fate| fates.contains(fate));
-        told.or(fates.first().copied()).unwrap_or(Fate::Cancelled)
+        told.or(fates.first().copied()).unwrap_or(FinalState::Cancelled)
     }
 }

@@ -12,18 +12,18 @@ use crate::checker::words::Id;
 const CLIENT_WINDOW: u64 = 1024;
 
 /// The kind of a request's command, and its original reply.
-type Answered = (Discriminant<Command>, Reply);
+type CachedReply = (Discriminant<Command>, Reply);
 
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     clients: BTreeMap<Id, Client>,
-    ids: BTreeMap<String, Answered>,
+    ids: BTreeMap<String, CachedReply>,
 }
 
 #[derive(Debug, Default)]
 struct Client {
     highest: u64,
-    answers: BTreeMap<u64, Answered>,
+    answers: BTreeMap<u64, CachedReply>,
 }
 
 impl Requests {

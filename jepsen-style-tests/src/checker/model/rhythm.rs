@@ -1,7 +1,7 @@
 //! Models the occurrences of recurring jobs, which follow a fixed interval or the leader's plan. Each
 //! occurrence is settled once, in order.
 
-use super::{Beyond, Job, Model, Run, Settled, Skip};
+use super::{Job, Model, Run, SettledRange, SkipReason, Unsupported};
 use crate::checker::command::{JobPlan, Misfire, Plans};
 use crate::checker::reply::Reply;
 use crate::checker::words::{Id, RunRef};
@@ -13,14 +13,14 @@ pub(super) const LIVE_MAX: usize = 1024;
 
 /// Whether the leader may still extend a job's planned occurrences.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Plan {
+enum PlanStatus {
     MayCome,
     ComesNoMore,
 }
 
 /// The source of a job's occurrences, if it recurs.
 #[derive(Debug)]
-pub(super) enum Rhythm {
+pub(super) enum Recurrence {
     /// One-shot, or stopped for good.
     None,
     Grid {
@@ -35,38 +35,38 @@ pub(super) enum Rhythm {
     },
 }
 
-impl Rhythm {
+impl Recurrence {
     pub(super) fn is_over(&self) -> bool {
         match self {
-            Rhythm::None => true,
-            Rhythm::Grid { left, .. } => *left == Some(0),
-            Rhythm::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
+            Recurrence::None => true,
+            Recurrence::Grid { left, .. } => *left == Some(0),
+            Recurrence::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
         }
     }
 
     fn next(&self) -> Option<i64> {
         match self {
-            Rhythm::None | Rhythm::Grid { left: Some(0), .. } => None,
-            Rhythm::Grid { next, .. } => Some(*next),
-            Rhythm::Planned { ahead, .. } => ahead.first().copied(),
+            Recurrence::None | Recurrence::Grid { left: Some(0), .. } => None,
+            Recurrence::Grid { next, .. } => Some(*next),
+            Recurrence::Planned { ahead, .. } => ahead.first().copied(),
         }
     }
 
     /// The instants that are due, in order.
     fn due(&self, now: i64) -> Vec<i64> {
         match self {
-            Rhythm::None => Vec::new(),
-            Rhythm::Grid { next, every, left } => {
+            Recurrence::None => Vec::new(),
+            Recurrence::Grid { next, every, left } => {
                 let left = left.map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));
                 let grid = std::iter::successors(Some(*next), |at| at.checked_add(*every));
                 grid.take_while(|at| *at <= now).take(left.min(DUE_MAX + 1)).collect()
             }
-            Rhythm::Planned { ahead, .. } => ahead.iter().copied().take_while(|at| *at <= now).collect(),
+            Recurrence::Planned { ahead, .. } => ahead.iter().copied().take_while(|at| *at <= now).collect(),
         }
     }
 
     /// The same, unless there are more than an entry takes.
-    pub(super) fn all_due(&self, now: i64) -> Result<Vec<i64>, Beyond> {
+    pub(super) fn all_due(&self, now: i64) -> Result<Vec<i64>, Unsupported> {
         let due = self.due(now);
         if due.len() > DUE_MAX { Err("more instants than an entry takes".into()) } else { Ok(due) }
     }
@@ -74,13 +74,13 @@ impl Rhythm {
     /// So many instants are settled.
     pub(super) fn settle(&mut self, count: usize) {
         match self {
-            Rhythm::None => {}
-            Rhythm::Grid { next, every, left } => {
+            Recurrence::None => {}
+            Recurrence::Grid { next, every, left } => {
                 let count = count as u64;
                 *next = next.saturating_add(every.saturating_mul(i64::try_from(count).unwrap_or(i64::MAX)));
                 *left = left.map(|left| left - count);
             }
-            Rhythm::Planned { settled, ahead, .. } => {
+            Recurrence::Planned { settled, ahead, .. } => {
                 if let Some(last) = ahead.drain(..count).next_back() {
                     *settled = last;
                 }
@@ -91,7 +91,7 @@ impl Rhythm {
 
 impl Model {
     /// Time passed: what is due becomes ready or is skipped.
-    pub(super) fn tick(&mut self) -> Result<(), Beyond> {
+    pub(super) fn tick(&mut self) -> Result<(), Unsupported> {
         let now = self.now;
         let due: Vec<_> = self.waiting.iter().copied().take_while(|(until, ..)| *until <= now).collect();
         let mut ripened = due.len();
@@ -100,7 +100,7 @@ impl Model {
             self.ripen(at);
         }
         for id in self.periodic.clone() {
-            ripened += self.settle(id, Plan::MayCome);
+            ripened += self.settle(id, PlanStatus::MayCome);
         }
         if ripened > DUE_MAX { Err(format!("{ripened} instants due in one entry")) } else { Ok(()) }
     }
@@ -112,7 +112,7 @@ impl Model {
         let late = now - run.due > run.spec.misfire_after_ms.0 && run.spec.misfire == Misfire::Skip;
         let skipped = run.executions == 0 && (late || run.past_deadline(run.due, now));
         if skipped {
-            self.finish(at, crate::checker::reply::Fate::Skipped);
+            self.finish(at, crate::checker::reply::FinalState::Skipped);
         } else {
             self.make_ready(at);
         }
@@ -121,11 +121,11 @@ impl Model {
     /// What ends a job's rhythm lets everything that is due have its fate first.
     pub(super) fn settle_before_the_end(&mut self, id: Id) {
         if self.periodic.contains(&id) {
-            self.settle(id, Plan::ComesNoMore);
+            self.settle(id, PlanStatus::ComesNoMore);
         }
     }
 
-    fn settle(&mut self, id: Id, plan: Plan) -> usize {
+    fn settle(&mut self, id: Id, plan: PlanStatus) -> usize {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("a periodic job is a job");
         let due = if job.suspended { Vec::new() } else { job.rhythm.due(now) };
@@ -136,15 +136,15 @@ impl Model {
         let kept = kept_of_missed(job.spec.misfire).min(missed);
         // The look-ahead ends before the first instant that is not missed: the calendar must say which the last are.
         let stalled = match &job.rhythm {
-            Rhythm::Planned { ahead, ended: false, .. } => {
-                plan == Plan::MayCome && missed == ahead.len() && kept > 0
+            Recurrence::Planned { ahead, ended: false, .. } => {
+                plan == PlanStatus::MayCome && missed == ahead.len() && kept > 0
             }
             _ => false,
         };
         let decided = if stalled { missed - kept } else { due.len() };
         for (i, at) in due.iter().take(decided).enumerate() {
             if i < missed - kept {
-                self.jobs.get_mut(&id).expect("a periodic job is a job").skip(*at, *at, Skip::Misfired);
+                self.jobs.get_mut(&id).expect("a periodic job is a job").skip(*at, *at, SkipReason::Misfired);
             } else {
                 self.instant(id, *at);
             }
@@ -159,15 +159,15 @@ impl Model {
         let job = self.jobs.get_mut(&id).expect("a periodic job is a job");
         let too_late = Run::new(due, job.spec.clone(), super::State::Ready).past_deadline(due, self.now);
         let why = match (too_late, job.spec.rely_on_prev_cycle, job.live) {
-            (true, _, _) => Some(Skip::Deadline),
-            (false, true, 1..) => Some(Skip::PreviousLive),
-            (false, false, LIVE_MAX..) => Some(Skip::TooManyLive),
+            (true, _, _) => Some(SkipReason::Deadline),
+            (false, true, 1..) => Some(SkipReason::PreviousLive),
+            (false, false, LIVE_MAX..) => Some(SkipReason::TooManyLive),
             _ => None,
         };
         match why {
             Some(why) => job.skip(due, due, why),
             None => {
-                job.settled.push(Settled { first: due, last: due, skipped: None });
+                job.settled.push(SettledRange { first: due, last: due, skipped: None });
                 job.skipping = None;
                 self.new_run(id, due);
             }
@@ -211,7 +211,7 @@ pub(super) fn kept_of_missed(policy: Misfire) -> usize {
 impl Job {
     /// Whether a plan continues exactly where this job is.
     fn takes(&self, plan: &JobPlan, now: i64) -> bool {
-        let Rhythm::Planned { settled, ahead, ended: false } = &self.rhythm else { return false };
+        let Recurrence::Planned { settled, ahead, ended: false } = &self.rhythm else { return false };
         let last = ahead.last().copied().unwrap_or(*settled);
         let rested = plan.suspended.as_ref().is_none_or(|range| {
             let ends_in_time = plan.resumed.is_some_and(|resumed| range.last <= resumed);
@@ -238,17 +238,17 @@ impl Job {
     fn follow(&mut self, plan: &JobPlan) {
         self.resumed = None;
         if let Some(range) = plan.suspended {
-            self.skip(range.first.0, range.last.0, Skip::Suspended);
-            if let Rhythm::Planned { settled, .. } = &mut self.rhythm {
+            self.skip(range.first.0, range.last.0, SkipReason::Suspended);
+            if let Recurrence::Planned { settled, .. } = &mut self.rhythm {
                 *settled = range.last.0;
             }
         }
         if let Some(range) = plan.skipped {
             // Older than what the plan goes over, so missed as well.
             let first = self.rhythm.next().unwrap_or(range.first.0);
-            self.skip(first, range.last.0, Skip::Misfired);
+            self.skip(first, range.last.0, SkipReason::Misfired);
         }
-        let Rhythm::Planned { settled, ahead, ended } = &mut self.rhythm else { return };
+        let Recurrence::Planned { settled, ahead, ended } = &mut self.rhythm else { return };
         if let Some(range) = plan.skipped {
             ahead.clear();
             *settled = range.last.0;

@@ -2,26 +2,26 @@
 //! that the cluster can make by itself.
 
 use crate::checker::command::{JobType, OnConflict};
-use crate::checker::operation::{Answer, Operation};
-use crate::checker::reply::{CancelAnswer, Fate, SubmitAnswer};
+use crate::checker::operation::{Operation, OperationResult};
+use crate::checker::reply::{CancelResult, FinalState, SubmitResult};
 use crate::checker::words::Id;
 
 /// An operation with its answer; none of one whose answer never came.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Op {
-    Submit { periodic: bool, replaces: bool, answer: Option<SubmitAnswer> },
-    Cancel { answer: Option<CancelAnswer> },
-    Get { seen: Option<Seen> },
+    Submit { periodic: bool, replaces: bool, answer: Option<SubmitResult> },
+    Cancel { answer: Option<CancelResult> },
+    Get { seen: Option<ObservedState> },
 }
 
 /// The state that a read returned.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Seen {
+pub(super) enum ObservedState {
     /// There is no such job.
     Nothing,
     NotExecuting(Id),
     Executing(Id),
-    Ended(Id, Fate),
+    Ended(Id, FinalState),
 }
 
 impl Op {
@@ -29,10 +29,10 @@ impl Op {
     pub(super) fn of(operation: &Operation, i: usize) -> Option<Op> {
         match (operation.f.as_str(), &operation.answer) {
             // Nothing happened.
-            (_, Answer::Refused(_)) => None,
+            (_, OperationResult::Refused(_)) => None,
             ("submit" | "submit_batch", answer) => {
                 let answer = match answer {
-                    Answer::Submitted(answers) => Some(answers.get(i)?.clone()),
+                    OperationResult::Submitted(answers) => Some(answers.get(i)?.clone()),
                     _ => None,
                 };
                 let spec = operation.specs().ok().and_then(|specs| specs.into_iter().nth(i));
@@ -41,14 +41,16 @@ impl Op {
                 let replaces = spec.is_some_and(|spec| spec.on_conflict == OnConflict::Replace);
                 Some(Op::Submit { periodic, replaces, answer })
             }
-            ("cancel", Answer::Cancelled(answer)) => Some(Op::Cancel { answer: Some(answer.clone()) }),
+            ("cancel", OperationResult::Cancelled(answer)) => {
+                Some(Op::Cancel { answer: Some(answer.clone()) })
+            }
             ("cancel", _) => Some(Op::Cancel { answer: None }),
-            ("get", Answer::Got(None)) => Some(Op::Get { seen: Some(Seen::Nothing) }),
-            ("get", Answer::Got(Some(job))) => {
+            ("get", OperationResult::Got(None)) => Some(Op::Get { seen: Some(ObservedState::Nothing) }),
+            ("get", OperationResult::Got(Some(job))) => {
                 let seen = match (job.fate(), job.word().as_str()) {
-                    (Some(fate), _) => Seen::Ended(job.id, fate),
-                    (None, "executing") => Seen::Executing(job.id),
-                    (None, "waiting" | "ready") => Seen::NotExecuting(job.id),
+                    (Some(fate), _) => ObservedState::Ended(job.id, fate),
+                    (None, "executing") => ObservedState::Executing(job.id),
+                    (None, "waiting" | "ready") => ObservedState::NotExecuting(job.id),
                     (None, _) => return None,
                 };
                 Some(Op::Get { seen: Some(seen) })
@@ -60,13 +62,13 @@ impl Op {
 
 /// The lifecycle state of a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Life {
+pub(super) enum JobLifecycle {
     #[default]
     Absent,
     /// The id is none where the submit's answer never came and nobody saw it yet.
     Live { id: Option<Id>, phase: Phase },
     /// The fate is none until somebody saw it.
-    Ended { id: Option<Id>, fate: Option<Fate> },
+    Ended { id: Option<Id>, fate: Option<FinalState> },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,14 +86,14 @@ pub(super) enum Phase {
     CyclingStopping,
 }
 
-impl Life {
+impl JobLifecycle {
     /// What the cluster may do by itself.
-    pub(super) fn steps(self) -> Vec<Life> {
-        let Life::Live { id, phase } = self else { return Vec::new() };
-        let live = |phase| Life::Live { id, phase };
-        let ended = |fate| Life::Ended { id, fate };
+    pub(super) fn steps(self) -> Vec<JobLifecycle> {
+        let JobLifecycle::Live { id, phase } = self else { return Vec::new() };
+        let live = |phase| JobLifecycle::Live { id, phase };
+        let ended = |fate| JobLifecycle::Ended { id, fate };
         match phase {
-            Phase::Fresh => vec![live(Phase::Executing), ended(Some(Fate::Skipped))],
+            Phase::Fresh => vec![live(Phase::Executing), ended(Some(FinalState::Skipped))],
             // A push that was not taken counts as never made.
             Phase::Executing => vec![live(Phase::Between), live(Phase::Fresh), ended(None)],
             Phase::Between => vec![live(Phase::Executing), ended(None)],
@@ -100,7 +102,7 @@ impl Life {
     }
 
     /// The states in which the operation may leave it, if it takes effect here with its answer.
-    pub(super) fn after(self, op: &Op) -> Vec<Life> {
+    pub(super) fn after(self, op: &Op) -> Vec<JobLifecycle> {
         match op {
             Op::Submit { periodic, replaces, answer } => {
                 self.after_submit(*periodic, *replaces, answer.as_ref())
@@ -110,70 +112,89 @@ impl Life {
         }
     }
 
-    fn after_submit(self, periodic: bool, replaces: bool, answer: Option<&SubmitAnswer>) -> Vec<Life> {
+    fn after_submit(
+        self,
+        periodic: bool,
+        replaces: bool,
+        answer: Option<&SubmitResult>,
+    ) -> Vec<JobLifecycle> {
         // At the door: it did nothing.
-        if let Some(SubmitAnswer::Refused(_)) = answer {
+        if let Some(SubmitResult::Refused(_)) = answer {
             return vec![self];
         }
         let phase = if periodic { Phase::Cycling } else { Phase::Fresh };
-        let new = |id| vec![Life::Live { id, phase }];
+        let new = |id| vec![JobLifecycle::Live { id, phase }];
         match (self, answer) {
-            (Life::Absent | Life::Ended { .. }, None) => new(None),
-            (Life::Absent | Life::Ended { .. }, Some(SubmitAnswer::Accepted(id))) => new(Some(*id)),
-            (Life::Live { id, .. }, None) if replaces => vec![Life::Live { id, phase: Phase::Cycling }],
-            (Life::Live { .. }, None) => vec![self],
-            (Life::Live { phase, .. }, Some(SubmitAnswer::Exists(id) | SubmitAnswer::Conflict(id))) => {
-                self.is(*id).map(|id| Life::Live { id: Some(id), phase }).into_iter().collect()
+            (JobLifecycle::Absent | JobLifecycle::Ended { .. }, None) => new(None),
+            (JobLifecycle::Absent | JobLifecycle::Ended { .. }, Some(SubmitResult::Accepted(id))) => {
+                new(Some(*id))
             }
-            (Life::Live { .. }, Some(SubmitAnswer::Replaced { job, .. })) => {
-                let cycling = |id| Life::Live { id: Some(id), phase: Phase::Cycling };
+            (JobLifecycle::Live { id, .. }, None) if replaces => {
+                vec![JobLifecycle::Live { id, phase: Phase::Cycling }]
+            }
+            (JobLifecycle::Live { .. }, None) => vec![self],
+            (
+                JobLifecycle::Live { phase, .. },
+                Some(SubmitResult::Exists(id) | SubmitResult::Conflict(id)),
+            ) => self.is(*id).map(|id| JobLifecycle::Live { id: Some(id), phase }).into_iter().collect(),
+            (JobLifecycle::Live { .. }, Some(SubmitResult::Replaced { job, .. })) => {
+                let cycling = |id| JobLifecycle::Live { id: Some(id), phase: Phase::Cycling };
                 self.is(*job).map(cycling).into_iter().collect()
             }
             (_, Some(_)) => Vec::new(),
         }
     }
 
-    fn after_cancel(self, answer: Option<&CancelAnswer>) -> Vec<Life> {
+    fn after_cancel(self, answer: Option<&CancelResult>) -> Vec<JobLifecycle> {
         let Some(answer) = answer else {
             // Whatever it was told.
-            let Life::Live { id, phase } = self else { return vec![self] };
-            let cancelled = Life::Ended { id, fate: Some(Fate::Cancelled) };
+            let JobLifecycle::Live { id, phase } = self else { return vec![self] };
+            let cancelled = JobLifecycle::Ended { id, fate: Some(FinalState::Cancelled) };
             return match phase {
                 Phase::Fresh | Phase::Between => vec![cancelled],
-                Phase::Executing | Phase::Stopping => vec![Life::Live { id, phase: Phase::Stopping }],
+                Phase::Executing | Phase::Stopping => vec![JobLifecycle::Live { id, phase: Phase::Stopping }],
                 Phase::Cycling | Phase::CyclingStopping => {
-                    vec![Life::Live { id, phase: Phase::CyclingStopping }, Life::Ended { id, fate: None }]
+                    vec![
+                        JobLifecycle::Live { id, phase: Phase::CyclingStopping },
+                        JobLifecycle::Ended { id, fate: None },
+                    ]
                 }
             };
         };
-        if let CancelAnswer::AlreadyFinished { job, .. } = answer
+        if let CancelResult::AlreadyFinished { job, .. } = answer
             && self.is_of_an_earlier(*job)
         {
             return vec![self];
         }
         let known = answer.job().and_then(|job| self.is(job));
         match (self, answer, known) {
-            (Life::Absent, CancelAnswer::NotFound, _) => vec![self],
-            (Life::Live { phase: Phase::Fresh, .. }, CancelAnswer::Cancelled(_), Some(id)) => {
-                vec![Life::Ended { id: Some(id), fate: Some(Fate::Cancelled) }]
+            (JobLifecycle::Absent, CancelResult::NotFound, _) => vec![self],
+            (JobLifecycle::Live { phase: Phase::Fresh, .. }, CancelResult::Cancelled(_), Some(id)) => {
+                vec![JobLifecycle::Ended { id: Some(id), fate: Some(FinalState::Cancelled) }]
             }
-            (Life::Live { phase: Phase::Cycling, .. }, CancelAnswer::Cancelled(_), Some(id)) => {
-                vec![Life::Ended { id: Some(id), fate: None }]
+            (JobLifecycle::Live { phase: Phase::Cycling, .. }, CancelResult::Cancelled(_), Some(id)) => {
+                vec![JobLifecycle::Ended { id: Some(id), fate: None }]
             }
-            (Life::Live { phase, .. }, CancelAnswer::CancelRequested(_), Some(id)) => {
-                let live = |phase| Life::Live { id: Some(id), phase };
+            (JobLifecycle::Live { phase, .. }, CancelResult::CancelRequested(_), Some(id)) => {
+                let live = |phase| JobLifecycle::Live { id: Some(id), phase };
                 match phase {
                     Phase::Fresh => Vec::new(),
-                    Phase::Between => vec![Life::Ended { id: Some(id), fate: Some(Fate::Cancelled) }],
+                    Phase::Between => {
+                        vec![JobLifecycle::Ended { id: Some(id), fate: Some(FinalState::Cancelled) }]
+                    }
                     Phase::Executing | Phase::Stopping => vec![live(Phase::Stopping)],
                     Phase::Cycling | Phase::CyclingStopping => {
-                        vec![live(Phase::CyclingStopping), Life::Ended { id: Some(id), fate: None }]
+                        vec![live(Phase::CyclingStopping), JobLifecycle::Ended { id: Some(id), fate: None }]
                     }
                 }
             }
-            (Life::Ended { fate, .. }, CancelAnswer::AlreadyFinished { fate: told, .. }, Some(id)) => {
+            (
+                JobLifecycle::Ended { fate, .. },
+                CancelResult::AlreadyFinished { fate: told, .. },
+                Some(id),
+            ) => {
                 let fits = fate.is_none_or(|fate| fate == *told);
-                fits.then_some(Life::Ended { id: Some(id), fate: Some(*told) }).into_iter().collect()
+                fits.then_some(JobLifecycle::Ended { id: Some(id), fate: Some(*told) }).into_iter().collect()
             }
             _ => Vec::new(),
         }
@@ -182,40 +203,49 @@ impl Life {
     /// Whether the answer is about an earlier job of the same name, which has ended: nothing is said of this one.
     fn is_of_an_earlier(self, told: Id) -> bool {
         match self {
-            Life::Live { id: Some(id), .. } | Life::Ended { id: Some(id), .. } => told < id,
-            Life::Absent | Life::Live { id: None, .. } | Life::Ended { id: None, .. } => false,
+            JobLifecycle::Live { id: Some(id), .. } | JobLifecycle::Ended { id: Some(id), .. } => told < id,
+            JobLifecycle::Absent
+            | JobLifecycle::Live { id: None, .. }
+            | JobLifecycle::Ended { id: None, .. } => false,
         }
     }
 
     /// The id, if this job may be that one.
     fn is(self, told: Id) -> Option<Id> {
         match self {
-            Life::Absent => None,
-            Life::Live { id, .. } | Life::Ended { id, .. } => id.is_none_or(|id| id == told).then_some(told),
+            JobLifecycle::Absent => None,
+            JobLifecycle::Live { id, .. } | JobLifecycle::Ended { id, .. } => {
+                id.is_none_or(|id| id == told).then_some(told)
+            }
         }
     }
 
-    fn shows(self, seen: Seen) -> Option<Life> {
+    fn shows(self, seen: ObservedState) -> Option<JobLifecycle> {
         let phase = match self {
-            Life::Live { phase, .. } => Some(phase),
-            Life::Absent | Life::Ended { .. } => None,
+            JobLifecycle::Live { phase, .. } => Some(phase),
+            JobLifecycle::Absent | JobLifecycle::Ended { .. } => None,
         };
-        let live = |id: Id| Some(Life::Live { id: Some(self.is(id)?), phase: phase? });
+        let live = |id: Id| Some(JobLifecycle::Live { id: Some(self.is(id)?), phase: phase? });
         let cycles = matches!(phase, Some(Phase::Cycling | Phase::CyclingStopping));
         match seen {
-            Seen::Nothing => (self == Life::Absent).then_some(self),
-            Seen::NotExecuting(id) if cycles || matches!(phase, Some(Phase::Fresh | Phase::Between)) => {
+            ObservedState::Nothing => (self == JobLifecycle::Absent).then_some(self),
+            ObservedState::NotExecuting(id)
+                if cycles || matches!(phase, Some(Phase::Fresh | Phase::Between)) =>
+            {
                 live(id)
             }
-            Seen::Executing(id) if cycles || matches!(phase, Some(Phase::Executing | Phase::Stopping)) => {
+            ObservedState::Executing(id)
+                if cycles || matches!(phase, Some(Phase::Executing | Phase::Stopping)) =>
+            {
                 live(id)
             }
-            Seen::NotExecuting(_) | Seen::Executing(_) => None,
-            Seen::Ended(id, _) if self.is_of_an_earlier(id) => Some(self),
-            Seen::Ended(id, told) => {
-                let Life::Ended { fate, .. } = self else { return None };
+            ObservedState::NotExecuting(_) | ObservedState::Executing(_) => None,
+            ObservedState::Ended(id, _) if self.is_of_an_earlier(id) => Some(self),
+            ObservedState::Ended(id, told) => {
+                let JobLifecycle::Ended { fate, .. } = self else { return None };
                 let id = self.is(id)?;
-                fate.is_none_or(|fate| fate == told).then_some(Life::Ended { id: Some(id), fate: Some(told) })
+                fate.is_none_or(|fate| fate == told)
+                    .then_some(JobLifecycle::Ended { id: Some(id), fate: Some(told) })
             }
         }
     }

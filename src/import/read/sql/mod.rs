@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 use self::scanner::{Backslash, Evidence, Scanner};
 use self::statements::{Batch, Table};
 use self::value::Value;
-use super::columns::{names_columns, part_of};
-use super::{Dialect, FileError, Part, Shape};
-use crate::import::Tables;
+use super::columns::{build_table, is_header};
+use super::{FileError, QuoteStyle, TableData, TableSchema};
+use crate::import::SourceTable;
 
 /// A line that begins with one of these makes the file a dump.
 const STATEMENTS: [&str; 8] = [
@@ -30,9 +30,9 @@ const STATEMENTS: [&str; 8] = [
 ];
 
 /// Whether a statement comes before any line that could be the header of a CSV file or the start of JSON.
-pub(super) fn is_dump(text: &str, shape: &Shape) -> bool {
+pub(super) fn is_dump(text: &str, schema: &TableSchema) -> bool {
     let letters = |text: &str| text.to_ascii_lowercase().replace(['_', ' ', '-'], "");
-    let key_columns: Vec<String> = shape.naming.iter().map(|naming| letters(naming[0])).collect();
+    let key_columns: Vec<String> = schema.header_columns.iter().map(|header| letters(header[0])).collect();
     let mut scan = Scanner::new(text, Backslash::Literal, Evidence::None);
     let mut has_sql = false;
     while scan.has_more() {
@@ -61,15 +61,15 @@ pub(super) fn is_dump(text: &str, shape: &Shape) -> bool {
 }
 
 /// Reads the scheduler's tables, sorted by name.
-pub(super) fn read<T: Tables>(text: &str, dialect: Dialect) -> Result<Vec<Part>, FileError> {
+pub(super) fn read<T: SourceTable>(text: &str, dialect: QuoteStyle) -> Result<Vec<TableData>, FileError> {
     let read_as = |backslash, evidence| {
         let mut scan = Scanner::new(text, backslash, evidence);
         let tables = statements::tables(&mut scan).and_then(|tables| relevant::<T>(tables, &scan));
         (tables, scan)
     };
     let tables = match dialect {
-        Dialect::Backslash => read_as(Backslash::Escape, Evidence::Flag).0?,
-        Dialect::Doubled => {
+        QuoteStyle::Backslash => read_as(Backslash::Escape, Evidence::Flag).0?,
+        QuoteStyle::Doubled => {
             let (literal, scan) = read_as(Backslash::Literal, Evidence::None);
             // Without evidence, try both backslash rules. The result is unambiguous if only one rule parses
             // or if both agree.
@@ -87,32 +87,34 @@ pub(super) fn read<T: Tables>(text: &str, dialect: Dialect) -> Result<Vec<Part>,
             }
         }
     };
-    Ok(tables.into_iter().map(|(name, table)| part(name, table, T::SHAPE)).collect())
+    Ok(tables.into_iter().map(|(name, table)| part(name, table, T::SCHEMA)).collect())
 }
 
 /// Keeps the tables whose name or columns match one of the scheduler's tables.
-fn relevant<T: Tables>(
+fn relevant<T: SourceTable>(
     mut tables: BTreeMap<String, Table>,
     scan: &Scanner<'_>,
 ) -> Result<BTreeMap<String, Table>, FileError> {
-    let is_nameless = |table: &Table| table.batches.iter().any(|batch| batch.columns.is_empty());
+    let lacks_column_names = |table: &Table| table.batches.iter().any(|batch| batch.columns.is_empty());
     let nameless = |name: &str| {
         FileError::Sql(format!("it does not name the columns of {name}; dump the CREATE TABLE too"))
     };
-    let any_nameless = tables.iter().find(|(_, table)| is_nameless(table)).map(|(name, _)| name.clone());
-    tables.retain(|name, table| T::of_file(name).is_some() || names_columns(&all_columns(table), T::SHAPE));
+    let any_nameless =
+        tables.iter().find(|(_, table)| lacks_column_names(table)).map(|(name, _)| name.clone());
+    tables
+        .retain(|name, table| T::from_file_name(name).is_some() || is_header(&all_columns(table), T::SCHEMA));
     for (name, table) in tables.iter().filter(|(name, _)| !T::is_without_jobs(name)) {
         if let Some((offset, statement)) = table.problem.as_ref().or(table.deletion.as_ref()) {
             let fix = "run the script in a database and export the table from there";
             return Err(scan.error_at(*offset, &format!("{statement} changes the rows of {name}; {fix}")));
         }
-        if is_nameless(table) {
+        if lacks_column_names(table) {
             return Err(nameless(name));
         }
     }
     match (tables.is_empty(), any_nameless) {
         (true, Some(name)) => Err(nameless(&name)),
-        (true, None) => Err(T::SHAPE.no_column(T::SHAPE.first())),
+        (true, None) => Err(T::SCHEMA.no_column(T::SCHEMA.first_key_column())),
         (false, _) => Ok(tables),
     }
 }
@@ -126,14 +128,14 @@ fn all_columns(table: &Table) -> Vec<String> {
     all
 }
 
-fn part(name: String, table: Table, shape: &'static Shape) -> Part {
+fn part(name: String, table: Table, schema: &'static TableSchema) -> TableData {
     let columns = all_columns(&table);
     let mut rows = Vec::new();
     for Batch { columns: listed, rows: values } in table.batches {
         let positions: Vec<_> =
             columns.iter().map(|column| listed.iter().position(|name| name == column)).collect();
         for mut row in values {
-            let damage = damage(&listed, &row, shape);
+            let damage = corruption(&listed, &row, schema);
             let cell = |(column, position): (&String, &Option<usize>)| match position
                 .and_then(|at| row.get_mut(at))
             {
@@ -143,16 +145,16 @@ fn part(name: String, table: Table, shape: &'static Shape) -> Part {
             rows.push((columns.iter().zip(&positions).map(cell).collect(), damage));
         }
     }
-    part_of(name, columns, rows, shape)
+    build_table(name, columns, rows, schema)
 }
 
-fn damage(columns: &[String], row: &[Value], shape: &Shape) -> Option<String> {
+fn corruption(columns: &[String], row: &[Value], schema: &TableSchema) -> Option<String> {
     if row.len() != columns.len() {
         return Some(format!("the row has {} values for {} columns", row.len(), columns.len()));
     }
     // Times such as now() are either not imported, or rejected where a number is read.
     let matters = |column: &str| {
-        shape.known.contains(&column) && !column.ends_with("time") && !column.starts_with("gmt_")
+        schema.known_columns.contains(&column) && !column.ends_with("time") && !column.starts_with("gmt_")
     };
     columns.iter().zip(row).find_map(|(column, value)| match value {
         Value::Expression(text) if matters(column) => {
@@ -167,13 +169,13 @@ fn damage(columns: &[String], row: &[Value], shape: &Shape) -> Option<String> {
 mod tests {
     use super::*;
 
-    static SHAPE: Shape = Shape {
-        of: "Shop",
-        known: &["id", "name", "note"],
-        naming: &[&["name", "id"]],
-        names: &["name"],
-        telling: &[],
-        of_a_row: &["name"],
+    static SHAPE: TableSchema = TableSchema {
+        scheduler: "Shop",
+        known_columns: &["id", "name", "note"],
+        header_columns: &[&["name", "id"]],
+        identifier_columns: &["name"],
+        essential_columns: &[],
+        row_keys: &["name"],
     };
 
     #[derive(Clone)]
@@ -185,11 +187,11 @@ mod tests {
         }
     }
 
-    impl Tables for Shop {
-        const SHAPE: &'static Shape = &SHAPE;
+    impl SourceTable for Shop {
+        const SCHEMA: &'static TableSchema = &SHAPE;
         const EXAMPLE: &'static str = "shop";
 
-        fn of_file(_: &str) -> Option<Shop> {
+        fn from_file_name(_: &str) -> Option<Shop> {
             None
         }
 
@@ -197,20 +199,20 @@ mod tests {
             false
         }
 
-        fn needs(&self) -> &'static [&'static str] {
+        fn required_columns(&self) -> &'static [&'static str] {
             &[]
         }
     }
 
     fn rows(text: &str) -> Vec<String> {
         assert!(is_dump(text, &SHAPE));
-        let parts = read::<Shop>(text, Dialect::Doubled).unwrap_or_else(|error| panic!("{error}"));
+        let parts = read::<Shop>(text, QuoteStyle::Doubled).unwrap_or_else(|error| panic!("{error}"));
         let row = |row: &super::super::Record| format!("{:?} {:?}", row.get("name"), row.get("note"));
         parts.iter().flat_map(|part| part.rows.iter().map(row)).collect()
     }
 
     #[test]
-    fn a_dump_of_mysql_has_its_columns_in_the_table_and_many_rows_in_an_insert() {
+    fn mysql_dump_takes_columns_from_create_table() {
         let dump = "-- MySQL dump 10.13\n/*!40101 SET NAMES utf8mb4 */;\nDROP TABLE IF EXISTS `t`;\n\
                     CREATE TABLE `t` (\n  `id` int(11) NOT NULL COMMENT 'a, (b',\n  `name` varchar(9) DEFAULT ';',\n\
                     `note` enum('x','y'),\n  PRIMARY KEY (`id`),\n  KEY `i` (`name`,`id`)\n) ENGINE=InnoDB;\n\
@@ -224,15 +226,17 @@ mod tests {
     }
 
     #[test]
-    fn other_databases_name_the_columns_in_each_insert_and_take_backslashes_as_they_are() {
+    fn standard_sql_takes_columns_from_inserts_and_keeps_backslashes() {
         let dump = "INSERT INTO public.\"T\" (id, \"NAME\", note) VALUES (1, 'a\\', to_date('2031', 'YYYY'));\n\
                     insert into t (id, name) values (2, N'订单');";
         assert_eq!(rows(dump), [r#"Some("a\\") Some("to_date('2031', 'YYYY')")"#, r#"Some("订单") None"#]);
     }
 
     #[test]
-    fn a_dump_that_was_cut_or_names_no_columns_says_so() {
-        let error = |text: &str| read::<Shop>(text, Dialect::Doubled).expect_err("the dump is invalid").to_string();
+    fn truncated_dump_or_missing_column_names_is_an_error() {
+        let error = |text: &str| {
+            read::<Shop>(text, QuoteStyle::Doubled).expect_err("the dump is invalid").to_string()
+        };
         assert!(error("INSERT INTO `t` (`id`,`name`) VALUES (1,'a").contains("a string is not terminated"));
         assert!(error("INSERT INTO `t` (`id`,`name`) VALUES (1").contains("a row is not terminated"));
         assert!(error("INSERT INTO `t` VALUES (1,'a');").contains("dump the CREATE TABLE too"));

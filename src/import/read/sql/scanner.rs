@@ -19,7 +19,7 @@ pub(super) enum Backslash {
 pub(super) enum Evidence {
     None,
     /// Syntax that is common in one family of databases, such as names in double quotes.
-    Habit,
+    Convention,
     /// A comment that names the database.
     Comment,
     /// Syntax that only one family has, such as backticks.
@@ -100,7 +100,7 @@ impl<'a> Scanner<'a> {
             return self.observe(Backslash::Escape, Evidence::Syntax);
         }
         if comment.starts_with('#') {
-            self.observe(Backslash::Escape, Evidence::Habit);
+            self.observe(Backslash::Escape, Evidence::Convention);
         }
         let comment = comment.to_ascii_lowercase();
         let mut named = DATABASES.iter().filter(|(name, _)| comment.contains(name)).map(|(_, rule)| *rule);
@@ -109,14 +109,14 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    pub(super) fn is_at(&mut self, sign: &str) -> bool {
-        self.has_more() && self.rest.starts_with(sign)
+    pub(super) fn is_at(&mut self, symbol: &str) -> bool {
+        self.has_more() && self.rest.starts_with(symbol)
     }
 
     /// Consumes `symbol` if it is next.
-    pub(super) fn take_sign(&mut self, sign: &str) -> bool {
-        let is_there = self.is_at(sign);
-        self.rest = if is_there { &self.rest[sign.len()..] } else { self.rest };
+    pub(super) fn take_symbol(&mut self, symbol: &str) -> bool {
+        let is_there = self.is_at(symbol);
+        self.rest = if is_there { &self.rest[symbol.len()..] } else { self.rest };
         is_there
     }
 
@@ -156,11 +156,11 @@ impl<'a> Scanner<'a> {
                 open @ ('`' | '"' | '[') => self.quoted_name(open)?,
                 _ => self.word().to_owned(),
             };
-            if !self.take_sign(".") {
+            if !self.take_symbol(".") {
                 return Some(name).filter(|name| !name.is_empty());
             }
             if name == "public" || name == "dbo" {
-                self.observe(Backslash::Literal, Evidence::Habit);
+                self.observe(Backslash::Literal, Evidence::Convention);
             }
         }
     }
@@ -169,7 +169,7 @@ impl<'a> Scanner<'a> {
         match open {
             '`' => self.observe(Backslash::Escape, Evidence::Syntax),
             '[' => self.observe(Backslash::Literal, Evidence::Syntax),
-            _ => self.observe(Backslash::Literal, Evidence::Habit),
+            _ => self.observe(Backslash::Literal, Evidence::Convention),
         }
         self.quoted(if open == '[' { ']' } else { open }, Backslash::Literal)
     }
@@ -253,7 +253,7 @@ impl<'a> Scanner<'a> {
     /// Skips the rest of a statement, whether it ends with the delimiter, with `GO`, or only with the next statement.
     pub(super) fn skip_statement(&mut self) -> Result<(), FileError> {
         self.skip_until(|scan| scan.rest.starts_with(scan.delimiter) || scan.is_at_new_statement())?;
-        self.take_sign(self.delimiter);
+        self.take_symbol(self.delimiter);
         Ok(())
     }
 
@@ -273,7 +273,7 @@ impl<'a> Scanner<'a> {
             depth == 0
                 && (scan.rest.starts_with(scan.delimiter) || scan.is_at_line_start() && scan.take("GO"))
         })?;
-        self.take_sign(self.delimiter);
+        self.take_symbol(self.delimiter);
         Ok(())
     }
 

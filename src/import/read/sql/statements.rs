@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::super::FileError;
-use super::super::columns::snake;
+use super::super::columns::snake_case;
 use super::scanner::{Backslash, Evidence, Scanner};
 use super::value::{self, Value};
 
@@ -61,7 +61,7 @@ pub(super) struct Table {
 
 /// Parses a dump and returns its tables by name.
 pub(super) fn tables(scan: &mut Scanner<'_>) -> Result<BTreeMap<String, Table>, FileError> {
-    let mut dump = Dump { scan, tables: BTreeMap::new(), start: 0 };
+    let mut dump = DumpParser { scan, tables: BTreeMap::new(), start: 0 };
     while dump.scan.has_more() {
         dump.start = dump.scan.offset();
         dump.statement()?;
@@ -69,16 +69,16 @@ pub(super) fn tables(scan: &mut Scanner<'_>) -> Result<BTreeMap<String, Table>, 
     Ok(dump.tables)
 }
 
-struct Dump<'s, 'a> {
+struct DumpParser<'s, 'a> {
     scan: &'s mut Scanner<'a>,
     tables: BTreeMap<String, Table>,
     /// The offset of the current statement.
     start: usize,
 }
 
-impl Dump<'_, '_> {
+impl DumpParser<'_, '_> {
     fn statement(&mut self) -> Result<(), FileError> {
-        if self.scan.take_sign(self.scan.delimiter) || self.scan.take_sign(";") {
+        if self.scan.take_symbol(self.scan.delimiter) || self.scan.take_symbol(";") {
             return Ok(());
         }
         let verbs = [
@@ -111,13 +111,13 @@ impl Dump<'_, '_> {
             Some("LOAD DATA") => self.load_data()?,
             Some(_) => {}
             None if self.scan.take_any(&OTHER_STATEMENTS).is_some() => {}
-            None => return self.foreign_line(),
+            None => return self.skip_non_sql_line(),
         }
         self.scan.skip_statement()
     }
 
     /// Skips a line that is not SQL, unless it may hold rows.
-    fn foreign_line(&mut self) -> Result<(), FileError> {
+    fn skip_non_sql_line(&mut self) -> Result<(), FileError> {
         let line = self.scan.line();
         let upper = line.to_ascii_uppercase();
         if line.starts_with(['(', ',', '\'']) || upper.contains("INSERT INTO") || upper.starts_with("VALUES")
@@ -151,17 +151,17 @@ impl Dump<'_, '_> {
     /// A list of columns, with the literal defaults that a `CREATE TABLE` gives them.
     fn columns(&mut self) -> Result<(Vec<String>, BTreeMap<String, String>), FileError> {
         let (mut columns, mut defaults) = (Vec::new(), BTreeMap::new());
-        let mut has_next = self.scan.take_sign("(");
+        let mut has_next = self.scan.take_symbol("(");
         while has_next {
             if self.scan.take_any(&NOT_COLUMNS).is_none()
                 && let Some(name) = self.scan.name()
             {
-                columns.push(snake(&name));
-                defaults.extend(self.default()?.map(|default| (snake(&name), default)));
+                columns.push(snake_case(&name));
+                defaults.extend(self.default()?.map(|default| (snake_case(&name), default)));
             }
             self.scan.skip_element()?;
-            has_next = self.scan.take_sign(",");
-            if !has_next && !self.scan.take_sign(")") {
+            has_next = self.scan.take_symbol(",");
+            if !has_next && !self.scan.take_symbol(")") {
                 return Err(self.scan.error("a column list is not terminated; is the file truncated?"));
             }
         }
@@ -204,20 +204,20 @@ impl Dump<'_, '_> {
         let mut rows = Vec::new();
         loop {
             self.scan.take("ROW");
-            if !self.scan.take_sign("(") {
+            if !self.scan.take_symbol("(") {
                 return Err(self
                     .scan
                     .error("a row is missing after VALUES or a comma; is the file truncated?"));
             }
             let mut row = vec![value::element(self.scan)?];
-            while self.scan.take_sign(",") {
+            while self.scan.take_symbol(",") {
                 row.push(value::element(self.scan)?);
             }
-            if !self.scan.take_sign(")") {
+            if !self.scan.take_symbol(")") {
                 return Err(self.scan.error("a row is not terminated; is the file truncated?"));
             }
             rows.push(row);
-            if !self.scan.take_sign(",") && !self.scan.is_at("(") {
+            if !self.scan.take_symbol(",") && !self.scan.is_at("(") {
                 break;
             }
         }

@@ -63,7 +63,9 @@ fn string(scan: &mut Scanner<'_>, prefix: &str) -> Result<Value, FileError> {
     let text = if prefix == "e" { scan.quoted('\'', Backslash::Escape) } else { scan.string() };
     let text = text.ok_or_else(|| scan.error("a string is not terminated; is the file truncated?"))?;
     if scan.rest.starts_with(|c: char| c.is_alphanumeric() || c == '\\') {
-        return Err(scan.error("a string continues after its closing quote; does it contain an unescaped quote?"));
+        return Err(
+            scan.error("a string continues after its closing quote; does it contain an unescaped quote?")
+        );
     }
     Ok(match prefix {
         "b" => Value::Literal(format!("b'{text}'")),

@@ -4,32 +4,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::Leading;
-use super::proposal::{Closed, Origin, Proposed};
-use crate::dispatch::{Event, Intent, Ready};
+use super::LeaderState;
+use super::proposal::{BuiltEntry, InFlightEntry, Origin};
+use crate::dispatch::{Event, Intent, ReadyCounts};
 use crate::domain::{JobSpec, Kind, NodeGroup, SessionId, Timestamp};
-use crate::jobtracker::leader::door::Lane;
+use crate::jobtracker::leader::door::AdmissionQueue;
 use crate::machine::command::{Dispatch, DispatchOnly, RunClass};
 use crate::machine::row::JobRow;
-use crate::machine::{BaseError, Command, LogEntry, Machine, level};
+use crate::machine::{BaseError, Command, LogEntry, StateMachine, level};
 
 /// When many runs become due together, only this many are dispatched in the same entry as the tick, and the
 /// rest in the next entry. Each one may need a disk read, which blocks the leader's loop.
-const FORESEEN_MAX: usize = 32;
+const PREDICTED_DUE_MAX: usize = 32;
 
-impl Leading {
+impl LeaderState {
     /// Builds the next entry with the timestamp `at`, or returns `None` if there is nothing to propose.
-    pub(in crate::jobtracker::leader) fn close_entry(
+    pub(in crate::jobtracker::leader) fn build_entry(
         &mut self,
         now: Instant,
         at: Timestamp,
-    ) -> Option<Closed> {
-        if self.rests(now) {
+    ) -> Option<BuiltEntry> {
+        if self.is_backing_off(now) {
             return None;
         }
-        self.tell_of_groups(at);
+        self.queue_group_stats(at);
         let (roster, machine) = (self.dispatcher.roster(), &self.machine);
-        let mut taken = self.lanes.take_entry(|group| {
+        let mut taken = self.queues.take_entry(|group| {
             // Throttling submissions gains nothing if no run of the group can start.
             roster.sessions(group).next().is_some() && {
                 let machine = machine.read();
@@ -41,26 +41,27 @@ impl Leading {
             self.ticking = true;
             taken.push((Command::Tick, Origin::Tick));
         }
-        let expected = self.foresee(now, at, &taken);
+        let expected = self.predict_ready(now, at, &taken);
         taken.extend(self.dispatches(now));
         if taken.is_empty() {
             return None;
         }
         let (commands, origins): (_, Vec<Origin>) = taken.into_iter().unzip();
-        let came = origins.iter().filter_map(Origin::came).min().unwrap_or_else(tokio::time::Instant::now);
-        Some((LogEntry { at, commands }, Proposed { origins, came, expected }))
+        let received =
+            origins.iter().filter_map(Origin::received).min().unwrap_or_else(tokio::time::Instant::now);
+        Some((LogEntry { at, commands }, InFlightEntry { origins, received, expected }))
     }
 
     /// Queues the node groups' statistics once a minute. They are not urgent, so they have the lowest
     /// priority.
-    fn tell_of_groups(&mut self, at: Timestamp) {
-        if !self.gathered.is_due(at) {
+    fn queue_group_stats(&mut self, at: Timestamp) {
+        if !self.stats.is_due(at) {
             return;
         }
-        match self.gathered.tell(at, &self.machine.read()) {
-            Ok(told) => {
-                told.into_iter().for_each(|stats| {
-                    self.lanes.push(Lane::Log, Command::Stats(stats), Origin::Own);
+        match self.stats.take_samples(at, &self.machine.read()) {
+            Ok(commands) => {
+                commands.into_iter().for_each(|stats| {
+                    self.queues.push(AdmissionQueue::Log, Command::Stats(stats), Origin::Internal);
                 });
             }
             // A disk failure here also fails the next entry, which stops the node.
@@ -70,7 +71,7 @@ impl Leading {
 
     /// Predicts which runs the entry's commands make ready and which slots they free, so that the same entry
     /// can dispatch them.
-    fn foresee(
+    fn predict_ready(
         &mut self,
         now: Instant,
         at: Timestamp,
@@ -88,7 +89,7 @@ impl Leading {
             }
             if let Command::Tick = command {
                 // A disk failure here also fails the entry, which stops the node.
-                self.ripening(at).unwrap_or_default().iter().for_each(|job| expect(&job.spec));
+                self.due_jobs(at).unwrap_or_default().iter().for_each(|job| expect(&job.spec));
             }
             if let Origin::Completed { session, executions, .. } = origin {
                 let (session, executions) = (*session, executions.clone());
@@ -106,10 +107,10 @@ impl Leading {
     }
 
     /// Returns the first jobs that have a run due by `at`.
-    fn ripening(&self, at: Timestamp) -> Result<Vec<Arc<JobRow>>, BaseError> {
+    fn due_jobs(&self, at: Timestamp) -> Result<Vec<Arc<JobRow>>, BaseError> {
         let machine = self.machine.read();
         let tables = machine.tables();
-        let due = tables.indexes().due(at).take(FORESEEN_MAX);
+        let due = tables.indexes().due(at).take(PREDICTED_DUE_MAX);
         due.filter_map(|waiter| tables.job_row(waiter.job()).transpose()).collect()
     }
 
@@ -127,7 +128,7 @@ impl Leading {
             let machine = machine.read();
             dirty.iter().for_each(|group| self.count_executing(now, &machine, group));
             for group in dirty {
-                let Some(mut ready) = self.estimate(&machine, &group) else { continue };
+                let Some(mut ready) = self.estimate_ready(&machine, &group) else { continue };
                 if let Some(queue) = machine.tables().indexes().ready(&group).filter(|it| it.has_suspects()) {
                     if machine.feature_level() < level::EXTENSIONS {
                         suspects.extend(self.dispatch_around_suspects(&machine, &group, queue));
@@ -147,11 +148,11 @@ impl Leading {
         }
         let intents = self.dispatcher.step(now, Event::Ready { groups });
         let dispatch = |intent| match intent {
-            Intent::Dispatch { session, want } => {
-                let origin = Origin::Dispatch { session, asked: want };
-                let dispatch = Dispatch { session, want };
+            Intent::Dispatch { session, runs_max } => {
+                let origin = Origin::Dispatch { session, requested: runs_max };
+                let dispatch = Dispatch { session, runs_max };
                 let command = match with_suspects.contains(&session) {
-                    true => Command::DispatchOnly(DispatchOnly { dispatch, only: RunClass::Ordinary }),
+                    true => Command::DispatchOnly(DispatchOnly { dispatch, class: RunClass::Ordinary }),
                     false => Command::Dispatch(dispatch),
                 };
                 Some((command, origin))
@@ -159,14 +160,14 @@ impl Leading {
             Intent::Offline { .. }
             | Intent::Terminate { .. }
             | Intent::Reclaim { .. }
-            | Intent::Look { .. } => None,
+            | Intent::Redispatch { .. } => None,
         };
         suspects.into_iter().chain(intents.into_iter().filter_map(dispatch)).collect()
     }
 
     /// Refreshes the dispatcher's execution counts from the tables, which may be ahead of the replies that
     /// the leader has processed.
-    fn count_executing(&mut self, now: Instant, machine: &Machine, group: &NodeGroup) {
+    fn count_executing(&mut self, now: Instant, machine: &StateMachine, group: &NodeGroup) {
         let sessions: Vec<SessionId> = self.dispatcher.roster().sessions(group).collect();
         for session in sessions {
             let indexes = machine.tables().indexes();
@@ -175,33 +176,33 @@ impl Leading {
             let is_quarantined =
                 indexes.has_suspect(session) || self.quarantining.get(group) == Some(&session);
             let slots = if is_quarantined { 0 } else { indexes.slots(session) };
-            self.dispatcher.step(now, Event::Counted { session, executing, slots });
+            self.dispatcher.step(now, Event::Synced { session, executing, slots });
         }
     }
 
     /// Estimates a group's ready runs, including those that in-flight entries make ready and excluding those
     /// that in-flight dispatches will take.
-    fn estimate(&self, machine: &Machine, group: &NodeGroup) -> Option<Ready> {
+    fn estimate_ready(&self, machine: &StateMachine, group: &NodeGroup) -> Option<ReadyCounts> {
         // A paused group becomes dirty again when it is resumed.
         if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {
             return None;
         }
-        let mut ready: Ready = self.expected.get(group).cloned().unwrap_or_default();
+        let mut ready: ReadyCounts = self.expected.get(group).cloned().unwrap_or_default();
         if let Some(kinds) = machine.tables().indexes().ready(group) {
             for (kind, ranks) in kinds.kinds() {
                 *ready.entry(kind.clone()).or_default() += ranks.len();
             }
         }
-        let mut asked = self.dispatcher.roster().asked(group) as usize;
+        let mut requested = self.dispatcher.roster().reserved(group) as usize;
         for count in ready.values_mut() {
-            let taken = asked.min(*count);
+            let taken = requested.min(*count);
             *count -= taken;
-            asked -= taken;
+            requested -= taken;
         }
         Some(ready)
     }
 
-    pub(super) fn expect_less(&mut self, group: &NodeGroup, kind: &Kind, count: usize) {
+    pub(super) fn reduce_expected(&mut self, group: &NodeGroup, kind: &Kind, count: usize) {
         let Some(ready) = self.expected.get_mut(group) else { return };
         if let Some(expected) = ready.get_mut(kind) {
             *expected = expected.saturating_sub(count);

@@ -11,54 +11,54 @@
 use std::time::{Duration, Instant};
 
 /// The cleanup interval when there is little to purge.
-const EVERY: Duration = Duration::from_secs(10);
+const INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// The shortest cleanup interval, which leaves most of the log for new work.
-const MORE_AFTER: Duration = Duration::from_millis(20);
+const INTERVAL_MIN: Duration = Duration::from_millis(20);
 /// The batch size for node groups that are at their retention limit.
-const RUNS: usize = 1_024;
+const BATCH_RUNS: usize = 1_024;
 /// How long searches are suspended after one that was useless.
 const SEARCH_AGAIN_AFTER: Duration = Duration::from_secs(1);
 /// A node group with more ready runs than this has a backlog.
 pub(super) const BACKLOG_RUNS: usize = 10_000;
 /// Each run that starts from a backlog postpones cleanup by this much, so cleanup pauses at 1,000 starts per
 /// second.
-const START: Duration = Duration::from_millis(1);
-const PUT_OFF_MAX: Duration = Duration::from_secs(1);
+const POSTPONE_PER_START: Duration = Duration::from_millis(1);
+const POSTPONE_MAX: Duration = Duration::from_secs(1);
 /// Cleanup is no longer postponed once a node group retains this multiple of its limit.
-pub(super) const KEPT_TIMES_MAX: u64 = 10;
+pub(super) const RETENTION_OVERSHOOT_MAX: u64 = 10;
 
 /// Decides when the next cleanup is due.
 #[derive(Debug)]
-pub(super) struct Expiring {
+pub(super) struct CleanupSchedule {
     at: Instant,
-    pause: Duration,
+    interval: Duration,
     has_more: bool,
     /// When cleanup was last due.
     last: Instant,
     /// The runs that have started since then in groups at their retention limit. Each makes one old run
     /// purgeable.
-    outgrown: usize,
-    search: Search,
+    excess_runs: usize,
+    search: SearchState,
     no_search_until: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Search {
+enum SearchState {
     None,
     Wanted,
     /// A search is running, or its result has not been applied yet.
-    UnderWay,
+    InFlight,
 }
 
-impl Expiring {
-    pub(super) fn new(now: Instant) -> Expiring {
-        let (search, no_search_until) = (Search::None, now);
-        Expiring {
-            at: now + EVERY,
-            pause: EVERY,
+impl CleanupSchedule {
+    pub(super) fn new(now: Instant) -> CleanupSchedule {
+        let (search, no_search_until) = (SearchState::None, now);
+        CleanupSchedule {
+            at: now + INTERVAL_MAX,
+            interval: INTERVAL_MAX,
             has_more: false,
             last: now,
-            outgrown: 0,
+            excess_runs: 0,
             search,
             no_search_until,
         }
@@ -73,14 +73,14 @@ impl Expiring {
         if now < self.at {
             return false;
         }
-        if self.search != Search::None {
-            self.at = now + MORE_AFTER;
+        if self.search != SearchState::None {
+            self.at = now + INTERVAL_MIN;
             return false;
         }
         // Assume that less is left than last time, until the result shows otherwise.
-        self.pause = (self.pause * 2).min(EVERY);
-        self.at = now + self.pause;
-        (self.has_more, self.last, self.outgrown) = (false, now, 0);
+        self.interval = (self.interval * 2).min(INTERVAL_MAX);
+        self.at = now + self.interval;
+        (self.has_more, self.last, self.excess_runs) = (false, now, 0);
         true
     }
 
@@ -88,51 +88,51 @@ impl Expiring {
     /// proceeds without one.
     pub(super) fn want_search(&mut self, now: Instant) -> bool {
         if now >= self.no_search_until {
-            self.search = Search::Wanted;
+            self.search = SearchState::Wanted;
         }
-        self.search == Search::Wanted
+        self.search == SearchState::Wanted
     }
 
     /// Starts the requested search, and returns whether there was one.
     pub(super) fn begin_search(&mut self) -> bool {
-        let begins = self.search == Search::Wanted;
+        let begins = self.search == SearchState::Wanted;
         if begins {
-            self.search = Search::UnderWay;
+            self.search = SearchState::InFlight;
         }
         begins
     }
 
     pub(super) fn end_search(&mut self) {
-        self.search = Search::None;
+        self.search = SearchState::None;
     }
 
-    pub(super) fn searched_in_vain(&mut self, now: Instant) {
+    pub(super) fn suspend_searches(&mut self, now: Instant) {
         self.no_search_until = now + SEARCH_AGAIN_AFTER;
     }
 
     /// Shortens the interval, because the last cleanup left rows to purge.
-    pub(super) fn more(&mut self, now: Instant) {
+    pub(super) fn speed_up(&mut self, now: Instant) {
         if !std::mem::replace(&mut self.has_more, true) {
-            self.pause = (self.pause / 4).max(MORE_AFTER);
+            self.interval = (self.interval / 4).max(INTERVAL_MIN);
             // Never move the deadline later: deleting a job can request a cleanup at any time.
-            self.at = self.at.min(now + self.pause);
+            self.at = self.at.min(now + self.interval);
         }
     }
 
     /// Records runs that started in a node group that is at its retention limit.
-    pub(super) fn outgrow(&mut self, started: usize) {
-        self.outgrown += started;
-        if self.outgrown >= RUNS {
-            self.at = self.at.min(self.last + MORE_AFTER);
+    pub(super) fn add_excess(&mut self, started: usize) {
+        self.excess_runs += started;
+        if self.excess_runs >= BATCH_RUNS {
+            self.at = self.at.min(self.last + INTERVAL_MIN);
         }
     }
 
     /// Postpones cleanup, because runs started from a backlog.
-    pub(super) fn put_off(&mut self, now: Instant, started: usize) {
+    pub(super) fn postpone(&mut self, now: Instant, started: usize) {
         // The cleanup of other node groups is postponed too.
-        self.outgrown = 0;
-        let by = START.saturating_mul(u32::try_from(started).unwrap_or(u32::MAX));
-        self.at = self.at.max((self.at.max(now) + by).min(now + PUT_OFF_MAX));
+        self.excess_runs = 0;
+        let by = POSTPONE_PER_START.saturating_mul(u32::try_from(started).unwrap_or(u32::MAX));
+        self.at = self.at.max((self.at.max(now) + by).min(now + POSTPONE_MAX));
     }
 }
 
@@ -143,18 +143,18 @@ mod tests {
 
     /// Simulates `per_second` expiring rows. Returns the peak number of unpurged rows and the number of
     /// cleanups.
-    fn left_at_most(per_second: u64, one_time: u64) -> (u64, u64) {
+    fn simulate(per_second: u64, batch_size: u64) -> (u64, u64) {
         let begin = SystemClock.monotonic();
-        let mut expiring = Expiring::new(begin);
+        let mut cleanup = CleanupSchedule::new(begin);
         let (mut left, mut most, mut times) = (0, 0, 0);
         for ms in 0..120_000_u64 {
             let now = begin + Duration::from_millis(ms);
             left += per_second * (ms + 1) / 1000 - per_second * ms / 1000;
-            if expiring.is_due(now) {
+            if cleanup.is_due(now) {
                 times += 1;
-                left -= left.min(one_time);
+                left -= left.min(batch_size);
                 if left > 0 {
-                    expiring.more(now);
+                    cleanup.speed_up(now);
                 }
             }
             if ms > 60_000 {
@@ -165,24 +165,24 @@ mod tests {
     }
 
     #[test]
-    fn what_grows_old_steadily_is_forgotten_steadily() {
-        let (left, _) = left_at_most(20_000, 1_024);
+    fn cleanup_keeps_up_with_steady_expiry() {
+        let (left, _) = simulate(20_000, 1_024);
         assert!(left < 8 * 1_024, "{left} are left");
-        let (left, times) = left_at_most(10, 1_024);
+        let (left, times) = simulate(10, 1_024);
         assert!(left <= 100 && times < 15, "{left} are left, {times} times");
     }
 
     #[test]
-    fn where_one_goes_for_each_that_starts_few_go_at_a_time() {
+    fn batches_stay_small_at_the_retention_limit() {
         let most_at_a_time = |per_second: usize| {
             let begin = SystemClock.monotonic();
-            let mut expiring = Expiring::new(begin);
+            let mut cleanup = CleanupSchedule::new(begin);
             let (mut old, mut most, mut times) = (0, 0, 0);
             for ms in 0..30_000 {
                 let started = per_second * (ms + 1) / 1000 - per_second * ms / 1000;
-                expiring.outgrow(started);
+                cleanup.add_excess(started);
                 old += started;
-                if expiring.is_due(begin + Duration::from_millis(ms as u64)) {
+                if cleanup.is_due(begin + Duration::from_millis(ms as u64)) {
                     most = most.max(std::mem::take(&mut old));
                     times += 1;
                 }
@@ -190,24 +190,24 @@ mod tests {
             (most, times)
         };
         let (most, times) = most_at_a_time(10_000);
-        assert!(most <= RUNS + 10 && times < 300, "{most} at a time, {times} times");
+        assert!(most <= BATCH_RUNS + 10 && times < 300, "{most} at a time, {times} times");
         let (most, times) = most_at_a_time(20);
-        assert!(most <= RUNS && times <= 4, "{most} at a time, {times} times");
+        assert!(most <= BATCH_RUNS && times <= 4, "{most} at a time, {times} times");
     }
 
     #[test]
-    fn it_waits_while_many_start_from_a_backlog_and_not_where_few_do() {
+    fn cleanup_pauses_only_while_a_backlog_drains_quickly() {
         let times = |starts_every_ms: u64| {
             let begin = SystemClock.monotonic();
-            let mut expiring = Expiring::new(begin);
+            let mut cleanup = CleanupSchedule::new(begin);
             let due = |ms| {
                 let now = begin + Duration::from_millis(ms);
                 if ms % starts_every_ms == 0 {
-                    expiring.put_off(now, 20);
+                    cleanup.postpone(now, 20);
                 }
-                let is_due = expiring.is_due(now);
+                let is_due = cleanup.is_due(now);
                 if is_due {
-                    expiring.more(now);
+                    cleanup.speed_up(now);
                 }
                 is_due
             };
@@ -218,14 +218,14 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_holds_back_what_other_node_groups_outgrow() {
+    fn backlog_postpones_cleanup_of_other_groups() {
         let begin = SystemClock.monotonic();
-        let mut expiring = Expiring::new(begin);
+        let mut cleanup = CleanupSchedule::new(begin);
         for ms in 0..60_000 {
             let now = begin + Duration::from_millis(ms);
-            expiring.put_off(now, 20);
-            expiring.outgrow(10);
-            assert!(!expiring.is_due(now), "after {ms} ms");
+            cleanup.postpone(now, 20);
+            cleanup.add_excess(10);
+            assert!(!cleanup.is_due(now), "after {ms} ms");
         }
     }
 }

@@ -10,50 +10,50 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use super::Leading;
+use super::LeaderState;
 use super::proposal::Origin;
-use crate::dispatch::client_notifier::{ClientNotifier, Listening};
+use crate::dispatch::client_notifier::{ClientNotifier, Subscription};
 use crate::domain::{NodeGroup, RunId, Scope, Timestamp};
-use crate::jobtracker::leader::door::{Lane, Pass};
+use crate::jobtracker::leader::door::{AdmissionPermit, AdmissionQueue};
 use crate::jobtracker::session::{ClientOutbox, FromClient, ToClient};
-use crate::machine::command::{FeedbackFailed, FeedbackFailure, FeedbackHeard};
+use crate::machine::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
 use crate::machine::limits::FEEDBACK_BATCH_MAX;
 use crate::machine::row::FeedbackRow;
-use crate::machine::{BaseError, Command, Machine};
+use crate::machine::{BaseError, Command, StateMachine};
 
 /// The polling interval for feedback whose retry is due. The first attempt is delivered immediately.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of items per group that are read in one pass, while the tables are locked.
-const TELL_MAX: usize = 128;
+const DELIVER_MAX: usize = 128;
 /// The approximate size limit of a message. A larger item is sent on its own.
 const MESSAGE_BYTES: usize = 1 << 20;
 
 /// The listening JobClients, and the groups that must be checked for deliverable feedback.
 #[derive(Debug)]
-pub(super) struct Notifying {
+pub(super) struct FeedbackDelivery {
     notifier: ClientNotifier,
     outboxes: BTreeMap<u64, ClientOutbox>,
     dirty: BTreeSet<NodeGroup>,
     /// When all listening groups are checked next.
-    look_at: Instant,
+    recheck: Instant,
 }
 
-impl Notifying {
-    pub(super) fn new(now: Instant) -> Notifying {
+impl FeedbackDelivery {
+    pub(super) fn new(now: Instant) -> FeedbackDelivery {
         let (notifier, outboxes, dirty) = (ClientNotifier::default(), BTreeMap::new(), BTreeSet::new());
-        Notifying { notifier, outboxes, dirty, look_at: now }
+        FeedbackDelivery { notifier, outboxes, dirty, recheck: now }
     }
 
     /// Marks a group for checking, unless it has no listener. Such a group is checked when a listener
     /// attaches.
-    pub(super) fn look_at(&mut self, group: NodeGroup) {
+    pub(super) fn recheck(&mut self, group: NodeGroup) {
         if self.notifier.groups().any(|listening| *listening == group) {
             self.dirty.insert(group);
         }
     }
 
-    pub(super) fn thawed(&mut self, now: Instant) {
-        self.notifier.thawed(now);
+    pub(super) fn on_process_resumed(&mut self, now: Instant) {
+        self.notifier.restart_deadlines(now);
     }
 
     pub(super) fn next_check(&self) -> Option<Instant> {
@@ -61,53 +61,53 @@ impl Notifying {
     }
 
     pub(super) fn concluded(&mut self, group: &NodeGroup, runs: &[RunId]) {
-        self.notifier.concluded(group, runs);
-        self.look_at(group.clone());
+        self.notifier.proposal_finished(group, runs);
+        self.recheck(group.clone());
     }
 
-    pub(super) fn show(&self, asked: oneshot::Sender<Vec<Listening>>) {
+    pub(super) fn report_listeners(&self, reply: oneshot::Sender<Vec<Subscription>>) {
         let listeners = self.notifier.listeners().map(|(_, listening)| listening.clone()).collect();
         // The requester may have gone away.
-        let _ = asked.send(listeners);
+        let _ = reply.send(listeners);
     }
 
-    fn forget(&mut self, stream: u64) {
+    fn remove_listener(&mut self, stream: u64) {
         self.outboxes.remove(&stream);
         if let Some(group) = self.notifier.detach(stream) {
-            self.look_at(group);
+            self.recheck(group);
         }
     }
 }
 
-impl Leading {
-    pub(super) fn listen(&mut self, listening: Listening, outbox: ClientOutbox, stream: u64) {
+impl LeaderState {
+    pub(super) fn listen(&mut self, listening: Subscription, outbox: ClientOutbox, stream: u64) {
         if outbox.try_send(ToClient::Welcome { term: self.term }).is_err() {
             return;
         }
         let group = listening.node_group.clone();
-        self.notifying.notifier.attach(stream, listening);
-        self.notifying.outboxes.insert(stream, outbox);
-        self.notifying.look_at(group);
+        self.feedback.notifier.attach(stream, listening);
+        self.feedback.outboxes.insert(stream, outbox);
+        self.feedback.recheck(group);
     }
 
     pub(super) fn unlisten(&mut self, stream: u64) {
-        self.notifying.forget(stream);
+        self.feedback.remove_listener(stream);
     }
 
-    pub(super) fn hear_client(
+    pub(super) fn handle_client_message(
         &mut self,
         stream: u64,
-        what: FromClient,
-        pass: Pass,
+        message: FromClient,
+        permit: AdmissionPermit,
         done: Option<oneshot::Sender<()>>,
     ) {
         // Ignore messages from a stream that was closed. Its feedback is delivered again.
-        let Some(client_group) = self.notifying.notifier.group_of(stream).cloned() else { return };
+        let Some(client_group) = self.feedback.notifier.group_of(stream).cloned() else { return };
         let group = client_group.clone();
-        let (command, runs) = match what {
-            FromClient::Heard(mut runs) => {
+        let (command, runs) = match message {
+            FromClient::Acknowledged(mut runs) => {
                 runs.retain(|run| self.may_acknowledge(stream, &group, *run));
-                (Command::FeedbackHeard(FeedbackHeard { client_group, runs: runs.clone() }), runs)
+                (Command::AckFeedback(AckFeedback { client_group, runs: runs.clone() }), runs)
             }
             FromClient::Failed(mut failures) => {
                 failures.retain(|failure| self.may_acknowledge(stream, &group, failure.run));
@@ -115,13 +115,17 @@ impl Leading {
                 (Command::FeedbackFailed(FeedbackFailed { client_group, failures }), runs)
             }
         };
-        self.notifying.notifier.answered(stream, &runs);
-        self.lanes.push(Lane::Drain, command, Origin::Feedback { group, runs, done, _pass: Some(pass) });
+        self.feedback.notifier.record_response(stream, &runs);
+        self.queues.push(
+            AdmissionQueue::Completion,
+            command,
+            Origin::Feedback { group, runs, done, _permit: Some(permit) },
+        );
     }
 
     /// Whether the feedback is within the listener's scope.
     fn may_acknowledge(&self, stream: u64, group: &NodeGroup, run: RunId) -> bool {
-        self.notifying.notifier.scope_to_check(stream, run).is_none_or(|scope| {
+        self.feedback.notifier.scope_to_check(stream, run).is_none_or(|scope| {
             // A disk failure here also fails the next entry, which stops the node.
             let row = self.machine.read().tables().feedback_row(group, run);
             matches!(row, Ok(Some(row)) if scope.has(&row.node_group, &row.kind))
@@ -129,97 +133,107 @@ impl Leading {
     }
 
     /// Records a failure for each handler that has timed out.
-    pub(super) fn count_unanswered(&mut self, now: Instant) {
-        for unanswered in self.notifying.notifier.unanswered(now, FEEDBACK_BATCH_MAX) {
-            let (group, run) = (unanswered.node_group, unanswered.run);
+    pub(super) fn fail_timed_out_feedback(&mut self, now: Instant) {
+        for timed_out in self.feedback.notifier.take_timed_out(now, FEEDBACK_BATCH_MAX) {
+            let (group, run) = (timed_out.node_group, timed_out.run);
             let error = "the JobClient did not acknowledge the feedback in time".to_owned();
-            let failures = vec![FeedbackFailure { run, attempt: unanswered.attempt, error }];
+            let failures = vec![FeedbackFailure { run, attempt: timed_out.attempt, error }];
             let command = Command::FeedbackFailed(FeedbackFailed { client_group: group.clone(), failures });
             let (runs, done) = (vec![run], None);
-            self.lanes.push(Lane::Drain, command, Origin::Feedback { group, runs, done, _pass: None });
+            self.queues.push(
+                AdmissionQueue::Completion,
+                command,
+                Origin::Feedback { group, runs, done, _permit: None },
+            );
         }
     }
 
     /// Delivers the feedback that is due at `at` to listeners with free capacity. Each call delivers a
     /// bounded number of items, and later calls deliver the rest.
-    pub(in crate::jobtracker::leader) fn tell_clients(
+    pub(in crate::jobtracker::leader) fn deliver_feedback(
         &mut self,
         now: Instant,
         at: Timestamp,
     ) -> Result<(), BaseError> {
-        if self.notifying.outboxes.is_empty() {
+        if self.feedback.outboxes.is_empty() {
             return Ok(());
         }
-        if now >= self.notifying.look_at {
-            self.notifying.look_at = now + LOOK_EVERY;
-            self.notifying.dirty = self.notifying.notifier.groups().cloned().collect();
+        if now >= self.feedback.recheck {
+            self.feedback.recheck = now + POLL_INTERVAL;
+            self.feedback.dirty = self.feedback.notifier.groups().cloned().collect();
         }
         let mut more = BTreeSet::new();
-        for group in std::mem::take(&mut self.notifying.dirty) {
-            if self.tell_group(now, at, &group)? {
+        for group in std::mem::take(&mut self.feedback.dirty) {
+            if self.deliver_to_group(now, at, &group)? {
                 more.insert(group);
             }
         }
-        self.notifying.dirty.append(&mut more);
+        self.feedback.dirty.append(&mut more);
         Ok(())
     }
 
     /// Delivers one group's feedback. Returns whether the group must be checked again immediately.
-    fn tell_group(&mut self, now: Instant, at: Timestamp, group: &NodeGroup) -> Result<bool, BaseError> {
-        let room = self.notifying.notifier.room(group).min(TELL_MAX);
+    fn deliver_to_group(
+        &mut self,
+        now: Instant,
+        at: Timestamp,
+        group: &NodeGroup,
+    ) -> Result<bool, BaseError> {
+        let room = self.feedback.notifier.free_window(group).min(DELIVER_MAX);
         if room == 0 {
             return Ok(false);
         }
-        let (mut told, mut unclaimed) = (0, 0);
-        let mut letters: BTreeMap<u64, Letters> = BTreeMap::new();
+        let (mut delivered, mut unclaimed) = (0, 0);
+        let mut batches: BTreeMap<u64, OutgoingFeedback> = BTreeMap::new();
         let machine = Arc::clone(&self.machine);
         let machine = machine.read();
-        for run in self.due(&machine, group, at) {
+        for run in self.due_feedback(&machine, group, at) {
             let Some(row) = machine.tables().feedback_row(group, run)? else { continue };
             let covers = |scope: &Scope| scope.has(&row.node_group, &row.kind);
-            let Some(stream) = self.notifying.notifier.tell(now, group, (run, row.tries + 1), covers) else {
-                unclaimed += usize::from(!self.notifying.notifier.is_waiting(group, run));
+            let Some(stream) = self.feedback.notifier.deliver(now, group, (run, row.tries + 1), covers)
+            else {
+                unclaimed += usize::from(!self.feedback.notifier.is_waiting(group, run));
                 continue;
             };
-            letters.entry(stream).or_default().add(run, row);
-            told += 1;
-            if told == room {
+            batches.entry(stream).or_default().add(run, row);
+            delivered += 1;
+            if delivered == room {
                 break;
             }
         }
         drop(machine);
-        for (stream, letters) in letters {
-            if !self.send_letters(stream, letters) {
+        for (stream, batches) in batches {
+            if !self.send_batch(stream, batches) {
                 // The JobClient is not reading or has disconnected. Its feedback goes to another listener.
-                self.notifying.forget(stream);
+                self.feedback.remove_listener(stream);
             }
         }
-        Ok(told == TELL_MAX || unclaimed > 0)
+        Ok(delivered == DELIVER_MAX || unclaimed > 0)
     }
 
-    fn send_letters(&self, stream: u64, letters: Letters) -> bool {
-        let Some(outbox) = self.notifying.outboxes.get(&stream) else { return false };
-        letters.messages.into_iter().all(|message| outbox.try_send(ToClient::Feedback(message)).is_ok())
+    fn send_batch(&self, stream: u64, batches: OutgoingFeedback) -> bool {
+        let Some(outbox) = self.feedback.outboxes.get(&stream) else { return false };
+        batches.messages.into_iter().all(|message| outbox.try_send(ToClient::Feedback(message)).is_ok())
     }
 
     /// Returns the first runs whose feedback is due and not currently being handled by a JobClient.
-    fn due(&self, machine: &Machine, group: &NodeGroup, at: Timestamp) -> Vec<RunId> {
+    fn due_feedback(&self, machine: &StateMachine, group: &NodeGroup, at: Timestamp) -> Vec<RunId> {
         let Some(of_group) = machine.tables().indexes().feedback(group) else { return Vec::new() };
         // Retry times are in cluster time, and the state machine may be ahead of this node's clock.
         let at = at.max(machine.now());
         let due = of_group.pending().take_while(|(next_try, _)| *next_try <= at).map(|(_, run)| run);
-        due.filter(|run| self.notifying.notifier.is_waiting(group, *run)).take(TELL_MAX).collect()
+        due.filter(|run| self.feedback.notifier.is_waiting(group, *run)).take(DELIVER_MAX).collect()
     }
 }
 
 /// The feedback for one JobClient, split into messages of bounded size.
 #[derive(Debug, Default)]
-struct Letters {
+struct OutgoingFeedback {
     messages: Vec<Vec<(RunId, Arc<FeedbackRow>)>>,
     bytes: usize,
 }
 
-impl Letters {
+impl OutgoingFeedback {
     fn add(&mut self, run: RunId, row: Arc<FeedbackRow>) {
         let params: usize = row.params.iter().map(|(name, value)| name.len() + value.len()).sum();
         let bytes = 256 + row.result.len() + row.error.len() + params;

@@ -20,45 +20,45 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 
-use super::door::Lane;
-use super::lanes::Lanes;
-use crate::dispatch::planner::Unplanned;
-use crate::dispatch::{Dispatcher, Event, Intent, Patience, Ready};
+use super::door::AdmissionQueue;
+use super::lanes::CommandQueues;
+use crate::dispatch::planner::UnplannedJob;
+use crate::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts};
 use crate::domain::{JobId, Millis, NodeGroup, RunId, SessionId, Timestamp};
 use crate::failpoint::failpoint;
-use crate::jobtracker::session::{Refused, ToTracker};
+use crate::jobtracker::session::{SessionRejection, ToTracker};
 use crate::machine::command::{OfflineReason, Plan, Reclaim, ReclaimReason};
 use crate::machine::limits::PLAN_JOBS_MAX;
-use crate::machine::reply::Refusal;
-use crate::machine::{Applied, BaseError, Command, Effect, Machine, Reply, level};
+use crate::machine::reply::Rejection;
+use crate::machine::{Applied, BaseError, Command, Effect, Reply, StateMachine, level};
 use crate::planted::{self, Bug};
-use expiring::Expiring;
-use feedback::Notifying;
-use gathered::Gathered;
+use expiring::CleanupSchedule;
+use feedback::FeedbackDelivery;
+use gathered::StatsCollector;
+pub(super) use proposal::InFlightEntry;
 use proposal::Origin;
-pub(super) use proposal::Proposed;
-pub use proposal::{Outcome, ToLeader};
-use sessions::{Stream, executions_of, send};
+pub use proposal::{ProposalOutcome, ToLeader};
+use sessions::{OpenStream, executions_of, send};
 
 /// How long to stop proposing after Raft rejects an entry, as it does when the leader has lost contact with
 /// the majority.
-const REST: Duration = Duration::from_millis(50);
+const PROPOSE_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The in-memory state of the leader during one term.
 #[derive(Debug)]
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     term: u64,
-    machine: Arc<RwLock<Machine>>,
+    machine: Arc<RwLock<StateMachine>>,
     dispatcher: Dispatcher,
-    lanes: Lanes<Origin>,
-    streams: BTreeMap<SessionId, Stream>,
+    queues: CommandQueues<Origin>,
+    streams: BTreeMap<SessionId, OpenStream>,
     by_stream: BTreeMap<u64, SessionId>,
     /// The sessions whose stream did not accept a message and must be closed.
-    unread: Vec<SessionId>,
+    stalled: Vec<SessionId>,
     /// The groups that may have runs to dispatch.
     dirty: BTreeSet<NodeGroup>,
     /// The runs that in-flight entries will make ready.
-    expected: BTreeMap<NodeGroup, Ready>,
+    expected: BTreeMap<NodeGroup, ReadyCounts>,
     /// For each group, the session to which the dispatch of a suspected poison job is in flight.
     quarantining: BTreeMap<NodeGroup, SessionId>,
     ticking: bool,
@@ -69,32 +69,32 @@ pub(super) struct Leading {
     planning: bool,
     /// The sessions for which `TrackerOffline` has been proposed.
     ending: BTreeSet<SessionId>,
-    notifying: Notifying,
-    expiring: Expiring,
+    feedback: FeedbackDelivery,
+    cleanup: CleanupSchedule,
     disk_low: Arc<AtomicBool>,
-    gathered: Gathered,
+    stats: StatsCollector,
     /// Nothing is proposed before this time, because Raft rejected the last entry.
-    rests_until: Instant,
+    backoff_until: Instant,
 }
 
-impl Leading {
+impl LeaderState {
     /// Rebuilds the state for a new term from the tables.
     pub(super) fn recover(
         term: u64,
-        machine: Arc<RwLock<Machine>>,
-        patience: Patience,
+        machine: Arc<RwLock<StateMachine>>,
+        timeouts: DispatchConfig,
         stats_every: Millis,
         disk_low: Arc<AtomicBool>,
         now: Instant,
-    ) -> Result<Leading, BaseError> {
-        let mut leading = Leading {
+    ) -> Result<LeaderState, BaseError> {
+        let mut state = LeaderState {
             term,
             machine: Arc::clone(&machine),
-            dispatcher: Dispatcher::new(patience),
-            lanes: Lanes::new(),
+            dispatcher: Dispatcher::new(timeouts),
+            queues: CommandQueues::new(),
             streams: BTreeMap::new(),
             by_stream: BTreeMap::new(),
-            unread: Vec::new(),
+            stalled: Vec::new(),
             dirty: BTreeSet::new(),
             expected: BTreeMap::new(),
             quarantining: BTreeMap::new(),
@@ -103,64 +103,66 @@ impl Leading {
             needs_plan: true,
             planning: false,
             ending: BTreeSet::new(),
-            notifying: Notifying::new(now),
-            expiring: Expiring::new(now),
+            feedback: FeedbackDelivery::new(now),
+            cleanup: CleanupSchedule::new(now),
             disk_low,
-            gathered: Gathered::new(stats_every, machine.read().now()),
-            rests_until: now,
+            stats: StatsCollector::new(stats_every, machine.read().now()),
+            backoff_until: now,
         };
         let machine = machine.read();
-        for (session, (group, who)) in machine.tables().indexes().sessions() {
-            let online = machine.tables().tracker_row(group, who)?.is_some_and(|row| row.is_online());
+        for (session, (group, identity)) in machine.tables().indexes().sessions() {
+            let online = machine.tables().tracker_row(group, identity)?.is_some_and(|row| row.is_online());
             if online {
-                leading.dispatcher.step(now, Event::Known { session, node_group: group.clone() });
+                state.dispatcher.step(now, Event::Recovered { session, node_group: group.clone() });
                 let pushes = executions_of(&machine, session, |_| true)?.into_iter().map(|(push, _)| push);
                 let pushes = pushes.collect();
-                leading.dispatcher.step(now, Event::Started { session, asked: 0, pushes });
+                state.dispatcher.step(now, Event::Started { session, reserved: 0, pushes });
             }
         }
-        leading.dirty = machine.tables().indexes().ready_groups().map(|(group, _)| group.clone()).collect();
-        leading.next_due = machine.tables().indexes().next_due();
-        Ok(leading)
+        state.dirty = machine.tables().indexes().ready_groups().map(|(group, _)| group.clone()).collect();
+        state.next_due = machine.tables().indexes().next_due();
+        Ok(state)
     }
 
     pub(super) fn handle(&mut self, now: Instant, message: ToLeader) -> Result<(), BaseError> {
         match message {
-            ToLeader::Propose { lane, command, pass, reply } => {
-                self.lanes.push(lane, command, Origin::Caller { reply, _pass: pass });
+            ToLeader::Propose { queue, command, permit, reply } => {
+                self.queues.push(queue, command, Origin::Caller { reply, _permit: permit });
             }
-            ToLeader::Hello { hello, outbox, stream } => self.hello(hello, outbox, stream)?,
-            ToLeader::From { stream, what, pass } => {
+            ToLeader::Hello { hello, outbox, stream } => self.handle_hello(hello, outbox, stream)?,
+            ToLeader::FromTracker { stream, message: payload, permit } => {
                 // Ignore messages from a stream that was replaced or closed.
                 if let Some(session) = self.by_stream.get(&stream).copied() {
-                    self.dispatcher.step(now, Event::Heard { session });
-                    self.hear(now, session, what, pass)?;
+                    self.dispatcher.step(now, Event::MessageReceived { session });
+                    self.handle_tracker_message(now, session, payload, permit)?;
                 }
             }
             ToLeader::Detached { stream } => self.detach(now, stream),
             ToLeader::Listen { listening, outbox, stream } => self.listen(listening, outbox, stream),
-            ToLeader::FromClient { stream, what, pass, done } => self.hear_client(stream, what, pass, done),
+            ToLeader::FromClient { stream, message: payload, permit, done } => {
+                self.handle_client_message(stream, payload, permit, done)
+            }
             ToLeader::Unlisten { stream } => self.unlisten(stream),
-            ToLeader::Listeners(asked) => self.notifying.show(asked),
+            ToLeader::Listeners(asked) => self.feedback.report_listeners(asked),
             ToLeader::Planned(jobs) if jobs.is_empty() => self.planning = false,
             ToLeader::Planned(jobs) => {
-                self.lanes.push(Lane::Drain, Command::Plan(Plan { jobs }), Origin::Plan)
+                self.queues.push(AdmissionQueue::Completion, Command::Plan(Plan { jobs }), Origin::Plan)
             }
-            ToLeader::Found(Some(found)) => {
-                self.lanes.push(Lane::Drain, Command::Forget(found), Origin::Search)
+            ToLeader::SearchResult(Some(found)) => {
+                self.queues.push(AdmissionQueue::Completion, Command::Purge(found), Origin::Search)
             }
-            ToLeader::Found(None) => {
-                self.expiring.searched_in_vain(now);
-                self.lanes.push(Lane::Drain, Command::Expire, Origin::Search);
+            ToLeader::SearchResult(None) => {
+                self.cleanup.suspend_searches(now);
+                self.queues.push(AdmissionQueue::Completion, Command::Expire, Origin::Search);
             }
         }
         Ok(())
     }
 
     /// Handles a gap in the loop that was so long that the process must have been suspended.
-    pub(super) fn thawed(&mut self, now: Instant) {
-        self.dispatcher.step(now, Event::Thawed);
-        self.notifying.thawed(now);
+    pub(super) fn on_process_resumed(&mut self, now: Instant) {
+        self.dispatcher.step(now, Event::LeaderResumed);
+        self.feedback.on_process_resumed(now);
     }
 
     /// Handles timeouts: silent sessions, overdue runs and feedback, and retention cleanup.
@@ -174,57 +176,57 @@ impl Leading {
                     self.propose_offline(session, OfflineReason::Silent);
                 }
                 Intent::Terminate { session, execution, .. } => {
-                    self.tell(session, ToTracker::Terminate { execution, why: "run timeout".into() });
+                    self.send_to(session, ToTracker::Terminate { execution, why: "run timeout".into() });
                 }
                 Intent::Reclaim { execution } => {
                     let (executions, reason) = (vec![execution], ReclaimReason::TimedOut);
-                    self.lanes.push(
-                        Lane::Drain,
+                    self.queues.push(
+                        AdmissionQueue::Completion,
                         Command::Reclaim(Reclaim { executions, reason }),
-                        Origin::Own,
+                        Origin::Internal,
                     );
                 }
-                Intent::Look { node_group } => {
+                Intent::Redispatch { node_group } => {
                     self.dirty.insert(node_group);
                 }
                 Intent::Offline { .. } | Intent::Dispatch { .. } => {}
             }
         }
-        self.count_unanswered(now);
-        if self.expiring.is_due(now) && !(self.can_search() && self.expiring.want_search(now)) {
-            self.lanes.push(Lane::Drain, Command::Expire, Origin::Own);
+        self.fail_timed_out_feedback(now);
+        if self.cleanup.is_due(now) && !(self.can_search() && self.cleanup.want_search(now)) {
+            self.queues.push(AdmissionQueue::Completion, Command::Expire, Origin::Internal);
         }
     }
 
     fn can_search(&self) -> bool {
         let machine = self.machine.read();
-        machine.feature_level() >= level::FORGET && machine.tables().has_old_runs()
+        machine.feature_level() >= level::PURGE && machine.tables().has_old_runs()
     }
 
     /// Returns whether to start a search for old runs now. The result arrives as [`ToLeader::SearchResult`].
     pub(super) fn begin_search(&mut self) -> bool {
-        self.expiring.begin_search()
+        self.cleanup.begin_search()
     }
 
     /// Returns when `tick` next has work to do.
     pub(super) fn next_tick(&self) -> Instant {
-        let checks = self.dispatcher.next_check().into_iter().chain(self.notifying.next_check());
-        let next = checks.fold(self.expiring.next(), Instant::min);
-        next.max(self.rests_until)
+        let checks = self.dispatcher.next_check().into_iter().chain(self.feedback.next_check());
+        let next = checks.fold(self.cleanup.next(), Instant::min);
+        next.max(self.backoff_until)
     }
 
     /// Returns when the next run becomes due, unless a tick is already in flight or would be rejected.
     pub(super) fn next_due(&self, now: Instant) -> Option<Timestamp> {
-        self.next_due.filter(|_| !self.ticking && !self.rests(now))
+        self.next_due.filter(|_| !self.ticking && !self.is_backing_off(now))
     }
 
-    fn rests(&self, now: Instant) -> bool {
-        now < self.rests_until
+    fn is_backing_off(&self, now: Instant) -> bool {
+        now < self.backoff_until
     }
 
     /// Returns the periodic jobs that need planning. Returns none while an earlier plan is still pending.
-    pub(super) fn take_unplanned(&mut self, now: Instant) -> Result<Vec<Unplanned>, BaseError> {
-        if self.planning || self.rests(now) || !std::mem::take(&mut self.needs_plan) {
+    pub(super) fn take_unplanned(&mut self, now: Instant) -> Result<Vec<UnplannedJob>, BaseError> {
+        if self.planning || self.is_backing_off(now) || !std::mem::take(&mut self.needs_plan) {
             return Ok(Vec::new());
         }
         let machine = self.machine.read();
@@ -232,7 +234,7 @@ impl Leading {
         let mut unplanned = Vec::new();
         for id in tables.indexes().needs_plan().take(PLAN_JOBS_MAX) {
             if let (Some(job), Some(row)) = (tables.job_row(id)?, tables.periodic_row(id)?) {
-                unplanned.push(Unplanned { id, job, row });
+                unplanned.push(UnplannedJob { id, job, row });
             }
         }
         drop(machine);
@@ -241,34 +243,34 @@ impl Leading {
     }
 
     /// Handles the result of a proposed entry, whether it was applied or not.
-    pub(super) fn applied(
+    pub(super) fn handle_entry_result(
         &mut self,
         now: Instant,
-        proposed: Proposed,
-        result: Result<Applied, Outcome>,
+        proposed: InFlightEntry,
+        result: Result<Applied, ProposalOutcome>,
     ) -> Result<(), BaseError> {
         for (group, kind, count) in &proposed.expected {
-            self.expect_less(group, kind, *count);
+            self.reduce_expected(group, kind, *count);
         }
         let Applied { index, replies, effects } = match result {
             Ok(applied) => applied,
             Err(outcome) => {
-                let definite = matches!(outcome, Outcome::NotApplied);
+                let definite = matches!(outcome, ProposalOutcome::NotApplied);
                 if definite {
-                    self.rests_until = now + REST;
+                    self.backoff_until = now + PROPOSE_BACKOFF;
                 }
-                self.lost(now, proposed.origins, definite);
+                self.handle_failed_entry(now, proposed.origins, definite);
                 return Ok(());
             }
         };
         for (origin, reply) in proposed.origins.into_iter().zip(replies) {
-            self.conclude(now, &origin);
-            self.answer(now, origin, index, reply)?;
+            self.release_in_flight(now, &origin);
+            self.handle_reply(now, origin, index, reply)?;
         }
         for effect in effects {
-            self.effect(now, effect)?;
+            self.handle_effect(now, effect)?;
         }
-        for session in std::mem::take(&mut self.unread) {
+        for session in std::mem::take(&mut self.stalled) {
             self.break_stream(now, session);
         }
         self.next_due = self.machine.read().tables().indexes().next_due();
@@ -277,48 +279,58 @@ impl Leading {
 
     /// Releases the bookkeeping of a proposal that is no longer in flight, whatever its result. This includes
     /// the slots that it was expected to free.
-    fn conclude(&mut self, now: Instant, origin: &Origin) {
+    fn release_in_flight(&mut self, now: Instant, origin: &Origin) {
         if let Origin::Completed { session, executions, .. } = origin {
             let (session, executions) = (*session, executions.len());
-            self.dispatcher.step(now, Event::Concluded { session, executions });
+            self.dispatcher.step(now, Event::FreeFinished { session, executions });
             self.mark_dirty_group_of(session);
         }
         if let Origin::Feedback { group, runs, .. } = origin {
-            self.notifying.concluded(group, runs);
+            self.feedback.concluded(group, runs);
         }
         if let Origin::Search = origin {
-            self.expiring.end_search();
+            self.cleanup.end_search();
         }
     }
 
-    fn answer(&mut self, now: Instant, origin: Origin, index: u64, reply: Reply) -> Result<(), BaseError> {
+    fn handle_reply(
+        &mut self,
+        now: Instant,
+        origin: Origin,
+        index: u64,
+        reply: Reply,
+    ) -> Result<(), BaseError> {
         match (origin, reply) {
             (Origin::Caller { reply: caller, .. }, reply) => {
                 failpoint!("leader::before_reply");
                 // The caller may have gone away.
-                let _ = caller.send(Outcome::Applied { index, reply });
+                let _ = caller.send(ProposalOutcome::Applied { index, reply });
             }
             (Origin::Hello(attaching), Reply::Online(session)) => self.attach(now, session, *attaching)?,
-            (Origin::Completed { session, executions, .. }, Reply::Completed(answers)) => {
+            (Origin::Completed { session, executions, .. }, Reply::Completed(results)) => {
                 failpoint!("leader::before_completed_ack");
-                self.tell(session, ToTracker::CompletedAck(executions.into_iter().zip(answers).collect()));
+                self.send_to(session, ToTracker::CompletedAck(executions.into_iter().zip(results).collect()));
             }
-            (Origin::BizLogs { session, up_to, .. }, _) => self.tell(session, ToTracker::BizLogsAck(up_to)),
-            (Origin::Samples { session, up_to, .. }, _) => self.tell(session, ToTracker::SamplesAck(up_to)),
-            (Origin::Dispatch { session, asked }, Reply::Dispatched(dispatched)) => {
-                self.started(now, session, asked, dispatched.pushes);
+            (Origin::BizLogs { session, up_to, .. }, _) => {
+                self.send_to(session, ToTracker::BizLogsAck(up_to))
+            }
+            (Origin::Samples { session, up_to, .. }, _) => {
+                self.send_to(session, ToTracker::SamplesAck(up_to))
+            }
+            (Origin::Dispatch { session, requested }, Reply::Dispatched(dispatched)) => {
+                self.push_dispatched(now, session, requested, dispatched.pushes);
             }
             (
-                Origin::Dispatch { session, asked },
-                Reply::Refused(Refusal::Draining(_) | Refusal::Paused(_)),
+                Origin::Dispatch { session, requested },
+                Reply::Rejected(Rejection::Draining(_) | Rejection::Paused(_)),
             ) => {
                 // The TaskTracker was drained or its group paused in the same entry. Other TaskTrackers of
                 // the group may take the runs.
-                self.dispatcher.step(now, Event::Lost { session, asked });
+                self.dispatcher.step(now, Event::DispatchLost { session, reserved: requested });
                 self.mark_dirty_group_of(session);
             }
-            (Origin::Dispatch { session, asked }, _) => {
-                self.dispatcher.step(now, Event::Lost { session, asked });
+            (Origin::Dispatch { session, requested }, _) => {
+                self.dispatcher.step(now, Event::DispatchLost { session, reserved: requested });
                 self.end_session(now, session);
             }
             (Origin::Offline { session, reason }, _) => {
@@ -335,50 +347,51 @@ impl Leading {
             }
             (Origin::Tick, _) => self.ticking = false,
             (Origin::Hello(attaching), _) => {
-                send(&attaching.outbox, ToTracker::Refused(Refused::SessionEnded));
+                send(&attaching.outbox, ToTracker::Rejected(SessionRejection::SessionEnded));
             }
             (Origin::Feedback { done, .. }, _) => {
                 // The caller may have gone away.
                 let _ = done.map(|done| done.send(()));
             }
-            (Origin::Completed { .. } | Origin::Search | Origin::Own, _) => {}
+            (Origin::Completed { .. } | Origin::Search | Origin::Internal, _) => {}
         }
         Ok(())
     }
 
-    fn effect(&mut self, now: Instant, effect: Effect) -> Result<(), BaseError> {
+    fn handle_effect(&mut self, now: Instant, effect: Effect) -> Result<(), BaseError> {
         match effect {
             Effect::Ready(group) => {
                 self.dirty.insert(group);
             }
             Effect::Terminate { session, execution, run } => {
                 failpoint!("leader::before_terminate");
-                let why = self.machine.read().tables().why_stopped(run, execution)?;
-                self.tell(session, ToTracker::Terminate { execution, why });
+                let reason = self.machine.read().tables().stop_reason(run, execution)?;
+                self.send_to(session, ToTracker::Terminate { execution, why: reason });
             }
-            Effect::Held(session) => self.tell_holds(session)?,
+            Effect::SlotsChanged(session) => self.send_overrides(session)?,
             Effect::NeedsPlan(JobId(_)) => self.needs_plan = true,
             Effect::Finished(RunId { .. }) => {}
-            Effect::Feedback(group) => self.notifying.look_at(group),
-            Effect::MoreToExpire => self.expiring.more(now),
-            Effect::NotAsFound => self.expiring.searched_in_vain(now),
+            Effect::Feedback(group) => self.feedback.recheck(group),
+            Effect::MoreToExpire => self.cleanup.speed_up(now),
+            Effect::PurgeHintUnusable => self.cleanup.suspend_searches(now),
         }
         Ok(())
     }
 
-    fn lost(&mut self, now: Instant, origins: Vec<Origin>, definite: bool) {
+    fn handle_failed_entry(&mut self, now: Instant, origins: Vec<Origin>, definite: bool) {
         for origin in origins {
-            self.conclude(now, &origin);
+            self.release_in_flight(now, &origin);
             match origin {
                 Origin::Caller { reply, .. } => {
-                    let outcome = if definite { Outcome::NotApplied } else { Outcome::Unknown };
+                    let outcome =
+                        if definite { ProposalOutcome::NotApplied } else { ProposalOutcome::Unknown };
                     let _ = reply.send(outcome);
                 }
                 Origin::Hello(attaching) => {
-                    send(&attaching.outbox, ToTracker::Refused(Refused::NotLeader));
+                    send(&attaching.outbox, ToTracker::Rejected(SessionRejection::NotLeader));
                 }
-                Origin::Dispatch { session, asked } => {
-                    self.dispatcher.step(now, Event::Lost { session, asked });
+                Origin::Dispatch { session, requested } => {
+                    self.dispatcher.step(now, Event::DispatchLost { session, reserved: requested });
                     self.mark_dirty_group_of(session);
                 }
                 Origin::Tick => self.ticking = false,
@@ -390,7 +403,7 @@ impl Leading {
                 Origin::Offline { session, .. } => {
                     self.ending.remove(&session);
                 }
-                Origin::Feedback { .. } | Origin::Search | Origin::Own => {}
+                Origin::Feedback { .. } | Origin::Search | Origin::Internal => {}
             }
         }
     }
@@ -398,10 +411,10 @@ impl Leading {
     /// Ends the term. Commands that are still queued are reported as not applied, and the sessions are sent
     /// to find the next leader.
     pub(super) fn end(mut self, now: Instant) {
-        let waiting: Vec<Origin> = self.lanes.drain().map(|(_, origin)| origin).collect();
-        self.lost(now, waiting, true);
+        let waiting: Vec<Origin> = self.queues.drain().map(|(_, origin)| origin).collect();
+        self.handle_failed_entry(now, waiting, true);
         for (_, stream) in std::mem::take(&mut self.streams) {
-            send(&stream.outbox, ToTracker::Refused(Refused::NotLeader));
+            send(&stream.outbox, ToTracker::Rejected(SessionRejection::NotLeader));
         }
     }
 }

@@ -4,16 +4,16 @@
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::dispatch::client_notifier::Listening;
+use crate::dispatch::client_notifier::Subscription;
 use crate::domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
-use crate::jobtracker::leader::door::{Lane, Pass};
+use crate::jobtracker::leader::door::{AdmissionPermit, AdmissionQueue};
 use crate::jobtracker::session::{ClientOutbox, FromClient, FromTracker, Hello, Outbox};
-use crate::machine::command::{Forget, JobPlan, OfflineReason};
+use crate::machine::command::{JobPlan, OfflineReason, Purge};
 use crate::machine::{Applied, Command, LogEntry, Reply};
 
 /// The result of a caller's command.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum ProposalOutcome {
     Applied {
         index: u64,
         reply: Reply,
@@ -28,37 +28,37 @@ pub enum Outcome {
 #[derive(Debug)]
 pub enum ToLeader {
     Propose {
-        lane: Lane,
+        queue: AdmissionQueue,
         command: Command,
-        pass: Pass,
-        reply: oneshot::Sender<Outcome>,
+        permit: AdmissionPermit,
+        reply: oneshot::Sender<ProposalOutcome>,
     },
     Hello {
         hello: Hello,
         outbox: Outbox,
         stream: u64,
     },
-    From {
+    FromTracker {
         stream: u64,
-        what: FromTracker,
-        pass: Pass,
+        message: FromTracker,
+        permit: AdmissionPermit,
     },
     Detached {
         stream: u64,
     },
     Planned(Vec<JobPlan>),
     /// The result of the search for old runs.
-    Found(Option<Forget>),
+    SearchResult(Option<Purge>),
     /// A JobClient starts listening for feedback.
     Listen {
-        listening: Listening,
+        listening: Subscription,
         outbox: ClientOutbox,
         stream: u64,
     },
     FromClient {
         stream: u64,
-        what: FromClient,
-        pass: Pass,
+        message: FromClient,
+        permit: AdmissionPermit,
         /// Signalled when the message is committed, and dropped if that is uncertain.
         done: Option<oneshot::Sender<()>>,
     },
@@ -67,35 +67,35 @@ pub enum ToLeader {
         stream: u64,
     },
     /// Requests the list of listening JobClients.
-    Listeners(oneshot::Sender<Vec<Listening>>),
+    Listeners(oneshot::Sender<Vec<Subscription>>),
 }
 
 /// The source of a command, which determines how its result is handled.
 #[derive(Debug)]
 pub(super) enum Origin {
     Caller {
-        reply: oneshot::Sender<Outcome>,
-        _pass: Pass,
+        reply: oneshot::Sender<ProposalOutcome>,
+        _permit: AdmissionPermit,
     },
-    Hello(Box<Attaching>),
+    Hello(Box<PendingSession>),
     Completed {
         session: SessionId,
         executions: Vec<ExecutionId>,
-        _pass: Pass,
+        _permit: AdmissionPermit,
     },
     BizLogs {
         session: SessionId,
         up_to: Vec<(ExecutionId, u64)>,
-        _pass: Pass,
+        _permit: AdmissionPermit,
     },
     Samples {
         session: SessionId,
         up_to: u64,
-        _pass: Pass,
+        _permit: AdmissionPermit,
     },
     Dispatch {
         session: SessionId,
-        asked: u32,
+        requested: u32,
     },
     Offline {
         session: SessionId,
@@ -109,56 +109,56 @@ pub(super) enum Origin {
         group: NodeGroup,
         runs: Vec<RunId>,
         done: Option<oneshot::Sender<()>>,
-        _pass: Option<Pass>,
+        _permit: Option<AdmissionPermit>,
     },
-    Own,
+    Internal,
 }
 
 impl Origin {
     /// Returns when the command was admitted, or `None` if it has no admission permit.
-    pub(super) fn came(&self) -> Option<Instant> {
+    pub(super) fn received(&self) -> Option<Instant> {
         match self {
-            Origin::Caller { _pass: pass, .. }
-            | Origin::Completed { _pass: pass, .. }
-            | Origin::BizLogs { _pass: pass, .. }
-            | Origin::Samples { _pass: pass, .. } => Some(pass.since()),
-            Origin::Feedback { _pass: pass, .. } => pass.as_ref().map(Pass::since),
+            Origin::Caller { _permit: permit, .. }
+            | Origin::Completed { _permit: permit, .. }
+            | Origin::BizLogs { _permit: permit, .. }
+            | Origin::Samples { _permit: permit, .. } => Some(permit.admitted_at()),
+            Origin::Feedback { _permit: permit, .. } => permit.as_ref().map(AdmissionPermit::admitted_at),
             Origin::Hello(_)
             | Origin::Dispatch { .. }
             | Origin::Offline { .. }
             | Origin::Plan
             | Origin::Search
             | Origin::Tick
-            | Origin::Own => None,
+            | Origin::Internal => None,
         }
     }
 }
 
 /// A session whose `TrackerOnline` command is in flight.
 #[derive(Debug)]
-pub(super) struct Attaching {
+pub(super) struct PendingSession {
     pub(super) hello: Hello,
     pub(super) outbox: Outbox,
     pub(super) stream: u64,
 }
 
 /// An entry to propose, with its bookkeeping.
-pub(in crate::jobtracker::leader) type Closed = (LogEntry, Proposed);
+pub(in crate::jobtracker::leader) type BuiltEntry = (LogEntry, InFlightEntry);
 
 /// The bookkeeping for an entry that is in flight.
 #[derive(Debug)]
-pub(in crate::jobtracker::leader) struct Proposed {
+pub(in crate::jobtracker::leader) struct InFlightEntry {
     pub(super) origins: Vec<Origin>,
     /// When the entry's earliest command was admitted.
-    pub(in crate::jobtracker::leader) came: Instant,
+    pub(in crate::jobtracker::leader) received: Instant,
     /// The runs that the entry will make ready, so that later entries take them into account.
     pub(super) expected: Vec<(NodeGroup, Kind, usize)>,
 }
 
-impl Proposed {
+impl InFlightEntry {
     /// Reports the results to the callers after the term has ended. Sessions need none, because they have
     /// moved to the next leader.
-    pub(in crate::jobtracker::leader) fn conclude(self, result: Result<Applied, Outcome>) {
+    pub(in crate::jobtracker::leader) fn reply_to_callers(self, result: Result<Applied, ProposalOutcome>) {
         let callers = self.origins.into_iter().map(|origin| match origin {
             Origin::Caller { reply, .. } => Some(reply),
             Origin::Hello(_)
@@ -171,19 +171,19 @@ impl Proposed {
             | Origin::Search
             | Origin::Tick
             | Origin::Feedback { .. }
-            | Origin::Own => None,
+            | Origin::Internal => None,
         });
         let (index, replies, unknown) = match result {
-            Ok(applied) => (applied.index, applied.replies, Outcome::Unknown),
+            Ok(applied) => (applied.index, applied.replies, ProposalOutcome::Unknown),
             Err(outcome) => (0, Vec::new(), outcome),
         };
-        let definite = matches!(unknown, Outcome::NotApplied);
+        let definite = matches!(unknown, ProposalOutcome::NotApplied);
         let mut replies = replies.into_iter();
         for caller in callers {
             let outcome = match replies.next() {
-                Some(reply) => Outcome::Applied { index, reply },
-                None if definite => Outcome::NotApplied,
-                None => Outcome::Unknown,
+                Some(reply) => ProposalOutcome::Applied { index, reply },
+                None if definite => ProposalOutcome::NotApplied,
+                None => ProposalOutcome::Unknown,
             };
             // The caller may have gone away.
             let _ = caller.map(|caller| caller.send(outcome));

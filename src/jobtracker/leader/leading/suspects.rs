@@ -10,21 +10,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Leading;
+use super::LeaderState;
 use super::proposal::Origin;
 use crate::domain::{Kind, NodeGroup, SessionId};
 use crate::machine::command::{Dispatch, DispatchOnly, RunClass};
-use crate::machine::{Command, Machine, ReadyGroup};
+use crate::machine::{Command, ReadyGroup, StateMachine};
 
 /// One in this many TaskTrackers may be quarantined.
 const QUARANTINE_SHARE: usize = 4;
 
-impl Leading {
+impl LeaderState {
     /// Dispatches the group's next suspect if it is first in the queue and another TaskTracker may be
     /// quarantined. The least loaded TaskTracker receives it.
     pub(super) fn quarantine(
         &mut self,
-        machine: &Machine,
+        machine: &StateMachine,
         group: &NodeGroup,
         ready: &ReadyGroup,
     ) -> Option<(Command, Origin)> {
@@ -37,48 +37,52 @@ impl Leading {
             let pool: Vec<SessionId> = roster.pool(group, kinds).collect();
             let quarantined = pool.iter().filter(|session| indexes.has_suspect(**session)).count();
             quarantined < (pool.len() / QUARANTINE_SHARE).max(1)
-                && ready.first(kinds, RunClass::Suspect).is_some_and(|suspect| {
+                && ready.first(kinds, RunClass::SuspectedPoison).is_some_and(|suspect| {
                     ready.first(kinds, RunClass::Ordinary).is_none_or(|ordinary| suspect < ordinary)
                 })
         };
         let mut pools = BTreeMap::new();
-        let load = |session| indexes.executing_on(session) + roster.asked_of(session) as usize;
+        let load = |session| indexes.executing_on(session) + roster.reserved_of(session) as usize;
         let (session, ..) = roster
             .free_trackers(group)
             .into_iter()
             .filter(|(_, _, kinds)| *pools.entry(*kinds).or_insert_with(|| may_start(kinds)))
             .min_by_key(|(session, ..)| load(*session))?;
-        self.dispatcher.ask(session, 1);
+        self.dispatcher.reserve(session, 1);
         self.quarantining.insert(group.clone(), session);
-        let dispatch = DispatchOnly { dispatch: Dispatch { session, want: 1 }, only: RunClass::Suspect };
-        Some((Command::DispatchOnly(dispatch), Origin::Dispatch { session, asked: 1 }))
+        let dispatch =
+            DispatchOnly { dispatch: Dispatch { session, runs_max: 1 }, class: RunClass::SuspectedPoison };
+        Some((Command::DispatchOnly(dispatch), Origin::Dispatch { session, requested: 1 }))
     }
 
     /// Clears the quarantine markers of dispatches that are no longer in flight.
     pub(super) fn settle_quarantine(&mut self) {
         let roster = self.dispatcher.roster();
-        self.quarantining.retain(|_, session| roster.asked_of(*session) > 0);
+        self.quarantining.retain(|_, session| roster.reserved_of(*session) > 0);
     }
 
     /// Returns the next dispatch for a group that has a suspect, below feature level 7. Only one such
     /// dispatch is in flight at a time.
     pub(super) fn dispatch_around_suspects(
         &mut self,
-        machine: &Machine,
+        machine: &StateMachine,
         group: &NodeGroup,
         ready: &ReadyGroup,
     ) -> Option<(Command, Origin)> {
-        if self.dispatcher.roster().asked(group) > 0 {
+        if self.dispatcher.roster().reserved(group) > 0 {
             return None;
         }
-        let (session, want) = self.choose_around_suspects(machine, group, ready)?;
-        self.dispatcher.ask(session, want);
-        Some((Command::Dispatch(Dispatch { session, want }), Origin::Dispatch { session, asked: want }))
+        let (session, runs_max) = self.choose_around_suspects(machine, group, ready)?;
+        self.dispatcher.reserve(session, runs_max);
+        Some((
+            Command::Dispatch(Dispatch { session, runs_max }),
+            Origin::Dispatch { session, requested: runs_max },
+        ))
     }
 
     fn choose_around_suspects(
         &self,
-        machine: &Machine,
+        machine: &StateMachine,
         group: &NodeGroup,
         ready: &ReadyGroup,
     ) -> Option<(SessionId, u32)> {

@@ -8,21 +8,22 @@ use crate::machine::effect::Effect;
 use crate::machine::key::Key;
 use crate::machine::limits::EXPIRE_MAX;
 use crate::machine::queue::dead;
-use crate::machine::row::LedgerRow;
+use crate::machine::row::HistoryRow;
 
 /// Must follow the other steps that remove finished runs: they rely on the dead-run index, which lags within a command.
 pub(super) fn release_excess(change: &mut Change<'_>) -> Result<(), BaseError> {
     let limits = change.limits().extension;
-    let excess = change.indexes().dead_runs().beyond(change.now() - limits.dead_kept, limits.dead_runs_max);
+    let excess =
+        change.indexes().dead_runs().over_limit(change.now() - limits.dead_kept, limits.dead_runs_max);
     let runs: Vec<RunId> = excess.take(EXPIRE_MAX).collect();
     if runs.is_empty() {
         return Ok(());
     }
     change.effect(Effect::MoreToExpire);
-    change.read_ahead(runs.iter().map(|run| Key::Ledger(*run)))?;
+    change.prefetch(runs.iter().map(|run| Key::History(*run)))?;
     for run in runs {
-        let Some(row) = change.ledger(run)? else { continue };
-        let same = LedgerRow::clone(&row);
+        let Some(row) = change.history_row(run)? else { continue };
+        let same = HistoryRow::clone(&row);
         dead::release(change, run, row, same)?;
     }
     Ok(())

@@ -6,39 +6,39 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::groups;
+use super::all_groups;
 use crate::domain::{Millis, NodeGroup, RunId, Timestamp};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
-use crate::machine::finished::Finished;
+use crate::machine::finished::FinishedBatch;
 
 /// The runs that one command has removed so far, by node group and end time.
 #[derive(Default)]
-pub(super) struct OutOfTurn(BTreeMap<(NodeGroup, Timestamp), Instant>);
+pub(super) struct IndexRemovals(BTreeMap<(NodeGroup, Timestamp), RowsAtTime>);
 
 /// The index rows of one node group and end time.
-struct Instant {
-    rows: Vec<Finished>,
+struct RowsAtTime {
+    rows: Vec<FinishedBatch>,
     /// The position in `rows` of each run that is not removed yet.
-    place: BTreeMap<RunId, usize>,
+    row_of_run: BTreeMap<RunId, usize>,
     /// The removed runs of each row.
-    gone: BTreeMap<usize, BTreeSet<RunId>>,
+    removed: BTreeMap<usize, BTreeSet<RunId>>,
 }
 
-impl OutOfTurn {
+impl IndexRemovals {
     /// Removes a run and returns the node group in which it ended. That can differ from `likely`, the last
     /// group of its job.
-    pub(super) fn take(
+    pub(super) fn remove(
         &mut self,
         change: &mut Change<'_>,
         (run, at): (RunId, Timestamp),
         likely: &NodeGroup,
     ) -> Result<NodeGroup, BaseError> {
-        if self.take_of(change, likely, (run, at))? {
+        if self.remove_from_group(change, likely, (run, at))? {
             return Ok(likely.clone());
         }
-        for group in groups(change)? {
-            if self.take_of(change, &group, (run, at))? {
+        for group in all_groups(change)? {
+            if self.remove_from_group(change, &group, (run, at))? {
                 return Ok(group);
             }
         }
@@ -46,7 +46,7 @@ impl OutOfTurn {
     }
 
     /// Removes a run from one group's index. Returns whether the run was there.
-    fn take_of(
+    fn remove_from_group(
         &mut self,
         change: &mut Change<'_>,
         group: &NodeGroup,
@@ -54,43 +54,43 @@ impl OutOfTurn {
     ) -> Result<bool, BaseError> {
         let key = (group.clone(), at);
         if !self.0.contains_key(&key) {
-            self.0.insert(key.clone(), Instant::read(change, group, at)?);
+            self.0.insert(key.clone(), RowsAtTime::read(change, group, at)?);
         }
-        let instant = self.0.get_mut(&key).expect("the entry was inserted above");
-        let Some(place) = instant.place.remove(&run) else { return Ok(false) };
-        let gone = instant.gone.entry(place).or_default();
-        gone.insert(run);
-        if gone.len() == 1 {
-            change.keep_finished(group, instant.left_of(place))?;
+        let rows_at_time = self.0.get_mut(&key).expect("the entry was inserted above");
+        let Some(index) = rows_at_time.row_of_run.remove(&run) else { return Ok(false) };
+        let removed = rows_at_time.removed.entry(index).or_default();
+        removed.insert(run);
+        if removed.len() == 1 {
+            change.rewrite_finished(group, rows_at_time.remaining_row(index))?;
         }
         Ok(true)
     }
 
     /// Writes the rows that lost more than one run.
     pub(super) fn finish(self, change: &mut Change<'_>) -> Result<(), BaseError> {
-        for ((group, _), instant) in self.0 {
-            let several = instant.gone.iter().filter(|(_, gone)| gone.len() > 1);
+        for ((group, _), rows_at_time) in self.0 {
+            let several = rows_at_time.removed.iter().filter(|(_, removed)| removed.len() > 1);
             several
-                .map(|(place, _)| place)
-                .try_for_each(|place| change.keep_finished(&group, instant.left_of(*place)))?;
+                .map(|(index, _)| index)
+                .try_for_each(|index| change.rewrite_finished(&group, rows_at_time.remaining_row(*index)))?;
         }
         Ok(())
     }
 }
 
-impl Instant {
-    fn read(change: &Change<'_>, group: &NodeGroup, at: Timestamp) -> Result<Instant, BaseError> {
+impl RowsAtTime {
+    fn read(change: &Change<'_>, group: &NodeGroup, at: Timestamp) -> Result<RowsAtTime, BaseError> {
         let rows = change.finished(group, at, at + Millis::new(1), usize::MAX)?;
-        let runs = |(place, row): (usize, &Finished)| {
-            row.runs.iter().map(move |run| (*run, place)).collect::<Vec<_>>()
+        let runs = |(index, row): (usize, &FinishedBatch)| {
+            row.runs.iter().map(move |run| (*run, index)).collect::<Vec<_>>()
         };
-        let place = rows.iter().enumerate().flat_map(runs).collect();
-        Ok(Instant { rows, place, gone: BTreeMap::new() })
+        let index = rows.iter().enumerate().flat_map(runs).collect();
+        Ok(RowsAtTime { rows, row_of_run: index, removed: BTreeMap::new() })
     }
 
-    fn left_of(&self, place: usize) -> Finished {
-        let mut row = self.rows[place].clone();
-        row.runs.retain(|run| !self.gone[&place].contains(run));
+    fn remaining_row(&self, index: usize) -> FinishedBatch {
+        let mut row = self.rows[index].clone();
+        row.runs.retain(|run| !self.removed[&index].contains(run));
         row
     }
 }

@@ -11,7 +11,7 @@ use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId};
 use crate::machine::base::BaseError;
 use crate::machine::change::Change;
 use crate::machine::key::Key;
-use crate::machine::limits::TOGETHER_MIN;
+use crate::machine::limits::RANGE_DELETE_ROWS_MIN;
 use crate::machine::queue::alive;
 use crate::machine::row::JobHead;
 
@@ -20,46 +20,46 @@ const OBSTACLES_MAX: usize = 64;
 
 /// Purges with range deletes, where possible, the jobs whose only runs are in `runs`. Returns the other runs,
 /// sorted.
-pub(super) fn forget_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Result<Vec<RunId>, BaseError> {
+pub(super) fn purge_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Result<Vec<RunId>, BaseError> {
     runs.sort_unstable();
     let (Some(first), Some(last)) = (runs.first(), runs.last()) else { return Ok(runs) };
     // Extend the range to the next existing job, so that the ranges of consecutive commands merge.
     let after = change.scan(&Key::Job(last.job.next()), &Key::Job(JobId(Position::MAX)), 1)?;
     let end = if let Some((Key::Job(id), _)) = after.first() { *id } else { last.job.next() };
-    let (obstacles, end) = obstacles(change, first.job, end)?;
+    let (obstacles, end) = find_obstacles(change, first.job, end)?;
     let limit = 2 * runs.len();
     let jobs = change.job_heads(first.job, end, limit)?;
-    let (is_all, mut seen) = (jobs.len() < limit, first.job);
-    let (mut neighbours, mut runs) = (Neighbours::default(), runs.into_iter().peekable());
+    let (is_complete, mut seen) = (jobs.len() < limit, first.job);
+    let (mut adjacent, mut runs) = (AdjacentJobs::default(), runs.into_iter().peekable());
     for (id, job) in jobs {
         if let Some(obstacle) = obstacles.range(seen..=id).next() {
-            neighbours.end_at(change, *obstacle);
+            adjacent.end_range_at(change, *obstacle);
         }
         seen = id.next();
         // These runs belong to deleted jobs, which have no job row.
-        neighbours.others.extend(std::iter::from_fn(|| runs.next_if(|run| run.job < id)));
+        adjacent.others.extend(std::iter::from_fn(|| runs.next_if(|run| run.job < id)));
         let run = runs.next_if(|run| run.job == id);
         let is_only = runs.peek().is_none_or(|run| run.job != id) && !obstacles.contains(&id);
         match run {
-            Some(run) if is_only && alive::had_only_run(&job, run.number) => neighbours.jobs.push((run, job)),
+            Some(run) if is_only && alive::had_only_run(&job, run.number) => adjacent.jobs.push((run, job)),
             Some(_) | None => {
-                neighbours.end_at(change, id);
-                neighbours.others.extend(run);
+                adjacent.end_range_at(change, id);
+                adjacent.others.extend(run);
             }
         }
     }
     let end = obstacles.range(seen..).next().map_or(end, |obstacle| end.min(*obstacle));
-    neighbours.end_at(change, if is_all { end } else { seen });
-    let Neighbours { mut others, tasks, .. } = neighbours;
+    adjacent.end_range_at(change, if is_complete { end } else { seen });
+    let AdjacentJobs { mut others, tasks, .. } = adjacent;
     others.extend(runs);
     others.sort_unstable();
-    forget_task_keys(change, tasks)?;
+    free_task_keys(change, tasks)?;
     Ok(others)
 }
 
 /// Collects a sequence of adjacent jobs, and holds the results of the earlier sequences.
 #[derive(Default)]
-struct Neighbours {
+struct AdjacentJobs {
     jobs: Vec<(RunId, JobHead)>,
     /// The task keys of purged jobs, which still have to be freed.
     tasks: Vec<Task>,
@@ -69,28 +69,28 @@ struct Neighbours {
 
 type Task = (NodeGroup, TaskId, JobId);
 
-impl Neighbours {
+impl AdjacentJobs {
     /// Ends the current sequence. No other job may exist between its last job and `end`.
-    fn end_at(&mut self, change: &mut Change<'_>, end: JobId) {
-        if self.jobs.len() < TOGETHER_MIN {
+    fn end_range_at(&mut self, change: &mut Change<'_>, end: JobId) {
+        if self.jobs.len() < RANGE_DELETE_ROWS_MIN {
             self.others.extend(self.jobs.drain(..).map(|(run, _)| run));
             return;
         }
-        clear_jobs(change, self.jobs[0].0.job, end);
+        delete_job_range(change, self.jobs[0].0.job, end);
         self.tasks.extend(self.jobs.drain(..).map(|(run, job)| (job.node_group, job.task_id, run.job)));
     }
 }
 
 /// Deletes the jobs in `from..to` and their run history.
-pub(super) fn clear_jobs(change: &mut Change<'_>, from: JobId, to: JobId) {
-    let first_run = |job| Key::Ledger(RunId { job, number: 0 });
-    change.clear(Key::Job(from), Key::Job(to));
-    change.clear(first_run(from), first_run(to));
+pub(super) fn delete_job_range(change: &mut Change<'_>, from: JobId, to: JobId) {
+    let first_run = |job| Key::History(RunId { job, number: 0 });
+    change.delete_range(Key::Job(from), Key::Job(to));
+    change.delete_range(first_run(from), first_run(to));
 }
 
 /// Finds the jobs from `first` on that have additional rows (log lines or a deletion marker). Also returns
 /// the id up to which the set is complete, which is at most `end`.
-fn obstacles(
+fn find_obstacles(
     change: &Change<'_>,
     first: JobId,
     mut end: JobId,
@@ -114,39 +114,39 @@ fn obstacles(
 }
 
 /// Frees the task keys of purged jobs, except for keys that another job has taken since.
-fn forget_task_keys(change: &mut Change<'_>, mut tasks: Vec<Task>) -> Result<(), BaseError> {
+fn free_task_keys(change: &mut Change<'_>, mut tasks: Vec<Task>) -> Result<(), BaseError> {
     // The keys are usually sorted already.
     tasks.sort();
-    let mut of_groups = tasks.chunk_by(|(one, ..), (other, ..)| one == other);
-    of_groups.try_for_each(|tasks| forget_keys_of_group(change, tasks))
+    let mut by_group = tasks.chunk_by(|(one, ..), (other, ..)| one == other);
+    by_group.try_for_each(|tasks| free_group_task_keys(change, tasks))
 }
 
-fn forget_keys_of_group(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), BaseError> {
+fn free_group_task_keys(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), BaseError> {
     let key = |(group, task, _): &Task| Key::TaskKey(group.clone(), task.clone());
     let (Some(first), Some(last)) = (tasks.first(), tasks.last()) else { return Ok(()) };
     let group = &last.0;
-    let (limit, end) = (2 * tasks.len(), Key::task_keys_of(group).1);
-    let mut known = change.task_holders(group, (&key(first), &key(last)), limit)?;
-    let is_all = known.len() < limit;
-    if is_all {
+    let (limit, end) = (2 * tasks.len(), Key::task_key_range(group).1);
+    let mut holders = change.task_holders(group, (&key(first), &key(last)), limit)?;
+    let is_complete = holders.len() < limit;
+    if is_complete {
         // Also read the last key and its successor, which ends the range.
-        known.extend(change.task_holders(group, (&key(last), &end), 2)?);
+        holders.extend(change.task_holders(group, (&key(last), &end), 2)?);
     }
     let key_of = |(task, _): &(TaskId, JobId)| Key::TaskKey(group.clone(), task.clone());
     let (mut tasks, mut free_from) = (tasks.iter().peekable(), 0);
-    for (place, one @ (task, holder)) in known.iter().enumerate() {
+    for (index, one @ (task, holder)) in holders.iter().enumerate() {
         let mut is_free = false;
         while let Some((_, own, job)) = tasks.next_if(|(_, own, _)| own <= task) {
             is_free |= job == holder && own == task;
         }
         if !is_free {
-            clear(change, &known[free_from..place], key_of, Some(&key_of(one)))?;
-            free_from = place + 1;
+            delete_adjacent(change, &holders[free_from..index], key_of, Some(&key_of(one)))?;
+            free_from = index + 1;
         }
     }
-    clear(change, &known[free_from..], key_of, Some(&end).filter(|_| is_all))?;
+    delete_adjacent(change, &holders[free_from..], key_of, Some(&end).filter(|_| is_complete))?;
     // The remaining keys are too far apart for a range scan.
-    change.read_ahead(tasks.clone().map(key))?;
+    change.prefetch(tasks.clone().map(key))?;
     for task in tasks {
         if change.task_key(&task.0, &task.1)? == Some(task.2) {
             change.delete(key(task))?;
@@ -157,19 +157,19 @@ fn forget_keys_of_group(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), B
 
 /// Deletes adjacent rows of one table. No other row may exist between them or, if `end` is given, between
 /// them and `end`.
-pub(super) fn clear<T>(
+pub(super) fn delete_adjacent<T>(
     change: &mut Change<'_>,
     rows: &[T],
     key: impl Fn(&T) -> Key,
     end: Option<&Key>,
 ) -> Result<(), BaseError> {
     match (rows, end) {
-        ([first, ..], Some(end)) if rows.len() >= TOGETHER_MIN => {
-            change.clear(key(first), end.clone());
+        ([first, ..], Some(end)) if rows.len() >= RANGE_DELETE_ROWS_MIN => {
+            change.delete_range(key(first), end.clone());
             Ok(())
         }
-        ([first, .., last], None) if rows.len() >= TOGETHER_MIN => {
-            change.clear(key(first), key(last));
+        ([first, .., last], None) if rows.len() >= RANGE_DELETE_ROWS_MIN => {
+            change.delete_range(key(first), key(last));
             change.delete(key(last))
         }
         _ => rows.iter().try_for_each(|row| change.delete(key(row))),

@@ -1,97 +1,106 @@
 //! Models the operations on a job or a run: suspend, resume, trigger, delete, terminate and retry.
 
-use super::{Job, Model, Next, State};
+use super::{Job, Model, State, Upcoming};
 use crate::domain::{JobId, RunId, Timestamp};
-use crate::machine::command::{JobRef, OnJob};
-use crate::machine::limits::{LAST_RUNS_SEEN, LIVE_RUNS_MAX};
-use crate::machine::reply::{ActAnswer, Refusal, Reply};
-use crate::machine::row::{Fate, SkipReason, Stop};
+use crate::machine::command::{JobOperation, JobRef};
+use crate::machine::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
+use crate::machine::reply::{OperationReply, Rejection, Reply};
+use crate::machine::row::{FinalState, SkipReason, StopReason};
 
 impl Model {
-    pub(super) fn act(&mut self, act: &OnJob, does: fn(&mut Model, JobId) -> Reply) -> Reply {
-        let Some(id) = self.find_job(&act.job) else { return Reply::Acted(ActAnswer::NotFound) };
+    pub(super) fn apply_operation(
+        &mut self,
+        operation: &JobOperation,
+        apply: fn(&mut Model, JobId) -> Reply,
+    ) -> Reply {
+        let Some(id) = self.find_job(&operation.job) else {
+            return Reply::Operation(OperationReply::NotFound);
+        };
         let revision = self.jobs[&id].revision;
-        if ![0, revision].contains(&act.expected_revision) {
-            self.rare("revision mismatch");
-            return Reply::Refused(Refusal::RevisionDiffers { job: id, revision });
+        if ![0, revision].contains(&operation.expected_revision) {
+            self.coverage("revision mismatch");
+            return Reply::Rejected(Rejection::RevisionDiffers { job: id, revision });
         }
-        does(self, id)
+        apply(self, id)
     }
 
     /// Returns the reply if the job can be neither suspended nor resumed.
-    fn is_beyond(&self, id: JobId) -> Option<Reply> {
+    fn finished_or_cancelled_reply(&self, id: JobId) -> Option<Reply> {
         let job = &self.jobs[&id];
-        if !job.alive {
-            return Some(Reply::Acted(ActAnswer::AlreadyFinished(id, self.jobs[&id].ended_as())));
+        if !job.active {
+            return Some(Reply::Operation(OperationReply::AlreadyFinished(
+                id,
+                self.jobs[&id].last_final_state(),
+            )));
         }
-        let cancelled = match &job.rhythm {
-            Some(rhythm) => rhythm.next == Next::Stopped { restart: false },
-            None => job.runs.values().any(|run| run.is_live() && run.stop == Some(Stop::Cancel)),
+        let cancelled = match &job.recurrence {
+            Some(recurrence) => recurrence.next == Upcoming::Stopped { restart: false },
+            None => job.runs.values().any(|run| run.is_active() && run.stop == Some(StopReason::Cancel)),
         };
-        cancelled.then_some(Reply::Acted(ActAnswer::CancelRequested(id)))
+        cancelled.then_some(Reply::Operation(OperationReply::CancelRequested(id)))
     }
 
     pub(super) fn suspend(&mut self, id: JobId) -> Reply {
-        self.settle_before_the_end(id);
-        if let Some(beyond) = self.is_beyond(id) {
-            return beyond;
+        self.settle_all_due(id);
+        if let Some(reply) = self.finished_or_cancelled_reply(id) {
+            return reply;
         }
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if std::mem::replace(&mut job.suspended, true) {
-            return Reply::Acted(ActAnswer::AlreadySuspended(id));
+            return Reply::Operation(OperationReply::AlreadySuspended(id));
         }
-        if let Some(rhythm) = &mut job.rhythm {
-            (rhythm.stalled, rhythm.resumed) = (false, None);
-            if let Next::Planned { ahead, ended } = &mut rhythm.next {
+        if let Some(recurrence) = &mut job.recurrence {
+            (recurrence.stalled, recurrence.resumed) = (false, None);
+            if let Upcoming::Planned { ahead, ended } = &mut recurrence.next {
                 *ended &= ahead.is_empty();
                 ahead.clear();
             }
         }
-        self.id();
-        for number in self.jobs[&id].live_numbers() {
+        self.next_id();
+        for number in self.jobs[&id].active_run_numbers() {
             let run = RunId { job: id, number };
             let live = self.run_mut(run).expect("the run is active");
-            live.despite = false;
+            live.ignores_suspension = false;
             if live.execution().is_none() {
-                self.hold(run);
+                self.suspend_run(run);
             }
         }
-        self.rare("suspended");
-        let alive = self.jobs[&id].alive;
-        Reply::Acted(if alive { ActAnswer::Suspended(id) } else { ActAnswer::Ended(id) })
+        self.coverage("suspended");
+        let is_active = self.jobs[&id].active;
+        Reply::Operation(if is_active { OperationReply::Suspended(id) } else { OperationReply::Ended(id) })
     }
 
     /// Suspends a ready or waiting run. The run of a periodic job ends instead.
-    pub(super) fn hold(&mut self, id: RunId) {
-        let periodic = self.jobs[&id.job].rhythm.is_some();
+    pub(super) fn suspend_run(&mut self, id: RunId) {
+        let periodic = self.jobs[&id.job].recurrence.is_some();
         let run = self.run_mut(id).expect("the run is active");
         if periodic {
-            let skipped = Fate::Skipped { reason: SkipReason::Suspended, last: run.due, count: 1 };
-            let fate = if run.executions == 0 { skipped } else { Fate::Failed };
-            return self.end(id, fate);
+            let skipped = FinalState::Skipped { reason: SkipReason::Suspended, last: run.due, count: 1 };
+            let final_state = if run.executions == 0 { skipped } else { FinalState::Failed };
+            return self.end(id, final_state);
         }
         run.state = match run.state {
             State::Waiting(until) => State::Suspended(Some(until)),
             _ => State::Suspended(None),
         };
-        self.rare("run suspended");
+        self.coverage("run suspended");
     }
 
-    pub(super) fn is_held(&self, id: RunId) -> bool {
-        self.jobs[&id.job].suspended && self.run(id).is_some_and(|run| !run.despite)
+    pub(super) fn is_run_suspended(&self, id: RunId) -> bool {
+        self.jobs[&id.job].suspended && self.run(id).is_some_and(|run| !run.ignores_suspension)
     }
 
     pub(super) fn resume(&mut self, id: JobId) -> Reply {
-        if let Some(beyond) = self.is_beyond(id) {
-            return beyond;
+        if let Some(reply) = self.finished_or_cancelled_reply(id) {
+            return reply;
         }
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
         if !std::mem::replace(&mut job.suspended, false) {
-            return Reply::Acted(ActAnswer::NotSuspended(id));
+            return Reply::Operation(OperationReply::NotSuspended(id));
         }
-        self.id();
-        for number in self.jobs[&id].live_numbers() {
+        self.next_id();
+        for number in self.jobs[&id].active_run_numbers() {
             let run = RunId { job: id, number };
             let live = self.run_mut(run).expect("the run is active");
             match live.state {
@@ -99,109 +108,112 @@ impl Model {
                 State::Suspended(Some(until)) => live.state = State::Waiting(until),
                 _ => {}
             }
-            if live.is_live() {
-                self.ripen(run);
+            if live.is_active() {
+                self.process_due_run(run);
             }
         }
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
-        if let Some(rhythm) = &mut job.rhythm {
-            match &rhythm.next {
-                Next::Planned { ended: false, .. } => rhythm.resumed = Some(now),
-                Next::Planned { ended: true, .. } | Next::Grid { .. } | Next::Stopped { .. } => {}
+        if let Some(recurrence) = &mut job.recurrence {
+            match &recurrence.next {
+                Upcoming::Planned { ended: false, .. } => recurrence.resumed = Some(now),
+                Upcoming::Planned { ended: true, .. }
+                | Upcoming::Interval { .. }
+                | Upcoming::Stopped { .. } => {}
             }
-            while let Some(instant) = self.grid_until(id, now) {
-                self.skip(id, instant, instant, 1, SkipReason::Suspended);
+            while let Some(occurrence) = self.take_interval_occurrence(id, now) {
+                self.skip(id, occurrence, occurrence, 1, SkipReason::Suspended);
             }
         }
         self.end_job_if_done(id);
-        self.rare("resumed");
-        let alive = self.jobs[&id].alive;
-        Reply::Acted(if alive { ActAnswer::Resumed(id) } else { ActAnswer::Ended(id) })
+        self.coverage("resumed");
+        let is_active = self.jobs[&id].active;
+        Reply::Operation(if is_active { OperationReply::Resumed(id) } else { OperationReply::Ended(id) })
     }
 
     /// Takes the next occurrence of a repeat job, unless it is later than `until`.
-    pub(super) fn grid_until(&mut self, id: JobId, until: Timestamp) -> Option<Timestamp> {
-        let rhythm = self.jobs.get_mut(&id)?.rhythm.as_mut()?;
-        let is_grid = matches!(rhythm.next, Next::Grid { .. });
-        rhythm.first().filter(|first| is_grid && *first <= until)?;
-        Some(rhythm.take())
+    pub(super) fn take_interval_occurrence(&mut self, id: JobId, until: Timestamp) -> Option<Timestamp> {
+        let recurrence = self.jobs.get_mut(&id)?.recurrence.as_mut()?;
+        let is_grid = matches!(recurrence.next, Upcoming::Interval { .. });
+        recurrence.first().filter(|first| is_grid && *first <= until)?;
+        Some(recurrence.take())
     }
 
     pub(super) fn trigger(&mut self, id: JobId) -> Reply {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
-        let has_one = match &job.rhythm {
-            Some(rhythm) => rhythm.next == Next::Stopped { restart: true },
+        let has_one = match &job.recurrence {
+            Some(recurrence) => recurrence.next == Upcoming::Stopped { restart: true },
             None => true,
         };
-        if let Some(number) = job.live_numbers().first().copied().filter(|_| has_one) {
+        if let Some(number) = job.active_run_numbers().first().copied().filter(|_| has_one) {
             let run = RunId { job: id, number };
             let live = job.runs.get_mut(&number).expect("the run is active");
             match live.state {
-                State::Ready => return Reply::Acted(ActAnswer::AlreadyReady(run)),
-                State::Executing(..) => return Reply::Acted(ActAnswer::AlreadyRunning(run)),
-                State::Suspended(_) => live.despite = true,
+                State::Ready => return Reply::Operation(OperationReply::AlreadyReady(run)),
+                State::Executing(..) => return Reply::Operation(OperationReply::AlreadyRunning(run)),
+                State::Suspended(_) => live.ignores_suspension = true,
                 State::Waiting(_) | State::Ended(..) => {}
             }
             (live.state, live.due, live.start_by) = (State::Ready, live.due.min(now), None);
-            self.id();
-            self.rare("triggered early");
-            return Reply::Acted(ActAnswer::Triggered(run));
+            self.next_id();
+            self.coverage("triggered early");
+            return Reply::Operation(OperationReply::Triggered(run));
         }
         let job = &self.jobs[&id];
         let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
-        let is_dead = self.run(last).is_some_and(|run| matches!(run.state, State::Ended(Fate::Dead, _)));
-        let is_retry = self.is_extended() && is_dead && job.rhythm.is_none() && !job.spec.is_periodic();
-        let made = if is_retry { self.rerun(last, None) } else { self.by_hand(id) };
-        match made {
+        let is_dead =
+            self.run(last).is_some_and(|run| matches!(run.state, State::Ended(FinalState::Dead, _)));
+        let is_retry = self.is_extended() && is_dead && job.recurrence.is_none() && !job.spec.is_periodic();
+        let created = if is_retry { self.create_retry(last, None) } else { self.create_manual_run(id) };
+        match created {
             Ok(run) => {
-                self.id();
-                self.rare("triggered");
-                Reply::Acted(ActAnswer::Triggered(run))
+                self.next_id();
+                self.coverage("triggered");
+                Reply::Operation(OperationReply::Triggered(run))
             }
-            Err(refusal) => Reply::Refused(refusal),
+            Err(rejection) => Reply::Rejected(rejection),
         }
     }
 
     pub(super) fn delete(&mut self, id: JobId) -> Reply {
         let job = &self.jobs[&id];
         if let Some((number, _)) = job.runs.iter().find(|(_, run)| run.execution().is_some()) {
-            return Reply::Acted(ActAnswer::StillExecuting(RunId { job: id, number: *number }));
+            return Reply::Operation(OperationReply::StillExecuting(RunId { job: id, number: *number }));
         }
         // Waiting runs are cancelled first.
-        for number in self.jobs[&id].live_numbers() {
+        for number in self.jobs[&id].active_run_numbers() {
             let (run, now) = (RunId { job: id, number }, self.now);
             if let Some(live) = self.run_mut(run) {
-                live.state = State::Ended(Fate::Cancelled, now);
+                live.state = State::Ended(FinalState::Cancelled, now);
             }
-            self.tell(run);
+            self.create_feedback(run);
         }
         let job = self.jobs.remove(&id).expect("the job was looked up above");
         for run in job.runs.into_values() {
-            *self.leftover.entry(run.group.clone()).or_default() += 1;
+            *self.deleted_runs.entry(run.group.clone()).or_default() += 1;
             let group = run.group.clone();
-            self.counts(&group).forgotten.push(run);
+            self.counts(&group).purged.push(run);
         }
         self.keys.retain(|_, job| *job != id);
         self.ends.retain(|(_, job)| *job != id);
-        self.rare("deleted");
-        Reply::Acted(ActAnswer::Deleted(id))
+        self.coverage("deleted");
+        Reply::Operation(OperationReply::Deleted(id))
     }
 
-    pub(super) fn by_hand(&mut self, id: JobId) -> Result<RunId, Refusal> {
+    pub(super) fn create_manual_run(&mut self, id: JobId) -> Result<RunId, Rejection> {
         let job = &self.jobs[&id];
         let key = (job.spec.node_group.clone(), job.spec.task_id.clone());
         let holder = self.keys.get(&key).copied().filter(|holder| *holder != id);
-        if let Some(holder) = holder.filter(|it| self.jobs.get(it).is_some_and(Job::is_alive)) {
-            return Err(Refusal::KeyTaken(holder));
+        if let Some(holder) = holder.filter(|it| self.jobs.get(it).is_some_and(Job::is_active)) {
+            return Err(Rejection::KeyTaken(holder));
         }
-        if job.rhythm.is_some() && job.live() >= LIVE_RUNS_MAX as usize {
-            return Err(Refusal::TooManyLive(id));
+        if job.recurrence.is_some() && job.active_runs() >= ACTIVE_RUNS_MAX as usize {
+            return Err(Rejection::TooManyActive(id));
         }
         let run = RunId { job: id, number: job.next_number };
         self.keys.insert(key, id);
-        self.jobs.get_mut(&id).expect("the job exists").alive = true;
-        self.make(id, self.now, true);
+        self.jobs.get_mut(&id).expect("the job exists").active = true;
+        self.create_run(id, self.now, true);
         Ok(run)
     }
 
@@ -209,51 +221,55 @@ impl Model {
         match self.last_dead(job) {
             Ok(run) if self.is_extended() => self.retry_unresolved(run),
             Ok(run) => self.retry(run),
-            Err(refusal) => Reply::Refused(refusal),
+            Err(rejection) => Reply::Rejected(rejection),
         }
     }
 
-    pub(super) fn last_dead(&self, job: &JobRef) -> Result<RunId, Refusal> {
-        let id = self.find_job(job).ok_or(Refusal::UnknownJob)?;
+    pub(super) fn last_dead(&self, job: &JobRef) -> Result<RunId, Rejection> {
+        let id = self.find_job(job).ok_or(Rejection::UnknownJob)?;
         let job = &self.jobs[&id];
-        let seen = job.next_number.saturating_sub(LAST_RUNS_SEEN)..job.next_number;
+        let seen = job.next_number.saturating_sub(DEAD_RUN_LOOKBACK)..job.next_number;
         let is_dead = |number: &u64| {
-            job.runs.get(number).is_some_and(|run| matches!(run.state, State::Ended(Fate::Dead, _)))
+            job.runs.get(number).is_some_and(|run| matches!(run.state, State::Ended(FinalState::Dead, _)))
         };
-        seen.rev().find(is_dead).map(|number| RunId { job: id, number }).ok_or(Refusal::NoDeadRun(id))
+        seen.rev().find(is_dead).map(|number| RunId { job: id, number }).ok_or(Rejection::NoDeadRun(id))
     }
 
     pub(super) fn terminate(&mut self, id: RunId) -> Reply {
-        let Some(run) = self.run_mut(id) else { return Reply::Refused(Refusal::UnknownRun(id)) };
+        let Some(run) = self.run_mut(id) else { return Reply::Rejected(Rejection::UnknownRun(id)) };
         let Some((execution, _)) = run.execution() else {
-            return Reply::Refused(Refusal::NotExecuting(id));
+            return Reply::Rejected(Rejection::NotExecuting(id));
         };
-        run.stop = run.stop.or(Some(Stop::Terminate));
-        self.id();
-        self.rare("terminated");
+        run.stop = run.stop.or(Some(StopReason::Terminate));
+        self.next_id();
+        self.coverage("terminated");
         Reply::Terminating(execution)
     }
 
     pub(super) fn retry(&mut self, id: RunId) -> Reply {
-        let Some(run) = self.run(id) else { return Reply::Refused(Refusal::UnknownRun(id)) };
-        if run.is_live() {
-            return Reply::Refused(Refusal::StillLive(id));
+        let Some(run) = self.run(id) else { return Reply::Rejected(Rejection::UnknownRun(id)) };
+        if run.is_active() {
+            return Reply::Rejected(Rejection::StillActive(id));
         }
-        let (job, planned) = (&self.jobs[&id.job], run.rerun.planned.unwrap_or(run.due));
-        if job.alive && job.rhythm.is_none() {
+        let (job, planned) = (&self.jobs[&id.job], run.retry.planned.unwrap_or(run.due));
+        if job.active && job.recurrence.is_none() {
             if !self.is_extended() || !job.spec.is_periodic() || job.suspended {
-                return Reply::Refused(Refusal::StillLive(id));
+                return Reply::Rejected(Rejection::StillActive(id));
             }
             self.allow_several(id.job);
         }
-        let made = if self.is_extended() { self.rerun(id, Some(planned)) } else { self.by_hand(id.job) };
-        match made {
+        let created = if self.is_extended() {
+            self.create_retry(id, Some(planned))
+        } else {
+            self.create_manual_run(id.job)
+        };
+        match created {
             Ok(new) => {
-                self.id();
-                self.rare("retried manually");
+                self.next_id();
+                self.coverage("retried manually");
                 Reply::Retried(new)
             }
-            Err(refusal) => Reply::Refused(refusal),
+            Err(rejection) => Reply::Rejected(rejection),
         }
     }
 }

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::{Model, Rhythm, Run, State, Tracker, given_up};
+use super::{Model, Recurrence, Run, State, Tracker, forced_final_state};
 use crate::domain::{Action, ExecutionId, Millis, RunId, SessionId, Timestamp};
 use crate::machine::command::{Completion, ReclaimReason, RunClass};
-use crate::machine::reply::{CompleteAnswer, Dispatched, Push, Refusal, Reply};
-use crate::machine::row::{Fate, SkipReason};
+use crate::machine::reply::{CompleteReply, Dispatched, Push, Rejection, Reply};
+use crate::machine::row::{FinalState, SkipReason};
 
 impl Model {
-    pub(super) fn find(&self, execution: ExecutionId) -> Option<RunId> {
+    pub(super) fn run_of_execution(&self, execution: ExecutionId) -> Option<RunId> {
         let runs = self.jobs.iter().flat_map(|(job, it)| it.runs.iter().map(move |run| (*job, run)));
         let mut current = runs.filter(|(_, (_, run))| run.execution().is_some_and(|(id, _)| id == execution));
         current.next().map(|(job, (number, _))| RunId { job, number: *number })
@@ -28,29 +28,30 @@ impl Model {
         let Some(group) =
             self.trackers.iter().find(|(_, it)| online(it)).map(|((group, _), _)| group.clone())
         else {
-            return Reply::Refused(Refusal::UnknownSession(session));
+            return Reply::Rejected(Rejection::UnknownSession(session));
         };
         let tracker = self.trackers.values().find(online).expect("the same lookup succeeded above");
         if tracker.drained.is_some() {
-            self.rare("dispatch to a drained TaskTracker");
-            return Reply::Refused(Refusal::Draining(session));
+            self.coverage("dispatch to a drained TaskTracker");
+            return Reply::Rejected(Rejection::Draining(session));
         }
         if self.paused.contains(&group) {
-            self.rare("dispatch in a paused group");
-            return Reply::Refused(Refusal::Paused(group));
+            self.coverage("dispatch in a paused group");
+            return Reply::Rejected(Rejection::Paused(group));
         }
         let free = (tracker.slots.unwrap_or(tracker.capacity) as usize)
             .saturating_sub(self.executions_of(session).len());
-        let class = |run: &Run| if run.reclaims >= 2 { RunClass::Suspect } else { RunClass::Ordinary };
+        let class =
+            |run: &Run| if run.reclaims >= 2 { RunClass::SuspectedPoison } else { RunClass::Ordinary };
         let is_quarantined = self.jobs.values().flat_map(|job| job.runs.values()).any(|run| {
-            run.execution().is_some_and(|(_, on)| on == session) && class(run) == RunClass::Suspect
+            run.execution().is_some_and(|(_, on)| on == session) && class(run) == RunClass::SuspectedPoison
         });
         let may_start = |run: &Run| only.is_none_or(|only| !is_quarantined && class(run) == only);
         let mut ready: Vec<(i32, Timestamp, RunId)> = Vec::new();
         for (job, it) in &self.jobs {
             for (number, run) in it.runs.iter().filter(|(_, run)| run.state == State::Ready) {
-                let takes = tracker.kinds.is_empty() || tracker.kinds.contains(&run.spec.kind);
-                if takes && run.group == group && may_start(run) {
+                let accepts = tracker.kinds.is_empty() || tracker.kinds.contains(&run.spec.kind);
+                if accepts && run.group == group && may_start(run) {
                     ready.push((run.spec.priority, run.due, RunId { job: *job, number: *number }));
                 }
             }
@@ -65,11 +66,12 @@ impl Model {
         let now = self.now;
         let run = self.run(id)?;
         if run.executions == 0 && run.start_by.is_some_and(|start_by| now > start_by) {
-            let fate = Fate::Skipped { reason: SkipReason::DeadlinePassed, last: run.due, count: 1 };
-            self.end(id, fate);
+            let final_state =
+                FinalState::Skipped { reason: SkipReason::DeadlinePassed, last: run.due, count: 1 };
+            self.end(id, final_state);
             return None;
         }
-        let execution = ExecutionId(self.id());
+        let execution = ExecutionId(self.next_id());
         let run = self.run_mut(id)?;
         run.executions += 1;
         run.state = State::Executing(execution, session);
@@ -78,7 +80,7 @@ impl Model {
             run: id,
             spec: Arc::clone(&run.spec),
             due: run.due,
-            planned: run.rerun.planned.unwrap_or(run.due),
+            planned: run.retry.planned.unwrap_or(run.due),
             start_by: run.start_by.filter(|_| run.executions == 1),
             attempt: run.executions,
             retries: run.retries,
@@ -86,98 +88,98 @@ impl Model {
         })
     }
 
-    pub(super) fn complete(&mut self, result: &Completion) -> CompleteAnswer {
+    pub(super) fn complete(&mut self, result: &Completion) -> CompleteReply {
         let action = result.outcome.action;
-        let Some(id) = self.find(result.execution) else {
-            let Some(run) = self.run(result.run) else { return CompleteAnswer::Stale };
+        let Some(id) = self.run_of_execution(result.execution) else {
+            let Some(run) = self.run(result.run) else { return CompleteReply::Stale };
             if run.recorded.contains(&(result.execution, action)) {
-                self.rare("duplicate completion");
-                return CompleteAnswer::Accepted;
+                self.coverage("duplicate completion");
+                return CompleteReply::Accepted;
             }
             let group = self.jobs[&result.run.job].spec.node_group.clone();
             self.counts(&group).stale += 1;
-            self.rare("stale completion");
-            self.id();
-            return CompleteAnswer::Stale;
+            self.coverage("stale completion");
+            self.next_id();
+            return CompleteReply::Stale;
         };
         let group = self.run(id).expect("the same lookup succeeded above").group.clone();
         *self.counts(&group).executed.entry(action.as_str()).or_default() += 1;
         let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.recorded.insert((result.execution, action));
         match action {
-            Action::ExecuteSuccess => self.end(id, Fate::Succeeded),
-            Action::ExecuteFailed => self.end_as(id, Fate::Failed),
+            Action::ExecuteSuccess => self.end(id, FinalState::Succeeded),
+            Action::ExecuteFailed => self.end_as(id, FinalState::Failed),
             Action::ExecuteLater | Action::ExecuteException => {
                 let run = run.clone();
-                self.try_again(id, &run, result.outcome.retry_after);
+                self.retry_or_end(id, &run, result.outcome.retry_after);
             }
         }
-        CompleteAnswer::Accepted
+        CompleteReply::Accepted
     }
 
-    fn try_again(&mut self, id: RunId, run: &Run, after: Option<Millis>) {
-        if let Some(fate) = given_up(run) {
-            return self.end(id, fate);
+    fn retry_or_end(&mut self, id: RunId, run: &Run, after: Option<Millis>) {
+        if let Some(final_state) = forced_final_state(run) {
+            return self.end(id, final_state);
         }
         // The newest revision decides.
         let spec = Arc::clone(&self.jobs[&id.job].spec);
         if run.retries >= spec.retry.retries_max {
-            return self.end(id, Fate::Dead);
+            return self.end(id, FinalState::Dead);
         }
         let until = self.now + after.unwrap_or_else(|| spec.retry.delay(id, run.retries + 1));
-        let held = self.is_held(id);
-        if held && self.jobs[&id.job].rhythm.is_some() {
-            self.rare("no retry of a suspended job");
-            return self.end(id, Fate::Failed);
+        let is_suspended = self.is_run_suspended(id);
+        if is_suspended && self.jobs[&id.job].recurrence.is_some() {
+            self.coverage("no retry of a suspended job");
+            return self.end(id, FinalState::Failed);
         }
         let job = &self.jobs[&id.job];
-        let next = job.rhythm.as_ref().filter(|_| !job.suspended).and_then(Rhythm::first);
+        let next = job.recurrence.as_ref().filter(|_| !job.suspended).and_then(Recurrence::first);
         if spec.rely_on_previous_cycle && next.is_some_and(|next| next <= until) {
-            self.rare("next cycle before retry");
-            return self.end(id, Fate::Failed);
+            self.coverage("next cycle before retry");
+            return self.end(id, FinalState::Failed);
         }
         let run = self.run_mut(id).expect("the run exists");
         (run.retries, run.state) = (run.retries + 1, State::Waiting(until));
-        if held {
-            self.hold(id);
-            self.rare("no retry of a suspended job");
+        if is_suspended {
+            self.suspend_run(id);
+            self.coverage("no retry of a suspended job");
         }
-        self.take_newest(id);
+        self.adopt_newest(id);
     }
 
-    pub(super) fn give_back(&mut self, execution: ExecutionId, began: bool) {
-        let Some(id) = self.find(execution) else { return };
+    pub(super) fn return_execution(&mut self, execution: ExecutionId, began: bool) {
+        let Some(id) = self.run_of_execution(execution) else { return };
         let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.executions -= u32::from(!began);
         let group = run.group.clone();
         self.counts(&group).returned += u64::from(!began);
         let run = self.run_mut(id).expect("the same lookup succeeded above");
-        match given_up(run) {
-            Some(fate) => self.end(id, fate),
-            None => self.ready_or_held(id),
+        match forced_final_state(run) {
+            Some(final_state) => self.end(id, final_state),
+            None => self.requeue(id),
         }
-        self.rare(if began { "interrupted" } else { "returned" });
+        self.coverage(if began { "interrupted" } else { "returned" });
     }
 
     pub(super) fn reclaim(&mut self, execution: ExecutionId, reason: ReclaimReason) {
-        let Some(id) = self.find(execution) else { return };
+        let Some(id) = self.run_of_execution(execution) else { return };
         let limit = self.limits.reclaims_max;
         let run = self.run_mut(id).expect("the same lookup succeeded above");
         run.reclaims += 1;
-        let worn_out = run.reclaims > limit;
-        let dead = reason == ReclaimReason::TimedOut || worn_out;
-        match given_up(run).or(dead.then_some(Fate::Dead)) {
-            Some(fate) => self.end(id, fate),
-            None => self.ready_or_held(id),
+        let is_over_limit = run.reclaims > limit;
+        let dead = reason == ReclaimReason::TimedOut || is_over_limit;
+        match forced_final_state(run).or(dead.then_some(FinalState::Dead)) {
+            Some(final_state) => self.end(id, final_state),
+            None => self.requeue(id),
         }
-        self.rare(if worn_out { "dead by reclaims" } else { "reclaimed" });
+        self.coverage(if is_over_limit { "dead by reclaims" } else { "reclaimed" });
     }
 
-    fn ready_or_held(&mut self, id: RunId) {
+    fn requeue(&mut self, id: RunId) {
         self.run_mut(id).expect("the run is active").state = State::Ready;
-        if self.is_held(id) {
-            self.hold(id);
+        if self.is_run_suspended(id) {
+            self.suspend_run(id);
         }
-        self.take_newest(id);
+        self.adopt_newest(id);
     }
 }

@@ -3,12 +3,12 @@
 use super::{Model, Tracker};
 use crate::domain::{Identity, NodeGroup};
 use crate::machine::command::{Drain, SetSlots, Undrain};
-use crate::machine::reply::{Refusal, Reply};
+use crate::machine::reply::{Rejection, Reply};
 
 impl Model {
-    fn tracker(&mut self, group: &NodeGroup, who: &Identity) -> Result<&mut Tracker, Reply> {
-        let unknown = Refusal::UnknownTracker(group.clone(), who.clone());
-        self.trackers.get_mut(&(group.clone(), who.clone())).ok_or(Reply::Refused(unknown))
+    fn tracker(&mut self, group: &NodeGroup, identity: &Identity) -> Result<&mut Tracker, Reply> {
+        let unknown = Rejection::UnknownTracker(group.clone(), identity.clone());
+        self.trackers.get_mut(&(group.clone(), identity.clone())).ok_or(Reply::Rejected(unknown))
     }
 
     pub(super) fn drain(&mut self, drain: &Drain) -> Reply {
@@ -17,17 +17,17 @@ impl Model {
             Err(unknown) => return unknown,
         };
         if drain.leave && !tracker.online {
-            let (group, who) = (drain.node_group.clone(), drain.identity.clone());
-            return Reply::Refused(Refusal::TrackerOffline(group, who));
+            let (group, identity) = (drain.node_group.clone(), drain.identity.clone());
+            return Reply::Rejected(Rejection::TrackerOffline(group, identity));
         }
         let before = tracker.drained;
         tracker.drained = Some(drain.leave || before == Some(true));
-        Reply::Switched(tracker.drained != before)
+        Reply::Changed(tracker.drained != before)
     }
 
     pub(super) fn undrain(&mut self, undrain: &Undrain) -> Reply {
         match self.tracker(&undrain.node_group, &undrain.identity) {
-            Ok(tracker) => Reply::Switched(tracker.drained.take().is_some()),
+            Ok(tracker) => Reply::Changed(tracker.drained.take().is_some()),
             Err(unknown) => unknown,
         }
     }
@@ -40,8 +40,8 @@ impl Model {
         };
         let changed = std::mem::replace(&mut tracker.slots, slots) != slots;
         if changed {
-            self.rare("slots changed");
+            self.coverage("slots changed");
         }
-        Reply::Switched(changed)
+        Reply::Changed(changed)
     }
 }

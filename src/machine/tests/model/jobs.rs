@@ -3,82 +3,85 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Job, Model, Next, Rhythm, Run, State};
+use super::{Job, Model, Recurrence, Run, State, Upcoming};
 use crate::domain::{JobId, JobSpec, OnConflict, RunId, Schedule, Timestamp};
 use crate::machine::command::JobRef;
-use crate::machine::reply::{CancelAnswer, SubmitAnswer};
-use crate::machine::row::{Fate, SkipReason, Stop};
+use crate::machine::reply::{CancelReply, SubmitReply};
+use crate::machine::row::{FinalState, SkipReason, StopReason};
 
 impl Model {
-    pub(super) fn submit(&mut self, spec: &Arc<JobSpec>) -> SubmitAnswer {
+    pub(super) fn submit(&mut self, spec: &Arc<JobSpec>) -> SubmitReply {
         let key = (spec.node_group.clone(), spec.task_id.clone());
-        let holder = self.keys.get(&key).copied().filter(|job| self.jobs.get(job).is_some_and(Job::is_alive));
+        let holder =
+            self.keys.get(&key).copied().filter(|job| self.jobs.get(job).is_some_and(Job::is_active));
         match (holder, spec.on_conflict) {
             (None, _) => {
-                let job = JobId(self.id());
+                let job = JobId(self.next_id());
                 self.groups.insert(spec.node_group.clone());
                 self.counts(&spec.node_group).received += 1;
                 self.keys.insert(key, job);
                 let new = Job {
                     spec: Arc::clone(spec),
                     revision: 1,
-                    planned_by: 1,
+                    schedule_revision: 1,
                     next_number: 0,
                     runs: BTreeMap::new(),
-                    rhythm: None,
-                    alive: true,
+                    recurrence: None,
+                    active: true,
                     suspended: false,
                 };
                 self.jobs.insert(job, new);
                 self.start(job);
-                SubmitAnswer::Accepted(job)
+                SubmitReply::Accepted(job)
             }
-            (Some(job), OnConflict::Ignore) => SubmitAnswer::Exists(job),
-            (Some(job), OnConflict::Reject) => SubmitAnswer::Conflict(job),
+            (Some(job), OnConflict::Ignore) => SubmitReply::Exists(job),
+            (Some(job), OnConflict::Reject) => SubmitReply::Conflict(job),
             (Some(job), OnConflict::Replace) if self.is_unchanged(job, spec) => {
-                self.rare("unchanged");
-                SubmitAnswer::Unchanged(job, self.jobs[&job].revision)
+                self.coverage("unchanged");
+                SubmitReply::Unchanged(job, self.jobs[&job].revision)
             }
             (Some(job), OnConflict::Replace) => {
-                self.settle_before_the_end(job);
-                if self.jobs[&job].is_alive() { self.replace(job, spec) } else { self.submit(spec) }
+                self.settle_all_due(job);
+                if self.jobs[&job].is_active() { self.replace(job, spec) } else { self.submit(spec) }
             }
         }
     }
 
-    fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitAnswer {
+    fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitReply {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
-        job.rhythm = None;
+        job.recurrence = None;
         let mut ended = Vec::new();
-        for (number, run) in job.runs.iter_mut().filter(|(_, run)| run.is_live()) {
+        for (number, run) in job.runs.iter_mut().filter(|(_, run)| run.is_active()) {
             if run.execution().is_some() {
                 run.superseded = true;
             } else {
-                let skipped = Fate::Skipped { reason: SkipReason::Superseded, last: run.due, count: 1 };
-                let cut_short = if run.rerun.planned.is_some() { Fate::Dead } else { Fate::Failed };
-                let fate = if run.executions == 0 { skipped } else { cut_short };
-                (run.state, run.rerun.is_protected) = (State::Ended(fate, now), fate == Fate::Dead);
+                let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: run.due, count: 1 };
+                let cut_short =
+                    if run.retry.planned.is_some() { FinalState::Dead } else { FinalState::Failed };
+                let final_state = if run.executions == 0 { skipped } else { cut_short };
+                (run.state, run.retry.is_protected) =
+                    (State::Ended(final_state, now), final_state == FinalState::Dead);
                 ended.push(RunId { job: id, number: *number });
             }
         }
-        ended.into_iter().for_each(|run| self.tell(run));
+        ended.into_iter().for_each(|run| self.create_feedback(run));
         let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
         (job.spec, job.revision) = (Arc::clone(spec), job.revision + 1);
-        job.planned_by = job.revision;
+        job.schedule_revision = job.revision;
         let revision = job.revision;
         let one_shot = matches!(spec.schedule, Schedule::RealTime | Schedule::TriggerTime(_));
-        if one_shot && job.live() > 0 {
-            job.rhythm = Some(Rhythm::new(now, Next::Stopped { restart: true }));
-            self.rare("replaced while executing");
+        if one_shot && job.active_runs() > 0 {
+            job.recurrence = Some(Recurrence::new(now, Upcoming::Stopped { restart: true }));
+            self.coverage("replaced while executing");
         } else {
             self.start(id);
         }
         if self.is_extended() {
             // The line in the job log consumes an id.
-            self.id();
+            self.next_id();
         }
-        SubmitAnswer::Replaced(id, revision)
+        SubmitReply::Replaced(id, revision)
     }
 
     /// Starts the schedule of the newest revision.
@@ -86,29 +89,29 @@ impl Model {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job exists");
         let next = match &job.spec.schedule {
-            Schedule::RealTime => return self.make(id, now, false),
+            Schedule::RealTime => return self.create_run(id, now, false),
             Schedule::TriggerTime(at) => {
                 let due = (*at).max(now);
-                return self.make(id, due, false);
+                return self.create_run(id, due, false);
             }
-            Schedule::Cron(_) => Next::Planned { ahead: Vec::new(), ended: false },
+            Schedule::Cron(_) => Upcoming::Planned { ahead: Vec::new(), ended: false },
             Schedule::Repeat(it) => {
                 let next = it.first.unwrap_or(now).max(now);
-                Next::Grid { next, interval: it.interval, left: it.count }
+                Upcoming::Interval { next, interval: it.interval, remaining: it.count }
             }
         };
-        job.rhythm = Some(Rhythm::new(now, next));
+        job.recurrence = Some(Recurrence::new(now, next));
     }
 
     /// Creates a run of the newest revision.
-    pub(super) fn make(&mut self, id: JobId, due: Timestamp, by_hand: bool) {
+    pub(super) fn create_run(&mut self, id: JobId, due: Timestamp, manual: bool) {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job exists");
-        let held = job.suspended && !by_hand;
+        let is_suspended = job.suspended && !manual;
         let state = match due <= now {
-            true if held => State::Suspended(None),
+            true if is_suspended => State::Suspended(None),
             true => State::Ready,
-            false if held => State::Suspended(Some(due)),
+            false if is_suspended => State::Suspended(Some(due)),
             false => State::Waiting(due),
         };
         let run = Run {
@@ -116,39 +119,47 @@ impl Model {
             group: job.spec.node_group.clone(),
             revision: job.revision,
             due,
-            by_hand,
-            start_by: job.spec.start_deadline.filter(|_| !by_hand).map(|deadline| due + deadline),
+            manual,
+            start_by: job.spec.start_deadline.filter(|_| !manual).map(|deadline| due + deadline),
             state,
             executions: 0,
             retries: 0,
             reclaims: 0,
             stop: None,
             superseded: false,
-            despite: by_hand && job.suspended,
+            ignores_suspension: manual && job.suspended,
             recorded: BTreeSet::new(),
-            rerun: Default::default(),
+            retry: Default::default(),
         };
         job.runs.insert(job.next_number, run);
         job.next_number += 1;
     }
 
-    pub(super) fn end(&mut self, run: RunId, fate: Fate) {
-        let is_retry = self.run(run).is_some_and(|run| run.rerun.planned.is_some() && run.stop.is_none());
-        self.end_as(run, if is_retry && fate == Fate::Failed { Fate::Dead } else { fate });
+    pub(super) fn end(&mut self, run: RunId, final_state: FinalState) {
+        let is_retry = self.run(run).is_some_and(|run| run.retry.planned.is_some() && run.stop.is_none());
+        self.end_as(
+            run,
+            if is_retry && final_state == FinalState::Failed { FinalState::Dead } else { final_state },
+        );
     }
 
-    pub(super) fn end_as(&mut self, run: RunId, fate: Fate) {
+    pub(super) fn end_as(&mut self, run: RunId, final_state: FinalState) {
         let now = self.now;
-        match fate {
-            Fate::Dead => self.rare("dead"),
-            Fate::Skipped { reason: SkipReason::DeadlinePassed, .. } => self.rare("deadline passed"),
-            Fate::Skipped { .. } | Fate::Succeeded | Fate::Failed | Fate::Cancelled => {}
+        match final_state {
+            FinalState::Dead => self.coverage("dead"),
+            FinalState::Skipped { reason: SkipReason::DeadlinePassed, .. } => {
+                self.coverage("deadline passed")
+            }
+            FinalState::Skipped { .. }
+            | FinalState::Succeeded
+            | FinalState::Failed
+            | FinalState::Cancelled => {}
         }
-        let is_protected = fate == Fate::Dead && self.is_extended();
+        let is_protected = final_state == FinalState::Dead && self.is_extended();
         if let Some(live) = self.run_mut(run) {
-            (live.state, live.rerun.is_protected) = (State::Ended(fate, now), is_protected);
+            (live.state, live.retry.is_protected) = (State::Ended(final_state, now), is_protected);
         }
-        self.tell(run);
+        self.create_feedback(run);
         self.end_job_if_done(run.job);
     }
 
@@ -157,21 +168,21 @@ impl Model {
     pub(super) fn end_job_if_done(&mut self, id: JobId) {
         let now = self.now;
         let Some(job) = self.jobs.get_mut(&id) else { return };
-        if !job.alive || job.live() > 0 {
+        if !job.active || job.active_runs() > 0 {
             return;
         }
-        match &job.rhythm {
-            Some(Rhythm { next: Next::Stopped { restart: true }, .. }) => {
-                job.rhythm = None;
+        match &job.recurrence {
+            Some(Recurrence { next: Upcoming::Stopped { restart: true }, .. }) => {
+                job.recurrence = None;
                 self.start(id);
             }
-            Some(rhythm) if rhythm.is_exhausted() => {
-                (job.rhythm, job.alive, job.suspended) = (None, false, false);
+            Some(recurrence) if recurrence.is_exhausted() => {
+                (job.recurrence, job.active, job.suspended) = (None, false, false);
                 self.ends.retain(|(_, ended)| *ended != id);
                 self.ends.insert((now, id));
             }
             Some(_) => {}
-            None => (job.alive, job.suspended) = (false, false),
+            None => (job.active, job.suspended) = (false, false),
         }
     }
 
@@ -183,33 +194,33 @@ impl Model {
         self.jobs.get(&run.job)?.runs.get(&run.number)
     }
 
-    pub(super) fn cancel(&mut self, job: &JobRef) -> CancelAnswer {
-        let Some(id) = self.find_job(job) else { return CancelAnswer::NotFound };
-        self.settle_before_the_end(id);
-        if !self.jobs[&id].alive {
-            return CancelAnswer::AlreadyFinished(id, self.jobs[&id].ended_as());
+    pub(super) fn cancel(&mut self, job: &JobRef) -> CancelReply {
+        let Some(id) = self.find_job(job) else { return CancelReply::NotFound };
+        self.settle_all_due(id);
+        if !self.jobs[&id].active {
+            return CancelReply::AlreadyFinished(id, self.jobs[&id].last_final_state());
         }
         // The line in the job log consumes an id.
-        self.id();
+        self.next_id();
         let job = self.jobs.get_mut(&id).expect("the job was looked up above");
-        if let Some(rhythm) = &mut job.rhythm {
-            rhythm.next = Next::Stopped { restart: false };
+        if let Some(recurrence) = &mut job.recurrence {
+            recurrence.next = Upcoming::Stopped { restart: false };
         }
-        let (mut touched, mut ended) = (false, Vec::new());
-        for number in job.live_numbers() {
+        let (mut was_dispatched, mut ended) = (false, Vec::new());
+        for number in job.active_run_numbers() {
             let run = job.runs.get_mut(&number).expect("the run is active");
-            touched |= run.executions > 0;
+            was_dispatched |= run.executions > 0;
             match run.execution() {
-                Some(_) => run.stop = Some(Stop::Cancel),
+                Some(_) => run.stop = Some(StopReason::Cancel),
                 None => {
-                    run.state = State::Ended(Fate::Cancelled, self.now);
+                    run.state = State::Ended(FinalState::Cancelled, self.now);
                     ended.push(RunId { job: id, number });
                 }
             }
         }
-        ended.into_iter().for_each(|run| self.tell(run));
+        ended.into_iter().for_each(|run| self.create_feedback(run));
         self.end_job_if_done(id);
-        if touched { CancelAnswer::CancelRequested(id) } else { CancelAnswer::Cancelled(id) }
+        if was_dispatched { CancelReply::CancelRequested(id) } else { CancelReply::Cancelled(id) }
     }
 
     pub(super) fn find_job(&self, job: &JobRef) -> Option<JobId> {

@@ -3,51 +3,64 @@
 use super::{Model, minute};
 use crate::machine::command::{Fingerprint, RequestKey};
 use crate::machine::limits::CLIENT_WINDOW;
-use crate::machine::reply::{Refusal, Reply};
+use crate::machine::reply::{Rejection, Reply};
 
 impl Model {
-    pub(super) fn once(&mut self, request: &RequestKey, run: impl FnOnce(&mut Model) -> Reply) -> Reply {
+    pub(super) fn deduplicate(
+        &mut self,
+        request: &RequestKey,
+        run: impl FnOnce(&mut Model) -> Reply,
+    ) -> Reply {
         match request {
             RequestKey::None => run(self),
-            RequestKey::Id { id, asks } => {
+            RequestKey::Id { id, fingerprint } => {
                 if let Some((_, first)) = self.requests.get(id) {
                     let first = first.clone();
-                    return self.again(first, *asks);
+                    return self.replay(first, *fingerprint);
                 }
-                let answer = run(self);
-                self.requests.insert(id.clone(), (self.now, (*asks, answer.clone())));
-                answer
+                let response = run(self);
+                self.requests.insert(id.clone(), (self.now, (*fingerprint, response.clone())));
+                response
             }
-            RequestKey::Session { client, sequence, asks } => {
+            RequestKey::Session { client, sequence, fingerprint } => {
                 let Some(known) = self.clients.get(client) else {
-                    return Reply::Refused(Refusal::UnknownClient(*client));
+                    return Reply::Rejected(Rejection::UnknownClient(*client));
                 };
-                if let Some(first) = known.answers.get(sequence) {
+                if let Some(first) = known.responses.get(sequence) {
                     let first = first.clone();
-                    return self.again(first, *asks);
+                    return self.replay(first, *fingerprint);
                 }
                 if known.high >= CLIENT_WINDOW && *sequence <= known.high - CLIENT_WINDOW {
-                    self.rare("request too old");
-                    return Reply::Refused(Refusal::RequestTooOld { client: *client, sequence: *sequence });
+                    self.coverage("request too old");
+                    return Reply::Rejected(Rejection::RequestTooOld {
+                        client: *client,
+                        sequence: *sequence,
+                    });
                 }
-                let answer = run(self);
+                let response = run(self);
                 let now = self.now;
                 let known = self.clients.get_mut(client).expect("the client session was looked up above");
-                known.answers.insert(*sequence, (*asks, answer.clone()));
+                known.responses.insert(*sequence, (*fingerprint, response.clone()));
                 (known.high, known.used) = (known.high.max(*sequence), minute(now));
                 let high = known.high;
-                known.answers.retain(|sequence, _| high < CLIENT_WINDOW || *sequence > high - CLIENT_WINDOW);
-                answer
+                known
+                    .responses
+                    .retain(|sequence, _| high < CLIENT_WINDOW || *sequence > high - CLIENT_WINDOW);
+                response
             }
         }
     }
 
-    fn again(&mut self, (asked, first): (Fingerprint, Reply), asks: Fingerprint) -> Reply {
-        if asked != asks {
-            self.rare("another request under the same key");
-            return Reply::Refused(Refusal::RequestMismatch);
+    fn replay(
+        &mut self,
+        (stored_fingerprint, first): (Fingerprint, Reply),
+        fingerprint: Fingerprint,
+    ) -> Reply {
+        if stored_fingerprint != fingerprint {
+            self.coverage("another request under the same key");
+            return Reply::Rejected(Rejection::RequestMismatch);
         }
-        self.rare("duplicate request");
-        Reply::Again(Box::new(first))
+        self.coverage("duplicate request");
+        Reply::Duplicate(Box::new(first))
     }
 }

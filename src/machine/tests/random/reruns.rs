@@ -3,16 +3,16 @@
 
 use std::sync::Arc;
 
-use super::{EXPIRES, World, play};
+use super::{EXPIRES, Simulation, run_seeds};
 use crate::domain::{JobSpec, Millis, OnConflict, RunId};
 use crate::machine::command::{
-    Command, Dismiss, Reclaim, ReclaimReason, Retry, RetryOf, RunRef, SetLimits, Submit,
+    Command, Dismiss, Reclaim, ReclaimReason, Retry, RetryTarget, RunRef, SetLimits, Submit,
 };
 use crate::machine::level::NEWEST;
-use crate::machine::row::Fate;
+use crate::machine::row::FinalState;
 use crate::machine::tests::model::State;
 
-const RARE: &[(&str, u64)] = &[
+const REQUIRED_CASES: &[(&str, u64)] = &[
     ("unchanged", 30),
     ("resolved run skipped", 30),
     ("retry queued", 30),
@@ -27,12 +27,12 @@ const RARE: &[(&str, u64)] = &[
 
 #[test]
 fn machine_model_and_disk_agree_on_retries_and_dead_runs() {
-    play(|_| NEWEST, RARE);
+    run_seeds(|_| NEWEST, REQUIRED_CASES);
 }
 
-impl World {
-    pub(super) fn reruns(&mut self) -> Vec<Command> {
-        match self.chance.below(16) {
+impl Simulation {
+    pub(super) fn retry_commands(&mut self) -> Vec<Command> {
+        match self.rng.below(16) {
             0..=3 => {
                 let reclaim = Reclaim { executions: self.some_executions(), reason: ReclaimReason::TimedOut };
                 vec![Command::Reclaim(reclaim), self.dispatch()]
@@ -40,12 +40,13 @@ impl World {
             4..=7 => {
                 let run = self.ended_run();
                 let next = RunId { number: run.number + 1, ..run };
-                let retries = [RetryOf::Unresolved(run), RetryOf::Run(next)];
-                let retry = |of| Command::Retry(Retry { request: self.request(), of, reason: String::new() });
+                let retries = [RetryTarget::Unresolved(run), RetryTarget::Run(next)];
+                let retry =
+                    |target| Command::Retry(Retry { request: self.request(), target, reason: String::new() });
                 retries.map(retry).into()
             }
             8 | 9 => {
-                let by_job = self.chance.one_in(4);
+                let by_job = self.rng.one_in(4);
                 let run =
                     if by_job { RunRef::LastDead(self.job_ref()) } else { RunRef::Id(self.ended_run()) };
                 vec![Command::Dismiss(Dismiss { request: self.request(), run, reason: String::new() })]
@@ -57,14 +58,14 @@ impl World {
                 vec![Command::Submit(Submit {
                     request: self.request(),
                     jobs: Vec::from_iter(jobs),
-                    refused: Vec::new(),
+                    rejected: Vec::new(),
                 })]
             }
             12 => {
                 let mut limits = self.model.limits;
-                limits.finished_kept = Millis::new(self.chance.of(&[5000, 60_000]));
-                limits.extension.dead_kept = Millis::new(self.chance.of(&[20_000, 300_000]));
-                vec![Command::SetLimits(SetLimits { limits, instead_of: None })]
+                limits.finished_kept = Millis::new(self.rng.choose(&[5000, 60_000]));
+                limits.extension.dead_kept = Millis::new(self.rng.choose(&[20_000, 300_000]));
+                vec![Command::SetLimits(SetLimits { limits, expected: None })]
             }
             13 => vec![Command::Expire; EXPIRES],
             _ => vec![self.complete(), self.dispatch()],
@@ -73,14 +74,13 @@ impl World {
 
     /// Picks a finished run, usually a dead one.
     fn ended_run(&mut self) -> RunId {
-        let is_any = self.chance.one_in(4);
+        let is_any = self.rng.one_in(4);
         let mut ended = Vec::new();
         for (job, it) in &self.model.jobs {
-            let wanted =
-                |state: &State| matches!(state, State::Ended(fate, _) if is_any || *fate == Fate::Dead);
+            let wanted = |state: &State| matches!(state, State::Ended(final_state, _) if is_any || *final_state == FinalState::Dead);
             let runs = it.runs.iter().filter(|(_, run)| wanted(&run.state));
             ended.extend(runs.map(|(number, _)| RunId { job: *job, number: *number }));
         }
-        self.chance.pick(&ended).unwrap_or_default()
+        self.rng.pick(&ended).unwrap_or_default()
     }
 }
