@@ -135,8 +135,8 @@ test-git: setup ## use the last commit as a git dependency and with `cargo insta
 	$(ROCKS) scripts/test-git-install.sh binary
 
 long: setup ## run the randomized and crash tests for much longer than `make test` (SEEDS=, CYCLES=)
-	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine --lib sim -- --nocapture
-	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine -- --skip sim::
+	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine --lib simulation -- --nocapture
+	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine -- --skip simulation::
 	CYCLES=$(or $(CYCLES),200) $(ROCKS) cargo test --release --features server sigkill
 
 ##@ Fault injection and fuzzing
@@ -147,7 +147,7 @@ SIMULATION_SECONDS := 90
 CLUSTER_SECONDS := 270
 jepsen: fault-binaries simulation-binary ## run the simulation, real clusters under faults, failpoints and planted bugs; 8 min, needs root (SEED=)
 	scripts/setup-faults.sh
-	cargo test --no-default-features --features machine,planted-bugs --lib sim::planted
+	cargo test --no-default-features --features machine,planted-bugs --lib simulation::planted
 	@echo "seed $(SEED)"
 	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
 	$(FAULT_BINARIES)/jst ci --seconds $(CLUSTER_SECONDS) --seed $(SEED) --binary $(RAFTSMAN) --hurt-binary $(FAULT_BINARIES)/raftsman

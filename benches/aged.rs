@@ -10,21 +10,21 @@
 //! not start exactly once or an election occurs. It ends with one line of JSON that holds the mean rate and
 //! the worst round of each load.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use raftsman::machine::limits::Limits;
-use raftsman::wire::pb;
-use raftsman::wire::pb::monitor_service_client::MonitorServiceClient;
-use stage::BenchCluster;
-use stage::clock::monotonic_ns;
-use stage::figures::Times;
-use stage::load::{CALLERS, Load, Submitted};
-use stage::probe::{DiskProbe, DiskStalls};
-use stage::usage::{cpu_us, disk_bytes, machine_stolen_us};
+use harness::BenchCluster;
+use harness::clock::monotonic_ns;
+use harness::disk_probe::{DiskProbe, DiskStalls};
+use harness::load::{CALLERS, Load, Submitted};
+use harness::percentiles::Times;
+use harness::usage::{cpu_us, disk_bytes, machine_stolen_us};
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::monitor_service_client::MonitorServiceClient;
+use raftsman::state_machine::schema::limits::Limits;
 
 const GROUP: &str = "aged";
 const PEAK: Duration = Duration::from_secs(5);
@@ -32,14 +32,14 @@ const PEAK: Duration = Duration::from_secs(5);
 const SECONDS: u64 = 60;
 
 fn main() -> anyhow::Result<()> {
-    stage::run(bench)
+    harness::run(bench)
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let kept = stage::option("--kept", Limits::default().finished_runs_max)?;
-    let time = Duration::from_secs(stage::option("--seconds", SECONDS)?);
-    let rounds = stage::option("--rounds", 1_usize)?;
-    let percents = stage::option("--percent", "100,50,70".to_owned())?;
+    let kept = harness::option("--kept", Limits::default().finished_runs_max)?;
+    let time = Duration::from_secs(harness::option("--seconds", SECONDS)?);
+    let rounds = harness::option("--rounds", 1_usize)?;
+    let percents = harness::option("--percent", "100,50,70".to_owned())?;
     let percents: Vec<u32> =
         percents.split(',').map(str::parse).collect::<Result<_, _>>().context("--percent")?;
     let mut stage = BenchCluster::set().await?;
@@ -50,9 +50,9 @@ async fn bench() -> anyhow::Result<()> {
     let new = Round::of(&mut stage, &load, None, PEAK).await?;
     new.print("new, the peak");
     // Two builds are compared under the same load.
-    let peak = stage::option("--peak", new.jobs_per_s)?;
+    let peak = harness::option("--peak", new.jobs_per_s)?;
     stage.pass(&load, GROUP, kept * 5 / 4).await?;
-    let mut json = vec![stage::title("aged"), format!("\"jobs_per_second\":{:.0}", new.jobs_per_s)];
+    let mut json = vec![harness::title("aged"), format!("\"jobs_per_second\":{:.0}", new.jobs_per_s)];
     for percent in percents {
         let rate = (percent != 100).then(|| peak * f64::from(percent) / 100.0);
         let (mut jobs_per_s, mut p50, mut p99) = (0.0, 0.0_f64, 0.0_f64);
@@ -96,7 +96,7 @@ impl Round {
     ) -> anyhow::Result<Round> {
         let mut tracker = stage.tasktracker(GROUP)?;
         // Its session is not what is measured.
-        stage::pause(300).await;
+        harness::pause(300).await;
         let cpu =
             |stage: &BenchCluster| stage.jobtrackers.iter().map(|node| cpu_us(node.process.pid())).sum();
         let cpu_before: anyhow::Result<u64> = cpu(stage);
@@ -139,7 +139,7 @@ impl Round {
     }
 }
 
-fn until_started(submitted: &[Submitted], starts: &[stage::starts::Start]) -> anyhow::Result<Times> {
+fn until_started(submitted: &[Submitted], starts: &[harness::job_starts::Start]) -> anyhow::Result<Times> {
     ensure!(starts.len() == submitted.len(), "{} jobs started {} times", submitted.len(), starts.len());
     let mut submitted: Vec<(u64, u64)> = submitted.iter().map(|one| (one.job, one.at_ns)).collect();
     let mut started: Vec<(u64, u64)> = starts.iter().map(|start| (start.job, start.at_ns)).collect();

@@ -3,8 +3,8 @@
 //! It reports the median of the rounds, which is robust on a busy host. Options: `--batch N`,
 //! `--executing N`, `--jobs N`, and `--groups N` for additional node groups with one ready job each.
 
-#[path = "stage/flow.rs"]
-mod flow;
+#[path = "harness/job_stream.rs"]
+mod job_stream;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,9 +12,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use raftsman::domain::{Clock as _, SystemClock, Timestamp};
-use raftsman::machine::{BaseError, BaseStore, Command, LogEntry, RawRow, Reply, StateMachine, codec};
+use raftsman::state_machine::schema::codec;
+use raftsman::state_machine::{BaseError, BaseStore, Command, LogEntry, RawRow, Reply, StateMachine};
 
-use flow::JobStream;
+use job_stream::JobStream;
 
 const SEAL_BYTES: usize = 16 << 20;
 

@@ -5,15 +5,15 @@
 //! connections, with one call in flight each. The jobs are due in a month, so only submission is measured.
 //! The output ends with one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::time::Duration;
 
+use harness::load::payload;
+use harness::usage::{cpu_us, machine_busy_us};
+use harness::{BenchCluster, client_addresses};
 use raftsman::JobClient;
-use stage::load::payload;
-use stage::usage::{cpu_us, machine_busy_us};
-use stage::{BenchCluster, client_addresses};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -24,12 +24,12 @@ const WARM_UP: Duration = Duration::from_millis(1_500);
 const IN_A_MONTH: Duration = Duration::from_secs(30 * 24 * 3600);
 
 fn main() -> anyhow::Result<()> {
-    stage::run(bench)
+    harness::run(bench)
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let callers = stage::option("--callers", CALLERS)?;
-    let seconds = stage::option("--seconds", SECONDS)?;
+    let callers = harness::option("--callers", CALLERS)?;
+    let seconds = harness::option("--seconds", SECONDS)?;
     let stage = BenchCluster::set().await?;
     let mut clients = Vec::new();
     for _ in 0..CONNECTIONS {
@@ -51,7 +51,7 @@ async fn bench() -> anyhow::Result<()> {
     println!(
         "{{{},\"jobs\":{jobs},\"jobs_per_second\":{rate:.0},\"cpu_us_a_job\":{cpu:.1},\
          \"others_cores\":{others:.2},\"lost\":0,\"doubled\":0}}",
-        stage::title("calls")
+        harness::title("calls")
     );
     Ok(())
 }

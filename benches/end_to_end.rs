@@ -16,18 +16,18 @@
 //! - `--kept N` lowers the retention to N finished runs. N must exceed the number of measured jobs, because
 //!   each of them is looked up.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::time::Duration;
 
-use stage::figures::Times;
-use stage::ledger::{Verdict, verify};
-use stage::load::{CALLERS, Load, PAYLOAD_BYTES, Submitted};
-use stage::starts::Start;
-use stage::usage::{cpu_us, machine_busy_us};
-use stage::writes::WriteStats;
-use stage::{BenchCluster, TaskTracker, pause};
+use harness::job_starts::Start;
+use harness::load::{CALLERS, Load, PAYLOAD_BYTES, Submitted};
+use harness::percentiles::Times;
+use harness::usage::{cpu_us, machine_busy_us};
+use harness::verification::{Verdict, verify};
+use harness::write_stats::WriteStats;
+use harness::{BenchCluster, TaskTracker, pause};
 use tokio::time::MissedTickBehavior;
 
 const SECONDS: u64 = 6;
@@ -47,25 +47,25 @@ const GROUPS: [usize; 4] = [0, 1_000, 10_000, 100_000];
 const SWEEP_PERCENT: [u32; 6] = [5, 10, 25, 50, 70, 90];
 
 fn main() -> anyhow::Result<()> {
-    stage::run(bench)
+    harness::run(bench)
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let callers = stage::option("--callers", CALLERS)?;
-    let seconds = stage::option("--seconds", SECONDS)?;
-    let only = stage::option("--only", String::new())?;
+    let callers = harness::option("--callers", CALLERS)?;
+    let seconds = harness::option("--seconds", SECONDS)?;
+    let only = harness::option("--only", String::new())?;
     anyhow::ensure!(
         only.is_empty() || PHASES.contains(&only.as_str()),
         "--only {only}: there is {}",
         PHASES.join(", ")
     );
     let wanted = |phase: &str| only.is_empty() || only == phase;
-    let after = stage::option("--after", 0)?;
+    let after = harness::option("--after", 0)?;
     let mut stage = BenchCluster::set().await?;
     let mut right = true;
     let passed = Load::on(&stage.client, "passed");
     stage.pass(&passed, "passed", after).await?;
-    let mut json = vec![stage::title("end_to_end")];
+    let mut json = vec![harness::title("end_to_end")];
     if wanted("unloaded") {
         let latency = unloaded(&mut stage).await?;
         latency.print("unloaded, one job every 5 ms");

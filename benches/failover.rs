@@ -12,21 +12,21 @@
 //! between job starts, and the time until a job that was submitted after the disruption starts. At the end,
 //! it checks every job against the run history and prints one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::time::Duration;
 
 use anyhow::Context as _;
+use harness::clock::monotonic_ns;
+use harness::job_starts::Start;
+use harness::leader_faults::{CALM_MS, caught_up, kill, leader, signal, stop};
+use harness::load::{Load, Submitted};
+use harness::percentiles::Times;
+use harness::verification::verify;
+use harness::{BenchCluster, pause};
 use raftsman::JobClient;
 use rustix::process::Signal;
-use stage::blow::{CALM_MS, caught_up, kill, leader, signal, stop};
-use stage::clock::monotonic_ns;
-use stage::figures::Times;
-use stage::ledger::verify;
-use stage::load::{Load, Submitted};
-use stage::starts::Start;
-use stage::{BenchCluster, pause};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
@@ -42,14 +42,14 @@ const STOP_MAX: f64 = 2_500.0;
 const GRACEFUL_MAX: f64 = 50.0;
 
 fn main() -> anyhow::Result<()> {
-    stage::run(bench)
+    harness::run(bench)
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let kills = stage::option("--kills", KILLS)?;
-    let stops = stage::option("--stops", STOPS)?;
-    let graceful = stage::option("--graceful", GRACEFUL)?;
-    let rate = stage::option("--rate", JOBS_PER_S)?;
+    let kills = harness::option("--kills", KILLS)?;
+    let stops = harness::option("--stops", STOPS)?;
+    let graceful = harness::option("--graceful", GRACEFUL)?;
+    let rate = harness::option("--rate", JOBS_PER_S)?;
     let mut stage = BenchCluster::set().await?;
     let group = "failover";
     let mut tracker = stage.tasktracker(group)?;
@@ -84,7 +84,7 @@ async fn bench() -> anyhow::Result<()> {
     stopped.print("the leader is told to stop");
     println!(
         "{{{},{},{},{},\"lost\":{},\"doubled\":{}}}",
-        stage::title("failover"),
+        harness::title("failover"),
         killed.json("kill"),
         frozen.json("stop"),
         stopped.json("hand_over"),

@@ -10,17 +10,17 @@
 //! Options: `--seconds N`, `--window N` for the submits in flight, and `--only peak`. The output ends with
 //! one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-#[path = "stage/clock.rs"]
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+#[path = "harness/clock.rs"]
 mod clock;
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-#[path = "stage/figures.rs"]
-mod figures;
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-#[path = "stage/process.rs"]
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+#[path = "harness/percentiles.rs"]
+mod percentiles;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+#[path = "harness/process.rs"]
 mod process;
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-#[path = "stage/usage.rs"]
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+#[path = "harness/usage.rs"]
 mod usage;
 
 use std::fs::File;
@@ -33,7 +33,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 
 use clock::monotonic_ns;
-use figures::Times;
+use percentiles::Times;
 use process::Process;
 use usage::{cpu_us, machine_busy_us};
 

@@ -10,12 +10,12 @@
 //! With `--hours N`, the benchmark instead reports one replica's disk usage for each hour at 1,000 jobs per
 //! second. Simulated time advances as fast as the jobs can be applied.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-#[path = "stage/usage.rs"]
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+#[path = "harness/usage.rs"]
 mod usage;
 
-#[path = "stage/flow.rs"]
-mod flow;
+#[path = "harness/job_stream.rs"]
+mod job_stream;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,17 +26,17 @@ use futures_util::stream;
 use openraft::storage::RaftStateMachine as _;
 use parking_lot::Mutex;
 use raftsman::domain::{Clock as _, Millis, SystemClock, Timestamp};
-use raftsman::machine::command::{Purge, RaiseLevel, SetLimits};
-use raftsman::machine::level;
-use raftsman::machine::limits::Limits;
-use raftsman::machine::{Command, LogEntry, Reply, find_purge};
-use raftsman::store::types::{Entry, Payload, log_id};
-use raftsman::store::{
+use raftsman::state_machine::schema::command::{Purge, RaiseLevel, SetLimits};
+use raftsman::state_machine::schema::level;
+use raftsman::state_machine::schema::limits::Limits;
+use raftsman::state_machine::{Command, LogEntry, Reply, find_purge};
+use raftsman::storage::types::{Entry, Payload, log_id};
+use raftsman::storage::{
     Applied, DurableIndex, FlushPolicy, FlushedIndex, Proposal, RocksEngines, StateMachineAdapter,
     StateOptions, StateStore,
 };
 
-use flow::JobStream;
+use job_stream::JobStream;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -13,11 +13,12 @@ use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use openraft::type_config::TypeConfigExt as _;
 use raftsman::calendar::PreparedCron;
 use raftsman::domain::{CronSchedule, DstRule, JobSpec, Kind, NodeGroup, RequestId, TaskId, Timestamp};
-use raftsman::machine::command::{Fingerprint, RequestKey, Submit};
-use raftsman::machine::{Command, EmptyBaseStore, LogEntry, StateMachine, WriteBuffer, codec};
-use raftsman::store::engine::StateEngine as _;
-use raftsman::store::types::{Entry, Payload, Types, log_id};
-use raftsman::store::{DurableIndex, LogStore, OnFatal, Proposal, RocksBase};
+use raftsman::state_machine::schema::codec;
+use raftsman::state_machine::schema::command::{Fingerprint, RequestKey, Submit};
+use raftsman::state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine, WriteBuffer};
+use raftsman::storage::engine::StateEngine as _;
+use raftsman::storage::types::{Entry, Payload, Types, log_id};
+use raftsman::storage::{DurableIndex, LogStore, OnFatal, Proposal, RocksBase};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

@@ -9,8 +9,8 @@
 //! has a phase without readers and a phase with them, and reports the ratio of the two medians. The benchmark
 //! fails if the leader changes. The output ends with one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,15 +18,15 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use harness::BenchCluster;
+use harness::clock::monotonic_ns;
+use harness::console_pages::pages;
+use harness::load::payload;
+use harness::percentiles::Times;
 use raftsman::JobClient;
 use raftsman::domain::{Clock as _, Millis, SystemClock};
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
-use raftsman::wire::{pb, timestamp};
-use stage::BenchCluster;
-use stage::clock::monotonic_ns;
-use stage::figures::Times;
-use stage::load::payload;
-use stage::pages::pages;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::{pb, timestamp};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -45,14 +45,14 @@ const CLICK_EVERY: Duration = Duration::from_secs(1);
 const SUBMIT_EVERY: Duration = Duration::from_millis(10);
 
 fn main() -> anyhow::Result<()> {
-    stage::run(bench)
+    harness::run(bench)
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let finished = stage::option("--finished", FINISHED)?;
-    let readers = stage::option("--readers", READERS)?;
-    let browsers = stage::option("--browsers", 0)?;
-    let rounds = stage::option("--rounds", ROUNDS)?;
+    let finished = harness::option("--finished", FINISHED)?;
+    let readers = harness::option("--readers", READERS)?;
+    let browsers = harness::option("--browsers", 0)?;
+    let rounds = harness::option("--rounds", ROUNDS)?;
     let mut stage = BenchCluster::set().await?;
     finish(&mut stage, finished).await?;
     let before = term(&stage).await?;
@@ -84,7 +84,7 @@ async fn bench() -> anyhow::Result<()> {
     println!(
         "{{{},\"finished\":{finished},\"readers\":{readers},\"browsers\":{browsers},\
          \"submit_median_ratio\":{median:.3},\"pages_per_second\":{page_rate:.0},\"slowest_page_ms\":{slowest:.1},\"leader_changes\":0}}",
-        stage::title("readers")
+        harness::title("readers")
     );
     Ok(())
 }
@@ -118,11 +118,11 @@ async fn finish(stage: &mut BenchCluster, jobs: u64) -> anyhow::Result<()> {
             println!("{} jobs have ended", counts.finished);
             break;
         }
-        stage::pause(200).await;
+        harness::pause(200).await;
     }
     tracker.end()?;
     // What was written last goes to disk.
-    stage::pause(5_000).await;
+    harness::pause(5_000).await;
     Ok(())
 }
 
@@ -147,7 +147,7 @@ async fn start_readers(
 ) -> anyhow::Result<JoinSet<()>> {
     let mut reading = JoinSet::new();
     for reader in 0..readers {
-        let addresses = stage::client_addresses(&stage.jobtrackers);
+        let addresses = harness::client_addresses(&stage.jobtrackers);
         let client = JobClient::builder().addresses(addresses).connect().await?;
         let (pages, lists) = (Arc::clone(pages), lists());
         reading.spawn(async move {

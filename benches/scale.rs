@@ -7,27 +7,27 @@
 //! CPU time, the times until a killed leader is replaced and until it serves again, the start delay of the
 //! due runs, and the drain rate in the first and last tenth. The output ends with one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use harness::BenchCluster;
+use harness::clock::monotonic_ns;
+use harness::leader_faults::{caught_up, leader, signal};
+use harness::load::payload;
+use harness::percentiles::Times;
+use harness::usage::{cpu_us, disk_bytes, disk_free_bytes, machine_busy_us, memory_bytes};
 use raftsman::JobClient;
 use raftsman::client::Submit;
 use raftsman::domain::{Clock as _, Millis, SystemClock};
-use raftsman::machine::limits::Limits;
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::state_machine::schema::limits::Limits;
 use rustix::process::Signal;
-use stage::BenchCluster;
-use stage::blow::{caught_up, leader, signal};
-use stage::clock::monotonic_ns;
-use stage::figures::Times;
-use stage::load::payload;
-use stage::usage::{cpu_us, disk_bytes, disk_free_bytes, machine_busy_us, memory_bytes};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -50,20 +50,20 @@ const DISK_A_JOB: u64 = 2_000;
 const MIB: f64 = 1_048_576.0;
 
 fn main() -> anyhow::Result<()> {
-    stage::run(bench)
+    harness::run(bench)
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let waiting = stage::option("--waiting", WAITING)?;
-    let crons = stage::option("--crons", CRONS)?;
-    let due = stage::option("--due", DUE)?;
-    let backlog = stage::option("--backlog", BACKLOG)?;
-    let kept = stage::option("--kept", Limits::default().finished_runs_max)?;
+    let waiting = harness::option("--waiting", WAITING)?;
+    let crons = harness::option("--crons", CRONS)?;
+    let due = harness::option("--due", DUE)?;
+    let backlog = harness::option("--backlog", BACKLOG)?;
+    let kept = harness::option("--kept", Limits::default().finished_runs_max)?;
     let (needed, free) =
         ((waiting + crons + due + backlog) * DISK_A_JOB * 3, disk_free_bytes(&std::env::temp_dir())?);
     anyhow::ensure!(needed < free, "this needs {} GB of free disk, there are {}", needed >> 30, free >> 30);
     let mut stage = BenchCluster::set().await?;
-    let mut json = vec![stage::title("scale")];
+    let mut json = vec![harness::title("scale")];
     let empty = IdleCpu::look(&stage).await?;
     empty.print("an empty cluster");
     json.push(format!("\"idle_empty_cores\":{:.4}", empty.cores));
@@ -277,7 +277,7 @@ async fn drain(stage: &mut BenchCluster, jobs: u64) -> anyhow::Result<Vec<String
     let mut starts = tracker.end()?;
     starts.sort_by_key(|start| start.at_ns);
     let tenth = (starts.len() / 10).max(1);
-    let rate_of = |part: &[stage::starts::Start]| match part {
+    let rate_of = |part: &[harness::job_starts::Start]| match part {
         [first, .., last] => part.len() as f64 * 1e9 / (last.at_ns - first.at_ns) as f64,
         _ => f64::NAN,
     };

@@ -6,22 +6,22 @@
 //! memory and CPU time of each process for `--seconds N`, both idle and at `--rate JOBS_PER_SECOND`. At the
 //! end, it checks every job against the run history and prints one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use harness::leader_faults::kill;
+use harness::load::Load;
+use harness::percentiles::Times;
+use harness::usage::{cpu_us, machine_busy_us, memory_bytes};
+use harness::verification::verify;
+use harness::{BenchCluster, TaskTracker, pause};
 use raftsman::JobClient;
-use raftsman::wire::pb;
-use raftsman::wire::pb::node_service_client::NodeServiceClient;
-use stage::blow::kill;
-use stage::figures::Times;
-use stage::ledger::verify;
-use stage::load::Load;
-use stage::usage::{cpu_us, machine_busy_us, memory_bytes};
-use stage::{BenchCluster, TaskTracker, pause};
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use tokio::time::Instant;
 
 const TRACKERS: u32 = 10_000;
@@ -38,7 +38,7 @@ const FILES: u64 = 60_000;
 
 fn main() -> anyhow::Result<()> {
     raise_open_files()?;
-    stage::run(bench)
+    harness::run(bench)
 }
 
 fn raise_open_files() -> anyhow::Result<()> {
@@ -49,10 +49,10 @@ fn raise_open_files() -> anyhow::Result<()> {
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let trackers = stage::option("--trackers", TRACKERS)?;
-    let processes = stage::option("--processes", PROCESSES)?;
-    let time = Duration::from_secs(stage::option("--seconds", SECONDS)?);
-    let rate = stage::option("--rate", JOBS_PER_S)?;
+    let trackers = harness::option("--trackers", TRACKERS)?;
+    let processes = harness::option("--processes", PROCESSES)?;
+    let time = Duration::from_secs(harness::option("--seconds", SECONDS)?);
+    let rate = harness::option("--rate", JOBS_PER_S)?;
     let mut stage = BenchCluster::set().await?;
     let began = Instant::now();
     let share = trackers.div_ceil(processes);
@@ -92,7 +92,7 @@ async fn bench() -> anyhow::Result<()> {
         "{{{},\"trackers\":{trackers},\"online_s\":{:.1},\"idle\":{},\"busy\":{},\
          \"jobs_per_second\":{rate},\"ack_ms_p99\":{:.1},\"dropped\":{still},\"dropped_by_a_kill\":{after_a_kill},\
          \"lost\":{},\"doubled\":{}}}",
-        stage::title("sessions"),
+        harness::title("sessions"),
         ramp.as_secs_f64(),
         idle.json(),
         busy.json(),

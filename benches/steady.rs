@@ -11,8 +11,8 @@
 //! individually and JobTrackers as a sum, because a JobTracker's usage depends on whether it leads. The
 //! output ends with one line of JSON.
 
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-mod stage;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+mod harness;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use harness::job_starts::Start;
+use harness::leader_faults::kill;
+use harness::usage::{disk_bytes, memory_bytes};
+use harness::{BenchCluster, TaskTracker};
 use parking_lot::Mutex;
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::{JobClient, JobHandle};
-use stage::blow::kill;
-use stage::starts::Start;
-use stage::usage::{disk_bytes, memory_bytes};
-use stage::{BenchCluster, TaskTracker};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
@@ -56,12 +56,12 @@ const MIB: f64 = 1_048_576.0;
 const JUDGED_FROM: usize = 12;
 
 fn main() -> anyhow::Result<()> {
-    stage::run(bench)
+    harness::run(bench)
 }
 
 async fn bench() -> anyhow::Result<()> {
-    let minutes = stage::option("--minutes", MINUTES)?;
-    let rate = stage::option("--rate", JOBS_PER_S)?;
+    let minutes = harness::option("--minutes", MINUTES)?;
+    let rate = harness::option("--rate", JOBS_PER_S)?;
     let mut stage = BenchCluster::set().await?;
     keep_shortly(&stage.client).await?;
     let trackers = [stage.tasktracker(GROUP)?, stage.tasktracker(GROUP)?];
@@ -109,7 +109,7 @@ async fn bench() -> anyhow::Result<()> {
         "{{{},\"minutes\":{minutes},\"leaders_killed\":{minutes},\"acknowledged\":{},\
          \"lost\":{},\"doubled\":{unexplained},\"instants\":{},\"instants_missed\":{},\"instants_doubled\":{},\
          \"series\":{}}}",
-        stage::title("steady"),
+        harness::title("steady"),
         judged.acknowledged,
         judged.lost.len(),
         instants.ran,

@@ -1,72 +1,75 @@
-//! Raftsman: a Raft-replicated, highly available JobTracker.
+//! Raftsman: a Raft-replicated, highly available job scheduler.
 
-#[cfg(feature = "machine")]
-pub mod calendar;
-#[cfg(feature = "cli")]
-pub mod cli;
+// The folders of `src/` are the layers of docs/internals/architecture.md. Only the SDK is documented API. The
+// hidden modules are public for the binaries, tests and benchmarks of this repository.
+
 #[cfg(feature = "sdk")]
 pub mod client;
-#[cfg(feature = "server")]
-mod console;
-#[cfg(feature = "machine")]
-pub mod dispatch;
-#[cfg(feature = "cli")]
-pub mod dkron;
 pub mod domain;
-pub mod failpoint;
 #[cfg(feature = "sdk")]
-mod front;
-#[cfg(any(test, feature = "fuzzing"))]
-pub mod fuzz;
-#[cfg(feature = "server")]
-mod http;
-#[cfg(feature = "cli")]
-mod http_client;
-#[cfg(feature = "cli")]
-pub mod import;
-#[cfg(feature = "node")]
-pub mod jobtracker;
-#[cfg(feature = "sdk")]
-pub mod link;
-#[cfg(feature = "cli")]
-pub mod lts;
-#[cfg(feature = "machine")]
-pub mod machine;
-pub mod planted;
-#[cfg(feature = "node")]
-pub mod ports;
-#[cfg(feature = "sdk")]
-pub mod process;
-#[cfg(feature = "node")]
-pub mod raft;
-#[cfg(feature = "sdk")]
-pub mod refusals;
-#[cfg(feature = "server")]
-pub mod rpc;
-#[cfg(all(test, feature = "machine", not(feature = "simulation")))]
-mod sim;
-#[cfg(feature = "simulation")]
-pub mod sim;
-#[cfg(feature = "node")]
-pub mod store;
+pub mod protocol;
 #[cfg(feature = "sdk")]
 pub mod tasktracker;
-#[cfg(feature = "sdk")]
-pub mod tls;
-#[cfg(feature = "sdk")]
-pub mod wire;
+
+#[cfg(feature = "server")]
+#[doc(hidden)]
+pub mod api;
+#[cfg(feature = "machine")]
+#[doc(hidden)]
+pub mod calendar;
 #[cfg(feature = "cli")]
-pub mod xxl_job;
+#[doc(hidden)]
+pub mod cli;
+#[cfg(feature = "sdk")]
+#[doc(hidden)]
+pub mod connection;
+#[doc(hidden)]
+pub mod fault_injection;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzz;
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub mod import;
+#[cfg(feature = "node")]
+#[doc(hidden)]
+pub mod jobtracker;
+// The dispatcher is pure, so the `machine` feature has it without the rest of the JobTracker.
+#[cfg(all(feature = "machine", not(feature = "node")))]
+#[doc(hidden)]
+pub mod jobtracker {
+    pub mod dispatch;
+}
+#[cfg(feature = "sdk")]
+#[doc(hidden)]
+pub mod net;
+#[cfg(feature = "sdk")]
+#[doc(hidden)]
+pub mod platform;
+#[cfg(feature = "node")]
+#[doc(hidden)]
+pub mod raft;
+#[cfg(all(test, feature = "machine", not(feature = "simulation")))]
+mod simulation;
+#[cfg(feature = "simulation")]
+#[doc(hidden)]
+pub mod simulation;
+#[cfg(feature = "machine")]
+#[doc(hidden)]
+pub mod state_machine;
+#[cfg(feature = "node")]
+#[doc(hidden)]
+pub mod storage;
 
 #[cfg(feature = "sdk")]
 pub use client::{ClientError, JobClient, JobHandle, Retry};
 #[cfg(feature = "sdk")]
+pub use connection::Access;
+#[cfg(feature = "sdk")]
 pub use domain::BizLogLevel;
 #[cfg(feature = "sdk")]
-pub use link::Access;
+pub use protocol::Payload;
 #[cfg(feature = "sdk")]
 pub use tasktracker::{
     BizLogger, JobContext, JobError, JobResult, JobRunner, RawRunner, TaskTracker, shutdown_signal,
 };
-#[cfg(feature = "sdk")]
-pub use wire::Payload;

@@ -4,9 +4,9 @@
 mod arguments;
 mod backups;
 mod bulk;
+mod documented_commands;
 mod imports;
 mod secrets;
-mod shown;
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};

@@ -30,7 +30,7 @@ fn tests_and_stories() -> BTreeSet<String> {
         let functions = text.split("fn ").skip(1).filter_map(|rest| rest.split('(').next());
         names.extend(functions.map(|name| name.trim().to_owned()));
     }
-    let stories = files(&here("src/machine/testdata"), "story");
+    let stories = files(&here("src/state_machine/testdata"), "story");
     names.extend(stories.iter().filter_map(|story| Some(story.file_stem()?.to_str()?.to_owned())));
     names
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raftsman::domain::{Millis, Timestamp};
-use raftsman::wire::pb;
+use raftsman::protocol::pb;
 
 use crate::effects::{Effect, Effects};
 use crate::files::{Sample, sample};

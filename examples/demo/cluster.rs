@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use raftsman::JobClient;
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 
 use crate::process::Process;
 use crate::workload::NODE_GROUP;

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use raftsman::JobClient;
 use raftsman::domain::Timestamp;
-use raftsman::wire::{pb, read_timestamp};
+use raftsman::protocol::{pb, read_timestamp};
 
 use crate::workload::NODE_GROUP;
 

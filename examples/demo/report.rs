@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raftsman::domain::{Millis, Timestamp};
-use raftsman::wire::pb;
+use raftsman::protocol::pb;
 
 use crate::effects::{Effects, kind};
 use crate::faults::{Fault, Struck, gap};

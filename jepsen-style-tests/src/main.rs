@@ -1,48 +1,14 @@
 //! `jst`: Jepsen-style tests that inject faults into real Raftsman clusters and check the recorded histories.
 
-mod act;
-mod admin;
-mod armed;
-mod canary;
-mod check;
 mod checker;
-mod ci;
-mod client;
-mod clock;
-mod cluster;
-mod command;
-mod control;
-mod damage;
-mod delay;
-mod disk;
-mod doctor;
-mod effects;
-mod failpoints;
-mod flood;
-mod fuzz;
+pub(crate) mod clients;
+pub(crate) mod cluster;
+pub(crate) mod commands;
 mod generator;
-mod history;
-mod hunt;
-mod jobtracker;
-mod launch;
-mod listener;
+pub(crate) mod history;
+pub(crate) mod host;
 mod nemesis;
-mod netns;
-mod place;
-mod process;
-mod product;
-mod record;
 mod report;
-mod run;
-mod soak;
-mod stamp;
-mod submitter;
-mod summary;
-mod tail;
-mod test_submitter;
-mod test_tracker;
-mod throttle;
-mod tracker;
 mod workload;
 
 use std::path::PathBuf;
@@ -52,9 +18,9 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Parser as _;
 
-use control::NegativeControl;
+use commands::negative_control::NegativeControl;
+use commands::run::RunConfig;
 use nemesis::Nemesis;
-use run::RunConfig;
 use workload::Workload;
 
 /// The exit code of a run that shows neither that all is well nor that something is wrong.
@@ -73,27 +39,27 @@ enum Command {
     /// Run one workload on a cluster while injecting faults. Requires root and a `raftsman` binary.
     Run(RunArgs),
     /// Repeat test runs with consecutive seeds, and append a summary row to a table.
-    Soak(soak::SoakArgs),
+    Soak(commands::soak::SoakArgs),
     /// Enable each planted bug and verify that the tests detect it. Exits with 1 if a bug is missed.
-    Planted(hunt::PlantedArgs),
+    Planted(commands::planted::PlantedArgs),
     /// Run a seeded sample of cluster tests, failpoints and planted bugs. Exits with 0 if nothing failed.
-    Ci(ci::CiArgs),
+    Ci(commands::ci::CiArgs),
     /// Trigger a panic at every failpoint and check the resulting histories.
-    Failpoints(failpoints::FailpointsArgs),
+    Failpoints(commands::failpoints::FailpointsArgs),
     /// Run short tests with a damaged file, a lagging node and a leader restart. Exits with 0 if nothing was
     /// lost. Does not require root.
-    Damage(damage::DamageArgs),
+    Damage(commands::damage::DamageArgs),
     /// Check the history of a finished test run. Exits with 0 if it is valid, 1 if invalid and 2 if unknown.
-    Check(check::CheckArgs),
-    Fuzz(fuzz::FuzzArgs),
+    Check(commands::check::CheckArgs),
+    Fuzz(commands::fuzz::FuzzArgs),
     /// Report which nemeses this host supports.
     Doctor,
     /// Remove the namespaces, mounts and processes that killed test runs left behind.
     Clean,
     #[command(hide = true)]
-    TestTracker(test_tracker::TestTracker),
+    TestTracker(commands::test_tracker::TestTracker),
     #[command(hide = true)]
-    TestSubmitter(test_submitter::TestSubmitter),
+    TestSubmitter(commands::test_submitter::TestSubmitter),
 }
 
 #[derive(clap::Args, Debug)]
@@ -182,13 +148,13 @@ fn act(command: Command) -> anyhow::Result<ExitCode> {
         Command::Check(check) => check.run(),
         Command::Doctor => doctor(),
         Command::Clean => {
-            let cleaned = place::clean()?;
+            let cleaned = host::sandbox::clean()?;
             println!("{} runs cleaned up {}", cleaned.len(), cleaned.join(" "));
             Ok(ExitCode::SUCCESS)
         }
         Command::TestSubmitter(submitter) => submitter.run().map(|()| ExitCode::SUCCESS),
         Command::TestTracker(tracker) => {
-            let _until_the_end = armed::arm();
+            let _until_the_end = cluster::fault_injection::arm();
             tracker.run().map(|()| ExitCode::SUCCESS)
         }
     }
@@ -238,7 +204,7 @@ fn run_one(order: &RunConfig) -> anyhow::Result<ExitCode> {
     println!("{}", order.rerun());
     let summary = runtime()?.block_on(async {
         tokio::select! {
-            summary = run::run(order) => summary,
+            summary = commands::run::run(order) => summary,
             () = raftsman::shutdown_signal() => anyhow::bail!("interrupted"),
         }
     })?;
@@ -251,14 +217,14 @@ fn run_one(order: &RunConfig) -> anyhow::Result<ExitCode> {
     );
     println!("  faults: {}", summary.faults_text());
     summary.wrong.iter().for_each(|what| println!("  WRONG: {what}"));
-    let began_ns = stamp::monotonic_ns();
-    let verdict = check::judge(&order.dir, true)?;
-    println!("  {:.1?} to judge", Duration::from_nanos(stamp::monotonic_ns() - began_ns));
-    Ok(if summary.wrong.is_empty() { check::exit_code(verdict) } else { ExitCode::FAILURE })
+    let began_ns = host::timestamps::monotonic_ns();
+    let verdict = commands::check::judge(&order.dir, true)?;
+    println!("  {:.1?} to judge", Duration::from_nanos(host::timestamps::monotonic_ns() - began_ns));
+    Ok(if summary.wrong.is_empty() { commands::check::exit_code(verdict) } else { ExitCode::FAILURE })
 }
 
 fn doctor() -> anyhow::Result<ExitCode> {
-    let findings = runtime()?.block_on(doctor::ask(Nemesis::ALL.to_vec()))?;
+    let findings = runtime()?.block_on(commands::doctor::ask(Nemesis::ALL.to_vec()))?;
     let mut skipped = 0;
     for finding in &findings {
         let name = finding.family.name();
@@ -285,7 +251,7 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 mod tests {
     #[test]
     fn the_command_line_is_consistent() {
-        <super::Jst as clap::CommandFactory>::command().debug_assert();
+        <crate::Jst as clap::CommandFactory>::command().debug_assert();
     }
 
     /// To run them takes root and minutes: `make jepsen` runs one of each kind.
@@ -296,7 +262,7 @@ mod tests {
         let shown: Vec<&str> = pieces.filter(|piece| piece.starts_with("jst ")).collect();
         assert!(shown.len() > 10, "{shown:?}");
         for line in shown {
-            if let Err(error) = <super::Jst as clap::Parser>::try_parse_from(line.split_whitespace()) {
+            if let Err(error) = <crate::Jst as clap::Parser>::try_parse_from(line.split_whitespace()) {
                 assert_eq!(error.kind(), clap::error::ErrorKind::DisplayHelp, "{line}: {error}");
             }
         }

@@ -1,8 +1,8 @@
 //! The binary that simulates whole clusters deterministically from seeds. The implementation is in
-//! `raftsman::sim`.
+//! `raftsman::simulation`.
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    raftsman::sim::main()
+    raftsman::simulation::main()
 }

@@ -5,31 +5,31 @@
 //! the scheduled times and proposes them in a command.
 //!
 //! `expression` splits the text, `field` validates and rewrites each field, and `parsers` passes the result
-//! to the `cron` or `croner` crate. `wall` searches the resulting [pattern of local times](wall::Wall),
+//! to the `cron` or `croner` crate. `local_pattern` searches the resulting [pattern of local times](wall::Wall),
 //! `zone` finds the offset transitions, and [`PreparedCron`] combines the two into UTC times.
 //!
 //! User input first goes through [`normalize_schedule`], which converts it to the stored spelling. Stored
 //! expressions are parsed unchanged.
 //!
-//! Misfires and repeat jobs are handled in `machine`, and the planning horizon in `dispatch::planner`. See
+//! Misfires and repeat jobs are handled in `machine`, and the planning horizon in `jobtracker::dispatch::planner`. See
 //! `docs/decisions/cron-dialects.md` for the rationale.
 
+mod description;
 mod expression;
 mod field;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
+mod input;
+mod local_pattern;
 mod parsers;
 mod prepared;
-mod typed;
-mod wall;
-mod words;
 mod zone;
 
 #[cfg(test)]
-mod against_brute_force;
+mod brute_force_tests;
 
+pub use description::{Preview, describe, preview};
 pub use expression::{CronExpression, EVERY_MAX, EVERY_MIN};
 pub use field::{YEAR_MAX, YEAR_MIN};
+pub use input::{normalize_expression, normalize_schedule, normalize_zone, weekday_note};
 pub use prepared::PreparedCron;
-pub use typed::{normalize_expression, normalize_schedule, normalize_zone, weekday_note};
-pub use words::{Preview, describe, preview};

@@ -10,7 +10,7 @@ use cron::TimeUnitSpec;
 use croner::parser::{CronParser, Seconds, Year};
 
 use super::field::{Dialect, Field, SpecialDay};
-use super::wall::{DayTable, LocalPattern, MonthShape, Years};
+use super::local_pattern::{DayTable, LocalPattern, MonthShape, Years};
 
 /// The seven fields of an expression, in Quartz's order.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,7 +22,7 @@
 use jiff::tz::TimeZone;
 
 use super::expression::{CronExpression, Form};
-use super::wall::LocalPattern;
+use super::local_pattern::LocalPattern;
 use super::zone::{self, OFFSET_SECONDS_MAX, OffsetPeriod};
 use crate::domain::{CronSchedule, DstRule, FieldError, Millis, Timestamp};
 

@@ -3,14 +3,14 @@
 use clap::Subcommand;
 
 use super::GlobalOptions;
-use super::connect::{RESPONSE_BYTES_MAX, new_idempotency};
-use super::failure::{CommandResult, Failure};
-use super::json::{self, JsonObject, Record};
-use super::output::{Column, Format, Row, Shape, column, print_stderr, wide};
+use super::common::connect::{RESPONSE_BYTES_MAX, new_idempotency};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, JsonObject, Record};
+use super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
 use crate::client::ClientError;
 use crate::domain::Millis;
-use crate::wire::pb::alarm_service_client::AlarmServiceClient;
-use crate::wire::{duration, pb};
+use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
+use crate::protocol::{duration, pb};
 
 /// List and silence alarms; test notification targets
 #[derive(Debug, clap::Args)]

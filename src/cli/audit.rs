@@ -3,14 +3,14 @@
 use clap::Subcommand;
 
 use super::GlobalOptions;
-use super::failure::{CommandResult, Failure};
-use super::json::{self, JsonObject};
-use super::output::{Column, Format, Row, Shape, column, wide};
-use super::page::{Limit, page_size, wants_more};
-use super::span::{TimeBound, time_range};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, JsonObject};
+use super::common::output::{Column, Format, Row, Shape, column, wide};
+use super::common::pagination::{Limit, page_size, wants_more};
+use super::common::time_args::{TimeBound, time_range};
 use crate::client::CallChannel;
-use crate::wire::pb;
-use crate::wire::pb::audit_service_client::AuditServiceClient;
+use crate::protocol::pb;
+use crate::protocol::pb::audit_service_client::AuditServiceClient;
 
 /// View the audit log of changes
 #[derive(Debug, clap::Args)]

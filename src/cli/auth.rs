@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use clap::Subcommand;
 
 use super::GlobalOptions;
-use super::connect::new_idempotency;
-use super::failure::{CommandResult, Failure};
-use super::json;
-use super::output::{Column, Row, Shape, column, print_stderr, wide};
+use super::common::connect::new_idempotency;
+use super::common::failure::{CommandResult, Failure};
+use super::common::json;
+use super::common::output::{Column, Row, Shape, column, print_stderr, wide};
 use crate::client::{CallChannel, ClientError};
 use crate::domain::{Millis, Role};
 use crate::jobtracker::ADMIN_TOKEN_FILE;
-use crate::wire::pb::access_service_client::AccessServiceClient;
-use crate::wire::{duration, pb};
+use crate::protocol::pb::access_service_client::AccessServiceClient;
+use crate::protocol::{duration, pb};
 
 /// Manage API tokens
 #[derive(Debug, clap::Args)]

@@ -5,15 +5,16 @@ use std::io::{self, BufRead as _, IsTerminal as _};
 use clap::Subcommand;
 use serde_json::json;
 
-use super::connect::{cluster, new_idempotency};
-use super::failure::{CommandResult, Failure};
-use super::json::{self, JsonObject};
+use super::GlobalOptions;
+use super::common::builds;
+use super::common::connect::{cluster, new_idempotency};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, JsonObject};
+use super::common::output::{Column, Format, Row, Shape, column, print_stderr, wide};
 use super::limits::LimitsCommand;
-use super::output::{Column, Format, Row, Shape, column, print_stderr, wide};
-use super::{GlobalOptions, builds};
 use crate::client::ClientError;
-use crate::wire::pb::cluster_service_client::ClusterServiceClient;
-use crate::wire::{Reason, pb};
+use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
+use crate::protocol::{Reason, pb};
 
 /// Inspect and manage the JobTracker cluster
 #[derive(Debug, clap::Args)]

@@ -7,9 +7,9 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::GlobalOptions;
-use super::failure::CommandResult;
+use super::common::failure::CommandResult;
+use super::common::output::{Row, Shape, column, print_stderr};
 use super::jobtracker::{Settings, host_name};
-use super::output::{Row, Shape, column, print_stderr};
 use crate::domain::redact_tokens;
 use crate::jobtracker::config::default_file;
 

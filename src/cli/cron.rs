@@ -4,9 +4,9 @@ use clap::{Subcommand, ValueEnum};
 use serde_json::json;
 
 use super::GlobalOptions;
-use super::failure::{CommandResult, Failure};
-use super::output::{Format, Row, Shape, column, print_stderr};
-use super::span::TypedTime;
+use super::common::failure::{CommandResult, Failure};
+use super::common::output::{Format, Row, Shape, column, print_stderr};
+use super::common::time_args::TypedTime;
 use crate::calendar::{describe, normalize_schedule, preview, weekday_note};
 use crate::domain::{Clock, CronSchedule, DstRule, SystemClock};
 

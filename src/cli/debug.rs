@@ -17,15 +17,15 @@ use serde_json::{Value, json};
 use self::archive::Archive;
 use self::redact::redacted;
 use super::GlobalOptions;
-use super::connect::{cluster, monitor, nodes};
-use super::failure::{CommandResult, Failure};
+use super::common::connect::{cluster, monitor, nodes};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::to_json;
+use super::common::output::{Row, Shape, column};
+use super::common::{http_get, json as released};
 use super::jobtracker::Settings;
-use super::json::to_json;
-use super::output::{Row, Shape, column};
-use super::{fetch, json as released};
 use crate::domain::{Clock, SystemClock};
-use crate::wire::pb;
-use crate::wire::pb::alarm_service_client::AlarmServiceClient;
+use crate::protocol::pb;
+use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
 
 /// Only this many bytes from the end of the log are included.
 const LOG_BYTES_MAX: usize = 4 << 20;
@@ -100,7 +100,7 @@ impl Bundle {
         let mut all = BundleContents { archive: Archive::new(SystemClock.wall()), missing: Vec::new() };
         let about = json!({
             "release": env!("CARGO_PKG_VERSION"), "time": SystemClock.wall().to_string(),
-            "host": crate::process::host(), "processors": std::thread::available_parallelism().map_or(0, usize::from),
+            "host": crate::platform::host(), "processors": std::thread::available_parallelism().map_or(0, usize::from),
         });
         all.add_json("about.json", Ok(about));
         all.add("configuration.txt", configuration(self.settings));
@@ -110,7 +110,7 @@ impl Bundle {
         all.archive.add("missing.txt", missing.as_bytes());
         let files = all.archive.files();
         let bytes = all.archive.finish()?;
-        crate::process::private::create(&self.file)?.write_all(&bytes)?;
+        crate::platform::permissions::create(&self.file)?.write_all(&bytes)?;
         let path = self.file.display().to_string();
         let json = json!({ "file": path, "bytes": bytes.len(), "files": files, "missing": missing.lines().collect::<Vec<_>>() });
         let cells = vec![path.clone(), files.len().to_string(), bytes.len().to_string()];
@@ -172,7 +172,8 @@ async fn collect_from_cluster(global: &GlobalOptions, all: &mut BundleContents) 
             .map(|(channel, _)| channel)
             .map_err(|failure| to_one_line_error(failure).to_string());
         for (path, file) in [("/metrics", "metrics.txt"), ("/readyz", "readyz.txt")] {
-            let body = async { fetch::get(&mut connection.clone().map_err(anyhow::Error::msg)?, path).await };
+            let body =
+                async { http_get::get(&mut connection.clone().map_err(anyhow::Error::msg)?, path).await };
             let body = body.await.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             all.add(&format!("nodes/{name}/{file}"), body);
         }

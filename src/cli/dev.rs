@@ -14,19 +14,19 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::connect::cluster;
-use super::failure::{CommandResult, Failure};
+use super::common::connect::cluster;
+use super::common::failure::{CommandResult, Failure};
+use super::common::logging::{self, LogStyle};
+use super::common::output::print_stdout;
+use super::common::shutdown::register_shutdown_signal;
 use super::job::NODE_GROUP_DEFAULT;
 use super::jobtracker::RunningNode;
-use super::logging::{self, LogStyle};
-use super::output::print_stdout;
-use super::stop::register_shutdown_signal;
 use crate::client::JobClient;
+use crate::connection::Access;
 use crate::jobtracker::NodeOptions;
-use crate::link::Access;
+use crate::net::tls::Mode;
+use crate::protocol::pb;
 use crate::tasktracker::{ShellRunner, TaskTracker, TaskTrackerError};
-use crate::tls::Mode;
-use crate::wire::pb;
 
 /// More nodes in one process would demonstrate nothing more.
 const NODES_MAX: u16 = 5;
@@ -220,7 +220,7 @@ async fn first_job(client: &JobClient) -> CommandResult {
     print_stdout(format_args!(
         "job {} finished: {} on TaskTracker {tasktracker}",
         job.id(),
-        super::json::job_state(state)
+        super::common::json::job_state(state)
     ))?;
     for line in String::from_utf8_lossy(&run.result).lines() {
         print_stdout(format_args!("  {line}"))?;

@@ -7,15 +7,16 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use super::connect::{cluster, nodes};
-use super::failure::{CommandResult, Failure};
-use super::fetch;
-use super::output::{Column, Row, Shape, column};
-use super::{GlobalOptions, builds};
+use super::GlobalOptions;
+use super::common::builds;
+use super::common::connect::{cluster, nodes};
+use super::common::failure::{CommandResult, Failure};
+use super::common::http_get;
+use super::common::output::{Column, Row, Shape, column};
 use crate::jobtracker::backup::{DataDirCheckError, DataDirReport, check_data_dir};
-use crate::wire::pb::access_service_client::AccessServiceClient;
-use crate::wire::pb::alarm_service_client::AlarmServiceClient;
-use crate::wire::{pb, read_timestamp};
+use crate::protocol::pb::access_service_client::AccessServiceClient;
+use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
+use crate::protocol::{pb, read_timestamp};
 
 /// The maximum healthy replication lag in entries. A follower further behind would be slow to take over.
 const LAG_MAX: u64 = 10_000;
@@ -127,7 +128,7 @@ async fn check_running(global: &GlobalOptions) -> Result<Vec<Finding>, Failure> 
         let metrics = async {
             let (mut channel, view) = global.connect.member(node).await?;
             views.push(view);
-            fetch::get(&mut channel, "/metrics").await.map_err(Failure::from)
+            http_get::get(&mut channel, "/metrics").await.map_err(Failure::from)
         };
         findings.extend(match metrics.await {
             Ok(metrics) => check_node(&node.name, &String::from_utf8_lossy(&metrics)),

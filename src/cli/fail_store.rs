@@ -8,8 +8,8 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::GlobalOptions;
-use super::failure::{CommandResult, Failure};
-use super::output::{Column, Row, Shape, column, print_stderr, wide};
+use super::common::failure::{CommandResult, Failure};
+use super::common::output::{Column, Row, Shape, column, print_stderr, wide};
 use crate::client::{DeadLetter, FailStoreContents, JobClient, SavedJob};
 use crate::domain::{Millis, Timestamp};
 

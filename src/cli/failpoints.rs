@@ -6,9 +6,9 @@ use std::process;
 use fail::FailScenario;
 use serde_json::json;
 
-use super::failure::CommandResult;
-use super::output::print_stderr;
-use crate::failpoint::FAILPOINTS;
+use super::common::failure::CommandResult;
+use super::common::output::print_stderr;
+use crate::fault_injection::failpoint::FAILPOINTS;
 
 /// Enables failpoints from the environment. From then on, a panic in any task aborts the process.
 pub(super) fn arm() -> FailScenario<'static> {

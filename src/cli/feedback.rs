@@ -9,14 +9,14 @@ use clap::{Subcommand, ValueEnum};
 use tokio::sync::Notify;
 
 use super::GlobalOptions;
-use super::connect::{clients, new_idempotency};
-use super::failure::{CommandResult, Failure};
+use super::common::connect::{clients, new_idempotency};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, JsonObject, Record, enum_name};
+use super::common::output::{Column, Row, Shape, column, wide};
 use super::interruptible;
-use super::json::{self, JsonObject, Record, enum_name};
-use super::output::{Column, Row, Shape, column, wide};
 use crate::client::{Feedback, JobClient};
+use crate::protocol::pb;
 use crate::tasktracker::shutdown_signal;
-use crate::wire::pb;
 use pb::feedback_selection::Which;
 
 /// The maximum page size that the cluster allows.

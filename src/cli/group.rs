@@ -1,15 +1,15 @@
-//! `raftsman group`: lists and deletes node groups. Pausing and resuming are in `hold`.
+//! `raftsman group`: lists and deletes node groups. Pausing and resuming are in `dispatch_control`.
 
 use clap::Subcommand;
 
-use super::connect::{new_idempotency, nodes};
-use super::failure::{CommandResult, Failure};
-use super::json::{self, JsonObject};
-use super::output::{Column, Row, Shape, column, print_stderr, warn, wide};
-use super::{GlobalOptions, hold};
+use super::common::connect::{new_idempotency, nodes};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, JsonObject};
+use super::common::output::{Column, Row, Shape, column, print_stderr, warn, wide};
+use super::{GlobalOptions, dispatch_control};
 use crate::client::JobClient;
 use crate::domain::nearest_name;
-use crate::wire::pb;
+use crate::protocol::pb;
 
 /// List, pause, resume and delete node groups
 #[derive(Debug, clap::Args)]
@@ -31,8 +31,8 @@ enum Subcommands {
         #[arg(short = 'g', long, value_name = "GROUP")]
         node_group: Option<String>,
     },
-    Pause(hold::Pause),
-    Resume(hold::Resume),
+    Pause(dispatch_control::Pause),
+    Resume(dispatch_control::Resume),
     /// Delete a node group that has no active jobs, retained runs or online TaskTrackers
     ///
     /// Example:

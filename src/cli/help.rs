@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Command;
 
-use super::failure::{CommandResult, Failure};
-use crate::wire::Reason;
+use super::common::failure::{CommandResult, Failure};
+use crate::protocol::Reason;
 
 /// An embedded page of the manual.
 struct Page {

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use tokio::task::JoinHandle;
 
-use super::failure::{CommandResult, Failure};
-use super::logging::{self, LogStyle};
-use super::stop::register_shutdown_signal;
+use super::common::failure::{CommandResult, Failure};
+use super::common::logging::{self, LogStyle};
+use super::common::shutdown::register_shutdown_signal;
+use crate::api;
 use crate::jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
 use crate::jobtracker::{JobTracker, NodeError, NodeOptions};
-use crate::process::FileShares;
-use crate::rpc;
+use crate::platform::FileShares;
 use crate::tasktracker::shutdown_signal;
 
 /// The configuration file that is read if it exists and `--config` is not given.
@@ -178,7 +178,7 @@ impl RunningNode {
         let data_dir = options.data_dir.clone();
         let (tracker, port) =
             JobTracker::start(options).await.map_err(|error| with_hint(error, &data_dir))?;
-        let client_port = tokio::spawn(rpc::serve(tracker.clone(), port));
+        let client_port = tokio::spawn(api::serve(tracker.clone(), port));
         Ok(RunningNode { tracker, client_port })
     }
 

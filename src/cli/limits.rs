@@ -1,12 +1,12 @@
 //! `raftsman cluster limits`: shows and changes the cluster-wide limits, such as retention periods.
 
 use super::GlobalOptions;
-use super::connect::{cluster, new_idempotency};
-use super::failure::{CommandResult, Failure};
-use super::json::{JsonObject, to_json};
-use super::output::{Row, Shape, column, wide};
+use super::common::connect::{cluster, new_idempotency};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{JsonObject, to_json};
+use super::common::output::{Row, Shape, column, wide};
 use crate::domain::Millis;
-use crate::wire::pb;
+use crate::protocol::pb;
 
 /// The size suffixes. A number without a suffix is in bytes.
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];

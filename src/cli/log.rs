@@ -6,12 +6,12 @@ use clap::Subcommand;
 use serde_json::value::RawValue;
 
 use super::GlobalOptions;
-use super::connect::RESPONSE_BYTES_MAX;
-use super::failure::{CommandResult, Failure};
-use super::json;
+use super::common::connect::RESPONSE_BYTES_MAX;
+use super::common::failure::{CommandResult, Failure};
+use super::common::json;
 use crate::client::ClientError;
-use crate::wire::pb;
-use crate::wire::pb::cluster_service_client::ClusterServiceClient;
+use crate::protocol::pb;
+use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 
 /// Inspect the replicated Raft log
 #[derive(Debug, clap::Args)]

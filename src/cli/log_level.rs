@@ -3,13 +3,13 @@
 use tonic::Status;
 
 use super::GlobalOptions;
-use super::failure::{CommandResult, Failure};
-use super::json::{self, millis};
-use super::output::{Column, Row, Shape, column};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, millis};
+use super::common::output::{Column, Row, Shape, column};
 use crate::client::ClientError;
 use crate::domain::Millis;
-use crate::wire::pb::monitor_service_client::MonitorServiceClient;
-use crate::wire::{duration, pb};
+use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
+use crate::protocol::{duration, pb};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct LogLevel {

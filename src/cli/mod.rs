@@ -4,58 +4,43 @@
 //! Data goes to stdout and everything else to stderr. Exit codes are defined in `failure`. The operations
 //! themselves are implemented in `client`, `tasktracker` and `jobtracker`.
 
-mod advice;
 mod alarm;
-mod arguments;
 mod audit;
 #[cfg(feature = "server")]
 mod auth;
-mod builds;
-#[cfg(feature = "server")]
-mod check;
 mod cluster;
+pub(crate) mod common;
 #[cfg(feature = "server")]
 mod config;
-mod connect;
 mod cron;
 #[cfg(feature = "server")]
 mod debug;
 #[cfg(feature = "server")]
 mod dev;
+mod dispatch_control;
 #[cfg(feature = "server")]
 mod doctor;
 mod fail_store;
 #[cfg(feature = "failpoints")]
 mod failpoints;
-mod failure;
 mod feedback;
-#[cfg(feature = "server")]
-mod fencing_floor;
-#[cfg(feature = "server")]
-mod fetch;
-#[cfg(target_os = "linux")]
-mod first_process;
 #[cfg(any(test, feature = "fuzzing"))]
 #[cfg(feature = "server")]
 pub(crate) mod fuzz;
 mod group;
+#[cfg(feature = "server")]
+mod health_check;
 mod help;
-mod hold;
 mod import;
-mod ineffective;
 mod job;
+mod job_log_level;
 #[cfg(feature = "server")]
 mod jobtracker;
-mod json;
-mod level;
 mod limits;
 mod log;
 mod log_level;
-mod logging;
 mod monitor;
 mod node;
-mod output;
-mod page;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 #[cfg(feature = "server")]
@@ -65,8 +50,6 @@ mod recover;
 mod reference;
 #[cfg(feature = "server")]
 mod snapshot;
-mod span;
-mod stop;
 mod tasktracker;
 mod tls;
 mod version;
@@ -78,9 +61,9 @@ use std::time::Duration;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::domain::redact_tokens;
-use connect::ConnectOptions;
-use failure::{CommandResult, Failure};
-use output::{Format, Output};
+use common::connect::ConnectOptions;
+use common::failure::{CommandResult, Failure};
+use common::output::{Format, Output};
 
 /// How long running tasks may delay the exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -217,22 +200,22 @@ pub fn main() -> ExitCode {
         return code;
     }
     #[cfg(target_os = "linux")]
-    if let Some(code) = first_process::run_if_pid_1() {
+    if let Some(code) = common::init_process::run_if_pid_1() {
         return code;
     }
-    let cli = match arguments::parse() {
+    let cli = match common::arguments::parse() {
         Ok(cli) => cli,
         Err(failure) => return report(&failure),
     };
     #[cfg(feature = "server")]
     if cli.command.writes_data() {
-        crate::process::private::tighten_umask();
+        crate::platform::permissions::tighten_umask();
     }
     #[cfg(feature = "failpoints")]
     let _failpoints = failpoints::arm();
     #[cfg(feature = "planted-bugs")]
     planted::print_notice();
-    let runtime = match crate::process::runtime() {
+    let runtime = match crate::platform::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
             let _closed = writeln!(io::stderr(), "error: {error}");

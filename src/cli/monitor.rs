@@ -3,13 +3,13 @@
 use clap::{Subcommand, ValueEnum};
 
 use super::GlobalOptions;
-use super::connect::monitor;
-use super::failure::{CommandResult, Failure};
-use super::json::{self, JsonObject};
-use super::output::{Column, Row, Shape, column};
-use super::span::parse_timestamp;
+use super::common::connect::monitor;
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, JsonObject};
+use super::common::output::{Column, Row, Shape, column};
+use super::common::time_args::parse_timestamp;
 use crate::domain::{Millis, Timestamp};
-use crate::wire::{duration, pb, timestamp};
+use crate::protocol::{duration, pb, timestamp};
 
 /// The maximum number of bars in a sparkline.
 const SPARKLINE_BARS_MAX: usize = 60;

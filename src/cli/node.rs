@@ -3,17 +3,17 @@
 use clap::{Subcommand, ValueEnum};
 
 use super::GlobalOptions;
+use super::common::connect::{monitor, nodes};
+use super::common::failure::{CommandResult, Failure};
+use super::common::json::{self, JsonObject};
+use super::common::output::{Column, Format, Row, Shape, column, wide};
+use super::common::pagination::{Limit, page_size, wants_more};
+use super::common::time_args::{TimeBound, time_range};
 #[cfg(feature = "server")]
-use super::check::Check;
-use super::connect::{monitor, nodes};
-use super::failure::{CommandResult, Failure};
-use super::json::{self, JsonObject};
+use super::health_check::Check;
 use super::log_level::LogLevel;
-use super::output::{Column, Format, Row, Shape, column, wide};
-use super::page::{Limit, page_size, wants_more};
-use super::span::{TimeBound, time_range};
-use crate::wire::json::Json;
-use crate::wire::pb;
+use crate::protocol::json::Json;
+use crate::protocol::pb;
 
 /// The maximum page size that the cluster allows.
 const PAGE_SIZE: i32 = 1_000;

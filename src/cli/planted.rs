@@ -4,9 +4,9 @@ use std::io::{self, Write};
 
 use serde_json::json;
 
-use super::failure::CommandResult;
-use super::output::print_stderr;
-use crate::planted::{ALL, BugInfo, chosen};
+use super::common::failure::CommandResult;
+use super::common::output::print_stderr;
+use crate::fault_injection::planted::{ALL, BugInfo, chosen};
 
 pub(super) fn list() -> CommandResult {
     let mut out = io::stdout().lock();

@@ -6,9 +6,9 @@ use anyhow::Context as _;
 use serde_json::json;
 
 use super::GlobalOptions;
-use super::failure::{CommandResult, Failure};
-use super::fencing_floor::FencingFloor;
-use super::output::{Row, Shape, column, print_stderr};
+use super::common::failure::{CommandResult, Failure};
+use super::common::fencing_floor::FencingFloor;
+use super::common::output::{Row, Shape, column, print_stderr};
 use crate::domain::{Clock, SystemClock};
 use crate::jobtracker::backup::{RecoverError, Recovery, RecoveryImpact};
 

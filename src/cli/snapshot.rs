@@ -12,17 +12,17 @@ use serde_json::json;
 use tempfile::NamedTempFile;
 
 use super::GlobalOptions;
-use super::failure::{CommandResult, Failure};
-use super::fencing_floor::FencingFloor;
+use super::common::failure::{CommandResult, Failure};
+use super::common::fencing_floor::FencingFloor;
+use super::common::output::{Column, Format, Row, Shape, column, print_stderr, write_raw};
 use super::jobtracker::Settings;
-use super::output::{Column, Format, Row, Shape, column, print_stderr, write_raw};
 use crate::client::ClientError;
 use crate::domain::{Clock, SystemClock};
 use crate::jobtracker::backup::{
     self, MissedPolicy, OverdueCounts, OverdueItem, SnapshotFileError, SnapshotState, SnapshotSummary,
 };
-use crate::wire::pb;
-use crate::wire::pb::cluster_service_client::ClusterServiceClient;
+use crate::protocol::pb;
+use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 
 /// Back up and restore a cluster
 #[derive(Debug, clap::Args)]

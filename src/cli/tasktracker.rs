@@ -6,18 +6,18 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Subcommand, ValueEnum};
 
-use super::connect::ConnectOptions;
-use super::failure::{CommandResult, Failure};
-use super::level::Level;
-use super::logging::{self, LogStyle};
-use super::stop::register_shutdown_signal;
-use super::{GlobalOptions, hold, node};
+use super::common::connect::ConnectOptions;
+use super::common::failure::{CommandResult, Failure};
+use super::common::logging::{self, LogStyle};
+use super::common::shutdown::register_shutdown_signal;
+use super::job_log_level::Level;
+use super::{GlobalOptions, dispatch_control, node};
 use crate::domain::{FieldError, Millis};
+use crate::net::tls::Mode;
 use crate::tasktracker;
 use crate::tasktracker::{
     ExitCodes, HttpRunner, RawRunner, ShellRunner, TaskTracker, TaskTrackerBuilder, Thresholds,
 };
-use crate::tls::Mode;
 
 /// Run and manage TaskTrackers, the workers that execute jobs
 #[derive(Debug, clap::Args)]
@@ -35,10 +35,10 @@ enum Subcommands {
     ///   raftsman tasktracker list -g trade --online
     #[command(visible_alias = "ls", verbatim_doc_comment)]
     List(node::List),
-    Drain(hold::Drain),
-    Undrain(hold::Undrain),
+    Drain(dispatch_control::Drain),
+    Undrain(dispatch_control::Undrain),
     #[command(name = "concurrency", alias = "slots")]
-    Slots(hold::SetConcurrency),
+    Slots(dispatch_control::SetConcurrency),
 }
 
 /// Run a TaskTracker that executes jobs as shell commands or HTTP requests

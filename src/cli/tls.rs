@@ -7,9 +7,9 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::GlobalOptions;
-use super::failure::{CommandResult, Failure};
-use super::output::{Row, Shape, column};
-use crate::tls::authority::{self, CertificatePaths};
+use super::common::failure::{CommandResult, Failure};
+use super::common::output::{Row, Shape, column};
+use crate::net::tls::ca::{self, CertificatePaths};
 
 /// The base name of the CA's files.
 const CA: &str = "ca";
@@ -84,13 +84,13 @@ impl TlsCommand {
         match self.subcommand {
             Subcommands::Ca { subcommand: CaSubcommands::Create { directory, days } } => {
                 let files = CertificatePaths::named(&directory, CA);
-                authority::create(&files, days)?;
+                ca::create(&files, days)?;
                 print(global, &files)
             }
             Subcommands::Cert { subcommand: CertSubcommands::Create { names, directory, days } } => {
                 let file = names[0].replace('*', "_").replace([':', '/'], "-");
                 let files = CertificatePaths::named(&directory, &file);
-                authority::sign(&CertificatePaths::named(&directory, CA), &files, &names, days)?;
+                ca::sign(&CertificatePaths::named(&directory, CA), &files, &names, days)?;
                 print(global, &files)
             }
         }

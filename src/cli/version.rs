@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::GlobalOptions;
-use super::failure::CommandResult;
-use super::output::{Row, Shape, column, wide};
+use super::common::failure::CommandResult;
+use super::common::output::{Row, Shape, column, wide};
 use crate::domain::build_commit;
 
 /// Print the version of this binary; -o wide adds its commit

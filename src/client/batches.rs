@@ -12,7 +12,7 @@ use super::caller::RetryingCaller;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, PendingResult};
 use super::sequences::{Sequences, is_busy, mutate, mutate_unless_busy};
-use crate::wire::{Reason, RpcError, pb};
+use crate::protocol::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
 /// The maximum number of jobs in a batch.

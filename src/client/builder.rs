@@ -14,9 +14,9 @@ use super::limiter::Limiter;
 use super::sequences::Sequences;
 use super::submitter::Submitter;
 use super::{ClientError, FailStoreOptions, Inner, JobClient};
+use crate::connection::{self, Access, ClusterConnection, load_identity};
 use crate::domain::{FieldError, Identity};
-use crate::link::{self, Access, ClusterConnection, load_identity};
-use crate::wire::Reason;
+use crate::protocol::Reason;
 
 /// The default time limit of a call, including retries. It is longer than any election.
 const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
@@ -123,7 +123,7 @@ impl JobClientBuilder {
     /// # Errors
     /// If the configuration is invalid.
     pub fn open(self) -> Result<JobClient, ClientError> {
-        let config = link::connect_config(self.addresses.as_deref(), self.access)?;
+        let config = connection::connect_config(self.addresses.as_deref(), self.access)?;
         let start_number = fastrand::u64(1..);
         let limiter = limiter(self.submit_limit)?;
         let directory = self.fail_store.as_ref().map(|options| options.directory.clone());

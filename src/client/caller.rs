@@ -9,8 +9,8 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Response, Status};
 
 use super::ClientError;
-use crate::link::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
-use crate::wire::{Certainty, Reason, RpcError, is_connection_lost, pb};
+use crate::connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, Target};
+use crate::protocol::{Certainty, Reason, RpcError, is_connection_lost, pb};
 
 /// The gRPC channel for one call. It passes the call's deadline to the JobTracker.
 pub type CallChannel = InterceptedService<GrpcChannel, DeadlineInterceptor>;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::connection::FailStoreError;
 use crate::domain::FieldError;
-use crate::link::FailStoreError;
-use crate::wire::{Reason, RpcError, pb};
+use crate::protocol::{Reason, RpcError, pb};
 
 /// The reason why a JobClient call failed.
 #[derive(Clone, Debug, thiserror::Error)]

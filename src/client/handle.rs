@@ -9,7 +9,7 @@ use super::batches::BatchItem;
 use super::fail_store::PendingResult;
 use super::{ClientError, JobClient};
 use crate::domain::FieldError;
-use crate::wire::{Reason, RpcError, pb};
+use crate::protocol::{Reason, RpcError, pb};
 
 /// The effect of a successful submit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

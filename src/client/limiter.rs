@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::ClientError;
-use crate::wire::{Reason, RpcError};
+use crate::protocol::{Reason, RpcError};
 
 /// The burst size: after an idle period, one second's worth of jobs may be sent at once.
 const BURST: Duration = Duration::from_secs(1);

@@ -25,10 +25,10 @@ use tonic::{Status, Streaming};
 
 use super::counters::AtomicCounters;
 use super::{ClientError, JobClient};
+use crate::connection::{Backoff, ClusterConnection, MESSAGE_BYTES_MAX, Target};
 use crate::domain::FieldError;
-use crate::link::{Backoff, ClusterConnection, MESSAGE_BYTES_MAX, Target};
-use crate::planted::{self, Bug};
-use crate::wire::{Reason, RpcError, is_connection_lost, pb};
+use crate::fault_injection::planted::{self, Bug};
+use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
 use pb::job_client_service_client::JobClientServiceClient;
 use pb::listen_request::Message as ToCluster;
 use pb::listen_response::Message as FromCluster;

@@ -6,9 +6,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Streaming;
 
 use super::{ClientError, JobClient};
-use crate::link::{Backoff, MESSAGE_BYTES_MAX, Target};
-use crate::wire::pb::job_service_client::JobServiceClient;
-use crate::wire::{Reason, RpcError, is_connection_lost, pb};
+use crate::connection::{Backoff, MESSAGE_BYTES_MAX, Target};
+use crate::protocol::pb::job_service_client::JobServiceClient;
+use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
 
 /// The stream is reopened after this long without a message. A healthy JobTracker sends one every three
 /// seconds.

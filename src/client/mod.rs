@@ -14,7 +14,7 @@
 //! retried across a failover. An error shows whether the call was definitely not applied or may have been.
 //! With a [FailStore](FailStoreOptions), jobs submitted during an outage are saved on disk and sent later.
 
-mod acts;
+mod actions;
 mod batches;
 mod builder;
 mod caller;
@@ -41,7 +41,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Response, Status};
 
-pub use acts::JobAction;
+pub use actions::JobAction;
 pub use builder::JobClientBuilder;
 pub use counters::ClientCounters;
 pub use error::ClientError;
@@ -52,8 +52,8 @@ pub use log_tail::LogTail;
 pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
 
-use crate::link::{ClusterView, MESSAGE_BYTES_MAX};
-use crate::wire::{Payload, Reason, RpcError, duration, pb};
+use crate::connection::{ClusterView, MESSAGE_BYTES_MAX};
+use crate::protocol::{Payload, Reason, RpcError, duration, pb};
 use batches::{BatchSender, split_into_batches};
 pub use caller::{CallChannel, DeadlineInterceptor};
 use caller::{RetryingCaller, Route};

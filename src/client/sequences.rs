@@ -11,9 +11,9 @@ use tonic::{Response, Status};
 
 use super::ClientError;
 use super::caller::{CallChannel, RetryingCaller, Route};
+use crate::connection::Backoff;
 use crate::domain::Identity;
-use crate::link::Backoff;
-use crate::wire::{Reason, pb};
+use crate::protocol::{Reason, pb};
 use pb::job_service_client::JobServiceClient;
 
 /// The maximum number of calls in flight, even if the cluster's window is larger. Further calls would only

@@ -10,7 +10,7 @@ use crate::domain::{
     Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, OnConflict, RepeatSchedule,
     RetryPolicy, Schedule, Timestamp,
 };
-use crate::wire::{JSON, Payload, duration, pb};
+use crate::protocol::{JSON, Payload, duration, pb};
 
 /// Constructors for common retry policies. Pass the result to [`Submit::retry`].
 #[derive(Debug)]

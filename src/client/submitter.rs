@@ -14,7 +14,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::ClientError;
 use super::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX, BatchItem, BatchSender};
-use crate::wire::{Reason, RpcError, pb};
+use crate::protocol::{Reason, RpcError, pb};
 
 /// Batches in flight per node group: enough to hide the round trip, and few enough that batches grow under
 /// load.

@@ -8,9 +8,9 @@ use tonic::Request;
 use tonic::transport::Server;
 
 use super::*;
-use crate::link::ClusterView;
-use crate::link::tests::{FakeLeadership, FakeServer};
-use crate::wire::JSON;
+use crate::connection::ClusterView;
+use crate::connection::tests::{FakeLeadership, FakeServer};
+use crate::protocol::JSON;
 use pb::job_service_server::{JobService, JobServiceServer};
 use pb::leadership_service_server::LeadershipServiceServer;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::domain::{Millis, Timestamp};
-use crate::wire::{duration, pb, timestamp};
+use crate::protocol::{duration, pb, timestamp};
 
 /// A partial update of a job. Fields that are not set keep their values.
 ///

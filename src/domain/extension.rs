@@ -3,7 +3,7 @@
 //! Stored types are encoded by position, so their own fields can never change. A type that may grow has one more field,
 //! `extension`, declared with [`extension!`]. A field of an extension is stored and hashed only when it differs from its
 //! default, so an unused field changes neither the bytes nor the digest that released versions compute.
-//! `machine::codec` turns the fields into bytes.
+//! `state_machine::schema::codec` turns the fields into bytes.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

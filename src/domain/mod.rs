@@ -1,7 +1,7 @@
 //! Value types shared by the server and the SDK: ids, names, times, jobs and outcomes.
 //!
 //! Constructors validate their input, so higher layers can trust these values. Network encoding is in `wire`,
-//! storage encoding in `machine::codec`, and cron evaluation in `calendar`.
+//! storage encoding in `state_machine::schema::codec`, and cron evaluation in `calendar`.
 
 mod access;
 mod action;

@@ -35,7 +35,7 @@ pub fn targets() -> Vec<Target> {
     let mut add = |name, run: fn(&[u8]) -> usize| targets.push(Target { name, run });
     #[cfg(feature = "machine")]
     {
-        use crate::machine::fuzz;
+        use crate::state_machine::fuzz;
         add("entry", reads!(fuzz::entry));
         add("command", reads!(fuzz::command));
         add("reply", reads!(fuzz::reply));
@@ -47,25 +47,25 @@ pub fn targets() -> Vec<Target> {
     }
     #[cfg(feature = "sdk")]
     {
-        add("job", reads!(crate::wire::fuzz::job));
-        add("result", reads!(crate::wire::fuzz::result));
-        add("words", reads!(crate::wire::fuzz::ids_and_times));
-        add("fail_store", reads!(crate::link::fuzz::fail_store));
+        add("job", reads!(crate::protocol::fuzz::job));
+        add("result", reads!(crate::protocol::fuzz::result));
+        add("words", reads!(crate::protocol::fuzz::ids_and_times));
+        add("fail_store", reads!(crate::connection::fuzz::fail_store));
     }
     #[cfg(feature = "node")]
     {
-        add("encoding", reads!(crate::store::fuzz::encoding));
-        add("manifest", reads!(crate::store::fuzz::manifest));
+        add("encoding", reads!(crate::storage::fuzz::encoding));
+        add("manifest", reads!(crate::storage::fuzz::manifest));
         add("peer", reads!(crate::raft::fuzz::peer));
     }
     #[cfg(feature = "server")]
     {
-        add("snapshot", reads!(crate::store::fuzz::snapshot));
+        add("snapshot", reads!(crate::storage::fuzz::snapshot));
         add("config", reads!(crate::jobtracker::config::fuzz::config));
-        add("request", reads!(crate::rpc::fuzz::request));
-        add("session", reads!(crate::rpc::fuzz::session));
-        add("export", reads!(crate::rpc::fuzz::export));
-        add("page", reads!(crate::rpc::fuzz::page));
+        add("request", reads!(crate::api::fuzz::request));
+        add("session", reads!(crate::api::fuzz::session));
+        add("export", reads!(crate::api::fuzz::export));
+        add("page", reads!(crate::api::fuzz::page));
         add("command_line", reads!(crate::cli::fuzz::command_line));
     }
     targets

@@ -4,20 +4,23 @@
 //! modules interpret the rows, and `cli` submits the jobs.
 
 mod cells;
+pub mod dkron;
 mod expression;
-mod fate;
+pub mod lts;
+mod plan;
 mod quartz;
 mod read;
 mod reason;
 mod shell;
+pub mod xxl_job;
 
 use std::fmt;
 
 pub use cells::CellReader;
 pub use expression::{CronZone, check_field_count, cron, quartz};
 #[cfg(test)]
-pub(crate) use fate::format_plan;
-pub use fate::{Disposition, Entry, ImportedJob, Plan, RepeatGrid};
+pub(crate) use plan::format_plan;
+pub use plan::{Disposition, Entry, ImportedJob, Plan, RepeatGrid};
 pub use read::{
     BYTES_MAX, Encoding, FileError, QuoteStyle, ReadOptions, Record, TableData, TableSchema, read,
     read_to_string, snake_case,

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::machine::BaseError;
-use crate::store::{AppliedEntry, LogError, LogStore, StateStore};
+use crate::state_machine::BaseError;
+use crate::storage::{AppliedEntry, LogError, LogStore, StateStore};
 
 /// The reason why the next entry cannot be read.
 #[derive(Debug, thiserror::Error)]

@@ -10,13 +10,13 @@ use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 
 use super::JobTracker;
-use super::groups::{NodeGroupStatus, group_statuses};
+use super::group_status::{NodeGroupStatus, group_statuses};
 use super::leader::AdmissionQueue;
 use crate::domain::{Millis, NodeGroup, Timestamp};
-use crate::machine::row::GroupRow;
-use crate::machine::stats::Histogram;
-use crate::machine::{LoadSnapshot, Rows, StateMachine};
 use crate::raft::Role;
+use crate::state_machine::schema::row::GroupRow;
+use crate::state_machine::schema::stats::Histogram;
+use crate::state_machine::{LoadSnapshot, Rows, StateMachine};
 
 /// The maximum number of node groups that get their own label value.
 const GROUPS_MAX: usize = 256;
@@ -300,7 +300,7 @@ fn describe() {
     for metric in METRICS {
         match metric.kind {
             "counter" => describe_counter!(metric.name, metric.meaning),
-            // `rpc::called` renders the histogram itself.
+            // `api::common::call_metrics` renders the histogram itself.
             "histogram" => {}
             _ => describe_gauge!(metric.name, metric.meaning),
         }
@@ -537,7 +537,7 @@ mod tests {
     use std::fmt::Write as _;
 
     use super::*;
-    use crate::machine::series::{SERIES, SeriesSubject};
+    use crate::state_machine::query::time_series::{SERIES, SeriesSubject};
 
     fn groups(counts: &[(&str, u64)]) -> BTreeMap<String, NodeGroupStatus> {
         let group = |(name, n): &(&str, u64)| {

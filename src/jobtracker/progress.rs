@@ -9,7 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use crate::domain::{ExecutionId, Identity};
-use crate::machine::limits::CAPACITY_MAX;
+use crate::state_machine::schema::limits::CAPACITY_MAX;
 
 /// The completed units and the total units. The total is 0 if it is unknown.
 pub type ProgressUnits = (u64, u64);

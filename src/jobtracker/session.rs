@@ -9,10 +9,10 @@ use tokio::sync::mpsc;
 use crate::domain::{
     BizLogLine, ExecutionId, Identity, Kind, Millis, NodeGroup, Outcome, RunId, SessionId, Timestamp,
 };
-use crate::machine::command::FeedbackFailure;
-use crate::machine::reply::{CompleteReply, Push};
-use crate::machine::row::FeedbackRow;
-use crate::machine::stats::TrackerStats;
+use crate::state_machine::schema::command::FeedbackFailure;
+use crate::state_machine::schema::reply::{CompleteReply, Push};
+use crate::state_machine::schema::row::FeedbackRow;
+use crate::state_machine::schema::stats::TrackerStats;
 
 /// The maximum number of messages queued for a session's stream. A TaskTracker that does not read is
 /// disconnected. When it reconnects, the executions that it did not receive are pushed again.

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::domain::JobId;
-use crate::machine::{Applied, Effect};
+use crate::state_machine::{Applied, Effect};
 
 #[derive(Debug, Default)]
 pub(super) struct Waiters {

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::domain::{Millis, Timestamp};
-use crate::store::NodeId;
+use crate::storage::NodeId;
 
 /// Older readings are ignored, because the peer's host may have been suspended since.
 const READING_AGE_MAX: Duration = Duration::from_secs(60);

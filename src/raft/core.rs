@@ -21,8 +21,8 @@ use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{ChangeMembers, Raft, ReadPolicy};
 use tokio::sync::watch;
 
-use super::snapshot::{SnapshotReceiver, SnapshotSink};
-use crate::store::{LogId, Node, NodeId, Proposal, SnapshotChunk, SnapshotMeta, Types, Vote};
+use super::transport::snapshot::{SnapshotReceiver, SnapshotSink};
+use crate::storage::{LogId, Node, NodeId, Proposal, SnapshotChunk, SnapshotMeta, Types, Vote};
 
 pub(super) type RaftStopped = Fatal<Types>;
 pub(super) type MembershipChange = ChangeMembers<NodeId, Node>;

@@ -10,7 +10,7 @@ use openraft::errors::{
 
 use super::core::WriteError;
 use crate::domain::FieldError;
-use crate::store::{Node, NodeId, Types};
+use crate::storage::{Node, NodeId, Types};
 
 /// A cluster member's id, name and addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]

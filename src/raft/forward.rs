@@ -11,12 +11,12 @@ use futures_util::future::BoxFuture;
 use super::error::{ForwardError, NotApplied};
 use super::pb;
 use super::pb::forward_response::Outcome;
-use super::peers::{CallError, ConnectionKind, Peers};
+use super::transport::peers::{CallError, ConnectionKind, Peers};
 use crate::domain::{Actor, RequestId};
-use crate::machine::codec;
-use crate::machine::command::{Fingerprint, RequestKey};
-use crate::machine::{Command, Reply};
-use crate::store::NodeId;
+use crate::state_machine::schema::codec;
+use crate::state_machine::schema::command::{Fingerprint, RequestKey};
+use crate::state_machine::{Command, Reply};
+use crate::storage::NodeId;
 
 /// The result of a forwarded command that was applied.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,9 +4,10 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::{convert, forward, pb, snapshot};
-use crate::machine::codec;
-use crate::store::encoding;
+use super::transport::{convert, snapshot};
+use super::{forward, pb};
+use crate::state_machine::schema::codec;
+use crate::storage::encoding;
 
 /// Fuzzes the peer messages. The first byte selects the message type, and the remaining bytes are its
 /// encoding.

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
 use super::leadership::Leadership;
-use crate::store::NodeId;
+use crate::storage::NodeId;
 
 /// Triggers a heartbeat once per `interval` while node `me` leads, until consensus stops.
 pub(super) async fn send(

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Status};
 
-use crate::store::{Node, NodeId};
+use crate::storage::{Node, NodeId};
 
 /// The maximum length of a cluster id, which is sent as gRPC metadata.
 const CLUSTER_CHARS_MAX: usize = 64;

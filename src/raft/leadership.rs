@@ -15,8 +15,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::core::RaftCore;
-use super::peers::Peers;
-use crate::store::{LogId, Node, NodeId, Types};
+use super::transport::peers::Peers;
+use crate::storage::{LogId, Node, NodeId, Types};
 
 /// The leader of a term.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,8 +121,8 @@ mod tests {
 
     use super::*;
     use crate::domain::{Clock, SystemClock};
-    use crate::store::types::log_id;
-    use crate::store::{Membership, StoredMembership, Vote};
+    use crate::storage::types::log_id;
+    use crate::storage::{Membership, StoredMembership, Vote};
 
     fn metrics(state: ServerState, leader: Option<NodeId>, vote: Vote) -> RaftServerMetrics<Types> {
         let nodes =

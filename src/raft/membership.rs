@@ -10,18 +10,18 @@ use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use openraft::{ChangeMembers, ServerState};
 use tokio_util::sync::CancellationToken;
 
-use super::convert;
 use super::core::RaftCore;
 use super::error::{Member, MembershipError};
-use super::hand_over::request_election_state;
+use super::fast_failover::request_election_state;
 use super::identity::IdentityError;
 use super::node::RaftNode;
 use super::pb;
-use super::peers::{CallError, Peers};
 use super::status::{NodeMetrics, Role, is_joint};
+use super::transport::convert;
+use super::transport::peers::{CallError, Peers};
 use crate::domain::Millis;
-use crate::machine::level;
-use crate::store::{Node, NodeId};
+use crate::state_machine::schema::level;
+use crate::storage::{Node, NodeId};
 
 /// The information that a node returns about itself in a handshake.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -14,40 +14,33 @@
 //!
 //! `machine` interprets entries, `jobtracker` proposes them, and `store` persists them.
 
-mod belonging;
+mod address_change;
 mod clock;
-mod commit_news;
 mod config;
-mod convert;
 mod core;
-mod dial;
 mod error;
+mod fast_failover;
 mod forward;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
-mod hand_over;
 mod heartbeat;
 mod identity;
+mod leader_contact;
 mod leadership;
 mod membership;
-mod moved;
-mod network;
 mod node;
-mod peers;
 mod probe;
 mod read_index;
+mod removal;
 mod repair;
-mod round_trips;
-pub mod server;
-mod snapshot;
 mod status;
 #[cfg(test)]
 mod tests;
-mod told;
+pub mod transport;
 
 /// The peer protocol, generated from `proto/raftsman/internal/v1`.
 #[rustfmt::skip]
-#[path = "../wire/generated/raftsman.internal.v1.rs"]
+#[path = "../protocol/generated/raftsman.internal.v1.rs"]
 #[allow(
     clippy::all,
     clippy::allow_attributes_without_reason,
@@ -60,17 +53,17 @@ mod pb;
 
 pub use clock::{LocalTime, MajorityClock, Skew};
 pub use config::RaftConfig;
-#[cfg(feature = "server")]
-pub(crate) use dial::TlsDial;
-pub use dial::{Dial, DialError, DialFuture, Socket, TcpDial};
 pub use error::{ForwardError, Member, MembershipError, NotApplied, ProposeError, ReadError, StartError};
 pub use forward::{Digest, ForwardTarget, Forwarded};
 pub use identity::{IdentityError, PeerIdentity, PersistClusterId};
 pub use leadership::{Leader, Leadership};
 pub use membership::HandshakeInfo;
 pub use node::{PendingProposal, RaftNode, RaftSetup};
-pub use peers::CallError;
 pub use probe::BrokenConnection;
 pub use repair::{FinishRepair, PendingRepair, RepairTimeout};
-pub use snapshot::{SendableSnapshot, SnapshotReceiver, SnapshotSink};
 pub use status::{NodeMetrics, PeerStatus, Role};
+#[cfg(feature = "server")]
+pub(crate) use transport::dial::TlsDial;
+pub use transport::dial::{Dial, DialError, DialFuture, Socket, TcpDial};
+pub use transport::peers::CallError;
+pub use transport::snapshot::{SendableSnapshot, SnapshotReceiver, SnapshotSink};

@@ -23,31 +23,31 @@ use tokio::sync::{oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::belonging::{RemovalTracker, poll_voters};
+use super::address_change;
 use super::clock::Skew;
 use super::config::RaftConfig;
 use super::core::{Append, OpenraftCore, RaftCore};
-use super::dial::Dial;
 use super::error::{ForwardError, Member, NotApplied, ProposeError, ReadError, StartError};
+use super::fast_failover::FastFailover;
 use super::forward::{self, Forwarded};
-use super::hand_over::FastFailover;
 use super::heartbeat;
 use super::identity::PeerIdentity;
+use super::leader_contact::LeaderContact;
 use super::leadership::{self, Leader, Leadership};
 use super::membership;
-use super::moved;
-use super::network::Network;
 use super::pb;
-use super::peers::{CallError, ConnectionKind, Peers};
 use super::read_index::{self, ReadIndexBatcher};
+use super::removal::{RemovalTracker, poll_voters};
 use super::repair::{self, PendingRepair, RepairGate};
-use super::snapshot::{SendableSnapshot, SnapshotSink};
 use super::status::{self, NodeMetrics, PeerStatus};
-use super::told::LeaderContact;
+use super::transport::dial::Dial;
+use super::transport::network::Network;
+use super::transport::peers::{CallError, ConnectionKind, Peers};
+use super::transport::snapshot::{SendableSnapshot, SnapshotSink};
 use crate::domain::{Actor, Clock, Timestamp};
-use crate::machine::command::RequestKey;
-use crate::machine::{Command, LogEntry};
-use crate::store::{Applied, NodeId, Proposal, Types};
+use crate::state_machine::schema::command::RequestKey;
+use crate::state_machine::{Command, LogEntry};
+use crate::storage::{Applied, NodeId, Proposal, Types};
 
 /// A node's configuration and dependencies, other than its storage.
 #[derive(Clone, Debug)]
@@ -184,7 +184,7 @@ impl RaftNode {
         tasks.spawn(poll_voters(core.clone(), peers.clone(), removal.clone(), stop.clone()));
         tasks.spawn(membership::complete_joint_consensus(core.clone(), stop.clone()));
         let copy_fault = Arc::new(OnceLock::new());
-        tasks.spawn(moved::announce_own_address(
+        tasks.spawn(address_change::announce_own_address(
             core.clone(),
             peers.clone(),
             Arc::clone(&copy_fault),

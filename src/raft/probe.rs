@@ -16,7 +16,7 @@ use super::error::Member;
 use super::membership::handshake;
 use super::node::RaftNode;
 use super::pb;
-use super::peers::Peers;
+use super::transport::peers::Peers;
 
 /// The maximum number of nodes in a probe. It is far above any real cluster size, and bounds the work of one
 /// request.

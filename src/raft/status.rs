@@ -10,8 +10,8 @@ use super::error::Member;
 use super::forward::Digest;
 use super::pb;
 use crate::domain::{Timestamp, build_commit};
-use crate::machine::level;
-use crate::store::{LogId, Membership, NodeId, Types};
+use crate::state_machine::schema::level;
+use crate::storage::{LogId, Membership, NodeId, Types};
 
 /// A node's current Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{BizLogger, Journal};
 use crate::domain::{ExecutionId, Timestamp, TraceContext};
-use crate::wire::{pb, read_timestamp};
+use crate::protocol::{pb, read_timestamp};
 
 /// The reason why an execution is asked to stop.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -31,12 +31,12 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::handle::{TaskTrackerHandle, TaskTrackerState};
+use crate::connection::Token;
 use crate::domain::FieldError;
-use crate::front::{self, AllowedHosts, OriginAccess};
-use crate::link::Token;
-use crate::process::{self, Probe, ProcessInfo};
-use crate::tls::{Incoming, Port};
-use crate::wire::{ANY_IDENTITY, LtsResponse, Reason, lts_parameters};
+use crate::net::http_guard::{self, AllowedHosts, OriginAccess};
+use crate::net::tls::{Incoming, Port};
+use crate::platform::{self, Probe, ProcessInfo};
+use crate::protocol::{ANY_IDENTITY, LtsResponse, Reason, lts_parameters};
 
 /// The maximum size of a request body, which holds only the parameters of one command.
 const BODY_BYTES_MAX: usize = 64 << 10;
@@ -111,7 +111,7 @@ pub(super) async fn serve(
     names: EndpointIdentity,
     shutdown: CancellationToken,
 ) {
-    let host_name = process::host();
+    let host_name = platform::host();
     let extra = names.hosts.iter().map(String::as_str);
     let hosts = AllowedHosts::new([names.identity.as_str(), &host_name], extra, "--http-host");
     let endpoint = Endpoint { handle, probe, identity: names.identity.into(), token: names.token };
@@ -127,7 +127,7 @@ pub(super) async fn serve(
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(from_fn(with_body_timeout))
         .with_state(endpoint);
-    let router = front::guarded(router, hosts).into_make_service_with_connect_info::<RemoteAddress>();
+    let router = http_guard::guarded(router, hosts).into_make_service_with_connect_info::<RemoteAddress>();
     if let Err(error) =
         axum::serve(listening, router).with_graceful_shutdown(shutdown.cancelled_owned()).await
     {
@@ -136,7 +136,7 @@ pub(super) async fn serve(
 }
 
 async fn with_body_timeout(request: Request, next: Next) -> Response {
-    let response = front::run_with_body_timeout(request, next, BODY_TIMEOUT, |_| ()).await;
+    let response = http_guard::run_with_body_timeout(request, next, BODY_TIMEOUT, |_| ()).await;
     response.unwrap_or_else(|timeout| (StatusCode::REQUEST_TIMEOUT, format!("{timeout}\n")).into_response())
 }
 
@@ -200,7 +200,7 @@ impl FromRequestParts<Endpoint> for Trusted {
             .extensions
             .get::<ConnectInfo<RemoteAddress>>()
             .map(|ConnectInfo(RemoteAddress(from))| from.ip());
-        let from = from.filter(|_| !front::is_forwarded(&request.headers));
+        let from = from.filter(|_| !http_guard::is_forwarded(&request.headers));
         let presented = request.headers.get(header::AUTHORIZATION).map(HeaderValue::as_bytes);
         if is_trusted(from, presented, &endpoint.token) {
             return Ok(Trusted);

@@ -1,4 +1,4 @@
-//! Builds the environment of a shell job from the execution's metadata (`facts`) and the job's params.
+//! Builds the environment of a shell job from the execution's metadata (`metadata`) and the job's params.
 //!
 //! A param's variable name is its name in upper case, with `_` for every character that is not a letter or
 //! digit. If two names collide, the last in byte order wins. Params with such characters therefore get a
@@ -8,7 +8,7 @@
 use std::fmt::Write as _;
 
 use super::JobContext;
-use super::facts::{METADATA_FIELDS, params_json};
+use super::metadata::{METADATA_FIELDS, params_json};
 
 const PREFIX: &str = "RAFTSMAN_PARAM_";
 /// Linux limits a variable to 128 KiB. If the params' JSON exceeds this size, only the individual variables

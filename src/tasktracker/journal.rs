@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 
 use super::excerpt::excerpt;
 use crate::domain::{BizLogLevel, BizLogLine, Clock, ExecutionId};
-use crate::wire::{line_to_wire, pb};
+use crate::protocol::{line_to_wire, pb};
 
 /// The log size limit per execution, unless the session sets another.
 pub(super) const LINES_BYTES_DEFAULT: u64 = 64 << 10;

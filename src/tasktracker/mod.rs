@@ -26,22 +26,22 @@ mod endpoint;
 #[cfg(feature = "cli")]
 mod environment;
 mod excerpt;
-#[cfg(feature = "cli")]
-mod facts;
-mod gate;
 mod handle;
 #[cfg(feature = "cli")]
 mod http;
 mod journal;
-mod kept;
+#[cfg(feature = "cli")]
+mod metadata;
 mod pool;
+mod resource_gate;
 mod run;
 mod runner;
 mod session;
 #[cfg(feature = "cli")]
 mod shell;
+mod stored_results;
 mod stream;
-mod syncs;
+mod sync_timer;
 pub mod testing;
 #[cfg(test)]
 mod tests;
@@ -58,26 +58,26 @@ use tokio_util::task::AbortOnDropHandle;
 pub use context::{JobContext, StopCause};
 #[cfg(all(test, feature = "server"))]
 pub(crate) use endpoint::GAUGES;
-pub use gate::Thresholds;
 pub use handle::{HandleError, RunningJob, TaskTrackerHandle, TaskTrackerState};
 #[cfg(feature = "cli")]
 pub use http::HttpRunner;
 pub use journal::BizLogger;
+pub use resource_gate::Thresholds;
 pub use runner::{JobError, JobResult, JobRunner, RawRun, RawRunner};
 #[cfg(all(feature = "cli", target_os = "linux"))]
 pub(crate) use shell::run_supervisor_if_requested;
 #[cfg(feature = "cli")]
 pub use shell::{Background, ExitCodes, ShellRunner};
 
+use crate::connection::{self, Access, ClusterConnection, FailStore, FailStoreError, Leader, load_identity};
 use crate::domain::limits::CAPACITY_MAX;
 use crate::domain::{BizLogLevel, Clock, FieldError, Identity, Kind, NodeGroup, SystemClock};
-use crate::link::{self, Access, ClusterConnection, FailStore, FailStoreError, Leader, load_identity};
-use crate::process::Probe;
-use crate::tls::{Files, Mode, Port};
-use crate::wire::{Payload, Reason};
-use gate::ResourceGate;
+use crate::net::tls::{Files, Mode, Port};
+use crate::platform::Probe;
+use crate::protocol::{Payload, Reason};
 use journal::Journal;
 use pool::{RunnerPool, Runners};
+use resource_gate::ResourceGate;
 use runner::TypedRunner;
 use session::TaskTrackerInfo;
 
@@ -389,8 +389,8 @@ impl TaskTrackerBuilder {
             return Err(FieldError::new("runners", "are missing; register at least one").into());
         }
         self.thresholds.check()?;
-        let settings = link::connect_config(self.addresses.as_deref(), self.access)?;
-        let host = crate::process::host();
+        let settings = connection::connect_config(self.addresses.as_deref(), self.access)?;
+        let host = crate::platform::host();
         let identity = resolve_identity(self.identity, self.data_dir.as_ref(), &host)?;
         let store = match &self.data_dir {
             Some(directory) => FailStore::open(directory, FAILSTORE_BYTES_MAX)?,

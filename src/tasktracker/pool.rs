@@ -21,7 +21,7 @@ use super::context::StopSignal;
 use super::runner::{error_outcome, outcome};
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
 use crate::domain::{Action, Clock, ExecutionId, Outcome, Timestamp};
-use crate::wire::{pb, read_duration, read_timestamp};
+use crate::protocol::{pb, read_duration, read_timestamp};
 
 /// How an execution ended.
 #[derive(Clone, Debug)]
@@ -206,7 +206,7 @@ mod tests {
     use super::super::{JobRunner, runner::TypedRunner};
     use super::*;
     use crate::domain::{BizLogLevel, Millis, SystemClock};
-    use crate::wire::{Payload, timestamp};
+    use crate::protocol::{Payload, timestamp};
 
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Order {

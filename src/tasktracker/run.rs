@@ -9,20 +9,20 @@ use bytes::Bytes;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::gate::{self, GateChange, ResourceGate};
 use super::handle::ControlRequest;
-use super::kept::{self, Recovered};
 use super::pool::{EndedExecution, RunnerPool};
+use super::resource_gate::{self, GateChange, ResourceGate};
 use super::session::{Effect, Event, MinuteStanding, Session, TaskTrackerInfo};
+use super::stored_results::{self, Recovered};
 use super::stream::{Stream, StreamEvent};
-use super::syncs::SyncTimer;
+use super::sync_timer::SyncTimer;
 use super::{Hooks, Journal, TaskTrackerError};
+use crate::connection::{Backoff, ClusterConnection, ClusterView, FailStore, Leader, Target};
 use crate::domain::{Clock, Millis, Timestamp};
-use crate::failpoint::failpoint;
-use crate::link::{Backoff, ClusterConnection, ClusterView, FailStore, Leader, Target};
-use crate::planted::{self, Bug};
-use crate::process::{MachineInfo, Probe};
-use crate::wire::{pb, timestamp};
+use crate::fault_injection::failpoint::failpoint;
+use crate::fault_injection::planted::{self, Bug};
+use crate::platform::{MachineInfo, Probe};
+use crate::protocol::{pb, timestamp};
 
 /// The capacity of the queue of messages from the cluster.
 const INBOX_MAX: usize = 256;
@@ -143,7 +143,7 @@ pub(super) async fn run(
     };
     let now = Instant::now();
     let (mut orders, mut gate) = (parts.orders, parts.gate);
-    let mut load_checks = tokio::time::interval(gate::PERIOD);
+    let mut load_checks = tokio::time::interval(resource_gate::PERIOD);
     load_checks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut tracker = EventLoop {
         session: Session::new(parts.info, recovered),
@@ -289,7 +289,9 @@ impl EventLoop {
             save @ (Effect::SaveResult(_) | Effect::SaveLines(_)) => drop(self.persist_results(vec![save])),
             Effect::RemoveResults(executions) => {
                 failpoint!("tracker::before_forget");
-                if let Err(error) = self.store.remove(executions.into_iter().flat_map(kept::record_keys)) {
+                if let Err(error) =
+                    self.store.remove(executions.into_iter().flat_map(stored_results::record_keys))
+                {
                     tracing::warn!(%error, "failed to remove results from the FailStore; they will be sent again");
                 }
                 failpoint!("tracker::after_forget");

@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::JobContext;
 use super::excerpt::excerpt;
 use crate::domain::{Action, Millis, Outcome, limits};
-use crate::wire::Payload;
+use crate::protocol::Payload;
 
 /// The return type of a runner. `?` converts any standard error.
 pub type JobResult<T = ()> = Result<T, anyhow::Error>;

@@ -6,8 +6,8 @@ use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::link::{MESSAGE_BYTES_MAX, Target};
-use crate::wire::{Reason, RpcError, is_connection_lost, pb};
+use crate::connection::{MESSAGE_BYTES_MAX, Target};
+use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 use pb::task_tracker_service_client::TaskTrackerServiceClient;

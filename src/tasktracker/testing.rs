@@ -31,7 +31,7 @@ use super::pool::{EndedExecution, RunnerPool, Runners};
 use super::runner::TypedRunner;
 use super::{JobRunner, Journal, RawRunner, StopCause, TaskTrackerBuilder};
 use crate::domain::{Action, BizLogLevel, Clock, ExecutionId, Millis, Outcome, SystemClock};
-use crate::wire::{JSON, Payload, duration, pb};
+use crate::protocol::{JSON, Payload, duration, pb};
 
 /// The id of every test execution.
 const EXECUTION: u64 = 42 << 20;
@@ -94,7 +94,7 @@ impl Tester {
         let (ends, mut ended) = mpsc::channel(1);
         let mut pool = RunnerPool::new(self.runners.clone(), Arc::clone(&journal), clock, TASKTRACKER, ends);
         let execution = ExecutionId::from_u64(EXECUTION);
-        let timeout = job.push.run_timeout.and_then(|span| crate::wire::read_duration(span).ok());
+        let timeout = job.push.run_timeout.and_then(|span| crate::protocol::read_duration(span).ok());
         let mut push = job.push;
         let payload = std::mem::take(&mut push.payload);
         pool.start(Arc::new(push), payload);

@@ -10,14 +10,14 @@ use tonic::{Request, Response, Status, Streaming};
 #[cfg(feature = "cli")]
 use super::context::StopSignal;
 use super::*;
-use crate::link::tests::{FakeLeadership, FakeServer};
-use crate::wire::{RpcError, pb};
+use crate::connection::tests::{FakeLeadership, FakeServer};
+use crate::protocol::{RpcError, pb};
 use pb::leadership_service_server::LeadershipServiceServer;
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 use pb::task_tracker_service_server::{TaskTrackerService, TaskTrackerServiceServer};
 
-mod steering;
+mod control;
 
 /// Returns a job context with its journal and its stop signal.
 #[cfg(feature = "cli")]
@@ -36,7 +36,7 @@ pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>
         content_type: "text/plain".into(),
         params: params.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
         attempt: 1,
-        planned_time: Some(crate::wire::timestamp(
+        planned_time: Some(crate::protocol::timestamp(
             "2031-04-05T06:07:08.009Z".parse().expect("the timestamp is valid"),
         )),
         ..Default::default()

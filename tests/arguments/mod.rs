@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{DevCluster, nobody, raftsman, told};
+use crate::{DevCluster, nobody, raftsman, told};
 
 /// Runs a command against an address where no cluster listens.
 fn offline(arguments: &[&str]) -> (i32, String, String) {

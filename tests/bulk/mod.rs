@@ -1,6 +1,6 @@
 //! Tests that `raftsman job bulk` changes only the selected runs.
 
-use super::DevCluster;
+use crate::DevCluster;
 
 /// Runs a command whose arguments have no spaces, and returns its exit code, stdout and stderr.
 fn run(dev: &DevCluster, line: &str) -> (i32, String, String) {

@@ -1,11 +1,11 @@
 //! Runs the TaskTrackers in `examples/http-tasktracker` under faults, and tests that they keep the same
 //! guarantees as the Rust TaskTracker (docs/reference/guarantees.md).
 
-mod world;
+mod cluster;
 
 use serde_json::Value;
 
-use world::{Language, TestCluster};
+use cluster::{Language, TestCluster};
 
 fn has_ended(run: &Value) -> bool {
     run["end_time"].is_string()

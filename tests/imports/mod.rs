@@ -1,11 +1,11 @@
 //! Tests that an import either reads a file exported by a database tool correctly, or fails and reports the
 //! cause.
 
-mod files;
+mod file_formats;
 
 use serde_json::{Value, json};
 
-use super::{DevCluster, nobody, raftsman, told};
+use crate::{DevCluster, nobody, raftsman, told};
 
 /// The exit code, error output and JSON report of an import command.
 struct ImportOutput {

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use raftsman::machine::Command;
-use raftsman::machine::command::SetLimits;
-use raftsman::machine::limits::Limits;
-use raftsman::wire::{Reason, RpcError, pb};
+use raftsman::protocol::{Reason, RpcError, pb};
+use raftsman::state_machine::Command;
+use raftsman::state_machine::schema::command::SetLimits;
+use raftsman::state_machine::schema::limits::Limits;
 
 use crate::cluster::Cluster;
 use crate::jobs::job;

@@ -11,8 +11,8 @@ use hmac::{Hmac, Mac};
 use raftsman::domain::{AlarmTarget, Clock as _, Millis, SystemClock};
 use raftsman::jobtracker::NodeOptions;
 use raftsman::jobtracker::alarm::{AlarmOptions, MailOptions, MailSecurity, WebhookOptions};
-use raftsman::wire::pb::alarm_service_client::AlarmServiceClient;
-use raftsman::wire::{RpcError, pb};
+use raftsman::protocol::pb::alarm_service_client::AlarmServiceClient;
+use raftsman::protocol::{RpcError, pb};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -20,8 +20,8 @@ use tokio::sync::watch;
 use tonic::transport::Channel;
 
 use crate::cluster::Cluster;
+use crate::health_and_metrics::get;
 use crate::jobs::{RawTracker, job};
-use crate::probes::get;
 
 /// Longer than any of this takes; only a test that fails waits for so long.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -1,13 +1,13 @@
 //! Tests the audit log. Every JobTracker records each change with the original caller's address, regardless
 //! of which JobTracker and protocol received the request.
 
-use raftsman::machine::level;
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::state_machine::schema::level;
 use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::access::{closed, http, token};
+use crate::access_control::{closed, http, token};
 use crate::cluster::Cluster;
 
 /// From where these tests call; JobTrackers call each other from 127.0.0.1.
@@ -144,7 +144,7 @@ async fn pages_go_through_all_of_it_and_a_limit_bounds_it() {
     client.set_limits(limits("audit_max", 5)).await.expect("all know it");
     let count = || cluster.nodes[0].with_state(|machine| machine.tables().meta().audit.count());
     while count() > 5 {
-        let expire = raftsman::machine::Command::Expire;
+        let expire = raftsman::state_machine::Command::Expire;
         let lane = raftsman::jobtracker::queue_of(&expire);
         cluster.nodes[0].command(lane, expire, std::time::Duration::from_secs(10)).await.expect("it leads");
     }

@@ -1,6 +1,6 @@
 //! Tests that invalid input gets a clear error and that the node keeps running.
 
-use raftsman::wire::pb;
+use raftsman::protocol::pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::cluster::Cluster;

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use raftsman::wire::pb;
+use raftsman::protocol::pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::cluster::Cluster;

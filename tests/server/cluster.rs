@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use raftsman::api;
 use raftsman::jobtracker::{JobTracker, NodeOptions};
-use raftsman::rpc;
-use raftsman::store::{DataDir, DataDirError};
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
-use raftsman::wire::pb::job_service_client::JobServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb::job_service_client::JobServiceClient;
+use raftsman::storage::{DataDir, DataDirError};
 use tempfile::TempDir;
 use tonic::transport::Channel;
 
@@ -71,7 +71,7 @@ impl Cluster {
 
     async fn start(&mut self, options: NodeOptions, dir: TempDir) {
         let (node, port) = JobTracker::start(options).await.expect("it starts");
-        tokio::spawn(rpc::serve(node.clone(), port));
+        tokio::spawn(api::serve(node.clone(), port));
         self.nodes.push(node);
         self._dirs.push(dir);
     }

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raftsman::client::{ClientError, FailStoreOptions, JobClient, SubmitOutcome};
+use raftsman::protocol::pb;
 use raftsman::tasktracker::TaskTracker;
-use raftsman::wire::pb;
 use raftsman::{JobContext, JobResult, Payload};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
-use crate::gates::TcpProxy;
+use crate::tcp_proxy::TcpProxy;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Step(usize);

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use raftsman::Retry;
 use raftsman::client::JobClient;
+use raftsman::protocol::pb;
 use raftsman::tasktracker::{HttpRunner, TaskTracker};
-use raftsman::wire::pb;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;

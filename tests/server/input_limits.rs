@@ -6,14 +6,14 @@ use std::time::Duration;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
-use raftsman::wire::json::PROTOCOL;
-use raftsman::wire::{RpcError, pb};
+use raftsman::protocol::json::PROTOCOL;
+use raftsman::protocol::{RpcError, pb};
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 
-use crate::access::{closed, http};
+use crate::access_control::{closed, http};
+use crate::child_process::Server;
 use crate::http_api::{JSON, job, open};
-use crate::process::Server;
 
 const MIB: usize = 1 << 20;
 const OK: &str = "OK";
@@ -268,8 +268,10 @@ async fn every_route_and_call_rejects_a_missing_token_before_its_body_arrives() 
 async fn a_scoped_token_gets_the_same_errors_for_unreadable_requests() {
     let (cluster, admin) = closed(1).await;
     let scope = json!({ "name": "shop", "role": "SUBMITTER", "node_groups": ["trade"] });
-    let headers =
-        format!("{JSON}authorization: Bearer {}\r\n", crate::access::token(&cluster, &admin, scope).await);
+    let headers = format!(
+        "{JSON}authorization: Bearer {}\r\n",
+        crate::access_control::token(&cluster, &admin, scope).await
+    );
     let too_many = format!(r#"{{"jobs":[{}]}}"#, repeated("{}", 10_001));
     for (body, expected) in [("{", (400, INVALID)), (too_many.as_str(), (413, TOO_LARGE))] {
         let address = cluster.nodes[0].client_addr();

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use raftsman::wire::pb;
-use raftsman::wire::pb::session_request::Message as Said;
-use raftsman::wire::pb::session_response::Message as Heard;
-use raftsman::wire::pb::task_tracker_service_client::TaskTrackerServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::session_request::Message as Said;
+use raftsman::protocol::pb::session_response::Message as Heard;
+use raftsman::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;

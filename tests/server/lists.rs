@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use raftsman::wire::pb::node_service_client::NodeServiceClient;
-use raftsman::wire::{Reason, RpcError, pb};
+use raftsman::protocol::pb::node_service_client::NodeServiceClient;
+use raftsman::protocol::{Reason, RpcError, pb};
 
 use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, job};

@@ -1,7 +1,7 @@
 //! Tests that every node exports the same applied log entries, replies and digests.
 
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use serde_json::Value;
 use tonic::Streaming;
 use tonic::transport::Channel;
@@ -33,7 +33,7 @@ async fn until(records: &mut Streaming<pb::ExportLogResponse>, index: u64) -> Ve
 }
 
 async fn submit(
-    jobs: &mut raftsman::wire::pb::job_service_client::JobServiceClient<Channel>,
+    jobs: &mut raftsman::protocol::pb::job_service_client::JobServiceClient<Channel>,
     task: &str,
 ) -> u64 {
     let idempotency = Some(pb::Idempotency { request_id: format!("r-{task}"), ..Default::default() });
@@ -110,7 +110,8 @@ async fn the_digests_are_equal_at_an_equal_index_and_a_refusal_has_its_place() {
     let refused =
         jobs.cancel(pb::CancelRequest { target, idempotency: Some(named), reason: String::new() }).await;
     let refused = refused.expect_err("the request id is a submit's");
-    let place = refused.metadata().get(raftsman::wire::LOG_INDEX_TRAILER).expect("it was refused in the log");
+    let place =
+        refused.metadata().get(raftsman::protocol::LOG_INDEX_TRAILER).expect("it was refused in the log");
     let at_least_index: u64 = place.to_str().expect("a number").parse().expect("a number");
     let mut seen = Vec::new();
     for node in 0..3 {

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
-use raftsman::wire::pb::monitor_service_client::MonitorServiceClient;
-use raftsman::wire::pb::node_service_client::NodeServiceClient;
-use raftsman::wire::pb::session_request::Message as Said;
-use raftsman::wire::pb::session_response::Message as Heard;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb::monitor_service_client::MonitorServiceClient;
+use raftsman::protocol::pb::node_service_client::NodeServiceClient;
+use raftsman::protocol::pb::session_request::Message as Said;
+use raftsman::protocol::pb::session_response::Message as Heard;
 use tonic::transport::Channel;
 
 use crate::cluster::Cluster;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use raftsman::client::JobClient;
 use raftsman::domain::Millis;
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::Cluster;
-use crate::processes::{Node, Processes};
+use crate::process_cluster::{Node, Processes};
 use crate::sdk::Double;
 
 /// Far longer than any of these waits takes on a busy machine.

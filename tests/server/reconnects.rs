@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::leadership_service_server::{LeadershipService, LeadershipServiceServer};
+use raftsman::protocol::pb::task_tracker_service_server::{TaskTrackerService, TaskTrackerServiceServer};
 use raftsman::tasktracker::TaskTracker;
-use raftsman::wire::pb;
-use raftsman::wire::pb::leadership_service_server::{LeadershipService, LeadershipServiceServer};
-use raftsman::wire::pb::task_tracker_service_server::{TaskTrackerService, TaskTrackerServiceServer};
 use raftsman::{JobContext, JobResult, Payload};
 use tokio::sync::mpsc;
 use tonic::transport::Server;

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use raftsman::client::{CancelResult, JobClient};
+use raftsman::protocol::pb;
 use raftsman::tasktracker::TaskTracker;
-use raftsman::wire::pb;
 use raftsman::{Access, JobContext, JobError, JobResult, Payload, Retry};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

@@ -1,12 +1,12 @@
 //! Tests that secret parameters reach the TaskTracker on every execution and appear in no other response.
 
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 use tonic::Request;
 
-use crate::access::{closed, token};
+use crate::access_control::{closed, token};
 use crate::audit::ask;
 use crate::cluster::Cluster;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use raftsman::wire::pb;
-use raftsman::wire::pb::session_request::Message as Said;
-use raftsman::wire::pb::session_response::Message as Heard;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::session_request::Message as Said;
+use raftsman::protocol::pb::session_response::Message as Heard;
 use tonic::transport::Channel;
 
 use crate::cluster::Cluster;

@@ -9,9 +9,9 @@ use raftsman::jobtracker::NodeOptions;
 use raftsman::jobtracker::backup::{
     self, DataDirCheckError, Inventory, MissedPolicy, RecoverError, Recovery, SnapshotSummary,
 };
-use raftsman::wire::pb;
-use raftsman::wire::pb::access_service_client::AccessServiceClient;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::access_service_client::AccessServiceClient;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::cluster::Cluster;
@@ -21,7 +21,7 @@ const AN_HOUR: prost_types::Duration = prost_types::Duration { seconds: 3600, na
 
 fn in_an_hour(task: &str) -> pb::Job {
     let first_time = SystemClock.wall() + raftsman::domain::Millis::from_secs(3600);
-    let schedule = pb::job::Schedule::TriggerTime(raftsman::wire::timestamp(first_time));
+    let schedule = pb::job::Schedule::TriggerTime(raftsman::protocol::timestamp(first_time));
     pb::Job { schedule: Some(schedule), ..job(task) }
 }
 

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use raftsman::client::JobClient;
+use raftsman::net::tls::Mode;
 use raftsman::tasktracker::TaskTracker;
-use raftsman::tls::Mode;
 use raftsman::{Access, JobContext, JobResult};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -204,7 +204,7 @@ async fn tls_and_tokens_are_turned_on_by_rolling_restarts_and_no_job_fails() {
     // Now nothing is said in plain text, and who tries is told what to do.
     let (_, said) = nodes.ask("cluster status");
     assert!(said.contains("TLS"), "{said}");
-    let plain = crate::access::http()
+    let plain = crate::access_control::http()
         .get(format!("http://127.0.0.1:{}/livez", nodes.ports[0][0]))
         .send()
         .await

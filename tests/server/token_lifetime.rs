@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use raftsman::wire::Reason;
-use raftsman::wire::json::{PROTOCOL, base64};
+use raftsman::protocol::Reason;
+use raftsman::protocol::json::{PROTOCOL, base64};
 use serde_json::{Value, json};
 
-use crate::access::{closed, closed_at_level, closed_with, http};
-use crate::any_call::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions};
+use crate::access_control::{closed, closed_at_level, closed_with, http};
 use crate::cluster::Cluster;
+use crate::dynamic_client::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions};
 
 /// The unary calls that never wait for an event. Every other call needs a case in [`long_calls`].
 const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlarms SilenceAlarm UnsilenceAlarm TestTarget \
@@ -130,7 +130,7 @@ async fn open_all(
     job: &str,
 ) -> Option<Vec<(String, RemainingOutput)>> {
     let leader = cluster.leader().await;
-    let from_index = cluster.nodes[leader].with_state(raftsman::machine::StateMachine::applied_index);
+    let from_index = cluster.nodes[leader].with_state(raftsman::state_machine::StateMachine::applied_index);
     let mut open = Vec::new();
     let prefix = &token[4..12];
     for (node, role) in [(leader, "leader"), ((leader + 1) % 3, "follower")] {

@@ -1,14 +1,14 @@
 //! Tests that no RPC reads or changes anything outside its token's scope, directly or indirectly.
 
 use raftsman::domain::Kind;
-use raftsman::machine::level::NEWEST;
-use raftsman::wire::Reason;
-use raftsman::wire::json::{PROTOCOL, enum_name};
+use raftsman::protocol::Reason;
+use raftsman::protocol::json::{PROTOCOL, enum_name};
+use raftsman::state_machine::schema::level::NEWEST;
 use serde_json::{Value, json};
 
-use crate::access::{closed_at_level, http};
-use crate::any_call::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions, text};
+use crate::access_control::{closed_at_level, http};
 use crate::cluster::Cluster;
+use crate::dynamic_client::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions, text};
 
 /// In the params, results and log lines of all jobs outside the scope.
 const SECRET: &str = "classified";

@@ -1,10 +1,10 @@
 //! Tests the feature level: its initial value in a new cluster, how it is raised, and which features it
 //! enables.
 
-use raftsman::machine::level::NEWEST;
-use raftsman::wire::pb;
-use raftsman::wire::pb::cluster_service_client::ClusterServiceClient;
-use raftsman::wire::pb::node_service_client::NodeServiceClient;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
+use raftsman::protocol::pb::node_service_client::NodeServiceClient;
+use raftsman::state_machine::schema::level::NEWEST;
 
 use crate::cluster::Cluster;
 

@@ -3,15 +3,15 @@
 //!
 //! `RAFTSMAN_STOPS` sets the number of runs to stop, and `RAFTSMAN_SEED` reproduces a failed round.
 
-mod watch;
-mod world;
+mod cluster;
+mod process_watcher;
 
 use std::time::Duration;
 
 use serde_json::Value;
 
-use watch::{ExecutionLifetimes, ProcessWatcher};
-use world::{AGENTS, GRACE, TestCluster};
+use cluster::{AGENTS, GRACE, TestCluster};
+use process_watcher::{ExecutionLifetimes, ProcessWatcher};
 
 /// Runs at a time in a round.
 const AT_ONCE: usize = 4;
@@ -121,7 +121,7 @@ fn judge(attempts: &[Value], seen: &ExecutionLifetimes) -> Vec<String> {
     for (at, attempt) in attempts.iter().enumerate() {
         let Some((_, last)) = seen.get(&id(attempt)) else { continue };
         // A reclaimed execution ends where the cluster says so; all others where their TaskTracker did.
-        let ended = world::milliseconds(&attempt["end_time"]);
+        let ended = cluster::milliseconds(&attempt["end_time"]);
         let allowed = if attempt["reclaim_reason"].is_string() { GRACE + TOLERANCE } else { TOLERANCE };
         if *last > ended + allowed {
             wrong.push(format!("{} lived on for {:?} after its end", id(attempt), *last - ended));

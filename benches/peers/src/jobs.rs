@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use crate::clock::monotonic_ns;
-use crate::figures::Times;
+use crate::percentiles::Times;
 
 pub(crate) const PAYLOAD: usize = 200;
 

@@ -5,13 +5,13 @@
 //! In each round, every system starts with a new directory and its own ports. After each run, every job must
 //! have been acknowledged and delivered, and none may remain in the queue.
 
-#[path = "../../stage/clock.rs"]
+#[path = "../../harness/clock.rs"]
 mod clock;
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-#[path = "../../stage/figures.rs"]
-mod figures;
-#[allow(dead_code, reason = "each benchmark uses a part of the stage")]
-#[path = "../../stage/usage.rs"]
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+#[path = "../../harness/percentiles.rs"]
+mod percentiles;
+#[allow(dead_code, reason = "each benchmark uses a part of the harness")]
+#[path = "../../harness/usage.rs"]
 mod usage;
 
 mod bullmq;
@@ -19,7 +19,7 @@ mod etcd;
 mod jobs;
 mod measure;
 mod nats;
-mod own;
+mod raftsman_benches;
 mod postgres;
 mod rabbitmq;
 mod report;
@@ -33,7 +33,7 @@ use clap::{Parser, ValueEnum};
 use tokio::signal::unix::{SignalKind, signal};
 
 use measure::{Measured, Settings, measure};
-use own::Own;
+use raftsman_benches::Own;
 use report::Lane;
 
 /// Runs the same workload on Raftsman and on other queues.

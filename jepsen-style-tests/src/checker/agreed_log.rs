@@ -9,7 +9,7 @@ use super::command::Command;
 use super::evidence::Evidence;
 use super::finding::Finding;
 use super::reply::Reply;
-use super::words::WallTime;
+use super::values::WallTime;
 
 /// The entries that any node exported, with whatever any of them said about each.
 #[derive(Debug, Default)]

@@ -3,15 +3,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::command::{Action, JobType};
 use super::finding::Finding;
 use super::model::State;
 use super::operation::{OperationResult, Outcome};
 use super::reply::{FinalState, SubmitResult};
 use super::trace::End;
-use super::words::{Id, RunRef};
-use crate::history::ExecEvent;
+use super::values::{Id, RunRef};
+use crate::history::format::ExecEvent;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();

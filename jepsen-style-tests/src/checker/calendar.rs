@@ -144,7 +144,7 @@ fn field(text: &str, min: usize, max: usize, names: &[&str]) -> Result<Vec<bool>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checker::words::WallTime;
+    use crate::checker::values::WallTime;
 
     fn check(expression: &str, zone: &str, after: &str, until: &str, expected: &[&str]) {
         let at = |text: &str| text.parse::<WallTime>().unwrap().0;

@@ -1,12 +1,12 @@
 //! Rules C1 and C3, checked against the log: no run of a job is dispatched after CANCELLED or
 //! CANCEL_REQUESTED, and each cancel result matches the job's state at that log position.
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::command::{JobRef, JobType};
 use super::finding::Finding;
 use super::reply::CancelResult;
 use super::trace::{Cancelled, End};
-use super::words::Id;
+use super::values::Id;
 
 /// Nothing is dispatched after it.
 pub(super) fn judge_log(case: &Analysis<'_>) -> Finding {

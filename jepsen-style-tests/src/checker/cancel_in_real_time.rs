@@ -2,13 +2,13 @@
 //! TaskTracker. The rule compares client results with the TaskTrackers' records. It uses the log only to
 //! exclude executions of revisions that had already been replaced.
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
 use super::operation::{Operation, OperationResult};
 use super::reply::CancelResult;
 use super::trace::JobTrace;
-use super::words::Id;
-use crate::history::ExecEvent;
+use super::values::Id;
+use crate::history::format::ExecEvent;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();

@@ -4,7 +4,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::words::{DurationMs, Id, RunRef, WallTime};
+use super::values::{DurationMs, Id, RunRef, WallTime};
 
 #[derive(Clone, Debug, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
 use super::operation::Outcome;
 use super::reply::CompleteResult;
 use super::trace::End;
-use crate::history::FaultOutcome;
+use crate::history::format::FaultOutcome;
 
 /// The machine may stand still for one part in so many.
 const STALLED_ONE_IN: u64 = 20;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::history::{AppliedEntry, Effect, Event, Exec, Fault, ReceivedFeedback, RunInfo, Save};
+use crate::history::format::{AppliedEntry, Effect, Event, Exec, Fault, ReceivedFeedback, RunInfo, Save};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Evidence {

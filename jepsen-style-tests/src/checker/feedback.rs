@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::command::Command;
 use super::finding::Finding;
 use super::model::State;
 use super::reply::FinalState;
-use super::words::RunRef;
+use super::values::RunRef;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();

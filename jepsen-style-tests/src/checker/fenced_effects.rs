@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
-use super::words::Id;
+use super::values::Id;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();

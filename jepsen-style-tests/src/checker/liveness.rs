@@ -1,7 +1,7 @@
 //! Rule V1: the cluster recovers after all faults are healed. It elects a leader within seconds, every node
 //! serves reads and writes, all jobs finish, and every node catches up.
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
 use super::operation::{Operation, Outcome};
 

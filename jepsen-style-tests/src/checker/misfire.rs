@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::command::Misfire;
 use super::finding::Finding;
-use super::words::{Id, WallTime};
+use super::values::{Id, WallTime};
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();

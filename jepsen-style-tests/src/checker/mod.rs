@@ -1,57 +1,57 @@
 //! The checker: evaluates the rules against the evidence of a test run. It is pure, reads no files or clocks,
 //! and shares no code with Raftsman. Each rule, or group of related rules, has its own file.
 
-mod agreed_executions;
 mod agreed_log;
-mod as_before;
+mod analysis;
 mod assumptions;
 mod at_least_once;
 mod calendar;
 mod cancel;
 mod cancel_in_real_time;
-mod case;
-mod clear_refusals;
 mod command;
+mod committed_executions;
 mod coverage;
-mod crash_markers;
+mod crashes;
+mod durability;
 mod evidence;
+mod fail_store;
+mod failure_detection;
+mod fairness;
 mod feedback;
 mod fenced_effects;
 mod finding;
-#[cfg(test)]
-mod golden;
-mod interrupt_told;
-mod kept_results;
+mod idempotency;
+mod interrupt_delivery;
+mod linearizability;
 mod liveness;
 mod misfire;
 mod model;
-mod no_false_death;
-mod nothing_lost;
-mod once_per_request;
+mod occurrences;
 mod one_execution;
 mod one_result;
 mod operation;
 mod overlap;
-mod per_job_order;
-mod periodic;
-mod punctual;
+mod overload_recovery;
+mod overload_rejections;
 mod reads;
 mod replay;
 mod reply;
-mod saved_once;
-mod strict_order;
+mod result_delivery;
+#[cfg(test)]
+mod self_tests;
+mod start_times;
+mod strict_serializability;
 mod suspend;
 mod trace;
-mod turns;
-mod words;
+mod values;
 
-pub(crate) use as_before::left_by;
-pub(crate) use case::Analysis;
+pub(crate) use analysis::Analysis;
 pub(crate) use evidence::{CrashMarker, Evidence};
 pub(crate) use finding::{Finding, Verdict};
 pub(crate) use operation::{Operation, Outcome};
+pub(crate) use overload_recovery::left_by;
 pub(crate) use trace::{End, Execution};
-pub(crate) use words::{Id, RunRef};
+pub(crate) use values::{Id, RunRef};
 
 /// One rule: its code, its name, the guarantee that it checks, and the function that checks it.
 #[derive(Clone, Copy, Debug)]
@@ -80,25 +80,25 @@ pub(crate) const RULES: &[Rule] = &[
         id: "A2",
         name: "strict serializability",
         promise: "every response matches the log, and the log order respects real time",
-        judge: strict_order::judge,
+        judge: strict_serializability::judge,
     },
     Rule {
         id: "A3",
         name: "linearizability",
         promise: "the operations on each job are linearizable, checked without the log",
-        judge: per_job_order::judge,
+        judge: linearizability::judge,
     },
     Rule {
         id: "B1",
         name: "durability",
         promise: "every acknowledged job is stored, and every stored job was submitted",
-        judge: nothing_lost::judge,
+        judge: durability::judge,
     },
     Rule {
         id: "B2",
         name: "idempotency",
         promise: "a request takes effect once, even if it is retried on other nodes",
-        judge: once_per_request::judge,
+        judge: idempotency::judge,
     },
     Rule {
         id: "B3",
@@ -122,13 +122,13 @@ pub(crate) const RULES: &[Rule] = &[
         id: "F1",
         name: "result delivery",
         promise: "a TaskTracker eventually reports the result of every finished execution",
-        judge: kept_results::judge,
+        judge: result_delivery::judge,
     },
     Rule {
         id: "F2",
         name: "FailStore delivery",
         promise: "jobs saved in a JobClient's FailStore reach the cluster once and in order",
-        judge: saved_once::judge,
+        judge: fail_store::judge,
     },
     Rule {
         id: "C1",
@@ -152,7 +152,7 @@ pub(crate) const RULES: &[Rule] = &[
         id: "C4",
         name: "interrupt delivery",
         promise: "after CANCEL_REQUESTED, the TaskTracker is asked to stop the execution",
-        judge: interrupt_told::judge,
+        judge: interrupt_delivery::judge,
     },
     Rule {
         id: "C5",
@@ -170,7 +170,7 @@ pub(crate) const RULES: &[Rule] = &[
         id: "L2",
         name: "committed executions",
         promise: "every observed execution was committed, was due and had a free slot",
-        judge: agreed_executions::judge,
+        judge: committed_executions::judge,
     },
     Rule {
         id: "L3",
@@ -188,25 +188,25 @@ pub(crate) const RULES: &[Rule] = &[
         id: "L5",
         name: "failure detection",
         promise: "a healthy TaskTracker keeps its executions, and a failed one loses them in time",
-        judge: no_false_death::judge,
+        judge: failure_detection::judge,
     },
     Rule {
         id: "K1",
         name: "cron occurrences",
         promise: "every occurrence of a cron job has exactly one final state",
-        judge: periodic::judge_cron,
+        judge: occurrences::judge_cron,
     },
     Rule {
         id: "K2",
         name: "no early start",
         promise: "no run starts before it is due",
-        judge: punctual::judge_early,
+        judge: start_times::judge_early,
     },
     Rule {
         id: "K3",
         name: "late starts",
         promise: "a run starts late only because of a fault or a lack of free slots",
-        judge: punctual::judge_late,
+        judge: start_times::judge_late,
     },
     Rule {
         id: "K4",
@@ -218,7 +218,7 @@ pub(crate) const RULES: &[Rule] = &[
         id: "K5",
         name: "repeat occurrences",
         promise: "a job with a repeat count of n has n evenly spaced occurrences",
-        judge: periodic::judge_repeat,
+        judge: occurrences::judge_repeat,
     },
     Rule {
         id: "Q1",
@@ -230,19 +230,19 @@ pub(crate) const RULES: &[Rule] = &[
         id: "O1",
         name: "overload rejections",
         promise: "excess requests are rejected promptly, with a retry delay",
-        judge: clear_refusals::judge,
+        judge: overload_rejections::judge,
     },
     Rule {
         id: "O2",
         name: "fairness",
         promise: "a node group that floods the cluster does not delay the jobs of a quiet one",
-        judge: turns::judge,
+        judge: fairness::judge,
     },
     Rule {
         id: "O3",
         name: "overload recovery",
         promise: "memory, open files and submit latency return to normal after a flood",
-        judge: as_before::judge,
+        judge: overload_recovery::judge,
     },
     Rule {
         id: "V1",
@@ -260,7 +260,7 @@ pub(crate) const RULES: &[Rule] = &[
         id: "X2",
         name: "no crashes",
         promise: "no node panics or exits unexpectedly",
-        judge: crash_markers::judge,
+        judge: crashes::judge,
     },
 ];
 

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeSet;
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
 use super::trace::JobTrace;
-use super::words::{Id, RunRef};
+use super::values::{Id, RunRef};
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();

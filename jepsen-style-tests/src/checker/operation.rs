@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::command::Spec;
 use super::reply::{ActionResult, CancelResult, FinalState, SubmitResult};
-use super::words::{Id, RunRef, WallTime};
-use crate::history::{Event, EventKind};
+use super::values::{Id, RunRef, WallTime};
+use crate::history::format::{Event, EventKind};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Operation {

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
-use super::words::Id;
-use crate::history::{Exec, ExecEvent};
+use super::values::Id;
+use crate::history::format::{Exec, ExecEvent};
 
 /// What keeps a TaskTracker's process from stopping itself.
 const PARALYSING: &[&str] = &["pause", "starv", "cpu", "freeze"];

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
 use super::model::Model;
 use super::operation::{ObservedJob, Operation, OperationResult, Page};
 use super::reply::FinalState;
-use super::words::Id;
+use super::values::Id;
 
 /// The results so far of comparing reads with the model.
 #[derive(Debug, Default)]

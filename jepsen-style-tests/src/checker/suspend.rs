@@ -2,10 +2,10 @@
 //! job are dispatched. After a delete, none are. Rules K1 and K5 check the final states of the occurrences
 //! during a suspension.
 
-use super::case::Analysis;
+use super::analysis::Analysis;
 use super::finding::Finding;
 use super::trace::{Execution, Suspension};
-use super::words::Id;
+use super::values::Id;
 
 pub(super) fn judge(case: &Analysis<'_>) -> Finding {
     let mut finding = Finding::default();

@@ -8,7 +8,7 @@ use super::agreed_log::AgreedLog;
 use super::command::{Action, Command, JobPlan, JobRef, Request, Spec};
 use super::replay::Replay;
 use super::reply::{ActionResult, CancelResult, CompleteResult, Reply, SubmitResult};
-use super::words::{Id, RunRef};
+use super::values::{Id, RunRef};
 
 #[derive(Debug, Default)]
 pub(crate) struct Trace {

@@ -1,11 +1,11 @@
 //! Builds the jobs that the harness submits, and their JSON form in the history, which matches the log
 //! export.
 
-use raftsman::wire::pb;
-use raftsman::wire::pb::job::Schedule;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::job::Schedule;
 use serde_json::{Map, Value, json};
 
-use crate::stamp::{text_of_ns, wall_ns};
+use crate::host::timestamps::{text_of_ns, wall_ns};
 
 /// The node group of all jobs of a run.
 pub(crate) const GROUP: &str = "work";

@@ -1,7 +1,7 @@
 //! Makes the wall clock of one JobTracker jump, and resets it later.
 
 use super::Injection;
-use crate::clock::offset;
+use crate::host::clock_skew::offset;
 
 /// How far, in seconds.
 const JUMPS: [i64; 6] = [1, -1, 30, -30, 3600, -3600];

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use tokio::time::{sleep, timeout};
 
 use super::Injection;
-use crate::damage::files::{Area, damage};
+use crate::commands::damage::files::{Area, damage};
 
 /// Faults of the network may delay the repair.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(45);

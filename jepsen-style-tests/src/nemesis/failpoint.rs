@@ -7,11 +7,11 @@ use tokio::time::{Instant, sleep};
 
 use super::partition::{close, open};
 use super::{Injection, names, told};
-use crate::cluster::Cluster;
+use crate::cluster::jobtracker::JobTracker;
+use crate::cluster::topology::Cluster;
 use crate::generator::schedule::FaultTarget;
-use crate::history::{Fault, FaultEdge, FaultOutcome};
-use crate::jobtracker::JobTracker;
-use crate::netns::both_ways;
+use crate::history::format::{Fault, FaultEdge, FaultOutcome};
+use crate::host::network::both_ways;
 
 /// In `nemesis.jsonl`: the family's name.
 pub(crate) const WHAT: &str = "failpoint";

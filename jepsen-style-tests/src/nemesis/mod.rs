@@ -1,20 +1,20 @@
 //! The nemeses, which inject faults. One future starts, holds and heals each fault, and records when it did
 //! so.
 
-mod client;
+mod client_kill;
 mod clock;
 mod corrupt;
+mod cpu_starvation;
 mod disk;
 pub(crate) mod failpoint;
 mod kill;
-mod members;
+mod membership;
 mod network;
 mod partition;
 mod pause;
-mod power;
-mod rolling;
-mod starve;
-mod tracker;
+mod power_loss;
+mod rolling_restart;
+mod tasktracker;
 mod upgrade;
 mod wipe;
 
@@ -25,10 +25,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::cluster::Cluster;
+use crate::cluster::jobtracker::JobTracker;
+use crate::cluster::topology::Cluster;
 use crate::generator::schedule::{FaultTarget, FaultTrack, PlannedFault};
-use crate::history::FaultOutcome;
-use crate::jobtracker::JobTracker;
+use crate::history::format::FaultOutcome;
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
@@ -229,12 +229,12 @@ impl Injection {
         match self.plan.family {
             Nemesis::Kill => kill::run(self).await,
             Nemesis::Pause => pause::run(self).await,
-            Nemesis::Power => power::run(self).await,
+            Nemesis::Power => power_loss::run(self).await,
             Nemesis::Partition => partition::run(self).await,
-            Nemesis::TrackerKill => tracker::kill(self).await,
-            Nemesis::TrackerPause => tracker::pause(self).await,
-            Nemesis::TrackerCut => tracker::cut(self).await,
-            Nemesis::TrackerTwin => tracker::twin(self).await,
+            Nemesis::TrackerKill => tasktracker::kill(self).await,
+            Nemesis::TrackerPause => tasktracker::pause(self).await,
+            Nemesis::TrackerCut => tasktracker::cut(self).await,
+            Nemesis::TrackerTwin => tasktracker::twin(self).await,
             Nemesis::Loss => network::lose(self).await,
             Nemesis::Delay => network::delay(self).await,
             Nemesis::DiskFull => disk::full(self).await,
@@ -243,14 +243,14 @@ impl Injection {
             Nemesis::Wipe => wipe::run(self).await,
             Nemesis::Corrupt => corrupt::run(self).await,
             Nemesis::Clock => clock::run(self).await,
-            Nemesis::Rolling => rolling::run(self).await,
+            Nemesis::Rolling => rolling_restart::run(self).await,
             Nemesis::Upgrade => upgrade::run(self).await,
-            Nemesis::Members => members::run(self).await,
+            Nemesis::Members => membership::run(self).await,
             Nemesis::Failpoint => failpoint::run(self).await,
-            Nemesis::CpuStarve => starve::run(self).await,
+            Nemesis::CpuStarve => cpu_starvation::run(self).await,
             Nemesis::Flap => partition::flap(self).await,
-            Nemesis::ClientKill => client::kill(self).await,
-            Nemesis::TrackerPower => tracker::power(self).await,
+            Nemesis::ClientKill => client_kill::kill(self).await,
+            Nemesis::TrackerPower => tasktracker::power(self).await,
             Nemesis::Snapshot => {}
         }
     }

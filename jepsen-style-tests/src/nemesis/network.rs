@@ -1,9 +1,9 @@
 //! Degrades the network by dropping or delaying some packets.
 
 use super::{Injection, names};
-use crate::cluster::{CLIENTS, TRACKERS};
-use crate::delay::Delay;
-use crate::netns::{Direction, both_ways};
+use crate::cluster::topology::{CLIENTS, TRACKERS};
+use crate::host::network::{Direction, both_ways};
+use crate::host::packet_delay::Delay;
 
 /// The ways to and from one JobTracker, or all of them.
 fn ways(strike: &Injection) -> (Vec<Direction>, Vec<String>) {

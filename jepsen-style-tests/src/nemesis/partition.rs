@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::{Injection, names};
-use crate::cluster::{CLIENTS, TRACKERS};
-use crate::netns::{Direction, both_ways, one_way};
+use crate::cluster::topology::{CLIENTS, TRACKERS};
+use crate::host::network::{Direction, both_ways, one_way};
 
 /// How long a flapping link is down, and then up.
 const FLAP: Duration = Duration::from_millis(500);

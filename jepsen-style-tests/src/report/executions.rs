@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::svg::{Axis, LEFT, Plot};
 use crate::checker::{Analysis, End, Execution, RunRef};
-use crate::history::ExecEvent;
+use crate::history::format::ExecEvent;
 
 const ROW: f64 = 14.0;
 const ROWS_MAX: usize = 50;

@@ -2,10 +2,10 @@
 //! throughput, latency, faults, leaders and executions on a common time axis.
 
 mod executions;
-mod instants;
+mod occurrences;
 mod page;
 mod svg;
-mod tracks;
+mod timeline;
 mod traffic;
 
 use crate::checker::{Analysis, RuleFinding, Verdict};
@@ -16,8 +16,8 @@ pub(crate) fn render(case: &Analysis<'_>, verdict: Verdict, judged: &[RuleFindin
     let plots = [
         ("Operations a second", traffic::rate(case, &axis)),
         ("Latency of operations, logarithmic", traffic::latency(case, &axis)),
-        ("Terms and faults by target", tracks::draw(case, &axis)),
-        ("Instants of recurring jobs", instants::draw(case, &axis)),
+        ("Terms and faults by target", timeline::draw(case, &axis)),
+        ("Instants of recurring jobs", occurrences::draw(case, &axis)),
         ("Executions", executions::draw(case, &axis)),
     ];
     page::page(case, verdict, judged, &plots)

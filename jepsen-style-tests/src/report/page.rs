@@ -4,9 +4,9 @@
 use std::fmt::Write as _;
 
 use super::svg::escape;
-use crate::check::word;
 use crate::checker::{Analysis, RuleFinding, Verdict};
-use crate::history::FaultOutcome;
+use crate::commands::check::word;
+use crate::history::format::FaultOutcome;
 
 pub(super) fn page(
     case: &Analysis<'_>,

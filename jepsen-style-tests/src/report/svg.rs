@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use crate::checker::Analysis;
-use crate::history::FaultOutcome;
+use crate::history::format::FaultOutcome;
 
 /// The width of every plot, and what stands left of its time axis.
 pub(super) const WIDTH: f64 = 1160.0;

@@ -1,12 +1,12 @@
 //! Generates the jobs of each workload from the client's random number generator.
 
 use fastrand::Rng;
-use raftsman::wire::pb;
-use raftsman::wire::pb::job::Schedule;
+use raftsman::protocol::pb;
+use raftsman::protocol::pb::job::Schedule;
 
 use super::Workload;
+use crate::clients::feedback_listener::EARS;
 use crate::generator::spec::{JobBehavior, Kind, in_ms, job, span_ms};
-use crate::listener::EARS;
 
 /// Instants that ripen later than this are the misfire policy's: short, so that a failover makes some.
 const MISFIRE_AFTER_MS: u64 = 3_000;

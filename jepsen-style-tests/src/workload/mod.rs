@@ -1,14 +1,14 @@
 //! The workloads: which jobs and calls the clients issue during a test run, and how often.
 
+mod driver;
 mod jobs;
-mod player;
 
 use std::time::Duration;
 
-pub(crate) use player::{AcknowledgedJobs, WorkloadDriver};
+pub(crate) use driver::{AcknowledgedJobs, WorkloadDriver};
 
-use crate::cluster::TRACKERS;
-use crate::flood;
+use crate::clients::flood;
+use crate::cluster::topology::TRACKERS;
 use crate::generator::schedule::{FaultTarget, PlannedFault};
 use crate::generator::spec::GROUP;
 use crate::nemesis::Nemesis;

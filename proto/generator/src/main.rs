@@ -9,7 +9,7 @@ use std::{env, fs};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 
 /// The output directory, relative to the repository root.
-const OUTPUT_DIR: &str = "src/wire/generated";
+const OUTPUT_DIR: &str = "src/protocol/generated";
 const PUBLIC_PACKAGE: &str = "raftsman.v1";
 const PEER_PACKAGE: &str = "raftsman.internal.v1";
 /// The SDK needs only clients, so servers are compiled only for tests and with the `node` feature.
@@ -74,7 +74,7 @@ fn generate_rust(package: &str) -> Result<String> {
     let scratch = tempfile::tempdir().context("cannot create a temporary directory")?;
     let mut builder = tonic_prost_build::configure();
     if package != PUBLIC_PACKAGE {
-        builder = builder.extern_path(format!(".{PUBLIC_PACKAGE}"), "crate::wire::pb");
+        builder = builder.extern_path(format!(".{PUBLIC_PACKAGE}"), "crate::protocol::pb");
     }
     builder
         .bytes(".")
@@ -89,7 +89,7 @@ fn generate_rust(package: &str) -> Result<String> {
     Ok(erase_unary_types(&code))
 }
 
-/// Rewrites the generated code so that unary calls go through the type-erased `wire::unary`.
+/// Rewrites the generated code so that unary calls go through the type-erased `protocol::unary`.
 fn erase_unary_types(code: &str) -> String {
     const CLIENT_CALL: &str = "self.inner.unary(req, path, codec)";
     const METHOD: &str = "let method = ";
@@ -99,13 +99,13 @@ fn erase_unary_types(code: &str) -> String {
     for call in calls {
         if call.contains(CLIENT_CALL) {
             out.truncate(out.trim_end().len());
-            out += &call.replacen(CLIENT_CALL, "crate::wire::unary::ask(&mut self.inner, req, path)", 1);
+            out += &call.replacen(CLIENT_CALL, "crate::protocol::unary::ask(&mut self.inner, req, path)", 1);
         } else if call.contains("grpc.unary(method, req)") {
             let method =
                 out.split_off(out.rfind(METHOD).expect("a unary handler declares its method") + METHOD.len());
             let (method, space) = method.split_once(';').expect("the declaration ends with a semicolon");
             out += &format!(
-                "crate::wire::unary::Method::new({method});{space}let codec = crate::wire::unary::Untyped;{call}"
+                "crate::protocol::unary::Method::new({method});{space}let codec = crate::protocol::unary::Untyped;{call}"
             );
         } else {
             out += &format!("let codec = tonic_prost::ProstCodec::default();{call}");

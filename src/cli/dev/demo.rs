@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::cli::failure::CommandResult;
+use crate::cli::common::failure::CommandResult;
+use crate::cli::common::output::print_stdout;
 use crate::cli::job::NODE_GROUP_DEFAULT;
-use crate::cli::output::print_stdout;
 use crate::client::{JobAction, JobClient, JobRef, Retry, Submit, SubmitOutcome};
 use crate::domain::Millis;
 use crate::jobtracker::JobTracker;
-use crate::wire::pb::access_service_client::AccessServiceClient;
-use crate::wire::{duration, pb};
+use crate::protocol::pb::access_service_client::AccessServiceClient;
+use crate::protocol::{duration, pb};
 /// A slow script that prints its progress, so that the user can watch it run and its log grow.
 const SLOW_SCRIPT: &str = "for part in $(seq 1 12); do echo \"imported part $part of 12\"; sleep 1.5; done";
 const FAILING_SCRIPT: &str = "echo 'cannot reach the warehouse: connection refused' >&2; exit 1";

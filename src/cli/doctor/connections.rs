@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::Finding;
-use crate::wire::pb;
+use crate::protocol::pb;
 
 /// `views` holds the status that each reachable member reported. A member without one is reported elsewhere.
 pub(super) fn findings(views: &[pb::StatusResponse]) -> Vec<Finding> {
@@ -44,7 +44,7 @@ fn finding(from: &pb::ClusterNode, to: &pb::ClusterNode, limit: Option<prost_typ
 mod tests {
     use super::*;
     use crate::domain::Millis;
-    use crate::wire::duration;
+    use crate::protocol::duration;
 
     /// The status from one member. A peer without a round trip is unreachable.
     fn view(from: &str, round_trips: [Option<u64>; 4]) -> pb::StatusResponse {

@@ -4,8 +4,8 @@
 //! Importing that one again would repeat its work, so only the audit log counts as proof of a deletion.
 
 use crate::client::{ClientError, JobClient, JobRef};
-use crate::wire::pb::audit_service_client::AuditServiceClient;
-use crate::wire::{Reason, pb};
+use crate::protocol::pb::audit_service_client::AuditServiceClient;
+use crate::protocol::{Reason, pb};
 
 /// The `what` of a deletion in the audit log.
 pub(super) const JOB_DELETE: &str = "job delete";

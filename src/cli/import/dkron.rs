@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
+use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
-use super::super::failure::{CommandResult, Failure};
-use super::carry_out::execute;
+use super::execute::execute;
 use super::file::read_bytes;
 use super::report::{Origin, Report};
 use crate::calendar::normalize_zone;
-use crate::dkron::{FileJobs, Options, needs_zone, plan, read};
 use crate::domain::{Clock, FieldError, Millis, SystemClock};
+use crate::import::dkron::{FileJobs, Options, needs_zone, plan, read};
 use crate::import::{CronZone, read_to_string};
 
 const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };

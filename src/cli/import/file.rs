@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::super::failure::Failure;
-use super::super::output::print_stderr;
+use super::super::common::failure::Failure;
+use super::super::common::output::print_stderr;
 use crate::domain::FieldError;
 use crate::import::{BYTES_MAX, FileError, ReadOptions, Record, SourceTable, TableData, read};
 
@@ -146,7 +146,7 @@ pub(super) fn read_bytes(path: &str) -> Result<Vec<u8>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lts::Table;
+    use crate::import::lts::Table;
 
     const ROWS: &str = "task_id,task_tracker_node_group\nt,g\n";
 

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use super::super::GlobalOptions;
+use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
-use super::super::failure::{CommandResult, Failure};
-use super::carry_out::execute;
+use super::execute::execute;
 use super::file::{Files, read_files};
 use super::report::{Origin, Report};
 use crate::domain::{Clock, Millis, SystemClock};
+use crate::import::lts::{Options, Table, plan};
 use crate::import::{Encoding, QuoteStyle, ReadOptions};
-use crate::lts::{Options, Table, plan};
 
 const LTS: Origin = Origin { name: "LTS", id_key: "lts_job_id" };
 

@@ -1,8 +1,8 @@
 //! `raftsman import`: imports jobs from other schedulers.
 
-mod carry_out;
 mod deleted;
 mod dkron;
+mod execute;
 mod file;
 mod lts;
 mod preview;
@@ -12,7 +12,7 @@ mod xxl_job;
 use clap::Subcommand;
 
 use super::GlobalOptions;
-use super::failure::CommandResult;
+use super::common::failure::CommandResult;
 
 /// Import jobs from another scheduler
 #[derive(Debug, clap::Args)]

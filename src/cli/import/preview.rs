@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::super::GlobalOptions;
-use super::super::connect::cluster;
-use super::super::failure::Failure;
-use super::super::output::warn;
+use super::super::common::connect::cluster;
+use super::super::common::failure::Failure;
+use super::super::common::output::warn;
 use super::deleted::{JOB_DELETE, job_audit};
 use super::report::{JobOutcome, Report};
 use crate::client::{ClientError, JobClient, JobRef};
 use crate::domain::{Clock, Millis, SystemClock, Timestamp};
-use crate::wire::{Reason, pb, read_timestamp, timestamp};
+use crate::protocol::{Reason, pb, read_timestamp, timestamp};
 
 /// Lookups in flight, to hide the round trips.
 const IN_FLIGHT_MAX: usize = 64;

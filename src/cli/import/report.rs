@@ -7,7 +7,7 @@ use std::io;
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
-use super::super::output::{Column, Format, Row, Shape, column, print_stderr, warn, wide};
+use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, warn, wide};
 use crate::import::{Disposition, Entry, ImportedJob, Note, Plan, Reason};
 
 /// The result of submitting one job.
@@ -271,8 +271,8 @@ fn table_lines(entry: &Entry, result: RowOutcome<'_>) -> Vec<TableLine> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::import::lts::{Options, Table, plan};
     use crate::import::{ReadOptions, read};
-    use crate::lts::{Options, Table, plan};
 
     fn report(dry_run: bool) -> Report {
         let csv = "task_id,task_tracker_node_group,cron_expression,trigger_time\n\

@@ -3,15 +3,15 @@
 use std::path::PathBuf;
 
 use super::super::GlobalOptions;
+use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
-use super::super::failure::{CommandResult, Failure};
-use super::carry_out::execute;
+use super::execute::execute;
 use super::file::{Files, read_files};
 use super::report::{Origin, Report};
 use crate::calendar::normalize_zone;
 use crate::domain::{Clock, Millis, SystemClock};
+use crate::import::xxl_job::{Options, Table, plan};
 use crate::import::{CronZone, Encoding, QuoteStyle, ReadOptions};
-use crate::xxl_job::{Options, Table, plan};
 
 const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
 

@@ -5,14 +5,14 @@ use serde_json::json;
 
 use super::super::GlobalOptions;
 use super::super::cluster::confirm;
-use super::super::connect::{new_idempotency, selections};
-use super::super::failure::{CommandResult, Failure};
-use super::super::output::{Row, Shape, column, print_stderr};
+use super::super::common::connect::{new_idempotency, selections};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::output::{Row, Shape, column, print_stderr};
 use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
 use super::show::Filter;
 use crate::client::JobClient;
-use crate::wire::{Reason, pb};
+use crate::protocol::{Reason, pb};
 
 /// The number of ids per request. Progress is printed after each request.
 const BATCH_SIZE: usize = 1_000;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::connect::{jobs, selections};
-use super::super::failure::Failure;
-use super::super::output::print_stderr;
+use super::super::common::connect::{jobs, selections};
+use super::super::common::failure::Failure;
+use super::super::common::output::print_stderr;
 use crate::client::JobClient;
-use crate::wire::pb;
+use crate::protocol::pb;
 
 /// The most job ids that one filter may name.
 const FILTER_IDS_MAX: usize = 1_000;

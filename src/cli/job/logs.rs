@@ -6,16 +6,16 @@ use clap::ValueEnum;
 use prost::Message as _;
 
 use super::super::GlobalOptions;
-use super::super::failure::{CommandResult, Failure};
-use super::super::json::{self, JsonObject};
-use super::super::level::Level;
-use super::super::output::{Column, Format, Output, Row, Shape, column, print_stderr, wide};
-use super::super::page::{page_size, wants_more};
-use super::super::span::{TimeBound, time_range};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::{self, JsonObject};
+use super::super::common::output::{Column, Format, Output, Row, Shape, column, print_stderr, wide};
+use super::super::common::pagination::{page_size, wants_more};
+use super::super::common::time_args::{TimeBound, time_range};
+use super::super::job_log_level::Level;
 use super::NODE_GROUP_DEFAULT;
 use super::target::job_or_run_id;
 use crate::client::{JobClient, JobRef};
-use crate::wire::pb;
+use crate::protocol::pb;
 
 /// Show the job log: lifecycle events and output from job code
 ///

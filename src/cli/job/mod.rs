@@ -1,13 +1,13 @@
 //! `raftsman job`: its subcommands, and the table rows for jobs and runs that they share.
 
-mod act;
 mod bulk;
 mod bulk_preview;
 mod bulk_targets;
-mod counted;
+mod cancel_retry;
 mod logs;
+mod manage;
+mod run_counts;
 mod show;
-mod steer;
 mod submit;
 mod target;
 mod update;
@@ -16,10 +16,10 @@ mod wait;
 use clap::Subcommand;
 
 use super::GlobalOptions;
-use super::failure::CommandResult;
-use super::json::{self, JsonObject};
-use super::output::{Column, Row, column, wide};
-use crate::wire::pb;
+use super::common::failure::CommandResult;
+use super::common::json::{self, JsonObject};
+use super::common::output::{Column, Row, column, wide};
+use crate::protocol::pb;
 
 /// The node group used when a command specifies none. `raftsman dev` runs a TaskTracker for it.
 pub(super) const NODE_GROUP_DEFAULT: &str = "default";
@@ -39,14 +39,14 @@ enum Subcommands {
     Runs(show::Runs),
     Wait(wait::Wait),
     Update(Box<update::Update>),
-    Cancel(act::Cancel),
-    Terminate(act::Terminate),
-    Retry(act::Retry),
-    Dismiss(act::Dismiss),
-    Suspend(steer::Suspend),
-    Resume(steer::Resume),
-    Trigger(steer::Trigger),
-    Delete(steer::Delete),
+    Cancel(cancel_retry::Cancel),
+    Terminate(cancel_retry::Terminate),
+    Retry(cancel_retry::Retry),
+    Dismiss(cancel_retry::Dismiss),
+    Suspend(manage::Suspend),
+    Resume(manage::Resume),
+    Trigger(manage::Trigger),
+    Delete(manage::Delete),
     Bulk(Box<bulk::Bulk>),
     Logs(logs::Logs),
 }

@@ -3,16 +3,16 @@
 use clap::ValueEnum;
 
 use super::super::GlobalOptions;
-use super::super::failure::{CommandResult, Failure};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::{self, JsonObject};
+use super::super::common::output::{Column, Format, Row, Shape, column, wide, write_raw};
+use super::super::common::pagination::{Limit, page_size, wants_more};
+use super::super::common::time_args::{TimeBound, time_range};
 use super::super::group::warn_if_unknown;
-use super::super::json::{self, JsonObject};
-use super::super::output::{Column, Format, Row, Shape, column, wide, write_raw};
-use super::super::page::{Limit, page_size, wants_more};
-use super::super::span::{TimeBound, time_range};
 use super::target::{Target, job_id};
-use super::{JOB_COLUMNS, RUN_COLUMNS, counted, job_row, run_row};
+use super::{JOB_COLUMNS, RUN_COLUMNS, job_row, run_counts, run_row};
 use crate::client::JobRef;
-use crate::wire::pb;
+use crate::protocol::pb;
 
 /// Show a job; -o json includes its active or last run
 ///
@@ -270,7 +270,7 @@ impl List {
             let mut page = client.list_jobs(request.clone()).await?;
             let now = page.read.and_then(|read| read.time);
             if needs_counts {
-                counted::fill_in(&client, &mut page.jobs, rows_are_runs).await?;
+                run_counts::fill_in(&client, &mut page.jobs, rows_are_runs).await?;
             }
             rows.extend(
                 page.jobs.iter().map(|job| if rows_are_runs { entry_row(job, now) } else { job_row(job) }),

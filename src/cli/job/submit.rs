@@ -8,17 +8,17 @@ use clap::ValueEnum;
 use serde_json::json;
 
 use super::super::GlobalOptions;
-use super::super::connect::{jobs, random_request_id};
+use super::super::common::connect::{jobs, random_request_id};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::enum_name;
+use super::super::common::output::{Row, Shape, column, print_stderr};
+use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, ZONE_DEFAULT, explain};
-use super::super::failure::{CommandResult, Failure};
-use super::super::json::enum_name;
-use super::super::output::{Row, Shape, column, print_stderr};
-use super::super::span::TypedTime;
 use super::NODE_GROUP_DEFAULT;
 use super::wait::Waiter;
 use crate::client::SubmitOutcome;
 use crate::domain::{DstRule, Millis, limits};
-use crate::wire::{duration, pb, timestamp};
+use crate::protocol::{duration, pb, timestamp};
 
 /// Submit a job
 ///
@@ -446,7 +446,7 @@ async fn submit_or_save(
 fn parse_error(rejection: pb::Refusal) -> Failure {
     use crate::client::ClientError;
     use crate::domain::FieldError;
-    use crate::wire::{Reason, RpcError};
+    use crate::protocol::{Reason, RpcError};
     let reason = Reason::from_wire(&rejection.reason).unwrap_or(Reason::Internal);
     let violations =
         rejection.violations.into_iter().map(|violation| FieldError::new(violation.field, violation.problem));
@@ -485,7 +485,7 @@ mod tests {
     fn omitted_flags_use_the_domain_defaults() {
         let received = Timestamp::from_millis(1_000);
         let spec =
-            crate::wire::parse_job(job(&["echo", "--task-id", "t"]), received).expect("the job is valid");
+            crate::protocol::parse_job(job(&["echo", "--task-id", "t"]), received).expect("the job is valid");
         let group = crate::domain::NodeGroup::new(NODE_GROUP_DEFAULT).unwrap();
         let (task, kind) =
             (crate::domain::TaskId::new("t").unwrap(), crate::domain::Kind::new("echo").unwrap());
@@ -535,7 +535,7 @@ mod tests {
             "shop",
         ];
         let received = Timestamp::from_millis(1_000);
-        let spec = crate::wire::parse_job(job(&line), received).expect("the job is valid");
+        let spec = crate::protocol::parse_job(job(&line), received).expect("the job is valid");
         expect_test::expect![[r#"
             JobSpec {
                 task_id: t1,

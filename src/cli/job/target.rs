@@ -2,7 +2,7 @@
 
 use clap::ArgGroup;
 
-use super::super::failure::Failure;
+use super::super::common::failure::Failure;
 use super::NODE_GROUP_DEFAULT;
 use crate::client::{JobClient, JobRef};
 use crate::domain::{JobId, RunId};

@@ -2,17 +2,17 @@
 //! yet.
 
 use super::super::GlobalOptions;
-use super::super::connect::{jobs, new_idempotency};
+use super::super::common::connect::{jobs, new_idempotency};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::{enum_name, job_state, to_json};
+use super::super::common::output::{Row, Shape, column};
+use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, explain};
-use super::super::failure::{CommandResult, Failure};
-use super::super::json::{enum_name, job_state, to_json};
-use super::super::output::{Row, Shape, column};
-use super::super::span::TypedTime;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
 use super::target::Target;
 use crate::client::JobRef;
 use crate::domain::{DstRule, Millis};
-use crate::wire::{duration, pb, timestamp};
+use crate::protocol::{duration, pb, timestamp};
 use bytes::Bytes;
 
 /// Update an active job, creating a new revision

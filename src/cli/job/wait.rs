@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use super::super::GlobalOptions;
-use super::super::failure::{CommandResult, Failure};
-use super::super::json::{self, JsonObject};
-use super::super::output::{Row, Shape, column, print_stderr, wide, write_raw};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::{self, JsonObject};
+use super::super::common::output::{Row, Shape, column, print_stderr, wide, write_raw};
 use super::shortened;
 use super::target::RunTarget;
 use crate::client::{ClientError, JobClient};
 use crate::domain::Millis;
-use crate::wire::{Reason, pb};
+use crate::protocol::{Reason, pb};
 
 /// Wait for a job or run to finish; exits 7 if it does not succeed
 ///
@@ -161,7 +161,7 @@ mod tests {
     use clap::Parser as _;
 
     use super::*;
-    use crate::wire::RpcError;
+    use crate::protocol::RpcError;
 
     #[test]
     fn run_succeeds_by_its_own_state_and_job_by_the_job_state() {

@@ -13,7 +13,7 @@
 mod planted;
 mod record;
 mod replay;
-mod shelf;
+mod spool;
 #[cfg(test)]
 mod tests;
 
@@ -30,13 +30,13 @@ use tokio::sync::watch;
 use super::ClientError;
 use super::batches::{BatchItem, CommitResult};
 use super::counters::AtomicCounters;
+use crate::connection::FailStoreError;
 use crate::domain::{Clock, SystemClock, Timestamp};
-use crate::link::FailStoreError;
-use crate::planted::{self as planting, Bug};
-use crate::wire::{Reason, RpcError, pb};
+use crate::fault_injection::planted::{self as planting, Bug};
+use crate::protocol::{Reason, RpcError, pb};
 use record::{DeadSubmission, SavedSubmission};
 pub(super) use replay::replay;
-use shelf::{Spool, SpoolError};
+use spool::{Spool, SpoolError};
 
 /// How long a submit is retried before it is saved. It is longer than an election.
 const SAVE_AFTER_DEFAULT: Duration = Duration::from_secs(3);
@@ -214,7 +214,7 @@ impl FailStoreContents {
     /// # Errors
     /// If the directory has no FailStore or cannot be read.
     pub fn read(directory: &Path) -> Result<FailStoreContents, FailStoreError> {
-        let (waiting, dead_letters) = shelf::read_contents(directory)?;
+        let (waiting, dead_letters) = spool::read_contents(directory)?;
         Ok(FailStoreContents { waiting, dead_letters })
     }
 }

@@ -2,14 +2,14 @@
 
 use std::panic::catch_unwind;
 
-use super::{shelf, tests};
+use super::{spool, tests};
 use crate::client::listen;
-use crate::planted::{ALL, Bug, Suite, plant_in_thread};
+use crate::fault_injection::planted::{ALL, Bug, Suite, plant_in_thread};
 
 /// Returns the test that must fail when `bug` is planted.
 fn test_for(bug: Bug) -> Option<fn()> {
     match bug {
-        Bug::FailStoreByTaskId => Some(shelf::tests::submissions_with_the_same_task_id_are_all_saved),
+        Bug::FailStoreByTaskId => Some(spool::tests::submissions_with_the_same_task_id_are_all_saved),
         Bug::FailStoreOfEachStart => Some(tests::restarted_client_keeps_its_identity_and_sends_saved_jobs),
         Bug::ReplayUnderANewKey => Some(tests::saved_submit_with_a_lost_response_is_applied_once),
         Bug::FailedHandlerIsAcknowledged => Some(listen::tests::failed_handler_is_not_acknowledged),

@@ -6,7 +6,7 @@
 
 use prost::Message;
 
-use crate::wire::pb;
+use crate::protocol::pb;
 
 /// The bit that marks a dead letter. The other bits are the submission's record number.
 const DEAD_BIT: u64 = 1 << 63;

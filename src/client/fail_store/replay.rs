@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::shelf::PendingBatch;
+use super::spool::PendingBatch;
 use super::{DeadLetter, FailStoreHandle};
 use crate::client::ClientError;
 use crate::client::batches::{CommitResult, split_response};
@@ -15,10 +15,10 @@ use crate::client::caller::{RetryingCaller, Route};
 use crate::client::counters::AtomicCounters;
 use crate::client::handle::rejection_error;
 use crate::client::sequences::Sequences;
+use crate::connection::FailStoreError;
 use crate::domain::{Clock, SystemClock};
-use crate::link::FailStoreError;
-use crate::planted::{self, Bug};
-use crate::wire::{Reason, RpcError, pb};
+use crate::fault_injection::planted::{self, Bug};
+use crate::protocol::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
 /// The delay after a failed attempt, unless the cluster specifies one.

@@ -1,8 +1,8 @@
 //! Reads tables from the files that databases, database tools and spreadsheets export.
 //!
-//! The format is detected from the content. Magic bytes identify gzip and workbooks (`sheet`). `text` detects
+//! The format is detected from the content. Magic bytes identify gzip and workbooks (`workbook`). `encoding` detects
 //! the character encoding. The first characters distinguish JSON (`json`), SQL (`sql`) and delimited text
-//! (`separated`), and the column names locate the header row and the separator. Every guess is reported in
+//! (`delimited`), and the column names locate the header row and the separator. Every guess is reported in
 //! [`TableData::assumed`]. A row with a value that is certainly corrupt is rejected (`columns`), never repaired by
 //! guessing.
 //!
@@ -10,11 +10,11 @@
 //! or JSON style (`taskId` is `task_id`). A [`TableSchema`] lists the expected columns.
 
 mod columns;
+mod delimited;
+mod encoding;
 mod json;
-mod separated;
-mod sheet;
 mod sql;
-mod text;
+mod workbook;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
@@ -249,7 +249,7 @@ pub fn read<T: SourceTable>(bytes: &[u8], options: ReadOptions) -> Result<Vec<Ta
     }
     let mut parts = match unsupported_format(bytes) {
         Some(form) => return Err(FileError::UnsupportedFormat(form)),
-        None if sheet::is_workbook(bytes) => sheet::read(bytes, T::SCHEMA)?,
+        None if workbook::is_workbook(bytes) => workbook::read(bytes, T::SCHEMA)?,
         None => read_text::<T>(&decode(bytes, options), options.dialect)?,
     };
     for row in parts.iter_mut().flat_map(|part| &mut part.rows) {
@@ -273,8 +273,8 @@ pub fn read_to_string(bytes: &[u8]) -> Result<String, FileError> {
     }
 }
 
-fn decode(bytes: &[u8], options: ReadOptions) -> text::DecodedText<'_> {
-    text::read(bytes, options.encoding.map(|encoding| encoding.0))
+fn decode(bytes: &[u8], options: ReadOptions) -> encoding::DecodedText<'_> {
+    encoding::read(bytes, options.encoding.map(|encoding| encoding.0))
 }
 
 fn is_gzip(bytes: &[u8]) -> bool {
@@ -282,16 +282,16 @@ fn is_gzip(bytes: &[u8]) -> bool {
 }
 
 fn read_text<T: SourceTable>(
-    text: &text::DecodedText<'_>,
+    text: &encoding::DecodedText<'_>,
     dialect: QuoteStyle,
 ) -> Result<Vec<TableData>, FileError> {
-    let content = text::with_line_feeds(&text.text);
-    let data = text::without_tool_warnings(&content);
+    let content = encoding::with_line_feeds(&text.text);
+    let data = encoding::without_tool_warnings(&content);
     let mut parts = match data.trim_start().chars().next() {
         None => vec![TableData::default()],
         Some(_) if sql::is_dump(data, T::SCHEMA) => sql::read::<T>(&content, dialect)?,
         Some('[' | '{') => json::read(data, T::SCHEMA)?,
-        Some(_) => vec![separated::read(data, dialect, T::SCHEMA)?],
+        Some(_) => vec![delimited::read(data, dialect, T::SCHEMA)?],
     };
     for part in &mut parts {
         part.assumed.extend(text.assumed.iter().cloned());

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::ChatRobot;
 use super::webhook::hmac;
 use crate::domain::Timestamp;
-use crate::wire::truncate_utf8;
+use crate::protocol::truncate_utf8;
 
 /// WeCom's limit, which is the lowest of the three.
 const TEXT_BYTES_MAX: usize = 2048;

@@ -10,9 +10,9 @@ use std::time::Instant;
 
 use super::options::AlarmOptions;
 use crate::domain::{AlarmRule, AlarmSubject, Millis, Timestamp};
-use crate::machine::alarm::{AlarmReading, AlarmRow};
-use crate::machine::command::{AlarmChange, AlarmState};
-use crate::machine::limits::ALARM_CHANGES_MAX;
+use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
+use crate::state_machine::schema::command::{AlarmChange, AlarmState};
+use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
 
 /// Identifies an alarm by its rule and subject.
 pub(super) type AlarmKey = (AlarmRule, AlarmSubject);

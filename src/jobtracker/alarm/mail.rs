@@ -9,7 +9,7 @@ use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 
 use super::{MailOptions, MailSecurity};
-use crate::process::host;
+use crate::platform::host;
 
 /// Sends one email to all recipients.
 ///

@@ -12,9 +12,9 @@ mod evaluate;
 #[cfg(feature = "server")]
 mod mail;
 #[cfg(feature = "server")]
-mod notice;
-mod numbers;
+mod notification;
 mod options;
+mod readings;
 mod rules;
 #[cfg(feature = "server")]
 mod targets;
@@ -32,19 +32,19 @@ use tokio::sync::watch;
 use super::JobTracker;
 use super::leader::AdmissionQueue;
 use crate::domain::{AlarmId, Timestamp};
-use crate::machine::alarm::AlarmRow;
-use crate::machine::command::{AlarmChange, AlarmState, SetAlarms};
-use crate::machine::{BaseError, Command};
 #[cfg(feature = "server")]
-use crate::process::Probe;
+use crate::platform::Probe;
+use crate::state_machine::schema::alarm::AlarmRow;
+use crate::state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms};
+use crate::state_machine::{BaseError, Command};
 use evaluate::{AlarmRows, EvaluationTime, Evaluator};
 #[cfg(feature = "server")]
 pub(super) use mail::is_address;
-use numbers::ClusterReadings;
 pub use options::{
     AlarmOptions, ChatRobot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
     default_severity,
 };
+use readings::ClusterReadings;
 use rules::{LocalReadings, RecentRuns};
 #[cfg(feature = "server")]
 pub use targets::TestError;
@@ -200,7 +200,7 @@ impl AlarmMonitor {
 
     async fn evaluate_cluster_rules(&mut self, tracker: &JobTracker) -> Result<(), BaseError> {
         let now = AlarmMonitor::now(tracker);
-        let finished = tracker.read_rows(|_| (), |rows, ()| numbers::finished(rows)).await?;
+        let finished = tracker.read_rows(|_| (), |rows, ()| readings::finished(rows)).await?;
         self.window.sample(now.monotonic, finished);
         let term = tracker.leader().map(|leader| leader.term);
         if term != self.term {

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::evaluate::{Finding, FindingLevel};
-use super::numbers::{Backlog, ClusterReadings, FinishedCounts};
 use super::options::AlarmOptions;
+use super::readings::{Backlog, ClusterReadings, FinishedCounts};
 use crate::domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
-use crate::machine::alarm::AlarmReading;
+use crate::state_machine::schema::alarm::AlarmReading;
 
 /// The subject of a `clock_skew` alarm when cluster time is ahead of the clocks, as opposed to one clock
 /// differing from the others.

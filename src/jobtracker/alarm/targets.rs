@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use super::notice::{Notification, NotificationSource};
+use super::notification::{Notification, NotificationSource};
 use super::options::{AlarmOptions, mail_target};
 use super::{MailOptions, TargetView, WebhookOptions, mail, webhook};
 use crate::domain::{AlarmTarget, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::AdmissionQueue;
-use crate::machine::command::{AlarmDelivery, AlarmsNotified};
-use crate::machine::limits::ALARM_CHANGES_MAX;
-use crate::machine::{BaseError, Command};
+use crate::state_machine::schema::command::{AlarmDelivery, AlarmsNotified};
+use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
+use crate::state_machine::{BaseError, Command};
 
 /// How often a target checks for work without being woken, because a silence may have expired or a reminder
 /// may be due.

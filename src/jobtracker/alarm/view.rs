@@ -5,9 +5,9 @@ use std::ops::Bound;
 use super::evaluate::AlarmRows;
 use crate::domain::{AlarmRule, AlarmSubject, AlarmTarget, Timestamp};
 use crate::jobtracker::JobTracker;
-use crate::machine::alarm::{AlarmRow, SilenceRow};
-use crate::machine::row::Row;
-use crate::machine::{self, BaseError, Key};
+use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::{self, BaseError, Key};
 
 /// An alarm, raised or recovered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub struct TargetView {
     pub error: Option<String>,
 }
 
-pub(super) fn rows(tables: &machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
+pub(super) fn rows(tables: &state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
     let (from, to) = Key::alarms();
     let mut rows = AlarmRows::new();
     for row in tables.scan(Bound::Included(&from), &to) {
@@ -53,7 +53,7 @@ pub(super) fn rows(tables: &machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
     Ok(rows)
 }
 
-fn silences(tables: &machine::Rows<'_>, now: Timestamp) -> Result<Vec<SilenceView>, BaseError> {
+fn silences(tables: &state_machine::Rows<'_>, now: Timestamp) -> Result<Vec<SilenceView>, BaseError> {
     let (from, to) = Key::silences();
     let mut silences = Vec::new();
     for row in tables.scan(Bound::Included(&from), &to) {
@@ -87,7 +87,7 @@ impl JobTracker {
     /// # Errors
     /// Fails if the disk cannot be read.
     pub fn alarms_of(
-        tables: &machine::Rows<'_>,
+        tables: &state_machine::Rows<'_>,
         now: Timestamp,
     ) -> Result<(Vec<AlarmView>, Vec<SilenceView>), BaseError> {
         let silences = silences(tables, now)?;

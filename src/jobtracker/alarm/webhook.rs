@@ -10,10 +10,10 @@ use reqwest::Url;
 use reqwest::header::CONTENT_TYPE;
 use sha2::Sha256;
 
-use super::notice::WebhookMessage;
+use super::notification::WebhookMessage;
 use super::{WebhookOptions, chat};
 use crate::domain::{Clock as _, SystemClock};
-use crate::http_client::{ProxyPolicy, Trust, client};
+use crate::net::http_client::{ProxyPolicy, Trust, client};
 
 /// The header that holds `sha256=` followed by the hexadecimal HMAC of the body.
 const SIGNATURE_HEADER: &str = "x-raftsman-signature";

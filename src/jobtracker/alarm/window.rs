@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
-use super::numbers::FinishedCounts;
+use super::readings::FinishedCounts;
 use crate::domain::NodeGroup;
 
 /// The approximate number of samples that cover the longest window.

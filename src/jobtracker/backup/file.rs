@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::domain::Timestamp;
-use crate::machine::{BaseError, Inventory, InventoryBuilder, RawRow};
+use crate::state_machine::{BaseError, Inventory, InventoryBuilder, RawRow};
 
 /// The format that this release writes, and the newest that it reads.
 pub(super) const FORMAT: u32 = 1;

@@ -9,9 +9,9 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::domain::Timestamp;
-use crate::machine::IdFloor;
-use crate::store::anew::{BootstrapError, KnownCluster, StoppedNode};
-use crate::store::blocking;
+use crate::state_machine::IdFloor;
+use crate::storage::blocking;
+use crate::storage::bootstrap::{BootstrapError, KnownCluster, StoppedNode};
 
 /// The timeout for connecting to another node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use super::file::{FileReader, SnapshotFileError, SnapshotSummary, all_rows};
 use crate::jobtracker::NodeOptions;
-use crate::machine::level::NEWEST;
-use crate::machine::{IdFloor, MissedPolicy, Restore};
-use crate::store::Node;
-use crate::store::anew::{self, BootstrapError};
+use crate::state_machine::schema::level::NEWEST;
+use crate::state_machine::{IdFloor, MissedPolicy, Restore};
+use crate::storage::Node;
+use crate::storage::bootstrap::{self, BootstrapError};
 
 /// The reason why a restore failed. The data directory is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -51,10 +51,10 @@ pub async fn restore(
     if *reader.head() != summary.head {
         return Err(SnapshotFileError::ChecksumMismatch.into());
     }
-    let rows = (Box::new(all_rows(reader)) as anew::RowsToRestore, summary.content.inventory.clone());
+    let rows = (Box::new(all_rows(reader)) as bootstrap::RowsToRestore, summary.content.inventory.clone());
     let mut work = Restore::new(floor.now, missed);
     let begun =
-        anew::restore(&options.data_dir, node(options), rows, (summary.head.term, floor), |machine| {
+        bootstrap::restore(&options.data_dir, node(options), rows, (summary.head.term, floor), |machine| {
             work.step(machine)
         });
     let begun = begun.await?;

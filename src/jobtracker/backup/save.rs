@@ -13,9 +13,10 @@ use tokio::time::timeout;
 
 use super::super::JobTracker;
 use super::file::{FileWriter, SnapshotFileHeader};
-use crate::machine::row::Row;
-use crate::machine::{Key, codec};
-use crate::store::{StateCheckpoint, spawn_low_priority};
+use crate::state_machine::Key;
+use crate::state_machine::schema::codec;
+use crate::state_machine::schema::row::Row;
+use crate::storage::{StateCheckpoint, spawn_low_priority};
 
 /// The size of a chunk, and the number of chunks that may be queued for the reader.
 const CHUNK_BYTES: usize = 256 << 10;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use reqwest::Url;
 
-use super::relations::Constraint;
+use super::constraints::Constraint;
 use super::{AlarmSettings, Config, SmtpSecurity};
 use crate::domain::{AlarmRule, AlarmSeverity, AlarmTarget};
 use crate::jobtracker::alarm::{

@@ -1,7 +1,7 @@
 //! Fuzz target for the configuration file. Any input must either be rejected with a reason or yield settings
 //! that survive a round trip through TOML.
 
-use super::layers::from_text;
+use super::sources::from_text;
 use super::{LoadedConfig, resolve};
 
 pub(crate) fn config(data: &[u8]) {

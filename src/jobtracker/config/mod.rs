@@ -4,15 +4,15 @@
 //! `docs/reference/configuration.md`. The precedence is default < file < `RAFTSMAN_SECTION__KEY` < flag. An
 //! unknown key is an error. All violations are reported together, each with its key, its origin and the valid
 //! values. Limits that affect `apply` are not settings: they are replicated and changed by a command
-//! (`machine::limits`).
+//! (`state_machine::schema::limits`).
 
 mod alarms;
+mod constraints;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
-mod layers;
 mod reference;
-mod relations;
 mod setting;
+mod sources;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,19 +22,19 @@ use std::path::PathBuf;
 use ::config::Value;
 use xxhash_rust::xxh3::xxh3_64;
 
-use layers::SourceValue;
-pub use layers::{ConfigSources, Flag};
 pub use reference::default_file;
 use setting::Setting;
 pub use setting::{AuthMode, LogFormat, Size, SmtpSecurity};
+use sources::SourceValue;
+pub use sources::{ConfigSources, Flag};
 
 use super::leader::QueueCapacities;
 use super::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
 use crate::domain::{FieldError, Kind, Millis};
-use crate::machine::stats::MINUTE;
+use crate::net::tls::{Files, Mode as TlsMode, Names};
 use crate::raft::RaftConfig;
-use crate::store::FlushPolicy;
-use crate::tls::{Files, Mode as TlsMode, Names};
+use crate::state_machine::schema::stats::MINUTE;
+use crate::storage::FlushPolicy;
 
 /// The name and description of a section, for the reference.
 struct SectionText {
@@ -573,7 +573,7 @@ fn resolve(given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError> {
     }
     let known =
         given.into_iter().map(|source| source.into_iter().filter(|given| is_known(&given.key)).collect());
-    let merged = layers::merge(known.collect())?;
+    let merged = sources::merge(known.collect())?;
     let origins: BTreeMap<String, String> =
         merged.iter().map(|(key, value)| (key.clone(), origin(value))).collect();
 
@@ -583,7 +583,7 @@ fn resolve(given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError> {
     // An unparsable value is replaced by its default, and constraint errors about that default would be
     // confusing.
     let broken_constraints =
-        if readable { relations::check(&config).err().unwrap_or_default() } else { Vec::new() };
+        if readable { constraints::check(&config).err().unwrap_or_default() } else { Vec::new() };
     invalid.extend(unreadable.into_iter().chain(broken_constraints).map(|invalid| {
         let origin = origins.get(invalid.field.as_ref()).cloned().unwrap_or_else(|| DEFAULT.into());
         Violation { key: invalid.field.into_owned(), problem: invalid.problem, origin }

@@ -72,7 +72,7 @@ mod tests {
     use crate::domain::{FieldError, Millis};
     use crate::jobtracker::config::setting::{Setting, Size};
     use crate::jobtracker::config::{ConfigError, ConfigSources, Flag, load};
-    use crate::machine::limits::{FIELDS, LimitField, LimitUnit, Limits};
+    use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
 
     #[test]
     fn generated_page_and_default_file_are_up_to_date() {

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use ::config::ValueKind;
 
 use crate::domain::Millis;
-use crate::tls::Mode as TlsMode;
+use crate::net::tls::Mode as TlsMode;
 
 /// A type that a setting can have.
 pub(super) trait Setting: Sized {

@@ -4,14 +4,11 @@
 //! At most two entries are in flight, and new commands are batched meanwhile. An idle leader proposes
 //! immediately. The results of an entry are sent only after it is committed and applied.
 
-mod door;
-mod intake;
-pub mod lanes;
-mod leading;
-mod slow;
+pub mod admission;
+mod slow_entries;
+mod term;
 #[cfg(test)]
 mod tests;
-mod turns;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -21,21 +18,23 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use tokio::sync::{mpsc, watch};
 
-pub use door::{AdmissionControl, AdmissionPermit, AdmissionQueue, QueueCapacities, QueueFull};
-pub use lanes::weight_of;
-pub use leading::{ProposalOutcome, ToLeader};
-pub use slow::{LatencyBreakdown, SlowEntries, SlowEntry};
+pub use admission::controller::{
+    AdmissionControl, AdmissionPermit, AdmissionQueue, QueueCapacities, QueueFull,
+};
+pub use admission::queues::weight_of;
+pub use slow_entries::{LatencyBreakdown, SlowEntries, SlowEntry};
+pub use term::{ProposalOutcome, ToLeader};
 
-use crate::dispatch::DispatchConfig;
-use crate::dispatch::planner::{self, UnplannedJob};
 use crate::domain::{Clock, Millis, Timestamp};
-use crate::failpoint::failpoint;
-use crate::machine::{Applied, BaseError, find_purge};
-use crate::planted::{self, Bug};
+use crate::fault_injection::failpoint::failpoint;
+use crate::fault_injection::planted::{self, Bug};
+use crate::jobtracker::dispatch::DispatchConfig;
+use crate::jobtracker::dispatch::planner::{self, UnplannedJob};
 use crate::raft::{Leadership, ProposeError, RaftNode};
-use crate::store::{StateStore, blocking};
-use leading::{InFlightEntry, LeaderState};
-use slow::EntryTimeline;
+use crate::state_machine::{Applied, BaseError, find_purge};
+use crate::storage::{StateStore, blocking};
+use slow_entries::EntryTimeline;
+use term::{InFlightEntry, LeaderState};
 
 /// The maximum number of entries in flight: one is synced while the next is filled. One, three or four are no
 /// faster.

@@ -9,17 +9,19 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 use tokio::sync::{mpsc, oneshot};
 
-use super::leading::{LeaderState, ProposalOutcome, ToLeader};
-use super::{AdmissionControl, AdmissionQueue, QueueCapacities, lanes};
-use crate::dispatch::DispatchConfig;
+use super::admission::queues;
+use super::term::{LeaderState, ProposalOutcome, ToLeader};
+use super::{AdmissionControl, AdmissionQueue, QueueCapacities};
 use crate::domain::{
     self, Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Millis, NodeGroup,
     RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
 };
+use crate::jobtracker::dispatch::DispatchConfig;
 use crate::jobtracker::session::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
-use crate::machine::command::{Cancel, JobRef, RaiseLevel, RequestKey, SetLimits, Submit};
-use crate::machine::limits::Limits;
-use crate::machine::{BaseError, BaseStore, Command, RawRow, Reply, StateMachine, level};
+use crate::state_machine::schema::command::{Cancel, JobRef, RaiseLevel, RequestKey, SetLimits, Submit};
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::limits::Limits;
+use crate::state_machine::{BaseError, BaseStore, Command, RawRow, Reply, StateMachine};
 
 /// An empty base store, to which nothing is ever flushed.
 #[derive(Debug)]
@@ -112,7 +114,7 @@ impl Term {
     fn propose(&mut self, command: Command) -> Reply {
         let permit = self
             .admission
-            .try_acquire(AdmissionQueue::Request, lanes::weight(&command))
+            .try_acquire(AdmissionQueue::Request, queues::weight(&command))
             .expect("the queue has capacity");
         let (reply, mut response) = oneshot::channel();
         self.send(ToLeader::Propose { queue: AdmissionQueue::Request, command, permit, reply });
@@ -482,7 +484,9 @@ fn a_large_report_of_results_becomes_commands_that_replicas_can_decode() {
     term.receive(stream, FromTracker::Completed { results: vec![results[0].clone(); 300], has_room });
     let mut completed = 0;
     for command in term.commit() {
-        let decoded = crate::machine::codec::decode_command(crate::machine::codec::encode_command(&command));
+        let decoded = crate::state_machine::schema::codec::decode_command(
+            crate::state_machine::schema::codec::encode_command(&command),
+        );
         if let Command::Complete(complete) = decoded.expect("replicas can decode it") {
             completed += complete.results.len();
         }

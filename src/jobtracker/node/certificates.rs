@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{JobTracker, NodeOptions};
-use crate::refusals::RejectionLog;
-use crate::tls::{self, ActiveCertificate, Dialer, Files, Mode, Names, Port, TlsError};
+use crate::net::rejection_log::RejectionLog;
+use crate::net::tls::{self, ActiveCertificate, Dialer, Files, Mode, Names, Port, TlsError};
 
 /// The files are checked this often even without new connections, so that a failed renewal is logged.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -8,15 +8,15 @@ use futures_util::future::{BoxFuture, FutureExt};
 use tokio::sync::oneshot;
 
 use super::JobTracker;
-use super::leader_news::{LEADER_POLL, LeaderChanges};
-use super::once::Proposal;
+use super::deduplication::Proposal;
+use super::leader_changes::{LEADER_POLL, LeaderChanges};
 use crate::domain::{Actor, JobSpec};
-use crate::jobtracker::leader::lanes::{group_of, weight};
+use crate::jobtracker::leader::admission::queues::{group_of, weight};
+use crate::jobtracker::leader::admission::quotas::QuotaExceeded;
 use crate::jobtracker::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
-use crate::jobtracker::quotas::QuotaExceeded;
-use crate::machine::command::RequestKey;
-use crate::machine::{Command, JobState, Reply};
 use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
+use crate::state_machine::schema::command::RequestKey;
+use crate::state_machine::{Command, JobState, Reply};
 
 /// The retry delay that is suggested to a caller when an admission queue is full.
 const BUSY_RETRY: Duration = Duration::from_millis(50);

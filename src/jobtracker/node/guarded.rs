@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use super::JobTracker;
 use super::commands::{CommandError, Committed};
-use super::once::Proposal;
+use super::deduplication::Proposal;
 use crate::jobtracker::CallerContext;
-use crate::machine::command::Guarded;
-use crate::machine::guard::Guard;
-use crate::machine::reply::Rejection;
-use crate::machine::{Command, Reply, StateMachine, level};
+use crate::state_machine::apply::scope_guard::Guard;
+use crate::state_machine::schema::command::Guarded;
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::{Command, Reply, StateMachine};
 
 impl JobTracker {
     /// Proposes a command unless it exceeds the caller's scope. A denial is returned as a reply, like any

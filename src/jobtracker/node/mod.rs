@@ -1,14 +1,14 @@
 //! Starts and stops a JobTracker, and provides the interface that the API layers use.
 
-mod answers;
 #[cfg(feature = "server")]
 mod certificates;
 mod commands;
+mod deduplication;
+mod environment;
 mod guarded;
-mod leader_news;
-mod once;
+mod leader_changes;
 mod options;
-mod surroundings;
+mod response_cache;
 #[cfg(test)]
 mod tests;
 
@@ -26,48 +26,48 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-#[cfg(feature = "server")]
-use super::access::AuthState;
 use super::alarm::{self, Alarms};
-use super::announced::ForwardTickets;
+#[cfg(feature = "server")]
+use super::auth::authenticate::AuthState;
 use super::disk_guard;
-use super::introductions::TaskTrackerRegistry;
+use super::forward_tickets::ForwardTickets;
+use super::leader::admission::quotas::{self, Quotas};
 use super::leader::{self, LeaderContext, LeaderHandle, SlowEntries};
+use super::log_compaction;
 use super::log_tail::{LogTail, LogTailError};
 #[cfg(feature = "server")]
 use super::metrics::GroupLabels;
-use super::monitor;
 use super::progress::Progress;
-use super::quotas::{self, Quotas};
-use super::snapshots;
+use super::stats_reporter;
+use super::tasktracker_info::TaskTrackerRegistry;
 #[cfg(feature = "server")]
 use super::traces;
 use super::waiters::{JobWatcher, Waiters};
-use crate::dispatch::DispatchConfig;
 use crate::domain::{Clock, JobId, Millis, Timestamp};
-use crate::machine::{BaseError, Rows, StateMachine};
-use crate::planted::{self, Bug};
-use crate::ports::ConnectionLimiter;
-use crate::process::{FileShares, Probe, ProcessInfo};
+use crate::fault_injection::planted::{self, Bug};
+use crate::jobtracker::dispatch::DispatchConfig;
+use crate::net::listener::ConnectionLimiter;
+use crate::net::rejection_log::RejectionLog;
 #[cfg(feature = "server")]
-use crate::raft::server;
+use crate::net::tls::Dialer;
+use crate::net::tls::TlsError;
+use crate::platform::{FileShares, Probe, ProcessInfo};
+use crate::protocol::RpcError;
+#[cfg(feature = "server")]
+use crate::raft::transport::server;
 use crate::raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, StartError};
-use crate::refusals::RejectionLog;
+use crate::state_machine::{BaseError, Rows, StateMachine};
 #[cfg(feature = "server")]
-use crate::store::StateCheckpoint;
-use crate::store::{
+use crate::storage::StateCheckpoint;
+use crate::storage::{
     DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
     blocking_in_place,
 };
-#[cfg(feature = "server")]
-use crate::tls::Dialer;
-use crate::tls::TlsError;
-use crate::wire::RpcError;
-pub use answers::{CachedResponse, ResponseCache, ResponseCacheKey};
 pub use commands::{CommandError, Committed, queue_of};
-use leader_news::LEADER_POLL;
+pub use environment::{ClientPort, ListenAddresses, NodeEnvironment, OpenStore, PeerPort};
+use leader_changes::LEADER_POLL;
 pub use options::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
-pub use surroundings::{ClientPort, ListenAddresses, NodeEnvironment, OpenStore, PeerPort};
+pub use response_cache::{CachedResponse, ResponseCache, ResponseCacheKey};
 
 /// Cluster time that is ahead of the clocks by less than this is not reported as paused, because it resumes
 /// before an operator could react.
@@ -132,7 +132,7 @@ struct Shared {
     certificates: std::sync::OnceLock<certificates::Certificates>,
     next_stream: AtomicU64,
     /// The results of commands that this node handled as the leader, by request id.
-    command_results: ResponseCache<once::ProposalResult>,
+    command_results: ResponseCache<deduplication::ProposalResult>,
     #[cfg(feature = "server")]
     group_labels: Mutex<GroupLabels>,
     /// The encoded responses of operations that are not commands.
@@ -309,21 +309,21 @@ impl JobTracker {
             stopped: CancellationToken::new(),
         });
         let tracker = JobTracker { shared };
-        tokio::spawn(snapshots::compact_log(tracker.clone(), log));
+        tokio::spawn(log_compaction::compact_log(tracker.clone(), log));
         let port = PeerPort {
             raft: context.raft.clone(),
             target: Arc::new(tracker.clone()),
             stop: tracker.shared.stopped.clone(),
         };
         tokio::spawn(lead(tracker.clone(), context, published, on_fatal));
-        tokio::spawn(monitor::report(tracker.clone()));
+        tokio::spawn(stats_reporter::report(tracker.clone()));
         tokio::spawn(disk_guard::watch(tracker.clone()));
         tokio::spawn(quotas::watch(tracker.clone()));
         alarm::start(&tracker);
         #[cfg(feature = "server")]
         traces::start(&tracker);
         #[cfg(feature = "server")]
-        super::access::start(&tracker);
+        super::auth::authenticate::start(&tracker);
         Ok((tracker, port))
     }
 

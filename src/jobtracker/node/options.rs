@@ -7,11 +7,11 @@ use std::time::Duration;
 use crate::domain::Kind;
 use crate::jobtracker::alarm::AlarmOptions;
 use crate::jobtracker::leader::QueueCapacities;
-use crate::machine::stats::MINUTE;
-use crate::ports::Network;
+use crate::net::listener::Network;
+use crate::net::tls;
 use crate::raft::RaftConfig;
-use crate::store::FlushPolicy;
-use crate::tls;
+use crate::state_machine::schema::stats::MINUTE;
+use crate::storage::FlushPolicy;
 
 /// The options with which a node is started.
 #[derive(Clone, Debug)]

@@ -9,8 +9,8 @@ use tokio::sync::mpsc;
 use super::{JobTracker, ListenAddresses, NodeEnvironment, NodeOptions};
 use crate::domain::SystemClock;
 use crate::raft::TcpDial;
-use crate::store::Store;
-use crate::store::mem_disk::MemDisk;
+use crate::storage::Store;
+use crate::storage::simulated_disk::MemDisk;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -3,7 +3,7 @@
 //! Tracing stores nothing extra. The leader follows the applied entries, and when a run ends, the tables hold
 //! its due time, its executions and its final state. Span ids are derived from run ids, so a duplicate export
 //! produces identical spans. Spans that the receiver does not accept in time are dropped and counted in the
-//! log. `rpc::trace_context` reads the incoming context, and `tasktracker::facts` passes it to runners.
+//! log. `api::services::job::trace_context` reads the incoming context, and `tasktracker::metadata` passes it to runners.
 
 pub mod otlp;
 mod runs;
@@ -16,8 +16,8 @@ use tokio::sync::mpsc;
 
 use super::{JobTracker, LogTailError};
 use crate::domain::RunId;
-use crate::machine::{Command, Rows, StateMachine};
-use crate::store::AppliedEntry;
+use crate::state_machine::{Command, Rows, StateMachine};
+use crate::storage::AppliedEntry;
 
 pub use runs::TraceParent;
 use settings::ExporterSettings;

@@ -7,8 +7,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::otlp::{Link, Span, SpanKind, attribute};
 use crate::domain::{Action, JobSpec, RunId, Schedule, Timestamp};
-use crate::machine::row::{Attempt, AttemptEnd, FinalState, HistoryRow};
-use crate::machine::{BaseError, Rows, RunState};
+use crate::state_machine::schema::row::{Attempt, AttemptEnd, FinalState, HistoryRow};
+use crate::state_machine::{BaseError, Rows, RunState};
 
 /// A parsed W3C `traceparent` header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout_at};
 use super::otlp::{self, Resource, ResourceSpans, ScopeSpans, Span, Traces, attribute};
 use super::settings::ExporterSettings;
 use crate::domain::{Clock as _, SystemClock};
-use crate::http_client::{ProxyPolicy, client};
+use crate::net::http_client::{ProxyPolicy, client};
 
 const RETRYABLE_STATUSES: [u16; 4] = [429, 502, 503, 504];
 const BACKOFF_FIRST: Duration = Duration::from_millis(500);

@@ -19,7 +19,7 @@ use tonic::Status;
 
 use super::node::RaftNode;
 use super::pb;
-use crate::store::{self, NodeId, SnapshotMeta, Vote};
+use crate::storage::{self, NodeId, SnapshotMeta, Vote};
 
 /// Records durably that the repair is complete. It may block.
 pub type FinishRepair = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
@@ -27,7 +27,7 @@ pub type FinishRepair = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 /// The repair that a node needs when it starts.
 #[derive(Clone)]
 pub struct PendingRepair {
-    pub repair: store::Repair,
+    pub repair: storage::Repair,
     pub finish: FinishRepair,
 }
 
@@ -126,7 +126,7 @@ impl RaftNode {
         self.wait_applied(index, timeout).await.map_err(|error| failed(&error))?;
         // The disk and the gate change together, also if the call is cancelled.
         let (finish, finished) = (Arc::clone(&pending.finish), self.shared.repair.finished.clone());
-        let finishing = store::blocking(move || {
+        let finishing = storage::blocking(move || {
             finish()?;
             finished.cancel();
             tracing::info!(index, "repair finished: this node counts in quorums again");
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     fn gate(term: Option<u64>) -> RepairGate {
-        let repair = store::Repair { reason: "a test".into(), term };
+        let repair = storage::Repair { reason: "a test".into(), term };
         RepairGate::new(Some(PendingRepair { repair, finish: Arc::new(|| Ok(())) }), 7)
     }
 

@@ -14,13 +14,13 @@ use openraft::Raft;
 use openraft::storage::RaftStateMachine;
 
 use super::super::error::Member;
-use super::super::hand_over::request_election_state;
-use super::super::network::Network;
+use super::super::fast_failover::request_election_state;
 use super::super::node::RaftNode;
 use super::super::pb;
-use super::super::peers::{CallError, ConnectionKind};
-use super::super::snapshot::SendableSnapshot;
-use crate::store::{NodeId, Types};
+use super::super::transport::network::Network;
+use super::super::transport::peers::{CallError, ConnectionKind};
+use super::super::transport::snapshot::SendableSnapshot;
+use crate::storage::{NodeId, Types};
 
 /// How often the leader checks for unresponsive members, and for the completion of its snapshot.
 const POLL_EVERY: Duration = Duration::from_millis(200);

@@ -13,18 +13,19 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::super::server::ServeError;
+use super::super::transport::server;
+use super::super::transport::server::ServeError;
 use super::super::{
     Digest, ForwardError, ForwardTarget, Forwarded, Member, NotApplied, PeerIdentity, ProposeError,
-    RaftConfig, RaftNode, RaftSetup, server,
+    RaftConfig, RaftNode, RaftSetup,
 };
-use super::cut::{PartitionDial, TestNetwork};
+use super::partition::{PartitionDial, TestNetwork};
 use crate::domain::{Actor, Identity, SystemClock};
-use crate::machine::command::{ClientOpen, RequestKey};
-use crate::machine::{Applied, Command, LogEntry};
-use crate::ports::ConnectionLimiter;
-use crate::store::{Node, NodeId, StateOptions, StateStore, Store};
-use crate::tls::Port;
+use crate::net::listener::ConnectionLimiter;
+use crate::net::tls::Port;
+use crate::state_machine::schema::command::{ClientOpen, RequestKey};
+use crate::state_machine::{Applied, Command, LogEntry};
+use crate::storage::{Node, NodeId, StateOptions, StateStore, Store};
 
 /// The timeout of every wait in these tests. It is far longer than any step needs, but still reports a hang
 /// quickly.

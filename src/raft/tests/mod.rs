@@ -4,7 +4,7 @@
 //! its own runtime, so that killing it closes its sockets as a process exit would.
 
 mod cluster;
-mod cut;
-mod garbage;
+mod failover;
+mod invalid_requests;
 mod members;
-mod survival;
+mod partition;

@@ -1,11 +1,11 @@
 //! The HTTP runner, which sends a POST request for each job, with the payload as the body and the job's
 //! metadata in headers.
 //!
-//! The response determines the outcome (see [`answer`]). Each request uses its own connection, and redirects
+//! The response determines the outcome (see [`response`]). Each request uses its own connection, and redirects
 //! are not followed (see `http_client`). Stopping the execution aborts the request.
 
-mod answer;
 mod request;
+mod response;
 #[cfg(test)]
 mod tests;
 
@@ -18,7 +18,7 @@ use reqwest::{Client, Url};
 
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
 use crate::domain::FieldError;
-use crate::http_client::{ProxyPolicy, Trust, client};
+use crate::net::http_client::{ProxyPolicy, Trust, client};
 
 /// The connect timeout, including the TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,7 +81,7 @@ impl HttpRunner {
             // everyone who can read the job.
             let sent = request.send().await.map_err(reqwest::Error::without_url);
             let describe = || format!("the call to {} failed", self.url.origin().ascii_serialization());
-            answer::result(sent.with_context(describe)?).await
+            response::result(sent.with_context(describe)?).await
         };
         tokio::select! {
             result = call => result,

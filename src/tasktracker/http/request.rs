@@ -10,7 +10,7 @@ use std::fmt::Write as _;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 
 use crate::tasktracker::JobContext;
-use crate::tasktracker::facts::METADATA_FIELDS;
+use crate::tasktracker::metadata::METADATA_FIELDS;
 
 /// The header that holds the params as JSON.
 const PARAMS: HeaderName = HeaderName::from_static("x-raftsman-params");

@@ -6,7 +6,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 use crate::domain::{Action, Millis, Outcome, limits};
-use crate::http_client::testing::{ca_file, https_service};
+use crate::net::http_client::testing::{ca_file, https_service};
 use crate::tasktracker::StopCause;
 use crate::tasktracker::runner;
 use crate::tasktracker::tests::context;

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use crate::domain::Millis;
-use crate::planted::{self, Bug};
+use crate::fault_injection::planted::{self, Bug};
 
 /// The maximum number of tracked unacknowledged heartbeats. Dropping older ones is safe, because it can only
 /// make the timeout expire earlier.

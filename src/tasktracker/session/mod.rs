@@ -9,32 +9,32 @@
 //! - An execution that the TaskTracker interrupted for its own reasons is returned to the cluster instead of
 //!   failing.
 
+mod events;
 mod heartbeat;
-mod lines;
-mod orders;
+mod local_requests;
+mod log_buffer;
 mod reports;
 mod samples;
 mod stopping;
 #[cfg(test)]
 mod tests;
-mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::StopCause;
-use super::kept::{self, Recovered};
 use super::pool::EndedExecution;
+use super::stored_results::{self, Recovered};
 use crate::domain::{Action, Millis, Outcome};
-use crate::wire::{Reason, pb, read_duration, result_to_wire, timestamp};
+use crate::protocol::{Reason, pb, read_duration, result_to_wire, timestamp};
+pub(super) use events::{Effect, Event, TaskTrackerInfo};
 use heartbeat::{Heartbeats, plus};
-use lines::LogBuffer;
+use log_buffer::LogBuffer;
 use pb::session_request::Message as ToCluster;
 use pb::session_response::Message as FromCluster;
 use reports::LEAVE_TIMEOUT;
 pub(super) use samples::ProcessUsage as MinuteStanding;
 use samples::Samples;
-pub(super) use words::{Effect, Event, TaskTrackerInfo};
 
 /// Defaults that apply until the cluster's welcome overrides them.
 const HEARTBEAT_DEFAULT: Millis = Millis::from_secs(1);
@@ -424,9 +424,9 @@ impl Session {
             run_id: running.push.run_id.clone(),
             ..result_to_wire(ended.execution, outcome)
         };
-        effects.push(Effect::SaveResult(kept::result(&result)));
+        effects.push(Effect::SaveResult(stored_results::result(&result)));
         if let Some(log_lines) = self.lines.unacknowledged(execution) {
-            effects.push(Effect::SaveLines(kept::lines(&log_lines)));
+            effects.push(Effect::SaveLines(stored_results::lines(&log_lines)));
         }
         self.highest_finished = self.highest_finished.max(execution);
         self.unacknowledged.insert(execution, Box::new(result));

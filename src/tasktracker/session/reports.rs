@@ -1,10 +1,10 @@
 //! Sends the messages that are due: heartbeats, log lines, results and the final `Leave`.
 
+use super::events::Effect;
 use super::heartbeat::plus;
-use super::words::Effect;
 use super::{Phase, Session};
 use crate::domain::Millis;
-use crate::wire::pb;
+use crate::protocol::pb;
 use pb::session_request::Message as ToCluster;
 
 /// How long a draining TaskTracker waits for the last acknowledgements after its drain timeout.

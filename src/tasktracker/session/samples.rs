@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use crate::domain::{Action, Millis};
-use crate::wire::{duration, pb};
+use crate::protocol::{duration, pb};
 
 /// The maximum number of buffered samples.
 const WAITING_MAX: usize = 500;

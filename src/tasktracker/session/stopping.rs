@@ -1,11 +1,11 @@
 //! Stops executions after a timeout, a partition or a drain, and kills those that do not stop in time.
 
+use super::events::Effect;
 use super::heartbeat::plus;
-use super::words::Effect;
 use super::{Draining, Session};
 use crate::domain::{ExecutionId, Millis};
+use crate::protocol::pb;
 use crate::tasktracker::StopCause;
-use crate::wire::pb;
 
 /// The grace period after a partition. It is short because the execution must end before the cluster runs the
 /// job elsewhere.

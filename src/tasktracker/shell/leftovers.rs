@@ -7,8 +7,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::family::{ProcessTree, describe_processes};
-use super::mark;
+use super::marker;
+use super::process_tree::{ProcessTree, describe_processes};
 
 /// The same short grace period that executions get when the TaskTracker is cut off.
 const GRACE: Duration = Duration::from_secs(1);
@@ -16,7 +16,7 @@ const GRACE: Duration = Duration::from_secs(1);
 /// Stops the job processes that an earlier process of `identity` left running on this host.
 pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
     let identity = identity.to_owned();
-    let scan = tokio::task::spawn_blocking(move || mark::abandoned_directories(&identity));
+    let scan = tokio::task::spawn_blocking(move || marker::abandoned_directories(&identity));
     let directories: Vec<PathBuf> = scan.await.expect("the scan does not panic");
     if directories.is_empty() {
         return;
@@ -33,7 +33,7 @@ pub(in crate::tasktracker) async fn stop_leftovers(identity: &str) {
     }
     let stuck = tree.stop(GRACE).await;
     if stuck.is_empty() {
-        directories.iter().for_each(|directory| mark::remove(directory));
+        directories.iter().for_each(|directory| marker::remove(directory));
     } else {
         tracing::error!(
             stuck = describe_processes(&stuck),

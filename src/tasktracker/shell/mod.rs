@@ -3,25 +3,25 @@
 //!
 //! Each output line becomes a business log line, and stdout is the result. A stopped run ends only after all
 //! its processes have exited, including those that left its process group (see `processes`). The built-in
-//! agent uses supervisors to ensure this even if the agent is killed (see `keeper`).
+//! agent uses supervisors to ensure this even if the agent is killed (see `supervisor`).
 //!
 //! A run that is not stopped ends with its main process. Its background processes are named in the job log
 //! and keep running by default. Those in the main process group are killed if they keep the output open.
 
-mod family;
 #[cfg(target_os = "linux")]
-mod keeper;
-#[cfg(target_os = "linux")]
-mod keepers;
+mod channel;
 #[cfg(target_os = "linux")]
 mod leftovers;
-#[cfg(target_os = "linux")]
-mod line;
-mod mark;
+mod marker;
 mod output;
+mod process_tree;
 mod processes;
 mod run;
 mod script;
+#[cfg(target_os = "linux")]
+mod supervisor;
+#[cfg(target_os = "linux")]
+mod supervisor_pool;
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -34,15 +34,15 @@ use bytes::Bytes;
 use super::environment::environment;
 use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
 #[cfg(target_os = "linux")]
-pub(crate) use keeper::run_supervisor_if_requested;
-#[cfg(target_os = "linux")]
-use keepers::SupervisorPool;
-#[cfg(target_os = "linux")]
 pub(super) use leftovers::stop_leftovers;
 use output::{CapturedOutput, OutputReader, Streams};
 use processes::{LaunchOptions, Processes};
 use run::CommandRun;
 use script::Program;
+#[cfg(target_os = "linux")]
+pub(crate) use supervisor::run_supervisor_if_requested;
+#[cfg(target_os = "linux")]
+use supervisor_pool::SupervisorPool;
 
 /// Supervisors exist only on Linux.
 #[cfg(not(target_os = "linux"))]

@@ -15,10 +15,10 @@ use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
 use tokio::process::{Child, Command};
 
 use super::SupervisorPool;
-use super::family::{Process, ProcessTree};
 #[cfg(target_os = "linux")]
-use super::line::{RunSpec, SupervisorChannel, SupervisorReport, SupervisorRequest};
-use super::mark::RunMarker;
+use super::channel::{RunSpec, SupervisorChannel, SupervisorReport, SupervisorRequest};
+use super::marker::RunMarker;
+use super::process_tree::{Process, ProcessTree};
 use super::script::Program;
 
 /// The parameters for starting a run.
@@ -79,7 +79,7 @@ impl Processes {
             arguments.push(marker.write_script(&script)?);
         }
         let mut environment = options.environment;
-        environment.push((super::mark::VARIABLE.into(), marker.directory().into()));
+        environment.push((super::marker::VARIABLE.into(), marker.directory().into()));
         let mut tree = ProcessTree::with_markers(vec![marker.directory().to_owned()]);
         #[cfg(target_os = "linux")]
         if let Some(supervisors) = supervisors
@@ -92,7 +92,7 @@ impl Processes {
                 directory: marker.directory().into(),
                 orphan_grace: options.orphan_grace,
                 may_stay: options.may_stay,
-                umask: crate::process::private::original_umask(),
+                umask: crate::platform::permissions::original_umask(),
             };
             channel.send(&SupervisorRequest::Run(Box::new(spec)), &options.files).await?;
             let parent = Parent::Supervisor(channel, Arc::clone(supervisors));
@@ -102,11 +102,11 @@ impl Processes {
         let mut command = Command::new(program);
         command.args(arguments).envs(environment).process_group(0);
         command.stdin(stdin).stdout(stdout).stderr(stderr);
-        let child = crate::process::private::with_original_umask(|| command.spawn())?;
+        let child = crate::platform::permissions::with_original_umask(|| command.spawn())?;
         tree.group = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         #[cfg(target_os = "linux")]
         if let Some(main) = tree.group {
-            super::mark::mark_process(main, marker.directory());
+            super::marker::mark_process(main, marker.directory());
         }
         Ok(Processes {
             parent: Parent::ThisProcess(child),

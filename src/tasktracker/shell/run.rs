@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use super::Background;
-use super::family::describe_processes;
 use super::output::OutputReader;
+use super::process_tree::describe_processes;
 use super::processes::Processes;
 use crate::tasktracker::{BizLogger, JobContext};
 
@@ -93,7 +93,7 @@ async fn handle_background(
     logger: &BizLogger,
     grace: Duration,
     background: Background,
-) -> Vec<super::family::Process> {
+) -> Vec<super::process_tree::Process> {
     if processes.remaining().await.is_empty() {
         return Vec::new();
     }

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::scene::{Fixture, Snapshot, changed};
+use super::fixture::{Fixture, Snapshot, changed};
 use crate::cluster::Cluster;
-use crate::gates::TcpProxy;
-use crate::processes::{Node, Processes};
+use crate::process_cluster::{Node, Processes};
+use crate::tcp_proxy::TcpProxy;
 
 /// A cluster with a live job, dead runs and feedback, none of which a command may touch.
 pub(super) async fn with_bystanders(nodes: usize) -> Fixture {

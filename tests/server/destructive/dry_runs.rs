@@ -1,12 +1,12 @@
 //! Tests that the dry run of a bulk retry lists exactly the runs that the real command retries.
 
-use raftsman::wire::pb;
+use raftsman::protocol::pb;
 use serde_json::json;
 
 use super::commands::reach;
-use super::scene::{Fixture, one_shot, periodic};
+use super::fixture::{Fixture, one_shot, periodic};
 use crate::cluster::Cluster;
-use crate::processes::Processes;
+use crate::process_cluster::Processes;
 
 /// The ids that a dry run lists, after checking that the real command rejects or skips all other selected ids.
 fn predicted(scene: &Fixture, filter: &str, selected: usize) -> Vec<String> {

@@ -3,17 +3,17 @@
 
 mod commands;
 mod dry_runs;
+mod fixture;
 mod imports;
-mod scene;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use raftsman::wire::pb;
+use raftsman::protocol::pb;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use scene::{Fixture, changed, one_shot, periodic};
+use fixture::{Fixture, changed, one_shot, periodic};
 
 /// The calls that may change something but neither delete, replace nor rerun.
 const OTHER_CALLS: &str = "OpenClient Resume SelectJobs PreviewCron Hear Poll Report Complete Return CreateToken Init AddNode \
@@ -232,7 +232,7 @@ async fn retention_spares_a_dead_run_and_names_the_limit_that_removed_a_job() {
         scene.finish_next(pb::Action::ExecuteSuccess).await;
     }
     scene.call("PATCH /v1/limits", json!({ "changes": [{ "name": "finished_runs_max", "value": 1 }] })).await;
-    let expire = raftsman::machine::Command::Expire;
+    let expire = raftsman::state_machine::Command::Expire;
     let within = Duration::from_secs(60);
     scene.cluster.nodes[0].command(expire.admission_queue(), expire, within).await.expect("it is applied");
     let removed = scene.keyed(&format!("GET /v1/jobs/{}", succeeded[0]), &Value::Null, "").await;

@@ -7,11 +7,11 @@
 //! The model does not support expiry, more due runs than fit into one entry, or random delays. It reports
 //! these cases, and the verdict of the replay is then unknown.
 
-mod acts;
-mod begin;
-mod end;
-mod request;
-mod rhythm;
+mod actions;
+mod deduplication;
+mod finish;
+mod recurrence;
+mod start;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -20,9 +20,9 @@ use serde_json::Value;
 
 use super::command::{Command, Spec};
 use super::reply::{CompleteResult, FinalState, Reply};
-use super::words::{Id, RunRef};
-use request::Requests;
-use rhythm::Recurrence;
+use super::values::{Id, RunRef};
+use deduplication::Requests;
+use recurrence::Recurrence;
 
 /// The reason why the model cannot continue.
 pub(crate) type Unsupported = String;

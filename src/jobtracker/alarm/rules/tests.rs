@@ -5,8 +5,8 @@ use std::time::Instant;
 use super::*;
 use crate::domain::{AlarmId, AlarmSeverity, Identity, RunId, Timestamp};
 use crate::jobtracker::alarm::evaluate::{AlarmRows, EvaluationTime, Evaluator};
-use crate::machine::alarm::AlarmRow;
-use crate::machine::command::AlarmState;
+use crate::state_machine::schema::alarm::AlarmRow;
+use crate::state_machine::schema::command::AlarmState;
 
 /// An evaluator with a simulated clock, and the rows that the state machine would hold.
 struct Harness {

@@ -1,0 +1,244 @@
+//! Rule A3: the operations on each job are linearizable. The rule uses only the clients' history, so it does
+//! not depend on a correct log. For each job it searches for an order of operations that respects real time
+//! and explains every result, allowing for the cluster's own transitions in between.
+//!
+//! The search uses just-in-time linearization (Lowe, 2017): an operation is forced to take effect only when
+//! its response arrives.
+
+mod job_state;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::analysis::Analysis;
+use super::finding::Finding;
+use super::operation::{Operation, OperationResult, Outcome};
+use super::values::seconds;
+use job_state::{JobLifecycle, Op};
+
+/// Configurations that are looked at for one answer; beyond that the job is unknown.
+const CONFIGURATIONS_MAX: usize = 200_000;
+/// Operations of one job that may be under way at once, for ever unknown ones included.
+const OPEN_MAX: usize = 60;
+
+/// One operation as one job sees it.
+#[derive(Clone, Debug)]
+struct Call {
+    req: String,
+    invoked: u64,
+    /// None of one whose answer never came.
+    ended: Option<u64>,
+    op: Op,
+}
+
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+    let mut finding = Finding::default();
+    for (job, calls) in calls(case, &mut finding) {
+        finding.checked(1);
+        finding.count("jobs", 1);
+        finding.count("operations", calls.len());
+        match search(&calls) {
+            SearchResult::AnOrder => {}
+            SearchResult::None { stuck_at } => {
+                finding.violation(explain(&job, &calls, stuck_at, case.evidence.info.started_ns));
+            }
+            SearchResult::TooMuch => finding.doubt(format!("{job}: too many orders to look at")),
+        }
+    }
+    finding
+}
+
+fn calls(case: &Analysis<'_>, finding: &mut Finding) -> BTreeMap<String, Vec<Call>> {
+    let mut all: BTreeMap<String, Vec<Call>> = BTreeMap::new();
+    let mut beyond = BTreeSet::new();
+    for operation in &case.operations {
+        if operation.outcome == Outcome::Fail || operation.is_stale_read() {
+            continue;
+        }
+        let tasks = operation.task_ids();
+        for (i, task) in tasks.iter().enumerate() {
+            match Op::of(operation, i) {
+                Some(op) => all.entry(task.clone()).or_default().push(call(operation, op)),
+                // Runs by hand bring an ended job back; a job that is deleted was never there.
+                None if ["retry", "suspend", "resume", "trigger", "delete"]
+                    .contains(&operation.f.as_str()) =>
+                {
+                    beyond.insert(task.clone());
+                }
+                None => {}
+            }
+        }
+    }
+    finding.count("jobs with acts by hand, not judged", beyond.len());
+    all.retain(|task, _| !beyond.contains(task));
+    all
+}
+
+fn call(operation: &Operation, op: Op) -> Call {
+    let ended = operation
+        .ended
+        .filter(|_| !matches!(operation.answer, OperationResult::None | OperationResult::Unreadable(_)));
+    Call { req: operation.req.clone(), invoked: operation.invoked, ended, op }
+}
+
+/// The result of the search for a linearization.
+#[derive(Debug, PartialEq)]
+enum SearchResult {
+    AnOrder,
+    /// The answer that fits nowhere.
+    None {
+        stuck_at: usize,
+    },
+    TooMuch,
+}
+
+/// A possible state, and which of the open operations have taken effect in it.
+type Configuration = (JobLifecycle, u64);
+
+fn search(calls: &[Call]) -> SearchResult {
+    let mut edges: Vec<(u64, bool, usize)> = Vec::new();
+    for (i, call) in calls.iter().enumerate() {
+        edges.push((call.invoked, false, i));
+        edges.extend(call.ended.map(|ended| (ended, true, i)));
+    }
+    edges.sort_unstable();
+    let mut slots: Vec<Option<usize>> = vec![None; OPEN_MAX];
+    let mut configurations: BTreeSet<Configuration> = BTreeSet::from([(JobLifecycle::default(), 0)]);
+    for (_, answered, i) in edges {
+        if !answered {
+            let Some(slot) = slots.iter().position(Option::is_none) else { return SearchResult::TooMuch };
+            slots[slot] = Some(i);
+            continue;
+        }
+        let slot = slots.iter().position(|open| *open == Some(i)).expect("it was opened before");
+        match until_taken(&configurations, slot, &slots, calls) {
+            None => return SearchResult::TooMuch,
+            Some(next) if next.is_empty() => return SearchResult::None { stuck_at: i },
+            Some(next) => configurations = next,
+        }
+        slots[slot] = None;
+    }
+    SearchResult::AnOrder
+}
+
+/// All configurations in which the operation of this slot has taken effect.
+fn until_taken(
+    configurations: &BTreeSet<Configuration>,
+    slot: usize,
+    slots: &[Option<usize>],
+    calls: &[Call],
+) -> Option<BTreeSet<Configuration>> {
+    let bit = 1 << slot;
+    let mut seen = configurations.clone();
+    let mut work: Vec<Configuration> = configurations.iter().copied().collect();
+    let mut taken = BTreeSet::new();
+    while let Some((life, effective)) = work.pop() {
+        if effective & bit != 0 {
+            taken.insert((life, effective & !bit));
+            continue;
+        }
+        let open = slots.iter().enumerate().filter(|(slot, _)| effective & (1 << slot) == 0);
+        let mut next: Vec<Configuration> = life.steps().into_iter().map(|life| (life, effective)).collect();
+        for (slot, i) in open.filter_map(|(slot, i)| Some((slot, (*i)?))) {
+            let after = life.after(&calls[i].op);
+            next.extend(after.into_iter().map(|life| (life, effective | 1 << slot)));
+        }
+        work.extend(next.into_iter().filter(|configuration| seen.insert(*configuration)));
+        if seen.len() > CONFIGURATIONS_MAX {
+            return None;
+        }
+    }
+    Some(taken)
+}
+
+fn explain(job: &str, calls: &[Call], stuck_at: usize, start_ns: u64) -> String {
+    let stuck = &calls[stuck_at];
+    let until = stuck.ended.unwrap_or(u64::MAX);
+    let mut before: Vec<&Call> = calls.iter().filter(|call| call.invoked <= until).collect();
+    before.sort_by_key(|call| call.invoked);
+    let told: Vec<String> = before
+        .iter()
+        .map(|call| {
+            let end = call.ended.map_or("?".into(), |ended| seconds(ended, start_ns));
+            format!("{} [{} .. {end}] {:?}", call.req, seconds(call.invoked, start_ns), call.op)
+        })
+        .collect();
+    format!("{job}: the answer to {} fits into no order of: {}", stuck.req, told.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::job_state::ObservedState;
+    use super::*;
+    use crate::checker::reply::{CancelResult, FinalState, SubmitResult};
+    use crate::checker::values::Id;
+
+    const JOB: Id = Id::new(3, 0);
+
+    fn call(invoked: u64, ended: impl Into<Option<u64>>, op: Op) -> Call {
+        Call { req: format!("r{invoked}"), invoked, ended: ended.into(), op }
+    }
+
+    fn submit() -> Op {
+        Op::Submit { periodic: false, replaces: false, answer: Some(SubmitResult::Accepted(JOB)) }
+    }
+
+    fn cancel(answer: CancelResult) -> Op {
+        Op::Cancel { answer: Some(answer) }
+    }
+
+    fn finished(fate: FinalState) -> Op {
+        cancel(CancelResult::AlreadyFinished { job: JOB, fate })
+    }
+
+    #[test]
+    fn what_could_have_been_is_accepted() {
+        let calls = [
+            call(0, 10, submit()),
+            call(20, 40, cancel(CancelResult::CancelRequested(JOB))),
+            call(25, 50, finished(FinalState::Succeeded)),
+            call(60, 70, Op::Get { seen: Some(ObservedState::Ended(JOB, FinalState::Succeeded)) }),
+        ];
+        assert_eq!(search(&calls), SearchResult::AnOrder);
+        // A submit whose answer never came may have been done, or not.
+        let lost = Op::Submit { periodic: false, replaces: false, answer: None };
+        let seen = call(30, 40, cancel(CancelResult::Cancelled(JOB)));
+        assert_eq!(search(&[call(0, None, lost.clone()), seen]), SearchResult::AnOrder);
+        assert_eq!(
+            search(&[call(0, None, lost), call(30, 40, cancel(CancelResult::NotFound))]),
+            SearchResult::AnOrder
+        );
+    }
+
+    #[test]
+    fn what_could_not_have_been_is_refused() {
+        let not_found = cancel(CancelResult::NotFound);
+        assert_eq!(
+            search(&[call(0, 10, submit()), call(20, 30, not_found.clone())]),
+            SearchResult::None { stuck_at: 1 }
+        );
+        // Concurrent with the submit it may stand before it.
+        assert_eq!(search(&[call(0, 25, submit()), call(20, 30, not_found)]), SearchResult::AnOrder);
+        let cancelled = cancel(CancelResult::Cancelled(JOB));
+        let requested = cancel(CancelResult::CancelRequested(JOB));
+        assert_eq!(
+            search(&[call(0, 1, submit()), call(2, 3, cancelled.clone()), call(4, 5, requested.clone())]),
+            SearchResult::None { stuck_at: 2 }
+        );
+        assert_eq!(
+            search(&[
+                call(0, 1, submit()),
+                call(2, 3, finished(FinalState::Dead)),
+                call(4, 5, finished(FinalState::Failed))
+            ]),
+            SearchResult::None { stuck_at: 2 }
+        );
+        assert_eq!(
+            search(&[
+                call(0, 1, submit()),
+                call(2, 3, cancelled),
+                call(4, 5, Op::Get { seen: Some(ObservedState::Executing(JOB)) })
+            ]),
+            SearchResult::None { stuck_at: 2 }
+        );
+    }
+}

@@ -1,0 +1,65 @@
+//! Rule O3: after a flood, the JobTrackers' memory, open files, connections and latency return to about their
+//! earlier levels. The best measurement after the flood counts, because noise from the host is temporary and
+//! a leak is not.
+
+use super::analysis::Analysis;
+use super::finding::Finding;
+use crate::history::format::{Flood, Usage};
+
+/// A measured quantity and its limit after the flood. The limit depends on the earlier value and on the
+/// number of changes made since.
+struct ResourceBound {
+    what: &'static str,
+    of: fn(&Usage) -> u64,
+    allowed: fn(u64, u64) -> u64,
+}
+
+/// The write buffers and caches of both databases, and the layers over them: any work fills them in the end.
+const BUFFERS_BYTES: u64 = 384 << 20;
+/// What a job with its result takes of them, payload and all: 4 to 7 KiB were measured.
+const KEPT_BYTES: u64 = 8 << 10;
+
+const QUANTITIES: [ResourceBound; 3] = [
+    ResourceBound {
+        what: "bytes of memory",
+        of: |usage| usage.memory_bytes,
+        allowed: |before, changes| before + (32 << 20) + BUFFERS_BYTES.min(changes * KEPT_BYTES),
+    },
+    // Tables and logs become some files more; the flood had hundreds of connections, one after another.
+    ResourceBound { what: "open files", of: |usage| usage.open_files, allowed: |before, _| before + 40 },
+    // Near, on a machine that is shared.
+    ResourceBound {
+        what: "µs for a submit",
+        of: |usage| usage.submit_us,
+        allowed: |before, _| 3 * before + 50_000,
+    },
+];
+
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+    let mut finding = Finding::default();
+    let Some(flood) = &case.evidence.info.flood else { return finding };
+    if flood.before.is_empty() || flood.after.is_empty() {
+        finding.doubt("nothing was measured");
+        return finding;
+    }
+    finding.checked(flood.before.len() * QUANTITIES.len());
+    finding.count("measurements after the flood", flood.after.len());
+    left_by(flood).into_iter().for_each(|left| finding.violation(left));
+    finding
+}
+
+/// What is not as it was, of each JobTracker.
+pub(crate) fn left_by(flood: &Flood) -> Vec<String> {
+    let mut left = Vec::new();
+    for before in &flood.before {
+        let after = || flood.after.iter().filter(|after| after.node == before.node);
+        let changes = after().map(|after| after.changes.saturating_sub(before.changes)).max().unwrap_or(0);
+        for ResourceBound { what, of, allowed } in &QUANTITIES {
+            let (was, is) = (of(before), after().map(of).min());
+            if let Some(is) = is.filter(|is| *is > allowed(was, changes)) {
+                left.push(format!("{}: {was} {what} before and {is} after", before.node));
+            }
+        }
+    }
+    left
+}

@@ -1,0 +1,54 @@
+//! Rule F1: a TaskTracker reports every result. After a runner finishes, the log eventually contains a
+//! completion of that execution (accepted or stale) or its return to the cluster. This also holds if the
+//! TaskTracker is killed, because it stores results on disk.
+
+use std::collections::BTreeSet;
+
+use super::analysis::Analysis;
+use super::command::Command;
+use super::finding::Finding;
+use super::values::Id;
+use crate::history::format::ExecEvent;
+
+/// A runner's end is written down before its result is kept; a process that dies in between has nothing to report.
+const KEPT_WITHIN_NS: u64 = 500_000_000;
+
+pub(super) fn judge(case: &Analysis<'_>) -> Finding {
+    let mut finding = Finding::default();
+    let mut reported: BTreeSet<Id> =
+        case.trace.completions.iter().map(|completed| completed.execution).collect();
+    // Who was cut off at that moment gives back what it stopped, finished or not.
+    for (_, logged) in case.log.commands() {
+        if let Command::Return { executions, .. } = &logged.command {
+            reported.extend(executions);
+        }
+    }
+    let whole = case.log.gaps().is_empty() && case.trace.unanswered == 0;
+    for end in case.evidence.execs.iter().filter(|exec| exec.ev == ExecEvent::End) {
+        let execution = Id(end.execution);
+        let interrupted = case.seen_of(execution).any(|exec| exec.ev == ExecEvent::Interrupted);
+        let died_then = case.faults.iter().any(|fault| {
+            // A second process of `w1` is the host `w1b`.
+            let hits = fault.targets.iter().any(|target| target.starts_with(&end.tracker));
+            let ends = ["kill", "twin", "power"].iter().any(|word| fault.what.contains(word));
+            // A failpoint ends the process at the end of its window.
+            let panicked = fault.what == "failpoint" && (end.t..=end.t + KEPT_WITHIN_NS).contains(&fault.to);
+            hits && (panicked || ends && fault.overlaps(end.t, end.t + KEPT_WITHIN_NS))
+        });
+        if interrupted || died_then {
+            finding.count("interrupted, or killed at that moment", 1);
+            continue;
+        }
+        finding.checked(1);
+        if !reported.contains(&execution) {
+            let text = format!(
+                "{} ended {execution} of {} at {} and never reported it",
+                end.tracker,
+                end.run,
+                case.when(end.t)
+            );
+            if whole { finding.violation(text) } else { finding.doubt(text) }
+        }
+    }
+    finding
+}

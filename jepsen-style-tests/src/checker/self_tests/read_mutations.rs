@@ -1,0 +1,278 @@
+//! Mutation tests for data that is read afterwards: run histories, lists, stale reads, replaced revisions and
+//! the state of the host.
+
+use serde_json::json;
+
+use super::mutations::{Mutation, answered, ok};
+use crate::history::format::{AppliedCommand, AppliedEntry, EventKind, Exec, ExecEvent, Save, SaveEvent};
+
+fn save(task: &str, t: u64, ev: SaveEvent) -> Save {
+    Save { t, client: "c1".into(), task: task.into(), ev, spec: serde_json::Value::Null, err: None }
+}
+
+pub(super) const LIES: &[Mutation] = &[
+    Mutation {
+        says: "a JobClient was answered that its job is saved, and it never came",
+        noticed_by: &["F2"],
+        tell: |evidence| {
+            let t = evidence.saves.last()?.t;
+            evidence
+                .saves
+                .extend([save("ghost", t, SaveEvent::Invoke), save("ghost", t + 1, SaveEvent::Saved)]);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "what a JobClient submitted was done twice",
+        noticed_by: &["F2"],
+        tell: |evidence| {
+            let task = evidence.saves.first()?.task.clone();
+            let other = evidence.saves.iter().find(|save| save.task != task)?.task.clone();
+            for log in evidence.logs.values_mut() {
+                let text = serde_json::to_string(log).ok()?;
+                let named = |task: &str| format!("\"task_id\":\"{task}\"");
+                *log = serde_json::from_str(&text.replace(&named(&other), &named(&task))).ok()?;
+            }
+            Some(())
+        },
+    },
+    Mutation {
+        says: "what a JobClient submitted later came first",
+        noticed_by: &["F2"],
+        tell: |evidence| {
+            let (first, last) = (evidence.saves.first()?.task.clone(), evidence.saves.last()?.task.clone());
+            for save in &mut evidence.saves {
+                if save.task == first {
+                    save.task.clone_from(&last);
+                } else if save.task == last {
+                    save.task.clone_from(&first);
+                }
+            }
+            Some(())
+        },
+    },
+    Mutation {
+        says: "a JobClient saved nothing",
+        noticed_by: &["F2"],
+        tell: |evidence| {
+            evidence
+                .saves
+                .iter_mut()
+                .filter(|save| save.ev == SaveEvent::Saved)
+                .for_each(|save| save.ev = SaveEvent::Committed);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "what was suspended and not resumed was dispatched",
+        noticed_by: &["A2", "C5"],
+        tell: |evidence| {
+            evidence.logs.values_mut().try_for_each(|log| {
+                let resumes = |entry: &&mut AppliedEntry| {
+                    entry.commands.iter().any(|one| one.command.get("resume").is_some())
+                };
+                log.iter_mut().find(resumes)?.commands.clear();
+                Some(())
+            })
+        },
+    },
+    Mutation {
+        says: "what was deleted was dispatched",
+        noticed_by: &["A2", "C5"],
+        tell: |evidence| {
+            evidence.logs.values_mut().try_for_each(|log| {
+                let suspends = |entry: &&mut AppliedEntry| {
+                    entry.commands.iter().any(|one| one.command.get("suspend").is_some())
+                };
+                let entry = log.iter_mut().find(suspends)?;
+                let job = entry.commands[0].command["suspend"]["job"].clone();
+                let reply = Some(json!({"acted": {"deleted": job["id"]}}));
+                let command = json!({"delete": {"request": null, "job": job, "expected_revision": 0}});
+                entry.commands.push(AppliedCommand { command, reply });
+                Some(())
+            })
+        },
+    },
+    Mutation {
+        says: "a job was answered as suspended, and it was so before",
+        noticed_by: &["A2"],
+        tell: |evidence| {
+            let event = ok(&mut evidence.history, |event| answered(event, "suspended"))?;
+            event.v = json!({"answer": {"already_suspended": event.v["answer"]["suspended"]}});
+            Some(())
+        },
+    },
+    Mutation {
+        says: "a job did not come to its end until its JobTrackers lost their power",
+        noticed_by: &["B4"],
+        tell: |evidence| {
+            evidence.info.undrained.push("1.0 Executing".into());
+            Some(())
+        },
+    },
+    Mutation {
+        says: "an instant that became due just before its job was cancelled has no row in the ledger",
+        noticed_by: &["K1"],
+        tell: |evidence| {
+            let ledger = ok(&mut evidence.history, |event| event.f == "runs")?;
+            ledger.v["runs"].as_array_mut()?.pop().map(drop)
+        },
+    },
+    Mutation {
+        says: "an instant of a repeat has no row in the ledger",
+        noticed_by: &["K5"],
+        tell: |evidence| {
+            let ledger =
+                ok(&mut evidence.history, |event| event.f == "runs" && event.job.as_deref() == Some("t2"))?;
+            ledger.v["runs"].as_array_mut()?.remove(1);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "what replaced a revision that had run was cancelled, and had begun",
+        noticed_by: &["C2", "L2"],
+        tell: |evidence| {
+            let replaced = ok(&mut evidence.history, |event| answered(event, "replaced"))?;
+            let job = replaced.v["answer"]["replaced"]["job"].as_str()?.to_owned();
+            let first = format!("{job}/0");
+            let i =
+                evidence.execs.iter().position(|exec| exec.run == first && exec.ev == ExecEvent::Begin)?;
+            let mut next = evidence.execs[i].clone();
+            (next.run, next.execution) = (format!("{job}/1"), next.execution + (1 << 30));
+            evidence.execs.push(next);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "the replaced revision was executed again after the cancel, by nobody's leave",
+        noticed_by: &["C2", "L2"],
+        tell: |evidence| {
+            let replaced = ok(&mut evidence.history, |event| answered(event, "replaced"))?;
+            let first = format!("{}/0", replaced.v["answer"]["replaced"]["job"].as_str()?);
+            let i =
+                evidence.execs.iter().position(|exec| exec.run == first && exec.ev == ExecEvent::Begin)?;
+            let mut again = evidence.execs[i].clone();
+            again.execution += 1;
+            evidence.execs.push(again);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "a list by type left a job out",
+        noticed_by: &["Q1"],
+        tell: |evidence| {
+            let list = ok(&mut evidence.history, |event| event.f == "list")?;
+            list.v["jobs"].as_array_mut()?.pop().map(drop)
+        },
+    },
+    Mutation {
+        says: "a list by type shows a job of another one",
+        noticed_by: &["Q1"],
+        tell: |evidence| {
+            let cron = ok(&mut evidence.history, |event| event.job.as_deref() == Some("t1"))?;
+            let cron = cron.v["answer"]["accepted"].clone();
+            let list = ok(&mut evidence.history, |event| event.f == "list")?;
+            list.v["jobs"].as_array_mut()?.push(json!({"job_id": cron}));
+            Some(())
+        },
+    },
+    Mutation {
+        says: "a stale read went back behind the one before it",
+        noticed_by: &["Q1"],
+        tell: |evidence| {
+            let mut asked = evidence.history.iter().rev();
+            let last = asked.find(|event| event.v["consistency"] == "stale")?.req.clone();
+            let last = ok(&mut evidence.history, |event| event.req == last)?;
+            last.rdx = last.rdx.map(|index| index - 1);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "who flooded the cluster was sent away, and not told when to come again",
+        noticed_by: &["O1"],
+        tell: |evidence| {
+            let busy = evidence.history.iter_mut().find(|event| event.v["reason"] == "BUSY")?;
+            busy.v["retry_after_ms"] = json!(null);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "who flooded the cluster was told of a fault of the cluster's own",
+        noticed_by: &["O1"],
+        tell: |evidence| {
+            let busy = evidence.history.iter_mut().find(|event| event.v["reason"] == "BUSY")?;
+            busy.v["reason"] = json!("INTERNAL");
+            Some(())
+        },
+    },
+    Mutation {
+        says: "most of the flood had no answer in time",
+        noticed_by: &["O1"],
+        tell: |evidence| {
+            let groups = evidence.info.flood.as_ref()?.groups.clone();
+            let calls = evidence.history.iter().filter(|event| {
+                event.v["spec"]["node_group"].as_str().is_some_and(|of| groups.iter().any(|one| one == of))
+            });
+            let calls: Vec<String> = calls.skip(1).map(|event| event.req.clone()).collect();
+            let ends = evidence.history.iter_mut().filter(|event| event.kind != EventKind::Invoke);
+            for end in ends.filter(|event| calls.contains(&event.req)) {
+                end.kind = EventKind::Fail;
+                end.v = json!({"reason": "DEADLINE_EXCEEDED", "retry_after_ms": null});
+            }
+            Some(())
+        },
+    },
+    Mutation {
+        says: "the jobs of the quiet group stood in the line of the flood",
+        noticed_by: &["O2"],
+        tell: |evidence| {
+            let flood = evidence.info.flood.clone()?;
+            let meanwhile = |exec: &&mut Exec| (flood.from_ns..flood.to_ns).contains(&exec.t);
+            let quiet = evidence.execs.iter_mut().filter(meanwhile).filter(|exec| exec.tracker != "w3");
+            quiet.for_each(|exec| exec.t += 3_000_000_000);
+            Some(())
+        },
+    },
+    Mutation {
+        says: "the quiet group was sent away with the flood",
+        noticed_by: &["O2"],
+        tell: |evidence| {
+            let mut busy = evidence.history.iter().filter(|event| event.v["reason"] == "BUSY");
+            let req = busy.next()?.req.clone();
+            evidence.history.iter_mut().find(|event| event.req == req)?.v["spec"]["node_group"] = json!("g");
+            Some(())
+        },
+    },
+    Mutation {
+        says: "after the flood a JobTracker kept its memory",
+        noticed_by: &["O3"],
+        tell: |evidence| {
+            evidence.info.flood.as_mut()?.after[1].memory_bytes += 1 << 30;
+            Some(())
+        },
+    },
+    Mutation {
+        says: "after the flood its connections stayed open",
+        noticed_by: &["O3"],
+        tell: |evidence| {
+            evidence.info.flood.as_mut()?.after[0].open_files += 300;
+            Some(())
+        },
+    },
+    Mutation {
+        says: "after the flood submits stayed slow",
+        noticed_by: &["O3"],
+        tell: |evidence| {
+            evidence.info.flood.as_mut()?.after[2].submit_us = 400_000;
+            Some(())
+        },
+    },
+    Mutation {
+        says: "the machine stood still",
+        noticed_by: &["X1"],
+        tell: |evidence| {
+            evidence.info.stalled_ms = 10_000;
+            Some(())
+        },
+    },
+];

@@ -1,0 +1,251 @@
+//! Generates the flood of the `overload` workload. Clients of two node groups submit three times as many jobs
+//! as their TaskTrackers can run, and a backlog limit makes the cluster reject the excess. Resource usage is
+//! measured before the flood, and again after all accepted jobs have finished. The quiet node group is driven
+//! by the ordinary workload code.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use anyhow::Context as _;
+use fastrand::Rng;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::checker::left_by;
+use crate::clients::logical_client::{Client, NodeChannel, SharedClientState};
+use crate::cluster::tasktracker::CONCURRENCY;
+use crate::cluster::topology::{CLIENTS, Cluster};
+use crate::commands::run::{RunConfig, join};
+use crate::generator::spec::{JobBehavior, Kind, job};
+use crate::history::format::{Flood, Usage};
+use crate::host::network::enter;
+use crate::host::timestamps::monotonic_ns;
+
+/// Each has a TaskTracker.
+pub(crate) const GROUPS: [&str; 2] = ["loud1", "loud2"];
+/// What a job takes; so a group is served 32 a second.
+const WORK_MS: u64 = 500;
+/// How many times what is served is asked for.
+const TIMES: u32 = 3;
+/// How many jobs of a group may wait: a line of ten seconds, on any machine.
+const WAITING_MAX: u64 = 300;
+/// Clients of a group on each host, so many that a slow answer to one leaves the others asking.
+const CALLERS: u32 = 24;
+/// A client lives so long; its successor has a connection of its own.
+const LIFE: Duration = Duration::from_secs(5);
+/// What a job carries, so that calls that are kept in memory by mistake are seen there.
+const PAYLOAD_BYTES: usize = 1024;
+/// Submits through each JobTracker for one measurement.
+const PROBES: usize = 15;
+/// How long the JobTrackers may take to be as before. Their allocator gives memory back after ten seconds.
+const EBB_PATIENCE: Duration = Duration::from_secs(40);
+const BETWEEN: Duration = Duration::from_secs(1);
+
+/// Sets the limit, and measures while it is calm.
+///
+/// # Errors
+/// If the cluster takes no limit, or a JobTracker is not there.
+pub(crate) async fn expect(cluster: &Cluster, shared: &Arc<SharedClientState>) -> anyhow::Result<Flood> {
+    cluster.admin.limit("group_waiting_max", WAITING_MAX).await?;
+    let groups = GROUPS.map(str::to_owned).to_vec();
+    let before = measure(cluster, shared, "before").await?;
+    Ok(Flood { groups, from_ns: 0, to_ns: 0, before, after: Vec::new() })
+}
+
+/// Lasts as long as the order says.
+///
+/// # Errors
+/// If there can be no clients.
+pub(crate) async fn come(
+    flood: &mut Flood,
+    cluster: &Cluster,
+    shared: &Arc<SharedClientState>,
+    order: &RunConfig,
+) -> anyhow::Result<()> {
+    flood.from_ns = monotonic_ns();
+    let (tell_stop, stop) = watch::channel(false);
+    let numbers = Arc::new(AtomicU64::new(0));
+    let mut hosts = Vec::new();
+    for (number, host) in CLIENTS.into_iter().enumerate() {
+        let callers = FloodHost {
+            host,
+            namespace: cluster.network.host(host).namespace.clone(),
+            doors: cluster.nodes.iter().map(|node| (node.name.clone(), node.client.clone())).collect(),
+            rng: Rng::with_seed(order.seed.wrapping_mul(89).wrapping_add(number as u64)),
+            shared: Arc::clone(shared),
+            numbers: Arc::clone(&numbers),
+            stop: stop.clone(),
+        };
+        let thread = std::thread::Builder::new().name(format!("flood-{host}"));
+        hosts.push(thread.spawn(move || callers.call())?);
+    }
+    sleep(order.time).await;
+    let _ = tell_stop.send(true);
+    for host in hosts {
+        join(host).await?;
+    }
+    flood.to_ns = monotonic_ns();
+    println!("  the flood is over: {} jobs were asked for", numbers.load(Ordering::Relaxed));
+    Ok(())
+}
+
+/// Measures until nothing is left of the flood, or the patience ends.
+///
+/// # Errors
+/// If a JobTracker is not there.
+pub(crate) async fn ebb(
+    flood: &mut Flood,
+    cluster: &Cluster,
+    shared: &Arc<SharedClientState>,
+) -> anyhow::Result<()> {
+    let began = Instant::now();
+    loop {
+        let when = format!("after-{}", flood.after.len());
+        flood.after.extend(measure(cluster, shared, &when).await?);
+        let left = left_by(flood);
+        if left.is_empty() || began.elapsed() > EBB_PATIENCE {
+            println!("  after {:.1?} the flood has left {left:?}", began.elapsed());
+            return Ok(());
+        }
+        sleep(BETWEEN).await;
+    }
+}
+
+/// What each JobTracker uses, as the kernel says, and how quickly it answers.
+async fn measure(
+    cluster: &Cluster,
+    shared: &Arc<SharedClientState>,
+    when: &str,
+) -> anyhow::Result<Vec<Usage>> {
+    let mut all = Vec::new();
+    for node in &cluster.nodes {
+        let name = format!("{when}-{}", node.name);
+        let channel = cluster.admin.channel(&node.name);
+        let door = NodeChannel { node: node.name.clone(), address: node.client.clone(), channel };
+        let mut client = Client::only(Arc::clone(shared), name.clone(), door);
+        let mut took = Vec::new();
+        for number in 0..PROBES {
+            let began = Instant::now();
+            // Whatever the answer is, it took so long.
+            client
+                .submit(job(format!("{name}-{number}"), Kind::Sleep, JobBehavior { ms: 1, failures: 0 }))
+                .await;
+            took.push(began.elapsed());
+        }
+        took.sort_unstable();
+        let pid = node.pid().await.with_context(|| format!("{} is not running", node.name))?;
+        all.push(Usage {
+            node: node.name.clone(),
+            memory_bytes: memory_bytes(pid)?,
+            open_files: std::fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64,
+            submit_us: u64::try_from(took[PROBES / 2].as_micros()).unwrap_or(u64::MAX),
+            changes: shared.changes.load(Ordering::Relaxed),
+        });
+    }
+    Ok(all)
+}
+
+fn memory_bytes(pid: u32) -> anyhow::Result<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
+    let kib = line.and_then(|line| line.split_whitespace().next()).context("no RssAnon in its status")?;
+    Ok(kib.parse::<u64>()? * 1024)
+}
+
+/// The flooding clients of both node groups on one host. They share one thread.
+struct FloodHost {
+    host: &'static str,
+    namespace: String,
+    /// Names and client addresses of the JobTrackers.
+    doors: Vec<(String, String)>,
+    rng: Rng,
+    shared: Arc<SharedClientState>,
+    /// For the names of the jobs.
+    numbers: Arc<AtomicU64>,
+    stop: watch::Receiver<bool>,
+}
+
+impl FloodHost {
+    fn call(mut self) -> anyhow::Result<()> {
+        enter(&self.namespace)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        runtime.block_on(async {
+            let mut callers = JoinSet::new();
+            for number in 0..CALLERS {
+                for group in GROUPS {
+                    let name = format!("{group}-{}-{number}", self.host);
+                    let (doors, rng) = (self.doors.clone(), self.rng.fork());
+                    let (shared, numbers) = (Arc::clone(&self.shared), Arc::clone(&self.numbers));
+                    callers.spawn(
+                        FloodClient { group, name, doors, rng, shared, numbers }.until(self.stop.clone()),
+                    );
+                }
+            }
+            callers.join_all().await;
+        });
+        Ok(())
+    }
+}
+
+/// A source of open-loop load: its clients submit at a fixed rate, regardless of the responses and their
+/// latency.
+struct FloodClient {
+    group: &'static str,
+    name: String,
+    doors: Vec<(String, String)>,
+    rng: Rng,
+    shared: Arc<SharedClientState>,
+    numbers: Arc<AtomicU64>,
+}
+
+impl FloodClient {
+    async fn until(mut self, mut stop: watch::Receiver<bool>) {
+        let mut next = Instant::now();
+        loop {
+            let (node, address) = self.doors[self.rng.usize(..self.doors.len())].clone();
+            let client =
+                Client::only(Arc::clone(&self.shared), self.name.clone(), NodeChannel::new(node, address));
+            let mut client = client.hasty();
+            let died = Instant::now() + LIFE;
+            while next < died {
+                next += mean_gap().mul_f64(-(1.0 - self.rng.f64()).ln());
+                if timeout_at(next, stop.wait_for(|stop| *stop)).await.is_ok() {
+                    return;
+                }
+                client.submit(self.draw()).await;
+            }
+        }
+    }
+
+    fn draw(&self) -> raftsman::protocol::pb::Job {
+        let number = self.numbers.fetch_add(1, Ordering::Relaxed);
+        let work = JobBehavior { ms: WORK_MS, failures: 0 };
+        let mut one = job(format!("{}-{number}", self.group), Kind::Sleep, work);
+        // Blanks behind JSON are JSON.
+        let mut payload = one.payload.to_vec();
+        payload.resize(PAYLOAD_BYTES, b' ');
+        (one.node_group, one.payload) = (self.group.into(), payload.into());
+        one
+    }
+}
+
+/// Between two calls of one client, so that all of a group ask for [`TIMES`] what it is served.
+fn mean_gap() -> Duration {
+    let clients = CALLERS * u32::try_from(CLIENTS.len()).expect("there are two hosts");
+    Duration::from_millis(WORK_MS) * clients / (CONCURRENCY * TIMES)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_asks_for_three_times_what_it_is_served() {
+        let clients = f64::from(CALLERS) * CLIENTS.len() as f64;
+        let asked = clients / mean_gap().as_secs_f64();
+        let served = f64::from(CONCURRENCY) / Duration::from_millis(WORK_MS).as_secs_f64();
+        assert!((2.9..3.1).contains(&(asked / served)), "{asked} of {served}");
+    }
+}

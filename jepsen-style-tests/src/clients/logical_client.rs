@@ -1,0 +1,509 @@
+//! A logical client, which performs one operation at a time. It tries one JobTracker after another with the
+//! same request id until it gets a response or its timeout expires. Like any real client, it sees only a
+//! result, a definite rejection, or no response.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use fastrand::Rng;
+use raftsman::protocol::pb::job_service_client::JobServiceClient;
+use raftsman::protocol::{Certainty, LOG_INDEX_TRAILER, Reason, RpcError, pb};
+use serde_json::{Value, json};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status};
+
+use crate::clients::job_actions::{ActionKind, ActionOutcome};
+use crate::cluster::admin::channel;
+use crate::generator::responses;
+use crate::generator::spec::to_json;
+use crate::history::format::{Event, EventKind};
+use crate::history::recorder::Recorder;
+
+/// One try.
+const TRY_PATIENCE: Duration = Duration::from_secs(1);
+/// All tries of one operation.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// One client in so many gives up after the first try, so that some outcomes stay unknown.
+const GIVES_UP_ONE_IN: u32 = 4;
+const BETWEEN_TRIES: Duration = Duration::from_millis(50);
+/// The largest answer: a page of jobs.
+const MESSAGE_BYTES_MAX: usize = 64 << 20;
+
+/// The state that all clients of a test run share.
+#[derive(Debug)]
+pub(crate) struct SharedClientState {
+    pub(crate) history: Recorder,
+    processes: AtomicU64,
+    requests: AtomicU64,
+    /// Operations that were answered.
+    pub(crate) answered: AtomicU64,
+    pub(crate) refused: AtomicU64,
+    pub(crate) unknown: AtomicU64,
+    /// Of those that were answered, how many change something.
+    pub(crate) changes: AtomicU64,
+    /// Requests whose client died while it waited, and that a successor sent again.
+    pub(crate) inherited: AtomicU64,
+}
+
+impl SharedClientState {
+    pub(crate) fn new(history: Recorder) -> SharedClientState {
+        let [processes, requests, answered, refused, unknown, changes, inherited] =
+            [0; 7].map(AtomicU64::new);
+        SharedClientState { history, processes, requests, answered, refused, unknown, changes, inherited }
+    }
+}
+
+/// A JobTracker that a client can call, and the gRPC channel to it.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeChannel {
+    pub(crate) node: String,
+    pub(crate) address: String,
+    pub(crate) channel: Channel,
+}
+
+impl NodeChannel {
+    pub(crate) fn new(node: String, address: String) -> NodeChannel {
+        let channel = channel(&address);
+        NodeChannel { node, address, channel }
+    }
+}
+
+/// Reports whether a nemesis has currently killed the clients of a host.
+pub(crate) type KillSignal = watch::Receiver<bool>;
+
+#[derive(Debug)]
+pub(crate) struct Client {
+    shared: Arc<SharedClientState>,
+    doors: Vec<NodeChannel>,
+    pub(crate) rng: Rng,
+    process: u64,
+    name: String,
+    mortality: Option<KillSignal>,
+    /// It tries once, and takes the answer as it is.
+    hasty: bool,
+}
+
+/// The outcome of the calls for one operation.
+#[derive(Clone, Debug)]
+pub(crate) enum CallOutcome<T> {
+    Answered {
+        node: String,
+        answer: T,
+    },
+    /// Surely not done.
+    Refused(RpcError),
+    Unknown(RpcError),
+}
+
+/// The description of an operation in the history.
+struct OperationInfo<'a> {
+    f: &'a str,
+    job: Option<&'a str>,
+    v: Value,
+    reads: bool,
+}
+
+impl Client {
+    pub(crate) fn new(
+        shared: Arc<SharedClientState>,
+        name: String,
+        doors: Vec<NodeChannel>,
+        rng: Rng,
+    ) -> Client {
+        let process = shared.processes.fetch_add(1, Ordering::Relaxed);
+        Client { shared, doors, rng, process, name, mortality: None, hasty: false }
+    }
+
+    /// The same, which dies when its host's clients are killed. A successor takes over: it has the request id that was
+    /// under way, as an application has that writes it down before it calls, connections of its own, and nothing else.
+    pub(crate) fn mortal(self, mortality: KillSignal) -> Client {
+        Client { mortality: Some(mortality), ..self }
+    }
+
+    /// The same, which repeats no call.
+    pub(crate) fn hasty(self) -> Client {
+        Client { hasty: true, ..self }
+    }
+
+    /// The same, asking this JobTracker only.
+    pub(crate) fn only(shared: Arc<SharedClientState>, name: String, door: NodeChannel) -> Client {
+        Client::new(shared, name, vec![door], Rng::with_seed(0))
+    }
+
+    pub(crate) async fn submit(&mut self, job: pb::Job) -> CallOutcome<pb::SubmitResponse> {
+        let task_id = job.task_id.clone();
+        let op = OperationInfo {
+            f: "submit",
+            job: Some(&task_id),
+            v: json!({ "spec": to_json(&job) }),
+            reads: false,
+        };
+        let answered = |response: &pb::SubmitResponse| {
+            let answer = response.results.first().map_or(Value::Null, responses::submitted);
+            (json!({ "answer": answer }), position(response.committed.as_ref()), None)
+        };
+        self.call(op, answered, |channel, idempotency| {
+            let request = pb::SubmitRequest { jobs: vec![job.clone()], idempotency };
+            async move { jobs(channel).submit(timed(request)).await }
+        })
+        .await
+    }
+
+    pub(crate) async fn submit_batch(&mut self, batch: Vec<pb::Job>) -> CallOutcome<pb::SubmitResponse> {
+        let specs: Vec<Value> = batch.iter().map(to_json).collect();
+        let op = OperationInfo { f: "submit_batch", job: None, v: json!({ "specs": specs }), reads: false };
+        let answered = |response: &pb::SubmitResponse| {
+            let answers: Vec<Value> = response.results.iter().map(responses::submitted).collect();
+            (json!({ "answers": answers }), position(response.committed.as_ref()), None)
+        };
+        self.call(op, answered, |channel, idempotency| {
+            let request = pb::SubmitRequest { jobs: batch.clone(), idempotency };
+            async move { jobs(channel).submit(timed(request)).await }
+        })
+        .await
+    }
+
+    pub(crate) async fn cancel(&mut self, task: JobHandle) -> CallOutcome<pb::CancelResponse> {
+        let target = match &task.job_id {
+            Some(id) => pb::cancel_request::Target::JobId(id.clone()),
+            None => pb::cancel_request::Target::Task(task.key()),
+        };
+        let op = OperationInfo { f: "cancel", job: Some(&task.task_id), v: task.to_json(), reads: false };
+        let answered = |response: &pb::CancelResponse| {
+            (json!({ "answer": responses::cancelled(response) }), position(response.committed.as_ref()), None)
+        };
+        self.call(op, answered, |channel, idempotency| {
+            let request =
+                pb::CancelRequest { target: Some(target.clone()), idempotency, reason: String::new() };
+            async move { jobs(channel).cancel(timed(request)).await }
+        })
+        .await
+    }
+
+    pub(crate) async fn terminate(
+        &mut self,
+        task_id: &str,
+        run_id: &str,
+    ) -> CallOutcome<pb::TerminateResponse> {
+        let op =
+            OperationInfo { f: "terminate", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
+        let answered = |response: &pb::TerminateResponse| {
+            (
+                json!({ "answer": responses::terminated(response) }),
+                position(response.committed.as_ref()),
+                None,
+            )
+        };
+        self.call(op, answered, |channel, idempotency| {
+            let request =
+                pb::TerminateRequest { run_id: run_id.into(), reason: "the harness".into(), idempotency };
+            async move { jobs(channel).terminate(timed(request)).await }
+        })
+        .await
+    }
+
+    pub(crate) async fn retry(&mut self, task_id: &str, run_id: &str) -> CallOutcome<pb::RetryResponse> {
+        let op = OperationInfo { f: "retry", job: Some(task_id), v: json!({ "run": run_id }), reads: false };
+        let answered = |response: &pb::RetryResponse| {
+            (json!({ "answer": responses::retried(response) }), position(response.committed.as_ref()), None)
+        };
+        self.call(op, answered, |channel, idempotency| {
+            let request = pb::RetryRequest { run_id: run_id.into(), idempotency, ..Default::default() };
+            async move { jobs(channel).retry(timed(request)).await }
+        })
+        .await
+    }
+
+    /// Suspend, resume, trigger or delete.
+    pub(crate) async fn act(&mut self, act: ActionKind, task: JobHandle) -> CallOutcome<Value> {
+        let op = OperationInfo { f: act.word(), job: Some(&task.task_id), v: task.to_json(), reads: false };
+        let answered = |answer: &ActionOutcome| {
+            (json!({ "answer": answer.word }), position(answer.committed.as_ref()), None)
+        };
+        let ended = self
+            .call(op, answered, |channel, idempotency| {
+                let task = task.clone();
+                async move { act.call(&mut jobs(channel), &task, idempotency).await.map(Response::new) }
+            })
+            .await;
+        match ended {
+            CallOutcome::Answered { node, answer } => CallOutcome::Answered { node, answer: answer.word },
+            CallOutcome::Refused(fault) => CallOutcome::Refused(fault),
+            CallOutcome::Unknown(fault) => CallOutcome::Unknown(fault),
+        }
+    }
+
+    /// A linearizable read of one job; `None` if there is none.
+    pub(crate) async fn get(&mut self, task: JobHandle) -> CallOutcome<Option<pb::StoredJob>> {
+        let target = match &task.job_id {
+            Some(id) => pb::get_job_request::Target::JobId(id.clone()),
+            None => pb::get_job_request::Target::Task(task.key()),
+        };
+        let request = pb::GetJobRequest { target: Some(target), ..pb::GetJobRequest::default() };
+        let op = OperationInfo { f: "get", job: Some(&task.task_id), v: task.to_json(), reads: true };
+        let answered = |response: &pb::GetJobResponse| {
+            let v = json!({ "job": response.job.as_ref().map(responses::job) });
+            (v, None, response.read.as_ref().map(|read| read.read_index))
+        };
+        let ended = self
+            .call(op, answered, |channel, _| {
+                let request = request.clone();
+                async move {
+                    match jobs(channel).get_job(timed(request)).await {
+                        // That there is none is an answer too.
+                        Err(status) if is_not_found(&status) => {
+                            Ok(Response::new(pb::GetJobResponse::default()))
+                        }
+                        other => other,
+                    }
+                }
+            })
+            .await;
+        match ended {
+            CallOutcome::Answered { node, answer } => CallOutcome::Answered { node, answer: answer.job },
+            CallOutcome::Refused(fault) => CallOutcome::Refused(fault),
+            CallOutcome::Unknown(fault) => CallOutcome::Unknown(fault),
+        }
+    }
+
+    /// One page of a linearizable list.
+    pub(crate) async fn list(&mut self, request: pb::ListJobsRequest) -> CallOutcome<pb::ListJobsResponse> {
+        let states: Vec<String> = request.states().map(responses::state).collect();
+        let v = json!({
+            "node_group": request.node_group, "states": states, "kind": request.kind,
+            "job_type": responses::job_type(request.job_type()),
+            "consistency": responses::consistency(request.consistency()),
+            "task_id_prefix": request.task_id_prefix, "page_size": request.page_size,
+            "page_token": request.page_token,
+        });
+        let op = OperationInfo { f: "list", job: None, v, reads: true };
+        let answered = |response: &pb::ListJobsResponse| {
+            let jobs: Vec<Value> = response.jobs.iter().map(responses::job).collect();
+            let v = json!({ "jobs": jobs, "next_page_token": response.next_page_token });
+            (v, None, response.read.as_ref().map(|read| read.read_index))
+        };
+        self.call(op, answered, |channel, _| {
+            let request = request.clone();
+            async move { jobs(channel).list_jobs(timed(request)).await }
+        })
+        .await
+    }
+
+    /// One page of a job's ledger; in the history it is a `runs`.
+    pub(crate) async fn runs(
+        &mut self,
+        task_id: &str,
+        job_id: &str,
+        token: &str,
+    ) -> CallOutcome<pb::ListRunsResponse> {
+        let request = pb::ListRunsRequest {
+            target: Some(pb::list_runs_request::Target::JobId(job_id.into())),
+            page_size: 1000,
+            page_token: token.into(),
+            ..pb::ListRunsRequest::default()
+        };
+        let v = json!({ "job_id": job_id, "page_token": token });
+        let op = OperationInfo { f: "runs", job: Some(task_id), v, reads: true };
+        let answered = |response: &pb::ListRunsResponse| {
+            let runs: Vec<Value> = response.runs.iter().map(responses::run).collect();
+            let v = json!({ "runs": runs, "next_page_token": response.next_page_token });
+            (v, None, response.read.as_ref().map(|read| read.read_index))
+        };
+        self.call(op, answered, |channel, _| {
+            let request = request.clone();
+            async move { jobs(channel).list_runs(timed(request)).await }
+        })
+        .await
+    }
+
+    /// Invokes, tries until it is answered, and writes how it ended.
+    async fn call<T, Calling>(
+        &mut self,
+        op: OperationInfo<'_>,
+        answered: impl Fn(&T) -> (Value, Option<u64>, Option<u64>),
+        attempt: impl Fn(Channel, Option<pb::Idempotency>) -> Calling,
+    ) -> CallOutcome<T>
+    where
+        Calling: Future<Output = Result<Response<T>, Status>>,
+    {
+        self.alive().await;
+        let number = self.shared.requests.fetch_add(1, Ordering::Relaxed);
+        let req = format!("{}-{number}", self.name);
+        let first = self.rng.usize(..self.doors.len());
+        self.write(EventKind::Invoke, &op, &req, |event| {
+            event.node = Some(self.doors[first].node.clone());
+            event.v = op.v.clone();
+        });
+        let ended = self.tries(&req, first, attempt).await;
+        match &ended {
+            CallOutcome::Answered { node, answer } => {
+                self.shared.answered.fetch_add(1, Ordering::Relaxed);
+                self.shared.changes.fetch_add(u64::from(!op.reads), Ordering::Relaxed);
+                let (v, pos, rdx) = answered(answer);
+                self.write(EventKind::Ok, &op, &req, |event| {
+                    *event = Event { node: Some(node.clone()), v, pos, rdx, ..event.clone() };
+                });
+            }
+            CallOutcome::Unknown(fault) if !op.reads => {
+                self.shared.unknown.fetch_add(1, Ordering::Relaxed);
+                self.write(EventKind::Info, &op, &req, |event| tell(event, fault));
+                self.process = self.shared.processes.fetch_add(1, Ordering::Relaxed);
+            }
+            CallOutcome::Refused(fault) | CallOutcome::Unknown(fault) => {
+                self.shared.refused.fetch_add(1, Ordering::Relaxed);
+                self.write(EventKind::Fail, &op, &req, |event| tell(event, fault));
+            }
+        }
+        ended
+    }
+
+    async fn tries<T, Calling>(
+        &mut self,
+        req: &str,
+        first: usize,
+        attempt: impl Fn(Channel, Option<pb::Idempotency>) -> Calling,
+    ) -> CallOutcome<T>
+    where
+        Calling: Future<Output = Result<Response<T>, Status>>,
+    {
+        // A client that asks one JobTracker only has a question that must be answered.
+        let gives_up = self.hasty || self.doors.len() > 1 && self.rng.u32(..GIVES_UP_ONE_IN) == 0;
+        let mut until = Instant::now() + if gives_up { Duration::ZERO } else { PATIENCE };
+        let mut unknown = None;
+        for number in first.. {
+            let door = self.doors[number % self.doors.len()].clone();
+            let idempotency = pb::Idempotency { request_id: req.into(), ..pb::Idempotency::default() };
+            let tried = tokio::select! {
+                tried = timeout(TRY_PATIENCE, attempt(door.channel, Some(idempotency))) => Some(tried),
+                () = killed(self.mortality.clone()) => None,
+            };
+            let Some(tried) = tried else {
+                self.successor().await;
+                until = Instant::now() + PATIENCE;
+                unknown = Some(RpcError::unknown(Reason::OutcomeUnknown, "its client died"));
+                continue;
+            };
+            let fault = match tried {
+                Ok(Ok(response)) => {
+                    return CallOutcome::Answered { node: door.node, answer: response.into_inner() };
+                }
+                // Refused where it stands in the log, so it is there, and changed nothing.
+                Ok(Err(status)) if status.metadata().contains_key(LOG_INDEX_TRAILER) => {
+                    return CallOutcome::Unknown(RpcError::from(status));
+                }
+                Ok(Err(status)) => RpcError::from(status),
+                Err(_) => RpcError::unknown(Reason::DeadlineExceeded, "no answer in time"),
+            };
+            let definite = fault.certainty == Certainty::NotApplied;
+            if !fault.reason.is_retryable() || Instant::now() >= until {
+                return match unknown {
+                    Some(fault) => CallOutcome::Unknown(fault),
+                    None if definite => CallOutcome::Refused(fault),
+                    None => CallOutcome::Unknown(fault),
+                };
+            }
+            if !definite {
+                unknown = Some(fault);
+            }
+            sleep(BETWEEN_TRIES).await;
+        }
+        unreachable!("the tries end with the patience")
+    }
+
+    /// Somebody else goes on, when the host may have clients again.
+    async fn successor(&mut self) {
+        self.shared.inherited.fetch_add(1, Ordering::Relaxed);
+        self.alive().await;
+        for door in &mut self.doors {
+            *door = NodeChannel::new(door.node.clone(), door.address.clone());
+        }
+    }
+
+    /// The dead ask nothing.
+    async fn alive(&mut self) {
+        if let Some(mortality) = &mut self.mortality {
+            // Without a nemesis nobody dies.
+            let _ = mortality.wait_for(|dead| !dead).await;
+        }
+    }
+
+    fn write(&self, kind: EventKind, op: &OperationInfo<'_>, req: &str, fill: impl FnOnce(&mut Event)) {
+        self.shared.history.append(|t| {
+            let mut event = Event {
+                t,
+                p: self.process,
+                kind,
+                f: op.f.into(),
+                req: req.into(),
+                job: op.job.map(str::to_owned),
+                node: None,
+                v: Value::Null,
+                pos: None,
+                rdx: None,
+                err: None,
+            };
+            fill(&mut event);
+            event
+        });
+    }
+}
+
+fn tell(event: &mut Event, fault: &RpcError) {
+    let retry_after_ms = fault.retry_after.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
+    event.v = json!({ "reason": fault.reason.as_str(), "retry_after_ms": retry_after_ms });
+    event.err = Some(fault.to_string());
+}
+
+/// Ends when the clients of the host are killed.
+async fn killed(mortality: Option<KillSignal>) {
+    if let Some(mut mortality) = mortality
+        && mortality.wait_for(|dead| *dead).await.is_ok()
+    {
+        return;
+    }
+    std::future::pending().await
+}
+
+/// The identifiers by which a client refers to a job.
+#[derive(Clone, Debug)]
+pub(crate) struct JobHandle {
+    pub(crate) node_group: String,
+    pub(crate) task_id: String,
+    /// By its id, if there is one; else by its key.
+    pub(crate) job_id: Option<String>,
+}
+
+impl JobHandle {
+    pub(crate) fn key(&self) -> pb::TaskKey {
+        pb::TaskKey { node_group: self.node_group.clone(), task_id: self.task_id.clone() }
+    }
+
+    fn to_json(&self) -> Value {
+        match &self.job_id {
+            Some(id) => json!({ "job_id": id }),
+            None => json!({ "node_group": self.node_group, "task_id": self.task_id }),
+        }
+    }
+}
+
+fn jobs(channel: Channel) -> JobServiceClient<Channel> {
+    JobServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+/// Tells the JobTracker how long the caller will wait.
+pub(crate) fn timed<T>(message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.set_timeout(TRY_PATIENCE);
+    request
+}
+
+fn position(committed: Option<&pb::Committed>) -> Option<u64> {
+    committed.map(|committed| committed.log_index).filter(|index| *index > 0)
+}
+
+fn is_not_found(status: &Status) -> bool {
+    RpcError::from(status.clone()).reason == Reason::JobNotFound
+}

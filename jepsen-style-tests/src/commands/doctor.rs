@@ -1,0 +1,248 @@
+//! `jst doctor`: reports which nemeses this host supports. It injects each fault into a small test bed of two
+//! hosts and a disk, and then removes it. Without root, every nemesis is skipped.
+
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use rustix::process::Signal;
+use tokio::time::{Instant, timeout};
+
+use crate::cluster::process::ProcessSpec;
+use crate::host::cpu_limit::CpuLimit;
+use crate::host::disk::{Disk, Filesystem, text};
+use crate::host::network::{Network, both_ways};
+use crate::host::packet_delay::Delay;
+use crate::host::sandbox::Sandbox;
+use crate::host::system_command::run;
+use crate::nemesis::Nemesis;
+
+const HOSTS: [&str; 2] = ["h1", "h2"];
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The result of testing whether this host supports one nemesis.
+#[derive(Debug)]
+pub(crate) struct ProbeResult {
+    pub(crate) family: Nemesis,
+    /// Why not, if not.
+    pub(crate) problem: Option<String>,
+}
+
+/// Without it there are no namespaces and no mounts, and nothing can be run.
+pub(crate) fn is_root() -> bool {
+    rustix::process::geteuid().is_root()
+}
+
+/// Tries what these families need, on a thread of its own, which moves into its own network.
+///
+/// # Errors
+/// If even a temporary directory cannot be had.
+pub(crate) async fn ask(families: Vec<Nemesis>) -> anyhow::Result<Vec<ProbeResult>> {
+    let examined = tokio::task::spawn_blocking(move || {
+        let thread = std::thread::spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(examine(&families))
+        });
+        thread.join().map_err(|_| anyhow::anyhow!("the doctor panicked"))?
+    });
+    examined.await?
+}
+
+/// Tries what each of them needs.
+///
+/// # Errors
+/// If even a temporary directory cannot be had.
+async fn examine(families: &[Nemesis]) -> anyhow::Result<Vec<ProbeResult>> {
+    if !is_root() {
+        let skipped = |family: &Nemesis| ProbeResult { family: *family, problem: Some("needs root".into()) };
+        return Ok(families.iter().map(skipped).collect());
+    }
+    let place = Sandbox::take()?;
+    let stage = TestBed::set(&place).await;
+    let mut findings = Vec::new();
+    for family in families {
+        let tried = match &stage {
+            Ok(stage) => match timeout(PATIENCE, stage.try_out(*family)).await {
+                Ok(tried) => tried,
+                Err(_) => Err(anyhow::anyhow!("it hangs")),
+            },
+            Err(error) => Err(anyhow::anyhow!("{error:#}")),
+        };
+        findings.push(ProbeResult { family: *family, problem: tried.err().map(|error| one_line(&error)) });
+    }
+    Ok(findings)
+}
+
+/// The network, directory and CPU limit on which the faults are tried.
+struct TestBed {
+    network: std::sync::Arc<Network>,
+    dir: PathBuf,
+    throttle: String,
+}
+
+impl TestBed {
+    /// Without namespaces nothing runs at all.
+    async fn set(place: &Sandbox) -> anyhow::Result<TestBed> {
+        let network = Network::build(place, &HOSTS).await?;
+        Ok(TestBed { network, dir: place.dir().to_owned(), throttle: place.namespace("doctor") })
+    }
+
+    async fn try_out(&self, family: Nemesis) -> anyhow::Result<()> {
+        match family {
+            Nemesis::Kill
+            | Nemesis::TrackerKill
+            | Nemesis::TrackerTwin
+            | Nemesis::Rolling
+            | Nemesis::Upgrade
+            | Nemesis::Snapshot
+            | Nemesis::Failpoint => self.signals(&[Signal::KILL]).await,
+            Nemesis::Pause | Nemesis::TrackerPause => {
+                self.signals(&[Signal::STOP, Signal::CONT, Signal::KILL]).await
+            }
+            Nemesis::Partition | Nemesis::TrackerCut | Nemesis::Flap => self.partition().await,
+            Nemesis::Loss => self.loss().await,
+            Nemesis::Delay => self.delay().await,
+            Nemesis::Power | Nemesis::TrackerPower | Nemesis::DiskDead => self.power().await,
+            Nemesis::DiskFull => self.full().await,
+            Nemesis::DiskSlow => self.slow().await,
+            Nemesis::Wipe | Nemesis::Corrupt | Nemesis::Members => self.emptied().await,
+            Nemesis::Clock => self.clock().await,
+            Nemesis::CpuStarve => self.starve().await,
+            // Clients are tasks of the harness.
+            Nemesis::ClientKill => Ok(()),
+        }
+    }
+
+    async fn disk(&self, name: &str) -> anyhow::Result<Disk> {
+        Disk::make(&self.dir, name, Filesystem::Ext4).await
+    }
+
+    fn sleeper(&self) -> anyhow::Result<crate::cluster::process::Process> {
+        let host = self.network.host(HOSTS[0]).clone();
+        let (program, args) = (PathBuf::from("sleep"), vec!["60".to_owned()]);
+        ProcessSpec { host, program, args, env: Vec::new(), log: self.dir.join("sleep.log") }.start()
+    }
+
+    async fn signals(&self, signals: &[Signal]) -> anyhow::Result<()> {
+        let process = self.sleeper()?;
+        signals.iter().for_each(|signal| process.signal(*signal));
+        process.end(PATIENCE).await.context("a process outlives SIGKILL").map(drop)
+    }
+
+    /// How long a ping from one host to the other takes, if it arrives.
+    async fn ping(&self) -> anyhow::Result<Duration> {
+        let (from, to) = (self.network.host(HOSTS[0]), self.network.host(HOSTS[1]));
+        let namespace = format!("--net=/run/netns/{}", from.namespace);
+        let began = Instant::now();
+        connect(&namespace, &to.ip).await?;
+        Ok(began.elapsed())
+    }
+
+    async fn partition(&self) -> anyhow::Result<()> {
+        let ways = both_ways(&[HOSTS[0].to_owned()], &[HOSTS[1].to_owned()]);
+        self.ping().await.context("two hosts do not reach one another")?;
+        self.network.close(&ways).await?;
+        let closed = self.ping().await;
+        self.network.open(&ways).await?;
+        anyhow::ensure!(closed.is_err(), "packets arrive though they should be dropped");
+        self.ping().await.map(drop)
+    }
+
+    async fn loss(&self) -> anyhow::Result<()> {
+        let ways = both_ways(&[HOSTS[0].to_owned()], &[HOSTS[1].to_owned()]);
+        self.network.lose(&ways, 50).await?;
+        self.network.lose(&ways, 0).await
+    }
+
+    async fn delay(&self) -> anyhow::Result<()> {
+        let delaying = Delay { base_ms: 300, jitter_ms: 0, seed: 0 }.start(&[HOSTS[1].to_owned()]).await?;
+        let took = self.ping().await;
+        delaying.stop().await?;
+        anyhow::ensure!(took? >= Duration::from_millis(300), "packets are not late");
+        Ok(())
+    }
+
+    /// What was synced is there afterwards, and what was not is gone.
+    async fn power(&self) -> anyhow::Result<()> {
+        let disk = self.disk("power").await?;
+        let [kept, lost] = ["kept", "lost"].map(|name| disk.mount().join(name));
+        fs::write(&kept, "kept")?;
+        run(&["sync", "-f", text(disk.mount())]).await?;
+        fs::write(&lost, "lost")?;
+        disk.cut().await?;
+        disk.unmount().await?;
+        disk.mount_it().await?;
+        anyhow::ensure!(fs::read(&kept).is_ok_and(|bytes| bytes == b"kept"), "what was synced is lost");
+        anyhow::ensure!(!fs::read(&lost).is_ok_and(|bytes| bytes == b"lost"), "what was not synced is kept");
+        disk.unmount().await
+    }
+
+    async fn full(&self) -> anyhow::Result<()> {
+        let disk = self.disk("full").await?;
+        disk.fill().await?;
+        let refused = fs::write(disk.mount().join("more"), vec![1; 1 << 20]).is_err();
+        disk.free()?;
+        anyhow::ensure!(refused, "a full disk takes more");
+        disk.unmount().await
+    }
+
+    async fn emptied(&self) -> anyhow::Result<()> {
+        let disk = self.disk("empty").await?;
+        disk.empty().await?;
+        disk.unmount().await
+    }
+
+    async fn slow(&self) -> anyhow::Result<()> {
+        let disk = self.disk("slow").await?;
+        let process = self.sleeper()?;
+        disk.slow(&self.throttle, process.pid(), 100_000)?;
+        disk.fast(&self.throttle)?;
+        disk.unmount().await
+    }
+
+    /// A process that only counts is kept waiting.
+    async fn starve(&self) -> anyhow::Result<()> {
+        let host = self.network.host(HOSTS[0]).clone();
+        let args = vec!["-c".to_owned(), "while :; do :; done".into()];
+        let log = self.dir.join("busy.log");
+        let busy =
+            ProcessSpec { host, program: PathBuf::from("bash"), args, env: Vec::new(), log }.start()?;
+        let cpu = CpuLimit::of(&self.throttle);
+        cpu.limit(busy.pid(), 10)?;
+        while cpu.throttled()? == 0 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        cpu.free()
+    }
+
+    async fn clock(&self) -> anyhow::Result<()> {
+        let environment = crate::host::clock_skew::environment()
+            .context("libfaketime is not installed (Debian: faketime)")?;
+        let mut words: Vec<String> =
+            environment.into_iter().map(|(name, value)| format!("{name}={value}")).collect();
+        words.push("FAKETIME=+3600".into());
+        let mut told: Vec<&str> = words.iter().map(String::as_str).collect();
+        told.insert(0, "env");
+        told.extend(["date", "+%s"]);
+        let faked: i64 = run(&told).await?.trim().parse()?;
+        let right: i64 = run(&["date", "+%s"]).await?.trim().parse()?;
+        anyhow::ensure!((faked - right - 3600).abs() < 60, "the clock did not move");
+        Ok(())
+    }
+}
+
+/// A connection is refused by a host that is there: that is an answer.
+async fn connect(namespace: &str, ip: &str) -> anyhow::Result<()> {
+    let script = format!("exec 3<>/dev/tcp/{ip}/9");
+    let tried = run(&["nsenter", namespace, "timeout", "2", "bash", "-c", &script]).await;
+    match tried {
+        Ok(_) => Ok(()),
+        Err(error) if format!("{error:#}").contains("refused") => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+fn one_line(error: &anyhow::Error) -> String {
+    format!("{error:#}").split_whitespace().collect::<Vec<_>>().join(" ")
+}

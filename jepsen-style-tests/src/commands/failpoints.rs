@@ -1,0 +1,196 @@
+//! `jst failpoints`: triggers a panic at every failpoint, several per test run, and checks the resulting
+//! histories. A failpoint that is never reached is reported as a failure.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use fastrand::Rng;
+
+use crate::checker::Verdict;
+use crate::cluster::binary_info;
+use crate::commands::child_run::{RunOutcome, RunRequest};
+use crate::generator::schedule::{FaultTarget, PlannedFault};
+use crate::nemesis::Nemesis;
+use crate::nemesis::failpoint::{struck, wants_a_long_log};
+use crate::workload::Workload;
+
+/// How often a place is tried before it counts as not reached.
+const TRIES_MAX: u32 = 3;
+
+/// A run of few places is not longer than these need.
+const EACH_S: u64 = 7;
+const BASE_S: u64 = 5;
+/// By then logs have been shortened, and such a place needs that.
+const LONG_LOG_S: u64 = 15;
+
+/// The arguments of `jst failpoints`.
+#[derive(clap::Args, Debug)]
+pub(crate) struct FailpointsArgs {
+    /// Test only this failpoint; can be repeated. Default: all failpoints.
+    #[arg(long = "name")]
+    names: Vec<String>,
+    /// Test only this many failpoints, chosen by the seed.
+    #[arg(long)]
+    some: Option<usize>,
+    /// Seed for all random choices.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Duration of fault injection in each test run, in seconds.
+    #[arg(long, default_value_t = 90)]
+    time: u64,
+    /// Path of a `raftsman` binary built with the `failpoints` feature.
+    #[arg(long, env = "JST_HURT_BINARY")]
+    pub(crate) binary: Option<PathBuf>,
+    /// Directory in which the test runs are stored.
+    #[arg(long, default_value = "runs/failpoints")]
+    dir: PathBuf,
+}
+
+/// The results for one failpoint.
+#[derive(Clone, Debug, Default)]
+struct FailpointResult {
+    /// Its number in the product's list.
+    number: usize,
+    tries: u32,
+    panicked: u32,
+    verdicts: Vec<String>,
+}
+
+impl FailpointResult {
+    fn is_open(&self) -> bool {
+        self.panicked == 0 && self.tries < TRIES_MAX
+    }
+}
+
+/// The combined result for all failpoints.
+#[derive(Debug, Default)]
+pub(crate) struct FailpointsSummary {
+    pub(crate) unreached: Vec<String>,
+    pub(crate) invalid: Vec<String>,
+    /// Nobody can say what these runs were.
+    pub(crate) unknown: Vec<String>,
+}
+
+impl FailpointsSummary {
+    /// Each was reached and every run was valid.
+    pub(crate) fn is_well(&self) -> bool {
+        self.unreached.is_empty() && self.invalid.is_empty() && self.unknown.is_empty()
+    }
+}
+
+impl FailpointsArgs {
+    /// So many, drawn from the seed.
+    pub(crate) fn some(some: usize, seed: u64, time: u64, dir: PathBuf) -> FailpointsArgs {
+        FailpointsArgs { names: Vec::new(), some: Some(some), seed, time, binary: None, dir }
+    }
+
+    /// Goes through all of them.
+    ///
+    /// # Errors
+    /// If the binary has no failpoints, one is asked for that it does not have, or a run tried none.
+    pub(crate) async fn run(self, binary: &Path) -> anyhow::Result<FailpointsSummary> {
+        let all = binary_info::failpoints(binary).await?;
+        let mut places = self.chosen(&all)?;
+        let mut rng = Rng::with_seed(self.seed);
+        let (mut runs, mut outcome) = (0, FailpointsSummary::default());
+        while places.values().any(FailpointResult::is_open) {
+            let seed = self.seed + runs;
+            let dir = self.dir.join(format!("failpoints-{seed}"));
+            let ran = self.launch(&places, seed, &mut rng).run(binary, &dir).await?;
+            runs += 1;
+            let said = || format!("failpoints-{seed}: {:?} {}", ran.verdict, ran.said());
+            match ran.verdict {
+                Verdict::Valid => {}
+                Verdict::Unknown => outcome.unknown.push(said()),
+                Verdict::Invalid | Verdict::NotExercised => outcome.invalid.push(said()),
+            }
+            anyhow::ensure!(note(&mut places, &ran), "failpoints-{seed}: no place was tried");
+        }
+        let unreached = places.iter().filter(|(_, place)| place.panicked == 0);
+        outcome.unreached = unreached.map(|(name, _)| name.clone()).collect();
+        tell(&places, runs, &outcome);
+        Ok(outcome)
+    }
+
+    fn chosen(&self, all: &[String]) -> anyhow::Result<BTreeMap<String, FailpointResult>> {
+        for name in &self.names {
+            anyhow::ensure!(all.contains(name), "no failpoint is called {name}");
+        }
+        let mut names: Vec<(usize, &String)> = all.iter().enumerate().collect();
+        names.retain(|(_, name)| self.names.is_empty() || self.names.contains(name));
+        if let Some(some) = self.some {
+            Rng::with_seed(self.seed).shuffle(&mut names);
+            names.truncate(some);
+        }
+        let place = |(number, name): (usize, &String)| {
+            (name.clone(), FailpointResult { number, ..FailpointResult::default() })
+        };
+        Ok(names.into_iter().map(place).collect())
+    }
+
+    /// All that are open, one after another as soon as each is over; what does not fit comes in the next run.
+    fn launch(&self, places: &BTreeMap<String, FailpointResult>, seed: u64, rng: &mut Rng) -> RunRequest {
+        let open = places.iter().filter(|(_, place)| place.is_open());
+        let mut open: Vec<(bool, &FailpointResult)> =
+            open.map(|(name, place)| (wants_a_long_log(name), place)).collect();
+        rng.shuffle(&mut open);
+        open.sort_by_key(|(long, place)| (place.tries, *long));
+        let begin_s = if open.iter().any(|(long, _)| *long) { LONG_LOG_S } else { BASE_S };
+        let time_s = self.time.min(begin_s + EACH_S * open.len() as u64);
+        let plan = |(number, (long, place)): (usize, (bool, &FailpointResult))| PlannedFault {
+            family: Nemesis::Failpoint,
+            at: Duration::from_secs(if long { LONG_LOG_S } else { 0 })
+                + Duration::from_millis(500 + number as u64),
+            hold: Duration::ZERO,
+            aim: if rng.bool() { FaultTarget::Leader } else { FaultTarget::One(0) },
+            variant: place.number,
+            measure: rng.u32(..100),
+        };
+        let told = open.into_iter().enumerate().map(plan).collect();
+        let (workload, time) = (Workload::Mixed, Duration::from_secs(time_s));
+        RunRequest {
+            workload,
+            families: vec![Nemesis::Failpoint],
+            told,
+            seed,
+            time,
+            env: Vec::new(),
+            write_back: false,
+        }
+    }
+}
+
+/// Counts what a run struck; says whether it struck anything.
+fn note(places: &mut BTreeMap<String, FailpointResult>, ran: &RunOutcome) -> bool {
+    let struck = struck(&ran.faults());
+    for one in &struck {
+        let Some(place) = places.get_mut(&one.name) else { continue };
+        place.tries += 1;
+        place.panicked += u32::from(one.panicked);
+        place.verdicts.push(crate::commands::check::word(ran.verdict).to_owned());
+    }
+    !struck.is_empty()
+}
+
+fn tell(places: &BTreeMap<String, FailpointResult>, runs: u64, outcome: &FailpointsSummary) {
+    println!("{:<32} {:>5} {:>8}  the runs were", "failpoint", "tries", "panicked");
+    for (name, place) in places {
+        let reached = if place.panicked == 0 { "NOT REACHED " } else { "" };
+        println!(
+            "{name:<32} {:>5} {:>8}  {reached}{}",
+            place.tries,
+            place.panicked,
+            place.verdicts.join(", ")
+        );
+    }
+    let reached = places.len() - outcome.unreached.len();
+    let panics: u32 = places.values().map(|place| place.panicked).sum();
+    let wrong: Vec<&String> = outcome.invalid.iter().chain(&outcome.unknown).collect();
+    wrong.iter().for_each(|wrong| println!("{wrong}"));
+    println!(
+        "failpoints: {reached} of {} reached, {panics} panics in {runs} runs, {} runs not valid",
+        places.len(),
+        wrong.len()
+    );
+}

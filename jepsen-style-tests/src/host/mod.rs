@@ -1,0 +1,11 @@
+//! Controls the Linux host: network namespaces, disks, clocks and CPU limits.
+
+pub(crate) mod clock_skew;
+pub(crate) mod cpu_limit;
+pub(crate) mod disk;
+pub(crate) mod network;
+pub(crate) mod packet_delay;
+pub(crate) mod sandbox;
+pub(crate) mod stall_detector;
+pub(crate) mod system_command;
+pub(crate) mod timestamps;

@@ -1,0 +1,25 @@
+//! Kills clients while they wait for responses, which leaves the outcome of their requests unknown. Their
+//! replacements resend the requests to another JobTracker with the same ids.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use super::Injection;
+use crate::cluster::topology::CLIENTS;
+
+pub(super) async fn kill(strike: &Injection) {
+    let number = strike.variant(CLIENTS.len());
+    let clients = &strike.cluster.clients[number];
+    let submitter = &strike.cluster.submitters[number];
+    let lived = AtomicBool::new(false);
+    let die = async |dead: bool| {
+        clients.send_replace(dead);
+        if dead {
+            lived.store(submitter.kill().await?, Ordering::Relaxed);
+        } else if lived.load(Ordering::Relaxed) {
+            submitter.start().await?;
+        }
+        Ok(())
+    };
+    let detail = "its clients, in the middle of their calls";
+    strike.between(detail.into(), vec![CLIENTS[number].into()], die(true), die(false)).await;
+}

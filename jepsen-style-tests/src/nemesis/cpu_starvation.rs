@@ -1,0 +1,21 @@
+//! Starves a JobTracker of CPU time, so that it keeps running but does everything late.
+
+use anyhow::Context as _;
+
+use super::Injection;
+use crate::host::cpu_limit::CpuLimit;
+
+/// Of one core, in percent.
+const SHARE: u32 = 10;
+
+pub(super) async fn run(strike: &Injection) {
+    let (node, word) = strike.target().await;
+    let cpu = CpuLimit::of(&node.throttle);
+    let begin = async {
+        let pid = node.pid().await.context("it is not running")?;
+        cpu.limit(pid, SHARE)
+    };
+    let end = async { cpu.free() };
+    let detail = format!("{word}: {SHARE} % of a core");
+    strike.between(detail, vec![node.name.clone()], begin, end).await;
+}

@@ -1,0 +1,8 @@
+//! Authenticates callers, and checks their rights and the scope of their tokens.
+
+pub(crate) mod feedback_scope;
+pub(crate) mod middleware;
+pub(crate) mod permissions;
+pub(crate) mod request_targets;
+pub(crate) mod tasktracker_scope;
+pub(crate) mod token_revocation;

@@ -1,0 +1,143 @@
+//! Extracts the node groups, kinds and jobs that a request names, and checks them against a token's scope.
+
+use std::sync::Arc;
+
+use axum::body::Bytes;
+use prost_reflect::{DynamicMessage, ReflectMessage as _, Value};
+
+use crate::api::common::handler_support::DEADLINE;
+use crate::domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
+use crate::jobtracker::JobTracker;
+use crate::protocol::json::PROTOCOL;
+use crate::protocol::{Reason, RpcError};
+
+/// The size of the prefix of each gRPC message: a compression flag and the length.
+pub(crate) const FRAME_HEADER_BYTES: usize = 5;
+
+/// The resources that a request message names.
+#[derive(Debug, Default)]
+pub(crate) struct RequestTargets {
+    groups: Vec<String>,
+    kinds: Vec<String>,
+    jobs: Vec<String>,
+    tasks: Vec<(String, String)>,
+}
+
+impl RequestTargets {
+    /// Returns `None` if the message cannot be decoded.
+    pub(crate) fn read(service: &str, method: &str, body: &Bytes) -> Option<RequestTargets> {
+        let service = PROTOCOL.get_service_by_name(&format!("raftsman.v1.{service}"))?;
+        let call = service.methods().find(|call| call.name() == method)?;
+        let (head, message) = body.split_at_checked(FRAME_HEADER_BYTES)?;
+        // The server does not offer compression, so a compressed message is treated as undecodable.
+        let is_plain = head[0] == 0 && !call.is_client_streaming();
+        let message = DynamicMessage::decode(call.input(), message).ok().filter(|_| is_plain)?;
+        let mut targets = RequestTargets::default();
+        targets.add(&message);
+        Some(targets)
+    }
+
+    fn add(&mut self, message: &DynamicMessage) {
+        if message.descriptor().full_name() == "raftsman.v1.TaskKey" {
+            let text = |name: &str| {
+                let field = message.get_field_by_name(name);
+                field.and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
+            };
+            self.tasks.push((text("node_group"), text("task_id")));
+            return;
+        }
+        for (field, value) in message.fields() {
+            match (field.name(), value) {
+                ("node_group", Value::String(group)) => self.groups.push(group.clone()),
+                ("name", Value::String(group)) if message.descriptor().name() == "DeleteNodeGroupRequest" => {
+                    self.groups.push(group.clone());
+                }
+                ("kind", Value::String(kind)) => self.kinds.push(kind.clone()),
+                ("job_id" | "run_id", Value::String(job)) => self.jobs.push(job.clone()),
+                ("job_ids" | "run_ids" | "ids", Value::List(jobs)) => {
+                    self.jobs.extend(jobs.iter().filter_map(|job| job.as_str().map(str::to_owned)));
+                }
+                (_, Value::Message(inner)) => self.add(inner),
+                (_, Value::List(all)) => {
+                    all.iter().filter_map(Value::as_message).for_each(|inner| self.add(inner));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Describes the first node group or kind outside `scope`. A request that names no node group or job is
+    /// also outside a limited scope.
+    pub(crate) fn first_outside_scope(&self, scope: &Scope) -> Option<String> {
+        if scope.is_all() {
+            return None;
+        }
+        let group_of_task = self.tasks.iter().map(|(group, _)| group);
+        let mut groups = self.groups.iter().chain(group_of_task);
+        let has = |group: &str| NodeGroup::new(group).is_ok_and(|group| scope.has_group(&group));
+        if let Some(group) = groups.find(|group| !has(group)) {
+            return Some(format!("node group {group:?}; use a token whose scope includes it"));
+        }
+        let has_kind = |kind: &str| Kind::new(kind).is_ok_and(|kind| scope.has_kind(&kind));
+        if let Some(kind) = self.kinds.iter().find(|kind| !has_kind(kind)) {
+            return Some(format!("kind {kind:?}; use a token whose scope includes it"));
+        }
+        let names_none = self.groups.is_empty() && self.names_no_job();
+        names_none.then(|| "all node groups; name one node group in the request".into())
+    }
+
+    pub(crate) fn names_no_job(&self) -> bool {
+        self.jobs.is_empty() && self.tasks.is_empty()
+    }
+
+    /// Checks that all named jobs are within `scope`. A job outside the scope produces the same error as a
+    /// job that does not exist.
+    pub(crate) async fn check_jobs_in_scope(
+        &self,
+        tracker: &JobTracker,
+        scope: &Scope,
+    ) -> Result<(), RpcError> {
+        if scope.is_all() {
+            return Ok(());
+        }
+        let is_within = |job: JobId| spec_of(tracker, job).is_some_and(|spec| scope.has_job(&spec));
+        let outside = || {
+            let job = self.jobs.iter().find(|job| !job_of(job).is_some_and(is_within));
+            job.or_else(|| {
+                let task = self.tasks.iter().find(|task| !job_of_task(tracker, task).is_some_and(is_within));
+                task.map(|(_, task)| task)
+            })
+        };
+        if outside().is_none() {
+            return Ok(());
+        }
+        // The job may just have been submitted through another JobTracker, so catch up with the leader and
+        // check again.
+        let _best_effort = tracker.linearize(DEADLINE).await;
+        match outside() {
+            None => Ok(()),
+            Some(job) => {
+                let text = format!(
+                    "job {job} does not exist or is outside this token's scope; check the id and \
+                 the token"
+                );
+                Err(RpcError::not_applied(Reason::JobNotFound, text))
+            }
+        }
+    }
+}
+
+fn spec_of(tracker: &JobTracker, job: JobId) -> Option<Arc<JobSpec>> {
+    let row = tracker.read(|machine| machine.tables().job_row(job)).ok().flatten()?;
+    Some(Arc::clone(&row.spec))
+}
+
+fn job_of_task(tracker: &JobTracker, (group, task): &(String, String)) -> Option<JobId> {
+    let (group, task) = (NodeGroup::new(group).ok()?, TaskId::new(task).ok()?);
+    tracker.read(|machine| machine.tables().find_job(&group, &task)).ok().flatten()
+}
+
+/// Returns the job that a job id or a run id refers to.
+fn job_of(text: &str) -> Option<JobId> {
+    text.parse::<JobId>().ok().or_else(|| text.parse::<RunId>().ok().map(|run| run.job))
+}

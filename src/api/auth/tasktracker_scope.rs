@@ -1,0 +1,82 @@
+//! Keeps a TaskTracker with a scoped token away from other TaskTrackers and their jobs.
+//!
+//! A TaskTracker may only report on executions that its identity holds; the leader checks that for every
+//! token. This file closes the remaining gaps for scoped tokens: using the identity of a TaskTracker for
+//! other kinds, and foreign run ids or progress in messages.
+
+use tonic::Status;
+
+use super::middleware;
+use crate::api::common::handler_support::storage_error;
+use crate::domain::{ExecutionId, Identity, NodeGroup, RunId, Scope};
+use crate::jobtracker::session::ExecutionResult;
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::state_machine::StateMachine;
+
+/// The scope of the current call, for one TaskTracker.
+#[derive(Debug)]
+pub(crate) struct TrackerScope {
+    scope: Scope,
+    name: (NodeGroup, Identity),
+}
+
+impl TrackerScope {
+    /// Creates the scope for a TaskTracker identity.
+    ///
+    /// # Errors
+    /// If a TaskTracker that accepts kinds outside the scope is online with this identity. The caller would
+    /// receive its executions.
+    pub(crate) fn of(
+        tracker: &JobTracker,
+        group: &NodeGroup,
+        identity: &Identity,
+    ) -> Result<TrackerScope, Status> {
+        let scope = CallerContext::scope();
+        if !scope.kinds.is_empty() {
+            let row = tracker.read(|machine| machine.tables().tracker_row(group, identity));
+            let online = row.map_err(|error| storage_error(&error))?.filter(|row| row.is_online());
+            if online
+                .is_some_and(|row| row.kinds.is_empty() || row.kinds.iter().any(|kind| !scope.has_kind(kind)))
+            {
+                let text = format!(
+                    "TaskTracker {identity} is online and accepts kinds outside the token's \
+                     scope; use another identity, or wait until it is offline"
+                );
+                return Err(middleware::denied(tracker, text));
+            }
+        }
+        Ok(TrackerScope { scope, name: (group.clone(), identity.clone()) })
+    }
+
+    /// Removes run ids of jobs outside the scope: a late result is recorded in the log of the run that it names.
+    pub(crate) fn strip_foreign_runs(&self, tracker: &JobTracker, results: &mut [ExecutionResult]) {
+        if self.scope.is_all() {
+            return;
+        }
+        // The usual result names the run of its execution, and needs no row from the disk.
+        let doubtful: Vec<&mut ExecutionResult> = tracker.with_state(|machine| {
+            let is_doubtful = |result: &&mut ExecutionResult| {
+                result.run.is_some() && result.run != self.run_of(machine, result.execution)
+            };
+            results.iter_mut().filter(is_doubtful).collect()
+        });
+        for result in doubtful {
+            result.run = result.run.filter(|run| {
+                let row = tracker.read(|machine| machine.tables().job_row(run.job));
+                matches!(row, Ok(Some(row)) if self.scope.has_job(&row.spec))
+            });
+        }
+    }
+
+    /// Progress is stored by identity, and other node groups may use the same identity.
+    pub(crate) fn may_report_progress(&self, tracker: &JobTracker, execution: ExecutionId) -> bool {
+        self.scope.is_all() || tracker.with_state(|machine| self.run_of(machine, execution).is_some())
+    }
+
+    /// The run of an execution that this TaskTracker holds.
+    fn run_of(&self, machine: &StateMachine, execution: ExecutionId) -> Option<RunId> {
+        let indexes = machine.tables().indexes();
+        let (run, session) = indexes.execution(execution)?;
+        (indexes.session(session) == Some(&self.name)).then_some(run)
+    }
+}

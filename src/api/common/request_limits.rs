@@ -1,0 +1,122 @@
+//! The first middleware of the client port: resolves the client's address and enforces the body timeout and
+//! message limits.
+//!
+//! Bodies are only wrapped here, not read, so authorization runs before the first byte is read.
+
+use axum::body::{Body, BodyDataStream, Bytes};
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use bytes::BytesMut;
+use futures_util::{StreamExt as _, stream};
+use tonic::Status;
+
+use super::fallback::is_grpc;
+use crate::api::rest::transcoding;
+use crate::jobtracker::JobTracker;
+use crate::net::http_guard;
+use crate::net::listener::{ConnectionInfo, UploadGuard, client_address};
+use crate::protocol::limits::{CallLimits, too_many_bytes};
+use crate::protocol::{Reason, RpcError};
+
+/// The size of the prefix of each gRPC message: a compression flag and the length.
+const FRAME_HEADER_BYTES: usize = 5;
+
+/// Marks a request that came directly from this host, over loopback and through no proxy.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DirectLoopback;
+
+/// Resolves the client's address and makes the body time out.
+pub(crate) async fn receive(State(tracker): State<JobTracker>, request: Request, next: Next) -> Response {
+    let options = tracker.options();
+    let (mut head, body) = request.into_parts();
+    if let Some(origin) = head.extensions.get_mut::<ConnectionInfo>() {
+        let peer = origin.from.ip();
+        origin.from.set_ip(client_address(peer, &head.headers, &options.trusted_proxies));
+        if peer.to_canonical().is_loopback() && !http_guard::is_forwarded(&head.headers) {
+            head.extensions.insert(DirectLoopback);
+        }
+    }
+    let request = Request::from_parts(head, body);
+    let is_grpc = is_grpc(request.headers());
+    // A stream is idle between its messages; sessions have their own timeouts.
+    if is_grpc && CallLimits::of(request.uri().path()).is_stream {
+        return next.run(request).await;
+    }
+    let origin = request.extensions().get::<ConnectionInfo>().cloned();
+    let mut upload: Option<UploadGuard> = None;
+    let on_wait = move |since| {
+        if let Some(origin) = &origin {
+            upload.get_or_insert_with(|| origin.upload()).behind_since(since);
+        }
+    };
+    let response = http_guard::run_with_body_timeout(request, next, options.body_timeout, on_wait).await;
+    response.unwrap_or_else(|timeout| {
+        let rpc_error = RpcError::not_applied(Reason::DeadlineExceeded, timeout.to_string());
+        if is_grpc { Status::from(rpc_error).into_http() } else { transcoding::timed_out(&rpc_error) }
+    })
+}
+
+/// Makes the body of a gRPC call yield only messages that are within the call's limits.
+pub(crate) async fn limit_messages(request: Request) -> Request {
+    let limits = CallLimits::of(request.uri().path());
+    request.map(|body| {
+        let frames = Frames { chunks: body.into_data_stream(), buffer: BytesMut::new(), limits };
+        Body::from_stream(stream::try_unfold(frames, Frames::next))
+    })
+}
+
+/// Converts the failure to buffer a body into an error: the error with which the body ended, or otherwise
+/// "request too large".
+pub(crate) fn body_read_error(error: axum::Error) -> RpcError {
+    match Status::from_error(error.into()) {
+        status if status.details().is_empty() => too_many_bytes(crate::api::REQUEST_BYTES_MAX),
+        status => status.into(),
+    }
+}
+
+/// Splits a body into gRPC frames.
+struct Frames {
+    chunks: BodyDataStream,
+    buffer: BytesMut,
+    limits: &'static CallLimits,
+}
+
+impl Frames {
+    async fn next(mut self) -> Result<Option<(Bytes, Frames)>, axum::Error> {
+        loop {
+            if let Some(frame) =
+                self.take_complete_frame().map_err(|rpc_error| axum::Error::new(Status::from(rpc_error)))?
+            {
+                return Ok(Some((frame, self)));
+            }
+            let chunk = self.chunks.next().await.transpose()?;
+            match chunk {
+                Some(chunk) => self.buffer.extend_from_slice(&chunk),
+                None if self.buffer.is_empty() => return Ok(None),
+                // tonic reports a truncated frame without decoding it.
+                None => return Ok(Some((self.buffer.split().freeze(), self))),
+            }
+        }
+    }
+
+    /// Returns the first frame once it is complete. Its declared length is checked as soon as the header has
+    /// arrived.
+    fn take_complete_frame(&mut self) -> Result<Option<Bytes>, RpcError> {
+        let Some(&[_, length @ ..]) = self.buffer.first_chunk::<FRAME_HEADER_BYTES>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(length) as usize;
+        if length > self.limits.bytes_max {
+            return Err(too_many_bytes(self.limits.bytes_max));
+        }
+        let end = FRAME_HEADER_BYTES + length;
+        if self.buffer.len() < end {
+            self.buffer.reserve(end - self.buffer.len());
+            return Ok(None);
+        }
+        let frame = self.buffer.split_to(end).freeze();
+        self.limits.check(&frame[FRAME_HEADER_BYTES..])?;
+        Ok(Some(frame))
+    }
+}

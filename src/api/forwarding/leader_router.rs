@@ -1,0 +1,57 @@
+//! Routes leader-only calls: serves them on this node, or forwards them over one shared connection to the
+//! leader.
+
+use parking_lot::Mutex;
+use tonic::transport::Channel;
+use tonic::{Request, Status};
+
+use super::leader_location::{LeaderLocation, locate_leader, not_leader};
+use super::peer_calls;
+use crate::jobtracker::JobTracker;
+use crate::jobtracker::leader::LeaderHandle;
+use crate::raft::Leader;
+
+/// Where a call is served.
+pub(crate) enum Route {
+    Local(LeaderHandle),
+    Remote(Channel),
+}
+
+pub(crate) struct LeaderRouter {
+    tracker: JobTracker,
+    /// The cached connection to a remote leader, with its address. Calls share it, because most pollers make
+    /// a call every second.
+    connection: Mutex<Option<(String, Channel)>>,
+}
+
+impl LeaderRouter {
+    pub(crate) fn of(tracker: &JobTracker) -> LeaderRouter {
+        LeaderRouter { tracker: tracker.clone(), connection: Mutex::default() }
+    }
+
+    pub(crate) async fn route<T>(&self, request: &Request<T>) -> Result<Route, Status> {
+        let leader = match locate_leader(&self.tracker).await? {
+            LeaderLocation::Local(leader) => return Ok(Route::Local(leader)),
+            LeaderLocation::Remote(_) if peer_calls::is_forwarded(request) => {
+                return Err(not_leader(
+                    "the call was forwarded to a JobTracker that is not the leader; retry",
+                ));
+            }
+            LeaderLocation::Remote(leader) => leader,
+        };
+        let address = &leader.node.client_addr;
+        let cached = self.connection.lock().clone().filter(|(to, _)| to == address);
+        if let Some((_, channel)) = cached {
+            return Ok(Route::Remote(channel));
+        }
+        let channel = connect(&self.tracker, &leader).await?;
+        *self.connection.lock() = Some((address.clone(), channel.clone()));
+        Ok(Route::Remote(channel))
+    }
+}
+
+pub(crate) async fn connect(tracker: &JobTracker, leader: &Leader) -> Result<Channel, Status> {
+    let unreachable =
+        |error: tonic::transport::Error| not_leader(&format!("the leader is not reachable ({error}); retry"));
+    peer_calls::connect(tracker, &leader.node.client_addr).await.map_err(unreachable)
+}

@@ -1,0 +1,235 @@
+//! TaskTracker long polling at the leader. Each polling TaskTracker has an ordinary session, whose stream a
+//! [`SessionBridge`] runs on its behalf.
+//!
+//! The session provides all delivery guarantees. Every poll lists all executions that the TaskTracker holds,
+//! so no state here has to survive a leader change: the next poll attaches to the new leader.
+
+mod bridge;
+mod sessionless;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tonic::Status;
+
+use self::bridge::SessionBridge;
+use self::state::{EXECUTIONS_PER_CALL_MAX, SessionEnd};
+use crate::api::auth::tasktracker_scope::TrackerScope;
+use crate::api::common::handler_support::{invalid_argument, with_commit_timeout};
+use crate::api::streams::session_messages::from_tracker;
+use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup};
+use crate::jobtracker::JobTracker;
+use crate::jobtracker::leader::LeaderHandle;
+use crate::jobtracker::session::FromTracker;
+use crate::protocol::pb::session_request::Message;
+use crate::protocol::{Reason, RpcError, pb};
+
+/// The maximum number of polling TaskTrackers. It matches the number that may be connected, because most poll
+/// continuously.
+const POLLERS_MAX: usize = 20_000;
+/// The maximum number of sessions that one poll may open. It needs another only if the previous one ended
+/// during the poll.
+const SESSIONS_PER_POLL_MAX: usize = 3;
+
+/// Identifies one incarnation of a TaskTracker process.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TaskTrackerKey {
+    node_group: NodeGroup,
+    identity: Identity,
+    start: u64,
+}
+
+impl TaskTrackerKey {
+    fn parse(node_group: &str, identity: &str, start: u64) -> Result<TaskTrackerKey, Status> {
+        match (NodeGroup::new(node_group), Identity::new(identity)) {
+            (Ok(node_group), Ok(identity)) => Ok(TaskTrackerKey { node_group, identity, start }),
+            (group, identity) => {
+                Err(invalid_argument(group.err().into_iter().chain(identity.err()).collect()))
+            }
+        }
+    }
+}
+
+pub(crate) struct TaskTrackerPolls {
+    tracker: JobTracker,
+    bridges: Arc<Mutex<BTreeMap<TaskTrackerKey, Arc<SessionBridge>>>>,
+}
+
+impl TaskTrackerPolls {
+    pub(crate) fn of(tracker: &JobTracker) -> TaskTrackerPolls {
+        TaskTrackerPolls { tracker: tracker.clone(), bridges: Arc::default() }
+    }
+
+    pub(crate) async fn poll(
+        &self,
+        leader: &LeaderHandle,
+        mut poll: pb::PollRequest,
+    ) -> Result<pb::PollResponse, Status> {
+        let (key, _) = self.identify(&poll.node_group, &poll.identity, poll.start_number)?;
+        poll.capacity = poll.capacity.max(1);
+        for _ in 0..SESSIONS_PER_POLL_MAX {
+            let bridge = self.bridge(leader, &key, &poll)?;
+            match bridge.poll(&poll).await {
+                Ok(response) => return Ok(response),
+                Err(SessionEnd::Ended) => {}
+                Err(SessionEnd::Replaced) if self.has_newer(&key, &bridge) => {}
+                Err(end) => return Err(end.into()),
+            }
+        }
+        Err(SessionEnd::Ended.into())
+    }
+
+    pub(crate) async fn report(&self, report: pb::ReportRequest) -> Result<pb::ReportResponse, Status> {
+        let (key, _) = self.identify(&report.node_group, &report.identity, report.start_number)?;
+        let pb::ReportRequest { logs, progress, .. } = report;
+        let logs: Vec<_> = logs.into_iter().filter(|batch| !batch.lines.is_empty()).collect();
+        if logs.iter().any(|batch| batch.lines[0].number == 0) {
+            let problem = "is 0; number the lines of each execution from 1, so that resent lines can be \
+                 deduplicated";
+            return Err(invalid_argument(vec![FieldError::new("logs.lines.number", problem)]));
+        }
+        check_count("logs", logs.len())?;
+        let bridge = self.existing_bridge(&key);
+        if let Some(bridge) = &bridge {
+            bridge.progress(progress).await;
+        }
+        let acks = with_commit_timeout(async {
+            if let Some(bridge) = bridge
+                && let Some(acks) = bridge.report(&logs).await
+            {
+                return Ok(acks);
+            }
+            sessionless::report(&self.tracker, &key, logs).await
+        });
+        Ok(pb::ReportResponse { logs: acks.await? })
+    }
+
+    pub(crate) async fn complete(
+        &self,
+        complete: pb::CompleteRequest,
+    ) -> Result<pb::CompleteResponse, Status> {
+        let (key, scope) = self.identify(&complete.node_group, &complete.identity, complete.start_number)?;
+        let mut results = complete.results;
+        check_count("results", results.len())?;
+        self.fill_run_ids(&mut results);
+        let completed = Message::Completed(pb::Completed { results: results.clone(), free_slots: 0 });
+        let parsed = from_tracker(completed)
+            .map_err(|errors| invalid_argument(errors.into_iter().map(with_request_path).collect()))?;
+        let Some(FromTracker::Completed { results: mut parsed, .. }) = parsed.filter(|_| !results.is_empty())
+        else {
+            return Err(invalid_argument(vec![FieldError::new("results", "is empty; give at least one")]));
+        };
+        let acks = with_commit_timeout(async {
+            if let Some(bridge) = self.existing_bridge(&key)
+                && let Some(acks) = bridge.complete(&results).await
+            {
+                return Ok(acks);
+            }
+            scope.strip_foreign_runs(&self.tracker, &mut parsed);
+            sessionless::complete(&self.tracker, &key, parsed).await
+        });
+        Ok(pb::CompleteResponse { answers: acks.await? })
+    }
+
+    pub(crate) async fn return_executions(
+        &self,
+        request: pb::ReturnRequest,
+    ) -> Result<pb::ReturnResponse, Status> {
+        let (key, _) = self.identify(&request.node_group, &request.identity, request.start_number)?;
+        let returned = pb::Returned { executions: request.executions, reason: request.reason };
+        with_commit_timeout(async {
+            match self.existing_bridge(&key) {
+                Some(bridge) if bridge.return_executions(&returned).await.is_some() => Ok(()),
+                Some(_) | None => sessionless::return_executions(&self.tracker, &key, &returned).await,
+            }
+        })
+        .await?;
+        Ok(pb::ReturnResponse {})
+    }
+
+    /// Returns the TaskTracker that a request names, if the caller may act as it.
+    fn identify(
+        &self,
+        node_group: &str,
+        identity: &str,
+        start: u64,
+    ) -> Result<(TaskTrackerKey, TrackerScope), Status> {
+        let key = TaskTrackerKey::parse(node_group, identity, start)?;
+        let scope = TrackerScope::of(&self.tracker, &key.node_group, &key.identity)?;
+        Ok((key, scope))
+    }
+
+    fn existing_bridge(&self, key: &TaskTrackerKey) -> Option<Arc<SessionBridge>> {
+        self.bridges
+            .lock()
+            .get(key)
+            .filter(|bridge| !bridge.has_ended() && bridge.has_scope_of_caller())
+            .cloned()
+    }
+
+    fn has_newer(&self, key: &TaskTrackerKey, than: &Arc<SessionBridge>) -> bool {
+        self.bridges.lock().get(key).is_some_and(|bridge| !Arc::ptr_eq(bridge, than))
+    }
+
+    /// Returns the bridge for a poll, or opens a new session if none matches.
+    fn bridge(
+        &self,
+        leader: &LeaderHandle,
+        key: &TaskTrackerKey,
+        poll: &pb::PollRequest,
+    ) -> Result<Arc<SessionBridge>, Status> {
+        let mut bridges = self.bridges.lock();
+        if let Some(bridge) = bridges.get(key).filter(|bridge| {
+            !bridge.has_ended() && bridge.has_same_kinds(poll) && bridge.has_scope_of_caller()
+        }) {
+            return Ok(Arc::clone(bridge));
+        }
+        if bridges.len() >= POLLERS_MAX && !bridges.contains_key(key) {
+            let text = format!(
+                "the leader has reached its limit of {POLLERS_MAX} polling TaskTrackers; retry \
+             later or run fewer TaskTrackers"
+            );
+            return Err(RpcError::not_applied(Reason::Busy, text).into());
+        }
+        let (bridge, responses) = SessionBridge::open(&self.tracker, leader.clone(), poll)?;
+        bridges.insert(key.clone(), Arc::clone(&bridge));
+        drop(bridges);
+        let (all, key, receiving) = (Arc::clone(&self.bridges), key.clone(), Arc::clone(&bridge));
+        tokio::spawn(async move {
+            receiving.receive(responses).await;
+            let mut bridges = all.lock();
+            if bridges.get(&key).is_some_and(|bridge| Arc::ptr_eq(bridge, &receiving)) {
+                bridges.remove(&key);
+            }
+        });
+        Ok(bridge)
+    }
+
+    /// Fills in missing run ids. A resent result is recognised by its run id, which most callers omit.
+    fn fill_run_ids(&self, results: &mut [pb::ExecutionResult]) {
+        self.tracker.with_state(|machine| {
+            for result in results.iter_mut().filter(|result| result.run_id.is_empty()) {
+                let run = machine.tables().indexes().execution(ExecutionId::from_u64(result.execution));
+                result.run_id = run.map(|(run, _)| run.to_string()).unwrap_or_default();
+            }
+        });
+    }
+}
+
+fn check_count(field: &'static str, count: usize) -> Result<(), Status> {
+    let problem =
+        || format!("has {count} executions; at most {EXECUTIONS_PER_CALL_MAX} are allowed in one call");
+    let wrong_count =
+        (count > EXECUTIONS_PER_CALL_MAX).then(|| invalid_argument(vec![FieldError::new(field, problem())]));
+    wrong_count.map_or(Ok(()), Err)
+}
+
+/// Converts a field path of the session message into the corresponding path of the request.
+fn with_request_path(violation: FieldError) -> FieldError {
+    let field = violation.field.strip_prefix("completed.").map(str::to_owned);
+    FieldError { field: field.map_or(violation.field, Into::into), ..violation }
+}

@@ -1,0 +1,282 @@
+//! The state of one long-polling TaskTracker: the contents of its last poll and the messages that it has yet
+//! to receive. Pure: polls and session messages go in, and responses come out.
+//!
+//! A response may be lost, so nothing counts as delivered until a later poll confirms it.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use prost::Message as _;
+use tonic::Status;
+
+use crate::api::forwarding::leader_location::not_leader;
+use crate::protocol::pb;
+use crate::protocol::pb::session_request::Message as ToSession;
+use crate::protocol::pb::session_response::Message as FromSession;
+use crate::protocol::{Reason, RpcError};
+use crate::state_machine::schema::limits::CAPACITY_MAX;
+
+/// The maximum size of the jobs in one response, as in one `Push`. One job is always sent, whatever its size.
+const JOBS_BYTES_MAX: usize = 2 << 20;
+/// The maximum number of results, or of executions with log lines, in one call. It equals a TaskTracker's
+/// highest concurrency.
+pub(super) const EXECUTIONS_PER_CALL_MAX: usize = CAPACITY_MAX as usize;
+/// The number of cached acknowledgements. The cache serves retried calls at once, and several calls may be
+/// waiting at a time.
+const CACHED_ACKS_MAX: usize = 4 * EXECUTIONS_PER_CALL_MAX;
+
+/// The reason why a session can no longer be used.
+#[derive(Clone, Debug)]
+pub(super) enum SessionEnd {
+    /// The session or the leader term has ended. The next poll starts a new session.
+    Ended,
+    /// Another stream of the same process incarnation has taken over the session.
+    Replaced,
+    Rejected(Box<RpcError>),
+}
+
+impl From<SessionEnd> for Status {
+    fn from(reason: SessionEnd) -> Status {
+        match reason {
+            SessionEnd::Ended => not_leader("the TaskTracker's session ended; poll again"),
+            SessionEnd::Replaced => {
+                let text = "another stream of this TaskTracker has taken over its session; use only one \
+                 stream or poll loop";
+                RpcError::not_applied(Reason::StreamReplaced, text).into()
+            }
+            SessionEnd::Rejected(rpc_error) => (*rpc_error).into(),
+        }
+    }
+}
+
+/// An order to stop an execution, and whether a response has included it.
+#[derive(Debug)]
+struct Stop {
+    order: pb::Terminate,
+    delivered: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct PollState {
+    welcome: pb::Welcome,
+    end_reason: Option<SessionEnd>,
+    /// The number of the newest poll.
+    newest: u64,
+    /// Counts the polls that were the newest on arrival. It is the sequence number of their heartbeats.
+    sequence: u64,
+    /// The highest acknowledged heartbeat sequence number.
+    confirmed: u64,
+    capacity: u32,
+    draining: bool,
+    /// Pushed jobs that no poll has named yet.
+    jobs: BTreeMap<u64, pb::JobPush>,
+    stops: BTreeMap<u64, Stop>,
+    /// Executions whose status the session has requested. The next poll resolves them.
+    status_requested: Vec<u64>,
+    drain: Option<pb::Drain>,
+    drain_delivered: bool,
+    slots: Option<u32>,
+    completed: Acks<pb::CompletedAnswer>,
+    /// The number of the last committed or dropped log line of each execution.
+    lines: Acks<u64>,
+}
+
+/// The newest acknowledgements, by execution.
+#[derive(Debug)]
+struct Acks<T> {
+    known: BTreeMap<u64, T>,
+    order: VecDeque<u64>,
+}
+
+impl<T> Default for Acks<T> {
+    fn default() -> Acks<T> {
+        Acks { known: BTreeMap::new(), order: VecDeque::new() }
+    }
+}
+
+impl<T> Acks<T> {
+    fn add(&mut self, execution: u64, ack: T) {
+        if self.known.insert(execution, ack).is_none() {
+            self.order.push_back(execution);
+        }
+        if self.order.len() > CACHED_ACKS_MAX {
+            let oldest = self.order.pop_front();
+            oldest.and_then(|oldest| self.known.remove(&oldest));
+        }
+    }
+
+    fn get(&self, execution: u64) -> Option<&T> {
+        self.known.get(&execution)
+    }
+}
+
+impl PollState {
+    /// Creates the state for a session that this poll opens.
+    pub(super) fn new(poll: &pb::PollRequest) -> PollState {
+        let (newest, capacity, draining) = (poll.poll_number, poll.capacity, poll.draining);
+        PollState { newest, capacity, draining, ..PollState::default() }
+    }
+
+    pub(super) fn end_reason(&self) -> Option<&SessionEnd> {
+        self.end_reason.as_ref()
+    }
+
+    /// Whether the welcome has arrived. Until then, nothing but the hello may be sent to the session.
+    pub(super) fn is_attached(&self) -> bool {
+        !self.welcome.session_id.is_empty()
+    }
+
+    pub(super) fn end(&mut self, reason: SessionEnd) {
+        self.end_reason.get_or_insert(reason);
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.draining
+    }
+
+    /// Records a poll, and returns its sequence number and the messages for the session. A poll that arrives
+    /// after a newer one gets the number 0 and no messages.
+    pub(super) fn poll(&mut self, poll: &pb::PollRequest) -> (u64, Vec<ToSession>) {
+        if poll.poll_number < self.newest {
+            return (0, Vec::new());
+        }
+        self.newest = poll.poll_number;
+        self.sequence += 1;
+        let mut messages = Vec::new();
+        let running: BTreeSet<u64> = poll.running.iter().copied().collect();
+        let named: BTreeSet<u64> = running.iter().chain(&poll.owed).copied().collect();
+        self.jobs.retain(|execution, _| !named.contains(execution));
+        let missed = std::mem::take(&mut self.status_requested).into_iter();
+        let missed = missed.filter(|it| !named.contains(it) && !self.jobs.contains_key(it)).map(unknown);
+        let missed: Vec<_> = missed.collect();
+        if !missed.is_empty() {
+            messages.push(ToSession::AskAnswer(pb::AskAnswer { executions: missed }));
+        }
+        // Return the jobs that the TaskTracker has not received and must no longer start.
+        let unwanted = |execution: &u64| poll.draining || poll.leave || self.stops.contains_key(execution);
+        let executions: Vec<u64> = self.jobs.keys().copied().filter(unwanted).collect();
+        if !executions.is_empty() {
+            executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
+            let reason = pb::ReturnReason::Draining.into();
+            messages.push(ToSession::Returned(pb::Returned { executions, reason }));
+        }
+        self.stops.retain(|execution, _| running.contains(execution));
+        if std::mem::replace(&mut self.capacity, poll.capacity) != poll.capacity {
+            messages.push(ToSession::Resize(pb::Resize { slots: poll.capacity }));
+        }
+        match (std::mem::replace(&mut self.draining, poll.draining), poll.draining) {
+            (false, true) => messages.push(ToSession::Leave(pb::Leave { done: false })),
+            (true, false) => messages.push(ToSession::Pull(pb::Pull { free_slots: 1 })),
+            (true, true) | (false, false) => {}
+        }
+        if poll.leave {
+            messages.push(ToSession::Leave(pb::Leave { done: true }));
+        }
+        let running = named.into_iter().chain(self.jobs.keys().copied()).collect();
+        let heartbeat = pb::Heartbeat { sequence: self.sequence, running, ..pb::Heartbeat::default() };
+        messages.push(ToSession::Heartbeat(heartbeat));
+        (self.sequence, messages)
+    }
+
+    /// Whether a quorum confirmed the leader after the poll arrived. A superseded poll was sent before the
+    /// newest, so the newest one's confirmation covers it.
+    pub(super) fn is_confirmed(&self, sequence: u64) -> bool {
+        self.confirmed >= if sequence == 0 { self.sequence } else { sequence }
+    }
+
+    /// Whether the poll should return now, because there is something to deliver or a newer poll has arrived.
+    pub(super) fn should_respond(&self, sequence: u64) -> bool {
+        let undelivered =
+            self.stops.values().any(|stop| !stop.delivered) || self.drain.is_some() != self.drain_delivered;
+        !self.is_newest(sequence) || !self.jobs.is_empty() || undelivered
+    }
+
+    pub(super) fn is_newest(&self, sequence: u64) -> bool {
+        sequence == self.sequence
+    }
+
+    /// Builds the response to a poll. Only the newest poll receives jobs.
+    pub(super) fn response(&mut self, sequence: u64) -> pb::PollResponse {
+        let mut jobs = Vec::new();
+        if self.is_newest(sequence) {
+            let mut bytes = 0;
+            let fits = |job: &&pb::JobPush| {
+                bytes += job.encoded_len();
+                bytes <= JOBS_BYTES_MAX
+            };
+            jobs.extend(self.jobs.values().take_while(fits).cloned());
+            if jobs.is_empty() {
+                jobs.extend(self.jobs.values().next().cloned());
+            }
+            self.stops.values_mut().for_each(|stop| stop.delivered = true);
+            self.drain_delivered = self.drain.is_some();
+        }
+        pb::PollResponse {
+            session_id: self.welcome.session_id.clone(),
+            stop_working_after: self.welcome.stop_working_after,
+            limits: self.welcome.limits,
+            jobs,
+            stop: self.stops.values().map(|stop| stop.order.clone()).collect(),
+            drain: self.drain.clone(),
+            slots: self.slots.unwrap_or(self.capacity),
+        }
+    }
+
+    /// Returns the acknowledgements of these executions' results, or `None` if any is missing.
+    pub(super) fn result_acks(
+        &self,
+        executions: impl Iterator<Item = u64>,
+    ) -> Option<Vec<pb::CompletedAnswer>> {
+        executions.map(|execution| self.completed.get(execution).copied()).collect()
+    }
+
+    pub(super) fn has_lines(&self, execution: u64, up_to: u64) -> bool {
+        self.lines.get(execution).is_some_and(|last| *last >= up_to)
+    }
+
+    /// Removes jobs that the TaskTracker has returned.
+    pub(super) fn returned(&mut self, executions: &[u64]) {
+        executions.iter().for_each(|execution| drop(self.jobs.remove(execution)));
+    }
+
+    pub(super) fn receive(&mut self, message: FromSession) {
+        match message {
+            FromSession::Welcome(welcome) => self.welcome = welcome,
+            FromSession::Refused(rejected) => self.end(session_end_for(rejected)),
+            FromSession::Push(push) => {
+                self.jobs.extend(push.jobs.into_iter().map(|job| (job.execution, job)));
+            }
+            FromSession::CompletedAck(ack) => {
+                for result_ack in ack.answers {
+                    self.jobs.remove(&result_ack.execution);
+                    self.completed.add(result_ack.execution, result_ack);
+                }
+            }
+            FromSession::HeartbeatAck(ack) => self.confirmed = self.confirmed.max(ack.sequence),
+            FromSession::Terminate(order) => {
+                self.stops.entry(order.execution).or_insert(Stop { order, delivered: false });
+            }
+            FromSession::Ask(ask) => self.status_requested = ask.executions,
+            FromSession::Drain(drain) => self.drain = Some(drain).filter(|drain| drain.draining),
+            FromSession::BizLogsAck(ack) => {
+                ack.executions.into_iter().for_each(|one| self.lines.add(one.execution, one.up_to));
+            }
+            FromSession::Resize(resize) => self.slots = Some(resize.slots),
+            FromSession::SamplesAck(_) => {}
+        }
+    }
+}
+
+fn unknown(execution: u64) -> pb::ExecutionStanding {
+    pb::ExecutionStanding { execution, standing: pb::Standing::Unknown.into() }
+}
+
+fn session_end_for(rejected: pb::Refused) -> SessionEnd {
+    match Reason::from_wire(&rejected.reason) {
+        Some(Reason::SessionUnknown) => SessionEnd::Ended,
+        Some(Reason::StreamReplaced) => SessionEnd::Replaced,
+        reason => {
+            let reason = reason.unwrap_or(Reason::Internal);
+            SessionEnd::Rejected(Box::new(RpcError::not_applied(reason, rejected.message)))
+        }
+    }
+}

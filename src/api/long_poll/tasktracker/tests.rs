@@ -1,0 +1,193 @@
+//! Tests the responses to TaskTracker polls, and the session messages that the polls produce.
+
+use super::state::{PollState, SessionEnd};
+use crate::protocol::pb;
+use crate::protocol::pb::session_request::Message as ToSession;
+use crate::protocol::pb::session_response::Message as FromSession;
+
+fn poll(poll_number: u64, running: &[u64]) -> pb::PollRequest {
+    pb::PollRequest { poll_number, running: running.to_vec(), capacity: 4, ..pb::PollRequest::default() }
+}
+
+fn push(executions: &[u64]) -> FromSession {
+    let job = |execution: &u64| pb::JobPush { execution: *execution, ..pb::JobPush::default() };
+    FromSession::Push(pb::Push { jobs: executions.iter().map(job).collect() })
+}
+
+fn stop(execution: u64) -> FromSession {
+    FromSession::Terminate(pb::Terminate { execution, ..pb::Terminate::default() })
+}
+
+fn jobs(response: &pb::PollResponse) -> Vec<u64> {
+    response.jobs.iter().map(|job| job.execution).collect()
+}
+
+fn stops(response: &pb::PollResponse) -> Vec<u64> {
+    response.stop.iter().map(|order| order.execution).collect()
+}
+
+/// Records a poll and returns its session messages without the final heartbeat.
+fn send_poll(state: &mut PollState, request: &pb::PollRequest) -> (u64, Vec<ToSession>) {
+    let (sequence, mut messages) = state.poll(request);
+    let heartbeat = messages.pop().expect("every poll produces a heartbeat");
+    assert!(matches!(heartbeat, ToSession::Heartbeat(heartbeat) if heartbeat.sequence == sequence));
+    (sequence, messages)
+}
+
+#[test]
+fn pushed_jobs_are_resent_until_a_poll_names_them() {
+    let mut state = PollState::new(&poll(1, &[]));
+    let (sequence, _) = send_poll(&mut state, &poll(1, &[]));
+    assert!(!state.should_respond(sequence));
+    state.receive(push(&[7, 8]));
+    assert!(state.should_respond(sequence));
+    assert_eq!(jobs(&state.response(sequence)), [7, 8]);
+    let (sequence, _) = send_poll(&mut state, &poll(1, &[]));
+    assert_eq!(
+        jobs(&state.response(sequence)),
+        [7, 8],
+        "a lost response is repeated when the poll is retried"
+    );
+    let (sequence, _) = send_poll(&mut state, &pb::PollRequest { owed: vec![8], ..poll(2, &[7]) });
+    assert!(!state.should_respond(sequence));
+    assert_eq!(jobs(&state.response(sequence)), [0; 0]);
+}
+
+#[test]
+fn superseded_poll_gets_no_jobs_and_sends_no_messages() {
+    let mut state = PollState::new(&poll(4, &[]));
+    let (older, _) = send_poll(&mut state, &poll(4, &[]));
+    let (newer, _) = send_poll(&mut state, &poll(5, &[]));
+    state.receive(push(&[7]));
+    let (late, messages) = state.poll(&poll(3, &[]));
+    assert_eq!(messages, []);
+    for superseded in [older, late] {
+        assert!(state.should_respond(superseded), "a superseded poll returns at once");
+        assert_eq!(jobs(&state.response(superseded)), [0; 0]);
+    }
+    assert_eq!(jobs(&state.response(newer)), [7]);
+    assert!(!state.is_confirmed(late));
+    state.receive(FromSession::HeartbeatAck(pb::HeartbeatAck { sequence: newer }));
+    assert!(state.is_confirmed(late) && state.is_confirmed(older) && state.is_confirmed(newer));
+}
+
+#[test]
+fn stop_order_wakes_one_poll_and_repeats_until_the_execution_ends() {
+    let mut state = PollState::new(&poll(1, &[7]));
+    let (sequence, _) = send_poll(&mut state, &poll(1, &[7]));
+    state.receive(stop(7));
+    assert!(state.should_respond(sequence));
+    assert_eq!(stops(&state.response(sequence)), [7]);
+    let (sequence, _) = send_poll(&mut state, &poll(2, &[7]));
+    assert!(!state.should_respond(sequence));
+    assert_eq!(stops(&state.response(sequence)), [7]);
+    let (sequence, _) = send_poll(&mut state, &pb::PollRequest { owed: vec![7], ..poll(3, &[]) });
+    assert_eq!(stops(&state.response(sequence)), [0; 0]);
+}
+
+#[test]
+fn undelivered_jobs_are_returned_when_stopped_or_draining() {
+    let mut state = PollState::new(&poll(1, &[]));
+    send_poll(&mut state, &poll(1, &[]));
+    state.receive(push(&[7, 8]));
+    state.receive(stop(7));
+    let returned = |executions: &[u64]| {
+        let reason = pb::ReturnReason::Draining.into();
+        ToSession::Returned(pb::Returned { executions: executions.to_vec(), reason })
+    };
+    let (sequence, messages) = send_poll(&mut state, &poll(2, &[]));
+    assert_eq!(messages, [returned(&[7])]);
+    let response = state.response(sequence);
+    assert_eq!((jobs(&response), stops(&response)), (vec![8], vec![]));
+    let draining = pb::PollRequest { draining: true, ..poll(3, &[]) };
+    let (sequence, messages) = send_poll(&mut state, &draining);
+    assert_eq!(messages, [returned(&[8]), ToSession::Leave(pb::Leave { done: false })]);
+    assert_eq!(jobs(&state.response(sequence)), [0; 0]);
+    assert_eq!(send_poll(&mut state, &poll(4, &[])).1, [ToSession::Pull(pb::Pull { free_slots: 1 })]);
+}
+
+#[test]
+fn queried_execution_is_unknown_only_if_the_next_poll_omits_it() {
+    let mut state = PollState::new(&poll(1, &[7, 8]));
+    send_poll(&mut state, &poll(1, &[7, 8]));
+    state.receive(push(&[9]));
+    state.receive(FromSession::Ask(pb::Ask { executions: vec![7, 8, 9] }));
+    let (_, messages) = send_poll(&mut state, &poll(2, &[7]));
+    let standing = pb::Standing::Unknown.into();
+    let executions = vec![pb::ExecutionStanding { execution: 8, standing }];
+    assert_eq!(messages, [ToSession::AskAnswer(pb::AskAnswer { executions })]);
+    assert_eq!(send_poll(&mut state, &poll(3, &[7])).1, []);
+}
+
+#[test]
+fn acknowledged_result_is_cached_and_its_job_is_not_resent() {
+    let mut state = PollState::new(&poll(1, &[]));
+    send_poll(&mut state, &poll(1, &[]));
+    state.receive(push(&[7, 8]));
+    let accepted = pb::CompletedAnswer { execution: 7, outcome: pb::CompletedOutcome::Accepted.into() };
+    state.receive(FromSession::CompletedAck(pb::CompletedAck { answers: vec![accepted] }));
+    assert_eq!(state.result_acks([7].into_iter()), Some(vec![accepted]));
+    assert_eq!(state.result_acks([7, 8].into_iter()), None);
+    let (sequence, _) = send_poll(&mut state, &poll(2, &[]));
+    assert_eq!(jobs(&state.response(sequence)), [8]);
+}
+
+#[test]
+fn large_jobs_are_split_across_non_empty_responses() {
+    let mut state = PollState::new(&poll(1, &[]));
+    let large =
+        |execution, size| pb::JobPush { execution, payload: vec![7; size].into(), ..pb::JobPush::default() };
+    let sizes = [(1, 3 << 20), (2, 1 << 20), (3, 1 << 19), (4, 1 << 20)];
+    let jobs_pushed = sizes.into_iter().map(|(execution, size)| large(execution, size)).collect();
+    state.receive(FromSession::Push(pb::Push { jobs: jobs_pushed }));
+    let mut received = Vec::new();
+    for (number, expected) in [(1, vec![1]), (2, vec![2, 3]), (3, vec![4])] {
+        let (sequence, _) = send_poll(&mut state, &poll(number, &received));
+        assert_eq!(jobs(&state.response(sequence)), expected);
+        received.extend(expected);
+    }
+}
+
+#[test]
+fn capacity_change_is_forwarded_and_operator_overrides_win() {
+    let mut state = PollState::new(&poll(1, &[]));
+    let more = pb::PollRequest { capacity: 9, ..poll(1, &[]) };
+    let (sequence, messages) = send_poll(&mut state, &more);
+    assert_eq!(messages, [ToSession::Resize(pb::Resize { slots: 9 })]);
+    assert_eq!(state.response(sequence).slots, 9);
+    state.receive(FromSession::Resize(pb::Resize { slots: 2 }));
+    let drain = pb::Drain { draining: true, leave: true, reason: "kernel".into() };
+    state.receive(FromSession::Drain(drain.clone()));
+    assert!(state.should_respond(sequence));
+    let response = state.response(sequence);
+    assert_eq!((response.slots, response.drain), (2, Some(drain)));
+    assert!(!state.should_respond(sequence));
+    state.receive(FromSession::Drain(pb::Drain::default()));
+    assert!(state.should_respond(sequence));
+    assert_eq!(state.response(sequence).drain, None);
+}
+
+#[test]
+fn rejection_reason_decides_whether_a_new_session_starts() {
+    for (reason, restarts) in [("SESSION_UNKNOWN", true), ("IDENTITY_IN_USE", false), ("NOT_LEADER", false)] {
+        let mut state = PollState::new(&poll(1, &[]));
+        state.receive(FromSession::Refused(pb::Refused { reason: reason.into(), ..pb::Refused::default() }));
+        state.end(SessionEnd::Ended);
+        assert_eq!(matches!(state.end_reason(), Some(SessionEnd::Ended)), restarts, "{reason}");
+    }
+}
+
+/// Execution ids only grow, so a long execution has a smaller id than all that started and finished in the
+/// meantime.
+#[test]
+fn long_execution_is_acknowledged_after_many_others_have_ended() {
+    let mut state = PollState::new(&poll(1, &[]));
+    let complete = |state: &mut PollState, execution| {
+        let response = pb::CompletedAnswer { execution, outcome: pb::CompletedOutcome::Accepted.into() };
+        state.receive(FromSession::CompletedAck(pb::CompletedAck { answers: vec![response] }));
+    };
+    (2..100_000).for_each(|execution| complete(&mut state, execution));
+    complete(&mut state, 1);
+    assert!(state.result_acks([1].into_iter()).is_some());
+    assert!(state.result_acks([2].into_iter()).is_none(), "memory is bounded");
+}

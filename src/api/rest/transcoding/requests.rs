@@ -1,0 +1,197 @@
+//! Builds a call's request message from the HTTP body, the query, the headers and the path, in that order.
+
+use axum::body::{Body, Bytes};
+use axum::http::HeaderMap;
+use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use futures_util::StreamExt as _;
+use prost::Message as _;
+use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _, Value};
+use prost_types::FieldMask;
+use serde_json::value::RawValue;
+use tokio::sync::Semaphore;
+
+use super::preconditions;
+use super::routes::{PathValues, Rule};
+use super::sse::RESUME_FIELDS;
+use crate::domain::FieldError;
+use crate::protocol::json::{
+    Members, PROTOCOL, present_field_paths, read_request, read_text_at, request_members,
+};
+use crate::protocol::limits::{bytes_max, too_many_bytes};
+use crate::protocol::{Reason, RpcError};
+
+/// Enough for the JSON form of a 4 MiB request, which is the limit of a call.
+const BODY_BYTES_MAX: usize = 12 << 20;
+/// A larger body is parsed on a blocking thread, so that it cannot delay Raft's heartbeats.
+const INLINE_BYTES_MAX: usize = 16 << 10;
+/// Limits how many large bodies are parsed at once, which bounds their CPU use and working memory.
+static PARSERS: Semaphore = Semaphore::const_new(4);
+/// The maximum number of invalid query parameters that one error lists.
+const VIOLATIONS_MAX: usize = 100;
+
+/// The header that identifies retries of a request.
+const IDEMPOTENCY_KEY: &str = "idempotency-key";
+/// The header in which a browser sends the id of the last event of a broken stream.
+const LAST_EVENT_ID: &str = "last-event-id";
+
+/// A request whose body has not been read yet.
+pub(super) struct PendingRequest {
+    pub(super) rule: &'static Rule,
+    /// The fields that the path holds.
+    pub(super) values: PathValues,
+    pub(super) query: String,
+    pub(super) headers: HeaderMap,
+}
+
+impl PendingRequest {
+    /// Reads the body and returns the request as one gRPC frame.
+    pub(super) async fn into_frame(self, body: Body) -> Result<Bytes, RpcError> {
+        let body = if self.rule.body.is_some() { read_body(&self.headers, body).await? } else { Vec::new() };
+        if body.len() <= INLINE_BYTES_MAX {
+            return self.encode(body);
+        }
+        let permit = PARSERS.acquire().await.expect("the semaphore is never closed");
+        let parsing = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            self.encode(body)
+        });
+        parsing.await.map_err(|error| RpcError::not_applied(Reason::Internal, error.to_string()))?
+    }
+
+    fn encode(self, body: Vec<u8>) -> Result<Bytes, RpcError> {
+        let mut message = DynamicMessage::new(self.rule.call.input());
+        let bytes_max = bytes_max(&self.rule.call);
+        let mut lists = Vec::new();
+        if let Some(field) = self.rule.body.as_deref().filter(|_| !body.is_empty()) {
+            require_json(&self.headers)?;
+            lists = apply_body(&mut message, field, &body, bytes_max)?;
+        }
+        drop(body);
+        self.apply_parameters(&mut message)?;
+        let length = lists.len() + message.encoded_len();
+        if length > bytes_max {
+            return Err(too_many_bytes(bytes_max));
+        }
+        // The frame header: not compressed, and the length.
+        let mut frame = vec![0_u8];
+        frame.extend(u32::try_from(length).expect("the limit is smaller").to_be_bytes());
+        frame.reserve_exact(length);
+        frame.extend(lists);
+        message.encode_raw(&mut frame);
+        Ok(frame.into())
+    }
+
+    fn apply_parameters(self, message: &mut DynamicMessage) -> Result<(), RpcError> {
+        let query = form_urlencoded::parse(self.query.as_bytes());
+        let query = query.map(|(name, value)| (name.into_owned(), value.into_owned()));
+        let header = |name: &str, field: &str| {
+            let (first, _) = field.split_once('.').unwrap_or((field, ""));
+            message.descriptor().get_field_by_name(first)?;
+            let text = self.headers.get(name)?.to_str().unwrap_or("?");
+            Some((field.to_owned(), text.to_owned()))
+        };
+        let resume = RESUME_FIELDS.map(|fields| header(LAST_EVENT_ID, fields.request_field));
+        let revision = preconditions::expected_revision(self.rule, &self.headers)?;
+        let headers = [header(IDEMPOTENCY_KEY, "idempotency.request_id"), revision].into_iter().chain(resume);
+        let all = query.chain(headers.flatten()).chain(self.values);
+        let invalid = all.filter_map(|(field, text)| read_text_at(message, &field, &text).err());
+        let invalid: Vec<FieldError> = invalid.take(VIOLATIONS_MAX).collect();
+        if invalid.is_empty() { Ok(()) } else { Err(RpcError::invalid_fields(invalid)) }
+    }
+}
+
+/// Returns the encoded lists, as [`read_request`] does.
+fn apply_body(
+    message: &mut DynamicMessage,
+    field: &str,
+    body: &[u8],
+    bytes_max: usize,
+) -> Result<Vec<u8>, RpcError> {
+    let json: &RawValue = serde_json::from_slice(body).map_err(|invalid| {
+        RpcError::invalid_fields(vec![FieldError::new("body", format!("is not valid JSON: {invalid}"))])
+    })?;
+    let mut members = request_members("body", json)?;
+    if field != "*" {
+        let inner = message.get_field_by_name_mut(field).and_then(Value::as_message_mut);
+        let inner = inner.expect("the rule's body names a message field");
+        let lists = read_request(inner, &members, bytes_max)?;
+        inner.merge(lists.as_slice()).expect("the lists were encoded with this descriptor");
+        return Ok(Vec::new());
+    }
+    if message.descriptor().name() == "UpdateRequest" {
+        unwrap_stored_job(&mut members)?;
+    }
+    let lists = read_request(message, &members, bytes_max)?;
+    imply_mask(message, &members);
+    Ok(lists)
+}
+
+/// Lets an update send back the whole response of a GET. `job.spec` is the job; output-only fields are ignored (AIP-203).
+fn unwrap_stored_job(request: &mut Members<'_>) -> Result<(), RpcError> {
+    let Some(Ok(job)) = request.get("job").copied().map(|job| request_members("job", job)) else {
+        return Ok(());
+    };
+    let Some(spec) = job.get("spec").copied() else { return Ok(()) };
+    let stored = PROTOCOL.get_message_by_name("raftsman.v1.StoredJob").expect("StoredJob is in the protos");
+    if let Some(name) = job.keys().find(|name| stored.get_field_by_name(name).is_none()) {
+        let problem = format!("has {name:.64} beside spec; put the fields to change into job.spec");
+        return Err(RpcError::invalid_fields(vec![FieldError::new("job", problem)]));
+    }
+    request.insert("job".into(), spec);
+    request.remove("read");
+    Ok(())
+}
+
+/// Derives a missing update mask from the fields that are present, including those that are null (AIP-134).
+fn imply_mask(message: &mut DynamicMessage, given: &Members<'_>) {
+    let field = |name| message.descriptor().get_field_by_name(name);
+    let (Some(mask), Some(of)) = (field("update_mask"), field("job")) else { return };
+    let Kind::Message(of) = of.kind() else { return };
+    if let Some(job) = given.get("job").filter(|_| !message.has_field(&mask)) {
+        let paths = present_field_paths(&of, job).into_iter().collect();
+        let mask = message.get_field_mut(&mask).as_message_mut().expect("update_mask is a message");
+        mask.transcode_from(&FieldMask { paths }).expect("the descriptor matches the type");
+    }
+}
+
+/// Requires a JSON content type. Any web page can send other content types to any host without a CORS
+/// preflight.
+fn require_json(headers: &HeaderMap) -> Result<(), RpcError> {
+    let given = headers.get(CONTENT_TYPE).map(|value| value.to_str().unwrap_or("?"));
+    let media_type = given.and_then(|given| given.split(';').next()).unwrap_or_default();
+    if media_type.trim().eq_ignore_ascii_case("application/json") {
+        return Ok(());
+    }
+    let text = format!(
+        "the body has content type {:?}; send it with content-type: application/json",
+        given.unwrap_or_default()
+    );
+    Err(RpcError::not_applied(Reason::MediaTypeUnsupported, text))
+}
+
+async fn read_body(headers: &HeaderMap, body: Body) -> Result<Vec<u8>, RpcError> {
+    let too_large = || {
+        let text = format!("the body is larger than {BODY_BYTES_MAX} bytes; send several smaller requests");
+        RpcError::not_applied(Reason::RequestTooLarge, text)
+    };
+    let announced = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+    let announced: usize = announced.unwrap_or(0);
+    if announced > BODY_BYTES_MAX {
+        return Err(too_large());
+    }
+    let mut read = Vec::with_capacity(announced);
+    let mut pieces = body.into_data_stream();
+    while let Some(piece) = pieces.next().await {
+        let piece = piece.map_err(|error| {
+            RpcError::not_applied(
+                Reason::InvalidArgument,
+                format!("the body ended early ({error}); send the request again"),
+            )
+        })?;
+        if read.len() + piece.len() > BODY_BYTES_MAX {
+            return Err(too_large());
+        }
+        read.extend_from_slice(&piece);
+    }
+    Ok(read)
+}

@@ -1,0 +1,91 @@
+//! Serves streaming calls as Server-Sent Events, which browsers reconnect automatically.
+//!
+//! An event's `id` is the position at which a broken stream resumes; see [`RESUME_FIELDS`]. The last event is
+//! `end` if the stream completed and `failure` if it failed.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use futures_util::{StreamExt as _, stream};
+use prost_reflect::{DynamicMessage, Value};
+use tonic::{Status, Streaming};
+
+use super::responses::error_json;
+use crate::protocol::json::{Json, write};
+
+/// The interval of keepalive comments. Proxies close connections that are idle for long.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// Sets the browser's reconnection delay, in milliseconds.
+const RETRY: &str = "retry: 1000\n\n";
+
+/// The response field that holds a stream's position, and the request field that resumes the stream from it.
+#[derive(Debug)]
+pub(super) struct ResumeFields {
+    response_field: &'static str,
+    pub(super) request_field: &'static str,
+}
+
+pub(super) const RESUME_FIELDS: [ResumeFields; 2] = [
+    ResumeFields { response_field: "token", request_field: "token" },
+    // The log export resumes at the entry after this index.
+    ResumeFields { response_field: "index", request_field: "from_index" },
+];
+
+pub(super) fn response(replies: Streaming<DynamicMessage>) -> Response {
+    let events = stream::unfold(Some(replies), async |replies| {
+        let mut replies = replies?;
+        let Ok(next) = tokio::time::timeout(KEEPALIVE_INTERVAL, replies.message()).await else {
+            return Some((":\n\n".to_owned(), Some(replies)));
+        };
+        let is_open = matches!(next, Ok(Some(_)));
+        Some((event(next), is_open.then_some(replies)))
+    });
+    let events = stream::iter([RETRY.to_owned()]).chain(events).map(Ok::<_, Infallible>);
+    // `x-accel-buffering: no` makes nginx pass events on without buffering.
+    let headers = [(CONTENT_TYPE.as_str(), "text/event-stream"), ("x-accel-buffering", "no")];
+    (headers, Body::from_stream(events)).into_response()
+}
+
+fn event(next: Result<Option<DynamicMessage>, Status>) -> String {
+    match next {
+        Ok(Some(reply)) => {
+            let id = id(&reply).map(|id| format!("id: {id}\n")).unwrap_or_default();
+            format!("{id}data: {}\n\n", Json::from(write(&reply)))
+        }
+        Ok(None) => "event: end\ndata: {}\n\n".into(),
+        Err(status) => format!("event: failure\ndata: {}\n\n", error_json(&status.into())),
+    }
+}
+
+fn id(reply: &DynamicMessage) -> Option<String> {
+    RESUME_FIELDS.iter().find_map(|fields| {
+        match reply.get_field_by_name(fields.response_field).as_deref()? {
+            Value::String(token) => Some(token.clone()),
+            Value::U64(index) => Some((index + 1).to_string()),
+            _ => None,
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::rest::transcoding::routes::RULES;
+
+    #[test]
+    fn every_stream_is_resumable_or_listed_as_an_exception() {
+        for rule in RULES.0.iter().filter(|rule| rule.call.is_server_streaming()) {
+            let has = |fields: &ResumeFields| {
+                let reply = rule.call.output().get_field_by_name(fields.response_field);
+                reply.is_some() && rule.call.input().get_field_by_name(fields.request_field).is_some()
+            };
+            // A leadership subscription always starts with the current state, and a partial snapshot cannot
+            // be continued.
+            let restarts = ["Subscribe", "SaveSnapshot"].contains(&rule.call.name());
+            assert_ne!(RESUME_FIELDS.iter().any(has), restarts, "{}", rule.call.full_name());
+        }
+    }
+}

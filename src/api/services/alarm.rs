@@ -1,0 +1,204 @@
+//! `AlarmService`: lists alarms and their notifications, manages silences and sends test notifications.
+
+use tonic::{Request, Response, Status};
+
+use crate::api::common::handler_support::{
+    commit_info, invalid_argument, mismatch_status, read_rows, rejection_status, require_level,
+};
+use crate::api::common::idempotency::IdempotencyKey;
+use crate::api::common::local_operations;
+use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject, FieldError, Identity, Millis, Timestamp};
+use crate::jobtracker::alarm::{AlarmView, SilenceView, TargetView, TestError};
+use crate::jobtracker::{Committed, JobTracker};
+use crate::protocol::pb::alarm_service_server::AlarmService;
+use crate::protocol::{pb, read_duration, timestamp};
+use crate::state_machine::schema::alarm::{AlarmTransition, LastNotification};
+use crate::state_machine::schema::command::SilenceAlarm;
+use crate::state_machine::{Command, Reply};
+
+/// The maximum duration of a silence. A longer one is likely to be overlooked and to hide real problems.
+const SILENCE_MAX: Millis = Millis::from_secs(90 * 24 * 3600);
+
+pub(crate) struct AlarmHandler(pub(crate) JobTracker);
+
+#[tonic::async_trait]
+impl AlarmService for AlarmHandler {
+    async fn list_alarms(
+        &self,
+        request: Request<pb::ListAlarmsRequest>,
+    ) -> Result<Response<pb::ListAlarmsResponse>, Status> {
+        let request = request.into_inner();
+        let only = Some(request.rule.as_str()).filter(|rule| !rule.is_empty());
+        let only =
+            only.map(str::parse::<AlarmRule>).transpose().map_err(|error| invalid_argument(vec![error]))?;
+        let now = self.0.now();
+        let ((mut alarms, silences), mark) =
+            read_rows(&self.0, request.consistency, |_| (), |rows, ()| JobTracker::alarms_of(rows, now))
+                .await?;
+        alarms.extend(self.0.local_alarms(&silences));
+        alarms.retain(|alarm| {
+            only.is_none_or(|rule| rule == alarm.rule) && (!request.raised_only || alarm.row.is_raised())
+        });
+        Ok(Response::new(pb::ListAlarmsResponse {
+            alarms: alarms.iter().map(|alarm| self.alarm(alarm)).collect(),
+            silences: silences.iter().map(silence).collect(),
+            targets: self.0.alarm_targets().into_iter().map(target).collect(),
+            read: mark,
+        }))
+    }
+
+    async fn silence_alarm(
+        &self,
+        request: Request<pb::SilenceAlarmRequest>,
+    ) -> Result<Response<pb::SilenceAlarmResponse>, Status> {
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "silence_alarm", &request)?;
+        let until = silence_end(request.span, self.0.now());
+        let silence = silence_command(&request.rule, &request.subject, request.by, until.clone().map(Some));
+        let done = expect_done(key.propose(&self.0, self.supported_command(silence)?).await?)?;
+        let until_time = until.ok().map(timestamp);
+        Ok(Response::new(pb::SilenceAlarmResponse { committed: commit_info(&done), until_time }))
+    }
+
+    async fn unsilence_alarm(
+        &self,
+        request: Request<pb::UnsilenceAlarmRequest>,
+    ) -> Result<Response<pb::UnsilenceAlarmResponse>, Status> {
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "unsilence_alarm", &request)?;
+        let end = silence_command(&request.rule, &request.subject, request.by, Ok(None));
+        let done = expect_done(key.propose(&self.0, self.supported_command(end)?).await?)?;
+        Ok(Response::new(pb::UnsilenceAlarmResponse { committed: commit_info(&done) }))
+    }
+
+    async fn test_target(
+        &self,
+        request: Request<pb::TestTargetRequest>,
+    ) -> Result<Response<pb::TestTargetResponse>, Status> {
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "test_target", &request)?;
+        local_operations::run_once(&self.0, key, send_test_notification(self.0.clone(), request.target))
+            .await
+            .map(Response::new)
+    }
+}
+
+async fn send_test_notification(
+    tracker: JobTracker,
+    target: String,
+) -> Result<pb::TestTargetResponse, Status> {
+    let error = match tracker.test_alarm_target(&target).await {
+        Ok(()) => String::new(),
+        Err(TestError::Failed(error)) => format!("{error:#}"),
+        Err(unknown @ TestError::Unknown(_)) => {
+            return Err(invalid_argument(vec![FieldError::new("target", unknown.to_string())]));
+        }
+    };
+    let node = tracker.name().to_owned();
+    Ok(pb::TestTargetResponse { delivered: error.is_empty(), error, node })
+}
+
+/// Checks the reply of a command that returns no data.
+fn expect_done(done: Committed) -> Result<Committed, Status> {
+    match &done.reply {
+        Reply::Done => Ok(done),
+        Reply::Rejected(rejection) => Err(rejection_status(&done, rejection)),
+        _ => Err(mismatch_status(&done)),
+    }
+}
+
+fn silence_end(duration: Option<prost_types::Duration>, now: Timestamp) -> Result<Timestamp, FieldError> {
+    let problem = |problem: String| FieldError::new("span", problem);
+    let duration = duration.ok_or_else(|| problem("is missing; give the duration of the silence".into()))?;
+    match read_duration(duration) {
+        Ok(duration) if !duration.is_zero() && duration <= SILENCE_MAX => Ok(now + duration),
+        Ok(duration) => Err(problem(format!("is {duration}; must be more than zero and at most 90 days"))),
+        Err(_) => Err(problem("is out of range; must be more than zero and at most 90 days".into())),
+    }
+}
+
+fn silence_command(
+    rule: &str,
+    subject: &str,
+    by: String,
+    until: Result<Option<Timestamp>, FieldError>,
+) -> Result<Command, Vec<FieldError>> {
+    let mut violations = Vec::new();
+    let rule = rule.parse::<AlarmRule>().map_err(|error| violations.push(error)).ok();
+    let subject = Some(subject).filter(|subject| !subject.is_empty());
+    let subject = subject.map(AlarmSubject::new).transpose().map_err(|error| violations.push(error)).ok();
+    let by = Identity::new(by).map_err(|error| violations.push(FieldError::new("by", error.problem))).ok();
+    let until = until.map_err(|error| violations.push(error)).ok();
+    match (rule, subject, by, until) {
+        (Some(rule), Some(subject), Some(by), Some(until)) => {
+            Ok(Command::SilenceAlarm(SilenceAlarm { rule, subject, until, by }))
+        }
+        _ => Err(violations),
+    }
+}
+
+impl AlarmHandler {
+    /// Returns the command if it is valid and all JobTrackers support its alarm rule.
+    fn supported_command(&self, silence: Result<Command, Vec<FieldError>>) -> Result<Command, Status> {
+        let silence = silence.map_err(invalid_argument)?;
+        require_level(&self.0, silence.level(), "this alarm rule")?;
+        Ok(silence)
+    }
+
+    fn alarm(&self, view: &AlarmView) -> pb::Alarm {
+        let row = &view.row;
+        pb::Alarm {
+            rule: view.rule.to_string(),
+            subject: view.subject.to_string(),
+            severity: severity(row.reading.severity).into(),
+            raised: row.is_raised(),
+            raised_time: Some(timestamp(row.raised)),
+            recovered_time: row.recovered.map(timestamp),
+            seen_time: Some(timestamp(row.seen)),
+            value: row.reading.value,
+            threshold: row.reading.threshold,
+            unit: view.rule.unit().to_owned(),
+            text: row.reading.text.clone(),
+            local_to: if view.local { self.0.name().to_owned() } else { String::new() },
+            silenced_until: view.silenced_until.map(timestamp),
+            told: row.notified.iter().map(notification_to_wire).collect(),
+            id: row.id.to_string(),
+        }
+    }
+}
+
+fn severity(severity: AlarmSeverity) -> pb::AlarmSeverity {
+    match severity {
+        AlarmSeverity::Warning => pb::AlarmSeverity::Warning,
+        AlarmSeverity::Critical => pb::AlarmSeverity::Critical,
+    }
+}
+
+fn notification_to_wire(notification: &LastNotification) -> pb::AlarmTold {
+    pb::AlarmTold {
+        target: notification.target.to_string(),
+        recovered: notification.transition == AlarmTransition::Recovered,
+        time: Some(timestamp(notification.at)),
+        times: notification.times,
+    }
+}
+
+fn silence(view: &SilenceView) -> pb::Silence {
+    pb::Silence {
+        rule: view.rule.to_string(),
+        subject: view.subject.as_ref().map(ToString::to_string).unwrap_or_default(),
+        since_time: Some(timestamp(view.row.since)),
+        until_time: Some(timestamp(view.row.until)),
+        by: view.row.by.to_string(),
+    }
+}
+
+fn target(view: TargetView) -> pb::AlarmTarget {
+    pb::AlarmTarget {
+        name: view.name.to_string(),
+        kind: view.kind.to_owned(),
+        sent: view.sent,
+        failed: view.failed,
+        error: view.error.unwrap_or_default(),
+    }
+}

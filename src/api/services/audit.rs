@@ -1,0 +1,145 @@
+//! `AuditService`: lists the records of the audit log.
+
+use tonic::{Request, Response, Status};
+
+use super::job::listing::FilterErrors;
+use crate::api::common::handler_support::{read_rows, require_level};
+use crate::api::common::pagination::{self, FilterFingerprint};
+use crate::domain::{Millis, NodeGroup, Principal, Role, Scope, Timestamp};
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb::audit_service_server::AuditService;
+use crate::protocol::{pb, timestamp};
+use crate::state_machine::schema::audit::{
+    AuditEvent, AuditedLimitChange, GroupAuditEvent, JobAuditEvent, TaskTrackerAuditEvent, TokenAuditEvent,
+};
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::limits::{FIELDS, LimitUnit};
+use crate::state_machine::{AuditFilter, AuditView, Rows};
+
+pub(crate) struct AuditHandler(pub(crate) JobTracker);
+
+#[tonic::async_trait]
+impl AuditService for AuditHandler {
+    async fn list_audit(
+        &self,
+        request: Request<pb::ListAuditRequest>,
+    ) -> Result<Response<pb::ListAuditResponse>, Status> {
+        let request = request.into_inner();
+        require_level(&self.0, level::AUDIT, "the audit log")?;
+        let filter = filter(&request)?;
+        let without_paging = pb::ListAuditRequest {
+            page_size: 0,
+            page_token: String::new(),
+            consistency: 0,
+            ..request.clone()
+        };
+        let (filters, limit) =
+            (FilterFingerprint::of("audit", &without_paging), pagination::size(request.page_size));
+        let before: Option<u64> = filters.parse_cursor(&request.page_token)?;
+        let read = |rows: &Rows<'_>, ()| rows.audit(&filter, before, limit);
+        let (found, mark) = read_rows(&self.0, request.consistency, |_| (), read).await?;
+        let next_page_token = found.next.map(|number| filters.token(&number)).unwrap_or_default();
+        let records = found.rows.iter().map(record).collect();
+        Ok(Response::new(pb::ListAuditResponse { records, next_page_token, read: mark }))
+    }
+}
+
+fn filter(request: &pb::ListAuditRequest) -> Result<AuditFilter, Status> {
+    let mut problems = FilterErrors::default();
+    let non_empty = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
+    let filter = AuditFilter {
+        actor: non_empty(&request.by),
+        operation: non_empty(&request.what),
+        node_group: problems.name("node_group", &request.node_group, NodeGroup::new),
+        target: non_empty(&request.target),
+        at: problems.time_range("time", request.time),
+    };
+    problems.finish(filter)
+}
+
+fn record(view: &AuditView) -> pb::AuditRecord {
+    let row = &view.row;
+    let (token_id, role) = match &row.actor.who {
+        Principal::Token { id, role, .. } => (id.to_string(), pb::Role::from(*role)),
+        Principal::Anybody | Principal::Owner => (String::new(), pb::Role::Unspecified),
+    };
+    let task_id = match &row.event {
+        AuditEvent::Job(job, _) => job.task_id.to_string(),
+        _ => String::new(),
+    };
+    pb::AuditRecord {
+        number: view.number,
+        time: Some(timestamp(row.at)),
+        by: row.actor.who.to_string(),
+        token_id,
+        role: role.into(),
+        address: row.actor.from.clone(),
+        what: row.event.action_name().into(),
+        target: row.event.target(),
+        node_group: row.event.node_group().map(ToString::to_string).unwrap_or_default(),
+        task_id,
+        outcome: outcome(&row.event),
+        reason: row.reason.clone(),
+        signed: row.signed_by.clone(),
+    }
+}
+
+/// Describes the result of an audited operation. Returns an empty string if the action's name is sufficient.
+fn outcome(event: &AuditEvent) -> String {
+    match event {
+        AuditEvent::Job(_, event) => match event {
+            JobAuditEvent::Cancelled
+            | JobAuditEvent::Suspended
+            | JobAuditEvent::Resumed
+            | JobAuditEvent::Deleted
+            | JobAuditEvent::Dismissed(_) => String::new(),
+            JobAuditEvent::CancelRequested | JobAuditEvent::Terminated(_) => {
+                "running executions were asked to stop".into()
+            }
+            JobAuditEvent::Retried(run) | JobAuditEvent::Triggered(run) => format!("runs as {run}"),
+            JobAuditEvent::Updated(revision) => format!("has revision {revision}"),
+            JobAuditEvent::Replaced(revision) => format!("was replaced and has revision {revision}"),
+        },
+        AuditEvent::Group(_, event) => match event {
+            GroupAuditEvent::Paused | GroupAuditEvent::Resumed | GroupAuditEvent::Deleted => String::new(),
+            GroupAuditEvent::FeedbackRetried(count) => format!("{count} were queued for redelivery"),
+            GroupAuditEvent::FeedbackDropped(count) => format!("{count} were dropped"),
+        },
+        AuditEvent::TaskTracker(_, _, event) => match event {
+            TaskTrackerAuditEvent::Drained { leave: true } => "its process was asked to exit".into(),
+            TaskTrackerAuditEvent::Drained { leave: false } | TaskTrackerAuditEvent::Undrained => {
+                String::new()
+            }
+            TaskTrackerAuditEvent::Slots(Some(slots)) => format!("concurrency set to {slots}"),
+            TaskTrackerAuditEvent::Slots(None) => "concurrency override removed".into(),
+        },
+        AuditEvent::Token(_, TokenAuditEvent::Created { name, role, scope, expires }) => {
+            describe_token(name.as_str(), *role, scope, *expires)
+        }
+        AuditEvent::Token(_, TokenAuditEvent::Revoked { name }) => format!("was {name}"),
+        AuditEvent::Alarm(_, _, Some(until)) => format!("until {until}"),
+        AuditEvent::Alarm(_, _, None) => String::new(),
+        AuditEvent::Limits(set) => set.iter().map(describe_limit_change).collect::<Vec<_>>().join(", "),
+        AuditEvent::Note(note) => note.detail.clone(),
+    }
+}
+
+fn describe_token(name: &str, role: Role, scope: &Scope, expires: Option<Timestamp>) -> String {
+    let names = |label: &str, names: Vec<String>| match names.is_empty() {
+        true => String::new(),
+        false => format!(", {label} {}", names.join(" ")),
+    };
+    let groups = names("node groups", scope.groups.iter().map(ToString::to_string).collect());
+    let kinds = names("kinds", scope.kinds.iter().map(ToString::to_string).collect());
+    let expires = expires.map(|expires| format!(", until {expires}")).unwrap_or_default();
+    format!("{name}, {role}{groups}{kinds}{expires}")
+}
+
+fn describe_limit_change(set: &AuditedLimitChange) -> String {
+    let unit = FIELDS.iter().find(|field| field.name == set.name).map(|field| field.unit);
+    let shown = |value: u64| match unit {
+        Some(LimitUnit::Millis) => Millis::new(value).to_string(),
+        Some(LimitUnit::Count | LimitUnit::Bytes) | None => value.to_string(),
+    };
+    format!("{} from {} to {}", set.name, shown(set.from), shown(set.to))
+}

@@ -1,0 +1,95 @@
+//! Reads the replicated cluster limits and changes them by name.
+
+use tonic::Status;
+
+use crate::api::common::handler_support::{
+    commit_info, invalid_argument, read, rejection_status, require_level,
+};
+use crate::api::common::idempotency::IdempotencyKey;
+use crate::domain::FieldError;
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb;
+use crate::state_machine::schema::command::SetLimits;
+use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::{Command, Reply, StateMachine};
+
+/// The maximum number of attempts when concurrent changes to the limits cause conflicts.
+const ATTEMPTS_MAX: u32 = 5;
+
+pub(crate) async fn get(
+    tracker: &JobTracker,
+    request: &pb::GetLimitsRequest,
+) -> Result<pb::GetLimitsResponse, Status> {
+    let query = |machine: &StateMachine| Ok(machine.tables().meta().limits);
+    let (limits, mark) = read(tracker, request.consistency, query).await?;
+    Ok(pb::GetLimitsResponse { limits: limits_to_wire(&limits), read: mark })
+}
+
+/// Applies the changes to the current limits and proposes the result as a compare-and-swap, which is retried
+/// on conflict.
+pub(crate) async fn set(
+    tracker: &JobTracker,
+    mut request: pb::SetLimitsRequest,
+) -> Result<pb::SetLimitsResponse, Status> {
+    let key = IdempotencyKey::of(request.idempotency.take(), "set_limits", &request)?;
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        let query = |machine: &StateMachine| Ok(machine.tables().meta().limits);
+        let (old, _) = read(tracker, pb::Consistency::Linearizable.into(), query).await?;
+        let limits = apply_changes(old, &request.changes).map_err(invalid_argument)?;
+        require_level(tracker, limits.level(), "this limit")?;
+        let set = Command::SetLimits(SetLimits { limits, expected: Some(Box::new(old)) });
+        let done = key.step(attempts - 1).propose(tracker, set).await?;
+        match &done.reply {
+            Reply::Rejected(Rejection::LimitsChanged) if attempts < ATTEMPTS_MAX => {}
+            Reply::Rejected(rejection) => return Err(rejection_status(&done, rejection)),
+            _ => {
+                let limits = limits_to_wire(&limits);
+                return Ok(pb::SetLimitsResponse { limits, committed: commit_info(&done) });
+            }
+        }
+    }
+}
+
+fn apply_changes(old: Limits, changes: &[pb::LimitChange]) -> Result<Limits, Vec<FieldError>> {
+    let mut limits = old;
+    let mut unknown = Vec::new();
+    for change in changes {
+        match FIELDS.iter().find(|field| field.name == change.name) {
+            Some(field) => field.set(&mut limits, change.value),
+            // Each violation lists all limits, so a few are enough.
+            None if unknown.len() >= 5 => break,
+            None => {
+                let names: Vec<&str> = FIELDS.iter().map(|field| field.name).collect();
+                let problem =
+                    format!("{:?} is not a known limit; expected one of {}", change.name, names.join(", "));
+                unknown.push(FieldError::new("changes.name", problem));
+            }
+        }
+    }
+    if changes.is_empty() {
+        unknown.push(FieldError::new("changes", "is empty; name at least one limit"));
+    }
+    if unknown.is_empty() { limits.check().map(|()| limits) } else { Err(unknown) }
+}
+
+fn limits_to_wire(limits: &Limits) -> Vec<pb::Limit> {
+    let show = |field: &LimitField| pb::Limit {
+        name: field.name.into(),
+        value: field.get(limits),
+        default_value: field.get(&Limits::default()),
+        unit: unit(field.unit).into(),
+        meaning: field.description.into(),
+    };
+    FIELDS.iter().map(show).collect()
+}
+
+fn unit(unit: LimitUnit) -> pb::LimitUnit {
+    match unit {
+        LimitUnit::Count => pb::LimitUnit::Count,
+        LimitUnit::Bytes => pb::LimitUnit::Bytes,
+        LimitUnit::Millis => pb::LimitUnit::Milliseconds,
+    }
+}

@@ -1,0 +1,663 @@
+//! Converts applied log entries to JSON for operators and checkers. `docs/operations/log-export.md` documents
+//! the format, which may only be extended.
+//!
+//! Ids are strings such as `42.0`. An execution id is the u64 that user code receives, also as a string.
+//! Timestamps are RFC 3339, durations are milliseconds, and `null` means absent. Payloads and results are
+//! replaced by their sizes.
+
+use serde_json::{Map, Value, json};
+
+use crate::domain::{
+    Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, Principal, RunId,
+    Schedule, SchedulePatch,
+};
+use crate::domain::{Backoff, DstRule, OnConflict, RepeatSchedule};
+use crate::protocol::{pb, timestamp};
+use crate::state_machine::schema::alarm::AlarmTransition;
+use crate::state_machine::schema::command::RunClass;
+use crate::state_machine::schema::command::{
+    AlarmChange, AlarmDelivery, AlarmState, Completion, ExecutionLines, FeedbackFailure, FeedbackSelector,
+    JobOperation, JobPlan, JobRef, OfflineReason, ReclaimReason, RequestKey, RetryTarget, RunRef,
+    SkippedRange,
+};
+use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
+use crate::state_machine::schema::reply::{
+    CancelReply, CompleteReply, OperationReply, Push, Rejection, SubmitReply, UpdateReply,
+};
+use crate::state_machine::schema::row::{FinalState, SkipReason};
+use crate::state_machine::schema::token::SetToken;
+use crate::state_machine::{Command, Reply};
+use crate::storage::AppliedEntry;
+
+/// Converts an applied entry into a message of the export stream.
+pub(crate) fn record(applied: &AppliedEntry) -> pb::ExportLogResponse {
+    let replies = applied.outcome.as_ref().map_or(&[][..], |outcome| &outcome.replies);
+    let mut replies = replies.iter();
+    let commands = applied.entry.iter().flat_map(|entry| &entry.commands).map(|args| pb::AppliedCommand {
+        command_json: command(args).to_string(),
+        reply_json: replies.next().map(|returned| reply(returned).to_string()).unwrap_or_default(),
+    });
+    pb::ExportLogResponse {
+        index: applied.log_id.index,
+        term: applied.log_id.leader_id.term,
+        commands: commands.collect(),
+        at: applied.entry.as_ref().map(|entry| timestamp(entry.at)),
+        digest: applied.outcome.as_ref().map(|outcome| digest(outcome.digest)).unwrap_or_default(),
+    }
+}
+
+/// Formats a digest in its standard form of 16 hex digits.
+pub(crate) fn digest(value: u64) -> String {
+    format!("{value:016x}")
+}
+
+fn command(command: &Command) -> Value {
+    match command {
+        Command::ClientOpen(open) => json!({"client_open": {"identity": open.identity.to_string()}}),
+        Command::Submit(submit) => {
+            let jobs: Vec<Value> = submit.jobs.iter().map(|spec| job(spec)).collect();
+            json!({"submit": {
+                "request": request(&submit.request), "jobs": jobs, "refused": submit.rejected,
+            }})
+        }
+        Command::Cancel(cancel) => {
+            json!({"cancel": {
+                "request": request(&cancel.request), "job": job_ref(&cancel.job), "reason": cancel.reason,
+            }})
+        }
+        Command::Terminate(args) => {
+            json!({"terminate": {
+                "request": request(&args.request), "run": text(args.run), "reason": args.reason,
+            }})
+        }
+        Command::Retry(args) => {
+            let (run, job) = match &args.target {
+                RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (json!(text(run)), Value::Null),
+                RetryTarget::LastDead(job) => (Value::Null, job_ref(job)),
+            };
+            let mut retry = json!({
+                "request": request(&args.request), "run": run, "last_dead_of": job, "reason": args.reason,
+            });
+            if let RetryTarget::Unresolved(_) = args.target {
+                retry["only_unresolved"] = true.into();
+            }
+            json!({"retry": retry})
+        }
+        Command::Dismiss(args) => {
+            let (run, job) = match &args.run {
+                RunRef::Id(run) => (json!(text(run)), Value::Null),
+                RunRef::LastDead(job) => (Value::Null, job_ref(job)),
+            };
+            json!({"dismiss": {
+                "request": request(&args.request), "run": run, "last_dead_of": job, "reason": args.reason,
+            }})
+        }
+        Command::Suspend(operation) => json!({"suspend": on_job(operation)}),
+        Command::Resume(operation) => json!({"resume": on_job(operation)}),
+        Command::Trigger(operation) => json!({"trigger": on_job(operation)}),
+        Command::Delete(operation) => json!({"delete": on_job(operation)}),
+        Command::TrackerOnline(online) => json!({"tracker_online": {
+            "node_group": text(&online.node_group), "identity": text(&online.identity),
+            "start": online.incarnation.to_string(), "capacity": online.capacity,
+            "kinds": online.kinds.iter().map(Kind::to_string).collect::<Vec<_>>(),
+            "holds": executions(&online.held_executions),
+        }}),
+        Command::TrackerOffline(offline) => {
+            let reason = offline_reason(offline.reason);
+            json!({"tracker_offline": {"session": text(offline.session), "reason": reason}})
+        }
+        Command::Dispatch(args) => {
+            json!({"dispatch": {"session": text(args.session), "want": args.runs_max}})
+        }
+        Command::DispatchOnly(args) => {
+            let only = match args.class {
+                RunClass::Ordinary => "ordinary",
+                RunClass::SuspectedPoison => "suspect",
+            };
+            json!({"dispatch": {"session": text(args.dispatch.session), "want": args.dispatch.runs_max, "only": only}})
+        }
+        Command::Return(returned) => json!({"return": {
+            "executions": executions(&returned.executions), "began": returned.started,
+        }}),
+        Command::Complete(complete) => {
+            let results: Vec<Value> = complete.results.iter().map(completion).collect();
+            json!({"complete": {"results": results}})
+        }
+        Command::Reclaim(taken) => json!({"reclaim": {
+            "executions": executions(&taken.executions), "reason": reclaim_reason(taken.reason),
+        }}),
+        Command::Plan(plan) => {
+            let jobs: Vec<Value> = plan.jobs.iter().map(job_plan).collect();
+            json!({"plan": {"jobs": jobs}})
+        }
+        Command::Tick => json!({"tick": {}}),
+        Command::BizLog(log) => {
+            let lines: Vec<Value> = log.lines.iter().map(lines).collect();
+            json!({"biz_log": {"executions": lines}})
+        }
+        Command::Expire | Command::Purge(_) => json!({"expire": {}}),
+        Command::SetLimits(set) => json!({"set_limits": self::limits(&set.limits)}),
+        Command::AckFeedback(acknowledged) => json!({"feedback_heard": {
+            "client_group": text(&acknowledged.client_group), "runs": runs(&acknowledged.runs),
+        }}),
+        Command::FeedbackFailed(failed) => {
+            let failures: Vec<Value> = failed.failures.iter().map(feedback_failure).collect();
+            json!({"feedback_failed": {"client_group": text(&failed.client_group), "failures": failures}})
+        }
+        Command::FeedbackRetry(args) => json!({"feedback_retry": {
+            "client_group": text(&args.client_group), "which": feedback_selection(&args.selector),
+        }}),
+        Command::FeedbackDrop(args) => json!({"feedback_drop": {
+            "client_group": text(&args.client_group), "which": feedback_selection(&args.selector),
+        }}),
+        Command::DeleteGroup(delete) => {
+            json!({"delete_group": {"node_group": text(&delete.node_group)}})
+        }
+        Command::Update(update) => json!({"update": {
+            "request": request(&update.request), "job": job_ref(&update.job),
+            "expected_revision": update.expected_revision, "patch": update.patch.as_deref().map(patch),
+            "reason": update.reason,
+        }}),
+        Command::PauseQueue(pause) => json!({"pause_queue": {
+            "node_group": text(&pause.node_group), "by": pause.by, "reason": pause.reason,
+        }}),
+        Command::ResumeQueue(resume) => json!({"resume_queue": {"node_group": text(&resume.node_group)}}),
+        Command::Drain(drain) => json!({"drain": {
+            "node_group": text(&drain.node_group), "identity": text(&drain.identity), "by": drain.by,
+            "reason": drain.reason, "leave": drain.leave,
+        }}),
+        Command::Undrain(undrain) => json!({"undrain": {
+            "node_group": text(&undrain.node_group), "identity": text(&undrain.identity),
+        }}),
+        Command::SetSlots(set) => json!({"set_slots": {
+            "node_group": text(&set.node_group), "identity": text(&set.identity), "slots": set.slots,
+        }}),
+        Command::Stats(report) => super::log_stats_json::stats(report),
+        Command::SetAlarms(set) => {
+            let changes: Vec<Value> = set.changes.iter().map(alarm_change).collect();
+            json!({"set_alarms": {"changes": changes}})
+        }
+        Command::AlarmsNotified(report) => {
+            let report: Vec<Value> = report.deliveries.iter().map(alarm_notification).collect();
+            json!({"alarms_told": {"told": report}})
+        }
+        Command::SilenceAlarm(silence) => json!({"silence_alarm": {
+            "rule": text(silence.rule), "subject": silence.subject.as_ref().map(text),
+            "until": silence.until.map(text), "by": text(&silence.by),
+        }}),
+        Command::SetToken(set) => json!({"set_token": match set {
+            SetToken::Create(id, token) => json!({"create": {
+                "id": text(id), "name": text(&token.name), "role": text(token.role),
+                "node_groups": token.scope.groups.iter().map(text).collect::<Vec<_>>(),
+                "kinds": token.scope.kinds.iter().map(text).collect::<Vec<_>>(),
+                "expires": token.expires.map(text), "by": token.by,
+            }}),
+            SetToken::Revoke(id) => json!({"revoke": {"id": text(id)}}),
+            SetToken::Used(id) => json!({"used": {"id": text(id)}}),
+        }}),
+        Command::RaiseLevel(raise) => json!({"raise_level": {"to": raise.to}}),
+        Command::Deduplicated(once) => json!({"once": {
+            "request": {"id": text(&once.id)}, "act": self::command(&once.inner),
+        }}),
+        Command::Note(note) => json!({"note": {
+            "what": note.kind.action_name(), "node": note.node, "detail": note.detail,
+        }}),
+        Command::Guarded(guarded) => {
+            let (scope, script_kinds) = (&guarded.guard.scope, &guarded.guard.script_kinds);
+            let guard =
+                json!({"node_groups": scope.groups, "kinds": scope.kinds, "script_kinds": script_kinds});
+            let mut operation = self::command(&guarded.inner);
+            let fields = operation
+                .as_object_mut()
+                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
+            fields.map(|fields| fields.insert("guard".into(), guard));
+            operation
+        }
+        Command::Audited(by) => {
+            let mut operation = self::command(&by.inner);
+            let fields = operation
+                .as_object_mut()
+                .and_then(|operation| operation.values_mut().next()?.as_object_mut());
+            fields.map(|fields| fields.insert("actor".into(), actor(&by.actor)));
+            operation
+        }
+    }
+}
+
+fn actor(actor: &Actor) -> Value {
+    let (token, role) = match &actor.who {
+        Principal::Token { id, role, .. } => (json!(text(id)), json!(text(role))),
+        Principal::Anybody | Principal::Owner => (Value::Null, Value::Null),
+    };
+    json!({"who": text(&actor.who), "token": token, "role": role, "from": actor.from})
+}
+
+fn alarm_change(change: &AlarmChange) -> Value {
+    let to = match &change.to {
+        AlarmState::Raised(reading) => json!({"raised": {
+            "severity": text(reading.severity), "value": reading.value, "threshold": reading.threshold,
+            "text": reading.text,
+        }}),
+        AlarmState::Recovered => json!({"recovered": {}}),
+    };
+    json!({"rule": text(change.rule), "subject": text(&change.subject), "to": to})
+}
+
+fn alarm_notification(report: &AlarmDelivery) -> Value {
+    let event = match report.transition {
+        AlarmTransition::Raised => "raised",
+        AlarmTransition::Recovered => "recovered",
+    };
+    json!({
+        "rule": text(report.rule), "subject": text(&report.subject), "id": text(report.id),
+        "target": text(&report.target), "news": event,
+    })
+}
+
+fn reply(reply: &Reply) -> Value {
+    match reply {
+        Reply::Done => json!({"done": {}}),
+        Reply::ClientOpened(client) => json!({"client_opened": text(client)}),
+        Reply::Submitted(results) => {
+            json!({"submitted": results.iter().map(submit_result).collect::<Vec<_>>()})
+        }
+        Reply::Cancelled(result) => json!({"cancelled": cancel_result(result)}),
+        Reply::Terminating(id) => json!({"terminating": execution(*id)}),
+        Reply::Retried(run) => json!({"retried": text(run)}),
+        Reply::Operation(result) => json!({"acted": operation_result(result)}),
+        Reply::Updated(result) => json!({"updated": update_result(result)}),
+        Reply::Changed(changed) => json!({"switched": changed}),
+        Reply::Online(session) => json!({"online": text(session)}),
+        Reply::Dispatched(started) => {
+            let pushes: Vec<Value> = started.pushes.iter().map(push).collect();
+            json!({"dispatched": {"session": text(started.session), "pushes": pushes}})
+        }
+        Reply::Completed(results) => {
+            json!({"completed": results.iter().copied().map(complete_result).collect::<Vec<_>>()})
+        }
+        Reply::FeedbackMoved(count) => json!({"feedback_moved": count}),
+        Reply::Rejected(rejected) => json!({"refused": self::rejection(rejected)}),
+        // A replayed reply is exported as the original reply. The request key in the command identifies it as
+        // a retry.
+        Reply::Duplicate(first) => self::reply(first),
+    }
+}
+
+fn on_job(operation: &JobOperation) -> Value {
+    json!({
+        "request": request(&operation.request), "job": job_ref(&operation.job),
+        "expected_revision": operation.expected_revision, "reason": operation.reason,
+    })
+}
+
+fn operation_result(result: &OperationReply) -> Value {
+    match result {
+        OperationReply::Suspended(job) => json!({"suspended": text(job)}),
+        OperationReply::AlreadySuspended(job) => json!({"already_suspended": text(job)}),
+        OperationReply::Resumed(job) => json!({"resumed": text(job)}),
+        OperationReply::NotSuspended(job) => json!({"not_suspended": text(job)}),
+        OperationReply::Ended(job) => json!({"ended": text(job)}),
+        OperationReply::Triggered(run) => json!({"triggered": text(run)}),
+        OperationReply::AlreadyReady(run) => json!({"already_ready": text(run)}),
+        OperationReply::AlreadyRunning(run) => json!({"already_running": text(run)}),
+        OperationReply::Deleted(job) => json!({"deleted": text(job)}),
+        OperationReply::Dismissed(run) => json!({"dismissed": text(run)}),
+        OperationReply::StillExecuting(run) => json!({"still_executing": text(run)}),
+        OperationReply::CancelRequested(job) => json!({"cancel_requested": text(job)}),
+        OperationReply::AlreadyFinished(job, state) => {
+            json!({"already_finished": {"job": text(job), "fate": final_state(*state)}})
+        }
+        OperationReply::NotFound => json!("not_found"),
+    }
+}
+
+fn request(key: &RequestKey) -> Value {
+    match key {
+        RequestKey::None => Value::Null,
+        RequestKey::Session { client, sequence, .. } => json!({"client": text(client), "sequence": sequence}),
+        RequestKey::Id { id, .. } => json!({"id": text(id)}),
+    }
+}
+
+fn job_ref(job: &JobRef) -> Value {
+    match job {
+        JobRef::Id(id) => json!({"id": text(id)}),
+        JobRef::Key(group, task) => json!({"node_group": text(group), "task_id": text(task)}),
+    }
+}
+
+/// Exports all submitted fields of a job. The payload is replaced by its size.
+fn job(spec: &JobSpec) -> Value {
+    let mut fields = json!({
+        "node_group": text(&spec.node_group), "task_id": text(&spec.task_id), "kind": text(&spec.kind),
+        "content_type": text(&spec.content_type), "payload": {"bytes": spec.payload.len()},
+        "params": spec.params, "priority": spec.priority,
+        "job_type": job_type(spec.job_type()),
+        "max_retries": spec.retry.retries_max, "backoff": backoff(spec.retry.backoff),
+        "run_timeout_ms": spec.run_timeout.map(Millis::get),
+        "start_deadline_ms": spec.start_deadline.map(Millis::get),
+        "rely_on_prev_cycle": spec.rely_on_previous_cycle,
+        "misfire": misfire(spec.misfire), "misfire_after_ms": spec.misfire_after.get(),
+        "on_conflict": on_conflict(spec.on_conflict),
+        "submit_node_group": spec.submit_node_group.as_ref().map(text), "need_feedback": spec.need_feedback,
+        "trace": spec.trace.as_ref().map(|trace| trace.traceparent.as_str()),
+    });
+    let Value::Object(schedule) = schedule(&spec.schedule) else { return fields };
+    let add = |fields: &mut Map<String, Value>| fields.extend(schedule);
+    fields.as_object_mut().map(add);
+    fields
+}
+
+fn schedule(schedule: &Schedule) -> Value {
+    match schedule {
+        Schedule::RealTime => json!({}),
+        Schedule::TriggerTime(due) => json!({"due": text(due)}),
+        Schedule::Cron(cron) => {
+            json!({"expression": cron.expression, "zone": cron.time_zone, "dst": dst(cron.dst)})
+        }
+        Schedule::Repeat(RepeatSchedule { interval, count, first }) => {
+            json!({"interval_ms": interval.get(), "count": count, "first": first.map(text)})
+        }
+    }
+}
+
+fn completion(result: &Completion) -> Value {
+    let Completion { execution: id, run, outcome, resent } = result;
+    json!({
+        "execution": execution(*id), "run": text(run), "action": action(outcome.action),
+        "retry_after_ms": outcome.retry_after.map(Millis::get),
+        "result": {"bytes": outcome.result.len()}, "error": outcome.error, "resent": resent,
+    })
+}
+
+fn job_plan(plan: &JobPlan) -> Value {
+    let range = |range: SkippedRange| json!({"first": text(range.first), "last": text(range.last), "count": range.count});
+    json!({
+        "job": text(plan.job), "revision": plan.revision, "after": text(plan.after),
+        "resumed": plan.resumed.map(text), "suspended": plan.suspended.map(range),
+        "skipped": plan.skipped.map(range),
+        "instants": plan.scheduled_times.iter().map(text).collect::<Vec<_>>(), "ended": plan.ended,
+    })
+}
+
+fn lines(lines: &ExecutionLines) -> Value {
+    json!({"execution": execution(lines.execution), "first": lines.first, "lines": lines.lines.len()})
+}
+
+/// Exports the limits under their field names. Durations are in milliseconds and have the suffix `_ms`.
+fn limits(limits: &Limits) -> Value {
+    let field = |field: &LimitField| match field.unit {
+        LimitUnit::Millis => (format!("{}_ms", field.name), Value::from(field.get(limits))),
+        LimitUnit::Count | LimitUnit::Bytes => (field.name.to_owned(), Value::from(field.get(limits))),
+    };
+    FIELDS.iter().map(field).collect()
+}
+
+fn feedback_failure(failure: &FeedbackFailure) -> Value {
+    json!({"run": text(failure.run), "attempt": failure.attempt, "error": failure.error})
+}
+
+fn feedback_selection(which: &FeedbackSelector) -> Value {
+    match which {
+        FeedbackSelector::Runs(args) => json!({"runs": runs(args)}),
+        FeedbackSelector::Dead => json!("dead"),
+        FeedbackSelector::Pending => json!("pending"),
+    }
+}
+
+fn runs(ids: &[RunId]) -> Vec<String> {
+    ids.iter().map(text).collect()
+}
+
+fn submit_result(result: &SubmitReply) -> Value {
+    match result {
+        SubmitReply::Accepted(job) => json!({"accepted": text(job)}),
+        SubmitReply::Exists(job) => json!({"exists": text(job)}),
+        SubmitReply::Replaced(job, revision) => {
+            json!({"replaced": {"job": text(job), "revision": revision}})
+        }
+        SubmitReply::Unchanged(job, revision) => {
+            json!({"replaced": {"job": text(job), "revision": revision, "unchanged": true}})
+        }
+        SubmitReply::Conflict(job) => json!({"conflict": text(job)}),
+        SubmitReply::Rejected => json!("refused"),
+    }
+}
+
+fn cancel_result(result: &CancelReply) -> Value {
+    match result {
+        CancelReply::Cancelled(job) => json!({"cancelled": text(job)}),
+        CancelReply::CancelRequested(job) => json!({"cancel_requested": text(job)}),
+        CancelReply::AlreadyFinished(job, state) => {
+            json!({"already_finished": {"job": text(job), "fate": self::final_state(*state)}})
+        }
+        CancelReply::NotFound => json!("not_found"),
+    }
+}
+
+fn update_result(result: &UpdateReply) -> Value {
+    match result {
+        UpdateReply::Updated(job, revision) => {
+            json!({"updated": {"job": text(job), "revision": revision}})
+        }
+        UpdateReply::RevisionConflict(job, revision) => {
+            json!({"revision_conflict": {"job": text(job), "revision": revision}})
+        }
+        UpdateReply::AlreadyFinished(job, state) => {
+            json!({"already_finished": {"job": text(job), "fate": self::final_state(*state)}})
+        }
+        UpdateReply::NotFound => json!("not_found"),
+        UpdateReply::KeyTaken(job) => json!({"key_taken": text(job)}),
+        UpdateReply::TypeDiffers(job) => json!({"type_differs": text(job)}),
+        UpdateReply::Invalid(problem) => json!({"wrong": problem}),
+        UpdateReply::Rejected => json!("refused"),
+    }
+}
+
+/// Exports the changed fields. The payload is replaced by its size, and a cleared field is null.
+fn patch(patch: &JobPatch) -> Value {
+    let mut fields = Map::new();
+    let mut add = |name: &str, value: Option<Value>| {
+        if let Some(value) = value {
+            fields.insert(name.to_owned(), value);
+        }
+    };
+    add("node_group", patch.node_group.as_ref().map(|group| json!(text(group))));
+    add("kind", patch.kind.as_ref().map(|kind| json!(text(kind))));
+    add("content_type", patch.content_type.as_ref().map(|content_type| json!(text(content_type))));
+    add("payload", patch.payload.as_ref().map(|payload| json!({"bytes": payload.len()})));
+    add("params", patch.params.as_ref().map(|params| json!(params)));
+    add("priority", patch.priority.map(Value::from));
+    add("schedule", patch.schedule.as_ref().map(schedule_patch));
+    add("max_retries", patch.retries_max.map(Value::from));
+    add("backoff", patch.backoff.map(backoff));
+    add("run_timeout_ms", patch.run_timeout.map(|duration| json!(duration.map(Millis::get))));
+    add("start_deadline_ms", patch.start_deadline.map(|duration| json!(duration.map(Millis::get))));
+    add("rely_on_prev_cycle", patch.rely_on_previous_cycle.map(Value::from));
+    add("misfire", patch.misfire.map(misfire));
+    add("misfire_after_ms", patch.misfire_after.map(|duration| duration.get().into()));
+    add("need_feedback", patch.need_feedback.map(Value::from));
+    add("submit_node_group", patch.submit_node_group.as_ref().map(|group| json!(group.as_ref().map(text))));
+    Value::Object(fields)
+}
+
+fn schedule_patch(patch: &SchedulePatch) -> Value {
+    match patch {
+        SchedulePatch::RealTime => json!({}),
+        SchedulePatch::TriggerTime(due) => json!({"due": text(due)}),
+        SchedulePatch::Cron { expression, time_zone, dst: rule } => {
+            json!({"expression": expression, "zone": time_zone, "dst": rule.map(dst)})
+        }
+        SchedulePatch::Repeat { interval, count, first } => {
+            json!({
+                "interval_ms": interval.map(Millis::get), "count": count,
+                "first": first.map(|first| first.map(text)),
+            })
+        }
+    }
+}
+
+fn push(push: &Push) -> Value {
+    json!({
+        "execution": execution(push.execution), "run": text(push.run), "job": text(push.run.job),
+        "task_id": text(&push.spec.task_id), "due": text(push.due), "attempt": push.attempt,
+        "retries": push.retries, "reclaims": push.reclaims,
+    })
+}
+
+fn rejection(rejected: &Rejection) -> Value {
+    let run = |reason: &str, run: &RunId| json!({"reason": reason, "run": text(run)});
+    match rejected {
+        Rejection::UnknownClient(client) => json!({"reason": "unknown_client", "client": text(client)}),
+        Rejection::RequestTooOld { client, sequence } => {
+            json!({"reason": "request_too_old", "client": text(client), "sequence": sequence})
+        }
+        Rejection::UnknownSession(session) => json!({"reason": "unknown_session", "session": text(session)}),
+        Rejection::Draining(session) => json!({"reason": "draining", "session": text(session)}),
+        Rejection::Paused(group) => json!({"reason": "paused", "node_group": text(group)}),
+        Rejection::UnknownTracker(group, identity) => {
+            json!({"reason": "unknown_tasktracker", "node_group": text(group), "identity": text(identity)})
+        }
+        Rejection::TrackerOffline(group, identity) => {
+            json!({"reason": "tasktracker_offline", "node_group": text(group), "identity": text(identity)})
+        }
+        Rejection::UnknownRun(id) => run("unknown_run", id),
+        Rejection::NotExecuting(id) => run("not_executing", id),
+        Rejection::StillActive(id) => run("still_live", id),
+        Rejection::NotDead(id) => run("not_dead", id),
+        Rejection::AlreadyRetried(id) => run("already_retried", id),
+        Rejection::AlreadyDismissed(id) => run("already_dismissed", id),
+        Rejection::KeyTaken(job) => json!({"reason": "key_taken", "job": text(job)}),
+        Rejection::PlanOutdated(job) => json!({"reason": "plan_outdated", "job": text(job)}),
+        Rejection::RequestMismatch => json!({"reason": "request_mismatch"}),
+        Rejection::RevisionDiffers { job, revision } => {
+            json!({"reason": "revision_differs", "job": text(job), "revision": revision})
+        }
+        Rejection::NoDeadRun(job) => json!({"reason": "no_dead_run", "job": text(job)}),
+        Rejection::UnknownJob => json!({"reason": "unknown_job"}),
+        Rejection::TooManyActive(job) => json!({"reason": "too_many_live", "job": text(job)}),
+        Rejection::InvalidLimits(problem) => json!({"reason": "bad_limits", "problem": problem}),
+        Rejection::OutOfScope(problem) => json!({"reason": "out_of_scope", "problem": problem}),
+        Rejection::NoJobInScope(job) => json!({"reason": "no_job_in_scope", "job": job}),
+        Rejection::LimitsChanged => json!({"reason": "limits_changed"}),
+        Rejection::UnknownGroup(group) => json!({"reason": "unknown_group", "node_group": text(group)}),
+        Rejection::GroupInUse { node_group, active, retained, online } => json!({
+            "reason": "group_in_use", "node_group": text(node_group), "live": active, "kept": retained,
+            "online": online,
+        }),
+    }
+}
+
+fn final_state(state: FinalState) -> Value {
+    match state {
+        FinalState::Succeeded => json!("succeeded"),
+        FinalState::Failed => json!("failed"),
+        FinalState::Dead => json!("dead"),
+        FinalState::Cancelled => json!("cancelled"),
+        FinalState::Skipped { reason, last, count } => {
+            json!({"skipped": {"reason": skip_reason(reason), "last": text(last), "count": count}})
+        }
+    }
+}
+
+fn backoff(backoff: Backoff) -> Value {
+    match backoff {
+        Backoff::Fixed(delay) => json!({"fixed_ms": delay.get()}),
+        Backoff::Exponential { initial, max, jitter_percent } => {
+            json!({"initial_ms": initial.get(), "max_ms": max.get(), "jitter_percent": jitter_percent})
+        }
+    }
+}
+
+fn misfire(policy: MisfirePolicy) -> Value {
+    match policy {
+        MisfirePolicy::RunOnceLate => json!("run_once_late"),
+        MisfirePolicy::Skip => json!("skip"),
+        MisfirePolicy::CatchUp(n) => json!({"catch_up": n}),
+    }
+}
+
+const fn skip_reason(reason: SkipReason) -> &'static str {
+    match reason {
+        SkipReason::PreviousStillActive => "previous_still_live",
+        SkipReason::Misfired => "misfired",
+        SkipReason::DeadlinePassed => "deadline_passed",
+        SkipReason::Superseded => "superseded",
+        SkipReason::TooManyActive => "too_many_live",
+        SkipReason::Suspended => "suspended",
+    }
+}
+
+const fn job_type(job_type: JobType) -> &'static str {
+    match job_type {
+        JobType::RealTime => "real_time",
+        JobType::TriggerTime => "trigger_time",
+        JobType::Cron => "cron",
+        JobType::Repeat => "repeat",
+    }
+}
+
+const fn dst(rule: DstRule) -> &'static str {
+    match rule {
+        DstRule::Auto => "auto",
+        DstRule::SkipSecond => "skip_second",
+        DstRule::SkipFirst => "skip_first",
+        DstRule::ShiftFirst => "shift_first",
+        DstRule::ShiftBoth => "shift_both",
+    }
+}
+
+const fn on_conflict(rule: OnConflict) -> &'static str {
+    match rule {
+        OnConflict::Ignore => "ignore",
+        OnConflict::Replace => "replace",
+        OnConflict::Reject => "reject",
+    }
+}
+
+const fn action(action: Action) -> &'static str {
+    match action {
+        Action::ExecuteSuccess => "success",
+        Action::ExecuteFailed => "failed",
+        Action::ExecuteLater => "later",
+        Action::ExecuteException => "exception",
+    }
+}
+
+const fn complete_result(result: CompleteReply) -> &'static str {
+    match result {
+        CompleteReply::Accepted => "accepted",
+        CompleteReply::Stale => "stale",
+    }
+}
+
+const fn offline_reason(reason: OfflineReason) -> &'static str {
+    match reason {
+        OfflineReason::Silent => "silent",
+        OfflineReason::Left => "left",
+        OfflineReason::Replaced => "replaced",
+    }
+}
+
+const fn reclaim_reason(reason: ReclaimReason) -> &'static str {
+    match reason {
+        ReclaimReason::TrackerSilent => "tracker_silent",
+        ReclaimReason::TrackerLeft => "tracker_left",
+        ReclaimReason::TrackerRestarted => "tracker_restarted",
+        ReclaimReason::Unknown => "unknown",
+        ReclaimReason::TimedOut => "timed_out",
+    }
+}
+
+fn executions(ids: &[ExecutionId]) -> Vec<String> {
+    ids.iter().copied().map(execution).collect()
+}
+
+/// Formats the fencing token as user code receives it.
+fn execution(id: ExecutionId) -> String {
+    id.as_u64().to_string()
+}
+
+fn text(value: impl ToString) -> String {
+    value.to_string()
+}

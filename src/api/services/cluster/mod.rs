@@ -1,0 +1,10 @@
+//! `ClusterService`: membership, limits, upgrades, snapshots and the log export.
+
+pub(crate) mod feature_level;
+pub(crate) mod init;
+pub(crate) mod limits;
+pub(crate) mod log_entry_json;
+pub(crate) mod log_export;
+pub(crate) mod log_stats_json;
+pub(crate) mod save_snapshot;
+pub(crate) mod service;

@@ -1,0 +1,479 @@
+//! `ClusterService`: cluster status, membership changes, leadership transfer and other cluster-wide
+//! operations.
+//!
+//! Any JobTracker accepts these calls. Calls that need the leader are forwarded to it, over at most one hop.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::sync::Mutex;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+
+use super::{feature_level, init, limits, log_export, save_snapshot};
+use crate::api::common::idempotency::IdempotencyKey;
+use crate::api::common::local_operations;
+use crate::api::forwarding::peer_calls::{self, forwarded_request};
+use crate::api::services::leadership::address;
+use crate::domain::{Millis, build_commit};
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
+use crate::protocol::pb::cluster_service_server::ClusterService;
+use crate::protocol::{Reason, RpcError, duration, pb, timestamp};
+use crate::raft::{Leader, Member, MembershipError, NodeMetrics, PeerStatus, Role};
+use crate::state_machine::StateMachine;
+use crate::state_machine::schema::audit::NoteKind;
+use crate::state_machine::schema::level;
+use crate::storage::NodeId;
+
+/// The timeout for a status request to another JobTracker.
+const PEER_STATUS_TIMEOUT: Duration = Duration::from_millis(800);
+/// The timeout for the first request over a new connection, which takes three round trips with TLS.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A member that has not responded to the leader for this long counts as unreachable.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a node waits to learn of the new leader.
+const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The service's state: the node, and the lock that serializes `Init` calls.
+pub(crate) struct ClusterHandler(pub(crate) JobTracker, pub(crate) Mutex<()>);
+
+#[tonic::async_trait]
+impl ClusterService for ClusterHandler {
+    async fn status(
+        &self,
+        _request: Request<pb::StatusRequest>,
+    ) -> Result<Response<pb::StatusResponse>, Status> {
+        let raft = self.0.raft();
+        let metrics = raft.metrics();
+        let election_timeout = self.0.options().raft.election_timeout_max.into();
+        let members = metrics.voters.iter().chain(&metrics.learners);
+        let nodes = join_all(members.map(|member| self.node_status(&metrics, member))).await;
+        let newest = nodes.iter().map(|node| node.last_log_index).max().unwrap_or(0);
+        let lag = |node: pb::ClusterNode| pb::ClusterNode {
+            lag: newest.saturating_sub(node.applied_index),
+            ..node
+        };
+        Ok(Response::new(pb::StatusResponse {
+            cluster_id: raft.identity().cluster().unwrap_or_default(),
+            node_id: raft.id().to_string(),
+            leader_id: match metrics.leader {
+                Some(leader) if !metrics.has_lost_quorum(election_timeout) => leader.to_string(),
+                Some(_) | None => String::new(),
+            },
+            term: metrics.term,
+            nodes: nodes.into_iter().map(lag).collect(),
+            time: Some(timestamp(self.0.now())),
+            feature_level: self.0.with_state(StateMachine::feature_level),
+            round_trip_max: Some(duration(self.0.options().raft.round_trip_max())),
+        }))
+    }
+
+    async fn init(&self, request: Request<pb::InitRequest>) -> Result<Response<pb::InitResponse>, Status> {
+        init::init(&self.0, &self.1, request).await.map(Response::new)
+    }
+
+    async fn add_node(
+        &self,
+        mut request: Request<pb::AddNodeRequest>,
+    ) -> Result<Response<pb::AddNodeResponse>, Status> {
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.add_node(forwarded_request(request)).await.map_err(peer_calls::call_error);
+        }
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "add_node", &request)?;
+        let cluster = ClusterHandler::of(&self.0);
+        let add = async move { cluster.add(&request.peer_address).await };
+        local_operations::run_once(&self.0, key, add).await.map(Response::new)
+    }
+
+    async fn promote_node(
+        &self,
+        mut request: Request<pb::PromoteNodeRequest>,
+    ) -> Result<Response<pb::PromoteNodeResponse>, Status> {
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.promote_node(forwarded_request(request)).await.map_err(peer_calls::call_error);
+        }
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "promote_node", &request)?;
+        let cluster = ClusterHandler::of(&self.0);
+        let promote = async move { cluster.promote(&request.node).await };
+        local_operations::run_once(&self.0, key, promote).await.map(Response::new)
+    }
+
+    async fn remove_node(
+        &self,
+        mut request: Request<pb::RemoveNodeRequest>,
+    ) -> Result<Response<pb::RemoveNodeResponse>, Status> {
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.remove_node(forwarded_request(request)).await.map_err(peer_calls::call_error);
+        }
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "remove_node", &request)?;
+        let cluster = ClusterHandler::of(&self.0);
+        let remove = async move { cluster.remove(&request.node).await };
+        local_operations::run_once(&self.0, key, remove).await.map(Response::new)
+    }
+
+    async fn transfer_leader(
+        &self,
+        mut request: Request<pb::TransferLeaderRequest>,
+    ) -> Result<Response<pb::TransferLeaderResponse>, Status> {
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.transfer_leader(forwarded_request(request)).await.map_err(peer_calls::call_error);
+        }
+        let pb::TransferLeaderRequest { node: wanted, term } = request.into_inner();
+        let metrics = self.0.raft().metrics();
+        if term != 0 && metrics.term != term {
+            return Ok(Response::new(self.current_leader().await));
+        }
+        let to = if wanted.is_empty() {
+            self.best_successor().await?
+        } else {
+            self.find_successor(&wanted).await?
+        };
+        self.0.raft().transfer_leader(to).await.map_err(|error| membership_error_status(&error))?;
+        let response = self.current_leader().await;
+        if to != metrics.id {
+            self.0.record_audit_event(NoteKind::LeaderMoved, self.name_of(to), "").await;
+        }
+        Ok(Response::new(response))
+    }
+
+    type ExportLogStream = ReceiverStream<Result<pb::ExportLogResponse, Status>>;
+
+    async fn export_log(
+        &self,
+        request: Request<pb::ExportLogRequest>,
+    ) -> Result<Response<Self::ExportLogStream>, Status> {
+        log_export::export(&self.0, &request.into_inner()).map(ReceiverStream::new).map(Response::new)
+    }
+
+    type SaveSnapshotStream = save_snapshot::ChunkStream;
+
+    async fn save_snapshot(
+        &self,
+        request: Request<pb::SaveSnapshotRequest>,
+    ) -> Result<Response<Self::SaveSnapshotStream>, Status> {
+        save_snapshot::save(&self.0, &request.into_inner()).await.map(Response::new)
+    }
+
+    async fn digest(
+        &self,
+        request: Request<pb::DigestRequest>,
+    ) -> Result<Response<pb::DigestResponse>, Status> {
+        log_export::digest_at(&self.0, &request.into_inner()).await.map(Response::new)
+    }
+
+    async fn get_limits(
+        &self,
+        request: Request<pb::GetLimitsRequest>,
+    ) -> Result<Response<pb::GetLimitsResponse>, Status> {
+        limits::get(&self.0, &request.into_inner()).await.map(Response::new)
+    }
+
+    async fn set_limits(
+        &self,
+        request: Request<pb::SetLimitsRequest>,
+    ) -> Result<Response<pb::SetLimitsResponse>, Status> {
+        limits::set(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn finish_upgrade(
+        &self,
+        mut request: Request<pb::FinishUpgradeRequest>,
+    ) -> Result<Response<pb::FinishUpgradeResponse>, Status> {
+        if let Some(mut leader) = self.remote_leader(&mut request).await? {
+            return leader.finish_upgrade(forwarded_request(request)).await.map_err(peer_calls::call_error);
+        }
+        feature_level::finish(&self.0).await.map(Response::new)
+    }
+}
+
+impl ClusterHandler {
+    pub(crate) fn of(tracker: &JobTracker) -> ClusterHandler {
+        ClusterHandler(tracker.clone(), Mutex::default())
+    }
+
+    async fn add(&self, peer_address: &str) -> Result<pb::AddNodeResponse, Status> {
+        let greeting = self.0.raft().handshake(peer_address, None, HANDSHAKE_TIMEOUT).await;
+        let greeting = greeting
+            .map_err(|error| RpcError::not_applied(Reason::NodeNotFound, error.describe_at(peer_address)))?;
+        let ours = self.0.raft().identity().cluster();
+        if greeting.cluster.is_some() && greeting.cluster != ours {
+            let text =
+                format!("{} belongs to another cluster; wipe its data directory first", greeting.member);
+            return Err(RpcError::not_applied(Reason::InvalidArgument, text).into());
+        }
+        feature_level::check_joining_node(&self.0, &greeting)?;
+        self.check_connections(&greeting.member).await?;
+        let node = Some(address(&greeting.member));
+        let name = greeting.member.node.name.clone();
+        self.0.raft().add_learner(greeting.member).await.map_err(|error| membership_error_status(&error))?;
+        self.0.record_audit_event(NoteKind::NodeAdded, name, peer_address).await;
+        Ok(pb::AddNodeResponse { node })
+    }
+
+    async fn promote(&self, node: &str) -> Result<pb::PromoteNodeResponse, Status> {
+        let node = self.find(node)?;
+        let name = self.name_of(node);
+        if let Some(learner) = self.0.raft().metrics().learners.iter().find(|learner| learner.id == node) {
+            self.check_connections(learner).await?;
+        }
+        self.0.raft().promote(node).await.map_err(|error| membership_error_status(&error))?;
+        self.0.record_audit_event(NoteKind::NodePromoted, name, "").await;
+        Ok(pb::PromoteNodeResponse { voters: self.voters() })
+    }
+
+    async fn remove(&self, node: &str) -> Result<pb::RemoveNodeResponse, Status> {
+        let node = self.find(node)?;
+        self.check_majority_without(node).await?;
+        let name = self.name_of(node);
+        self.0.raft().remove(node).await.map_err(|error| membership_error_status(&error))?;
+        self.0.record_audit_event(NoteKind::NodeRemoved, name, "").await;
+        Ok(pb::RemoveNodeResponse { voters: self.voters() })
+    }
+
+    async fn check_connections(&self, joining: &Member) -> Result<(), Status> {
+        let checked = self.0.raft().check_connections(joining).await;
+        checked.map_err(|broken| RpcError::not_applied(Reason::NodeNotFound, broken.to_string()).into())
+    }
+
+    /// Returns the current leader. A node that has just transferred the leadership may learn of its successor
+    /// a moment later.
+    async fn current_leader(&self) -> pb::TransferLeaderResponse {
+        let mut leadership = self.0.leadership();
+        // After the timeout, the response reports that no leader is known.
+        let _ =
+            tokio::time::timeout(NEW_LEADER_TIMEOUT, leadership.wait_for(|seen| seen.leader.is_some())).await;
+        let seen = leadership.borrow().clone();
+        let leader = seen.leader.map(|leader| address(&Member { id: leader.id, node: leader.node }));
+        pb::TransferLeaderResponse { leader, term: seen.term }
+    }
+
+    async fn node_status(&self, metrics: &NodeMetrics, member: &Member) -> pb::ClusterNode {
+        let learner = metrics.learners.iter().any(|learner| learner.id == member.id);
+        let status = if member.id == metrics.id {
+            Ok(None)
+        } else {
+            self.0.raft().peer_status(member, PEER_STATUS_TIMEOUT).await.map(Some)
+        };
+        let base = pb::ClusterNode {
+            node_id: member.id.to_string(),
+            name: member.node.name.clone(),
+            peer_address: member.node.peer_addr.clone(),
+            client_address: member.node.client_addr.clone(),
+            ..pb::ClusterNode::default()
+        };
+        match status {
+            Ok(None) => pb::ClusterNode {
+                role: role(metrics.role, learner).into(),
+                health: pb::NodeHealth::Up.into(),
+                term: metrics.term,
+                last_log_index: metrics.last_log_index,
+                commit_index: metrics.committed_index,
+                applied_index: metrics.applied_index,
+                snapshot_index: metrics.snapshot_index,
+                version: env!("CARGO_PKG_VERSION").into(),
+                build_commit: build_commit().into(),
+                uptime: Some(duration(Millis::from(self.0.uptime()))),
+                feature_level_max: level::NEWEST,
+                ..base
+            },
+            Ok(Some(ref status @ PeerStatus { damage: Some(ref damage), .. })) => {
+                repairing(with_peer_status(base, status, learner), damage, learner)
+            }
+            Ok(Some(status)) => pb::ClusterNode {
+                round_trip: self.0.raft().round_trip(member.id).map(|time| duration(Millis::from(time))),
+                ..with_peer_status(base, &status, learner)
+            },
+            Err(error) => pb::ClusterNode {
+                role: if learner { pb::NodeRole::Learner } else { pb::NodeRole::Follower }.into(),
+                health: pb::NodeHealth::Down.into(),
+                note: error.to_string(),
+                ..base
+            },
+        }
+    }
+
+    fn find(&self, name_or_id: &str) -> Result<NodeId, Status> {
+        let metrics = self.0.raft().metrics();
+        let mut members = metrics.voters.iter().chain(&metrics.learners);
+        let found =
+            members.find(|member| member.node.name == name_or_id || member.id.to_string() == name_or_id);
+        found.map(|member| member.id).ok_or_else(|| {
+            let text = format!(
+                "the cluster has no member with the name or id {name_or_id:?}; `raftsman cluster \
+             status` lists the members"
+            );
+            RpcError::not_applied(Reason::NodeNotFound, text).into()
+        })
+    }
+
+    fn name_of(&self, node: NodeId) -> String {
+        let metrics = self.0.raft().metrics();
+        let mut members = metrics.voters.iter().chain(&metrics.learners);
+        members.find(|member| member.id == node).map_or(node.to_string(), |member| member.node.name.clone())
+    }
+
+    async fn best_successor(&self) -> Result<NodeId, Status> {
+        // A new leader first needs responses to its heartbeats.
+        poll_until(|| self.0.raft().best_successor()).await;
+        self.0.raft().live_successor().await.ok_or_else(|| {
+            RpcError::not_applied(
+                Reason::NodeNotFound,
+                "cannot transfer the leadership: no other voter is reachable; check `raftsman \
+             cluster status`",
+            )
+            .into()
+        })
+    }
+
+    /// Finds a member that is reachable and can take over. A leader accepts no commands during a transfer, so
+    /// it must not wait for an unreachable successor.
+    async fn find_successor(&self, wanted: &str) -> Result<NodeId, Status> {
+        let node = self.find(wanted)?;
+        let replicates =
+            poll_until(|| is_responsive(&self.0.raft().metrics(), node).then_some(())).await.is_some();
+        (replicates && self.0.raft().can_take_over(node).await).then_some(node).ok_or_else(|| {
+            let text = format!(
+                "cannot transfer the leadership to {wanted}: it does not respond; check `raftsman \
+             cluster status` or choose another voter"
+            );
+            RpcError::not_applied(Reason::NodeNotFound, text).into()
+        })
+    }
+
+    /// Returns the sorted names of the voters.
+    fn voters(&self) -> Vec<String> {
+        let voters = self.0.raft().metrics().voters;
+        let mut names: Vec<_> = voters.into_iter().map(|member| member.node.name).collect();
+        names.sort();
+        names
+    }
+
+    /// Checks that a majority of the remaining voters would be reachable without `node`.
+    async fn check_majority_without(&self, node: NodeId) -> Result<(), Status> {
+        let count = || {
+            let metrics = self.0.raft().metrics();
+            let remaining: Vec<_> = metrics.voters.iter().filter(|member| member.id != node).collect();
+            (remaining.iter().filter(|member| is_responsive(&metrics, member.id)).count(), remaining.len())
+        };
+        let enough = poll_until(|| Some(count()).filter(|(alive, remaining)| alive * 2 > *remaining)).await;
+        enough.map(drop).ok_or_else(|| {
+            let (alive, remaining) = count();
+            let text = format!(
+                "only {alive} of the {remaining} remaining voters are reachable, which is not a \
+             majority; restore or add voters first"
+            );
+            RpcError::not_applied(Reason::MajorityAtRisk, text).into()
+        })
+    }
+
+    /// Connects to the leader if another node leads. A call that was already forwarded is rejected instead of
+    /// forwarded again.
+    async fn remote_leader<T>(
+        &self,
+        request: &mut Request<T>,
+    ) -> Result<Option<ClusterServiceClient<tonic::transport::Channel>>, Status> {
+        let seen = self.0.leadership().borrow().clone();
+        let Some(Leader { id, node, .. }) = seen.leader.filter(|leader| leader.id != self.0.raft().id())
+        else {
+            return Ok(None);
+        };
+        if peer_calls::is_forwarded(request) {
+            return Err(RpcError::not_applied(
+                Reason::NotLeader,
+                "the call was forwarded to a JobTracker that is not the leader; retry",
+            )
+            .into());
+        }
+        let failed = |error: tonic::transport::Error| {
+            let text = format!(
+                "the leader at {} is not reachable: {error}; retry, or check its client address",
+                node.client_addr
+            );
+            Status::from(RpcError::not_applied(Reason::NoLeader, text))
+        };
+        let channel = peer_calls::connect(&self.0, &node.client_addr).await.map_err(failed)?;
+        peer_calls::announce(&self.0, &Member { id, node }, request).await;
+        Ok(Some(ClusterServiceClient::new(channel)))
+    }
+}
+
+/// Polls `check` until it returns a value or the timeout expires. A new leader needs a moment to receive
+/// responses from its members.
+async fn poll_until<T>(check: impl Fn() -> Option<T>) -> Option<T> {
+    let mut ticker = tokio::time::interval(POLL_INTERVAL);
+    let polling = async {
+        loop {
+            ticker.tick().await;
+            if let Some(found) = check() {
+                return found;
+            }
+        }
+    };
+    tokio::time::timeout(PEER_STATUS_TIMEOUT, polling).await.ok()
+}
+
+/// Whether a member has responded to this leader recently.
+fn is_responsive(metrics: &NodeMetrics, member: NodeId) -> bool {
+    let is_recent = |silence: &Duration| *silence < UNREACHABLE_AFTER;
+    member == metrics.id || metrics.time_since_ack.get(&member).is_some_and(is_recent)
+}
+
+fn role(role: Role, learner: bool) -> pb::NodeRole {
+    match role {
+        Role::Leader => pb::NodeRole::Leader,
+        Role::Candidate => pb::NodeRole::Candidate,
+        Role::Follower | Role::Learner if learner => pb::NodeRole::Learner,
+        Role::Follower => pb::NodeRole::Follower,
+        Role::Learner | Role::Stopped => pb::NodeRole::Outsider,
+    }
+}
+
+fn with_peer_status(base: pb::ClusterNode, status: &PeerStatus, learner: bool) -> pb::ClusterNode {
+    pb::ClusterNode {
+        role: role(status.role, learner).into(),
+        health: pb::NodeHealth::Up.into(),
+        term: status.term,
+        last_log_index: status.last_log_index,
+        commit_index: status.committed_index,
+        applied_index: status.applied_index,
+        snapshot_index: status.snapshot_index,
+        version: status.version.clone(),
+        build_commit: status.build_commit.clone(),
+        uptime: Some(duration(Millis::from(status.uptime))),
+        feature_level_max: status.feature_level_max,
+        ..base
+    }
+}
+
+/// Describes a node that awaits repair. Its empty log lacks the membership, so the role that it reports is
+/// wrong and is replaced.
+fn repairing(node: pb::ClusterNode, damage: &str, learner: bool) -> pb::ClusterNode {
+    pb::ClusterNode {
+        role: role(Role::Follower, learner).into(),
+        health: pb::NodeHealth::Waiting.into(),
+        repairing: true,
+        note: format!("damaged, and excluded from quorums until the leader has repaired it: {damage}"),
+        ..node
+    }
+}
+
+fn membership_error_status(error: &MembershipError) -> Status {
+    let text = error.to_string();
+    let reason = match error {
+        MembershipError::NotLeader { .. } => Reason::NotLeader,
+        MembershipError::InProgress => Reason::MembershipBusy,
+        MembershipError::UnknownNode(_) => Reason::NodeNotFound,
+        MembershipError::Lagging { .. } => Reason::NodeBehind,
+        MembershipError::AlreadyInitialized | MembershipError::Rejected(_) => Reason::InvalidArgument,
+        MembershipError::TransferFailed { .. } | MembershipError::Unknown => {
+            return RpcError::unknown(Reason::OutcomeUnknown, text).into();
+        }
+        MembershipError::Stopped => Reason::ShuttingDown,
+    };
+    RpcError::not_applied(reason, text).into()
+}

@@ -1,0 +1,89 @@
+//! The standard gRPC health service, for load balancers and `grpc_health_probe`. It reports the same status
+//! as `/readyz`.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio_stream::StreamExt;
+use tokio_stream::adapters::Map;
+use tokio_stream::wrappers::WatchStream;
+use tonic::{Request, Response, Status};
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_server::{Health, HealthServer};
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+
+use crate::api::rest::probes;
+use crate::jobtracker::JobTracker;
+
+/// The empty name stands for the whole node. The others are the services that need a leader.
+const SERVICES: [&str; 3] = ["", "raftsman.v1.JobService", "raftsman.v1.TaskTrackerService"];
+/// Readiness is also polled, because no event signals that the node has fallen too far behind.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct Readiness {
+    tracker: JobTracker,
+    /// The channel closes when the node stops, so that watchers do not delay the shutdown.
+    status: watch::Receiver<ServingStatus>,
+}
+
+pub(crate) fn service(tracker: JobTracker) -> HealthServer<Readiness> {
+    let (sender, receiver) = watch::channel(serving_status(&tracker));
+    tokio::spawn(publish_status(tracker.clone(), sender));
+    HealthServer::new(Readiness { tracker, status: receiver })
+}
+
+type ToResponse = fn(ServingStatus) -> Result<HealthCheckResponse, Status>;
+
+#[tonic::async_trait]
+impl Health for Readiness {
+    type WatchStream = Map<WatchStream<ServingStatus>, ToResponse>;
+
+    async fn check(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<HealthCheckResponse>, Status> {
+        check_service_name(request.get_ref())?;
+        to_response(serving_status(&self.tracker)).map(Response::new)
+    }
+
+    async fn watch(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        check_service_name(request.get_ref())?;
+        Ok(Response::new(WatchStream::new(self.status.clone()).map(to_response as ToResponse)))
+    }
+}
+
+fn check_service_name(request: &HealthCheckRequest) -> Result<(), Status> {
+    let is_known = SERVICES.contains(&request.service.as_str());
+    is_known.then_some(()).ok_or_else(|| Status::not_found("service not registered"))
+}
+
+fn to_response(status: ServingStatus) -> Result<HealthCheckResponse, Status> {
+    Ok(HealthCheckResponse { status: status.into() })
+}
+
+fn serving_status(tracker: &JobTracker) -> ServingStatus {
+    match probes::why_not_ready(tracker) {
+        None => ServingStatus::Serving,
+        Some(_) => ServingStatus::NotServing,
+    }
+}
+
+async fn publish_status(tracker: JobTracker, sender: watch::Sender<ServingStatus>) {
+    let mut leadership = tracker.leadership();
+    loop {
+        let is_stopping = tracker.stopping().is_cancelled();
+        let status = serving_status(&tracker);
+        sender.send_if_modified(|published| std::mem::replace(published, status) != status);
+        if is_stopping {
+            return;
+        }
+        tokio::select! {
+            changed = leadership.changed() => if changed.is_err() { return },
+            () = tokio::time::sleep(POLL_INTERVAL) => {}
+            () = tracker.stopping().cancelled() => {}
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Keeps a bulk action from doing more than its caller selected: it neither repeats a retry nor deletes an
+//! active job through one of its runs. The guards are reads, so they hold at every feature level.
+
+use tonic::Status;
+
+use super::operations;
+use crate::api::common::handler_support::{propose_command, read};
+use crate::domain::{JobId, RunId};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::protocol::pb;
+use crate::state_machine::schema::command::{JobRef, RequestKey, RetryTarget};
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::{BaseError, Command, JobState, Reply, Resolution, Rows, RunState, StateMachine};
+
+/// The outcome of a bulk action on one object, if the action was not applied.
+pub(crate) type Skipped = Option<&'static str>;
+
+const ALREADY_RETRIED: Skipped = Some("ALREADY_RETRIED");
+const ALREADY_DISMISSED: Skipped = Some("ALREADY_DISMISSED");
+
+/// Retries a run unless it was already retried or dismissed.
+pub(crate) async fn retry(tracker: &JobTracker, request: pb::RetryRequest) -> Result<Skipped, Status> {
+    let mut retry = operations::retry_command(request)?;
+    let (job, run) = match retry.target {
+        RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (run.job, Some(run)),
+        RetryTarget::LastDead(JobRef::Id(job)) => (job, None),
+        RetryTarget::LastDead(JobRef::Key(..)) => unreachable!("a bulk action names jobs by their ids"),
+    };
+    if tracker.with_state(StateMachine::feature_level) < level::EXTENSIONS {
+        // The state machine cannot check yet, so two concurrent bulk retries may both pass.
+        if let Some(outcome) =
+            check(tracker, job, &retry.request, |rows| skip_if_resolved(rows, job, run)).await?
+        {
+            return Ok(Some(outcome));
+        }
+    } else if let Some(run) = run {
+        retry.target = RetryTarget::Unresolved(run);
+    }
+    let done = propose_command(tracker, Command::Retry(retry)).await?;
+    Ok(match (&done.reply, operations::retry_outcome(&done)?) {
+        (Reply::Rejected(Rejection::AlreadyRetried(_)), _) => ALREADY_RETRIED,
+        (Reply::Rejected(Rejection::AlreadyDismissed(_)), _) => ALREADY_DISMISSED,
+        (_, pb::RetryOutcome::Accepted) => None,
+        (_, outcome) => Some(outcome.as_str_name().trim_start_matches("RETRY_OUTCOME_")),
+    })
+}
+
+/// Deletes the job of a run if the job has ended, or if the run is the active run of a one-shot job.
+pub(crate) async fn delete_job_of(
+    tracker: &JobTracker,
+    run: RunId,
+    mut request: pb::DeleteRequest,
+) -> Result<Skipped, Status> {
+    request.target = Some(pb::delete_request::Target::JobId(run.job.to_string()));
+    let key = operations::delete_of(request.clone())?.request;
+    if let Some(outcome) = check(tracker, run.job, &key, |rows| skip_if_job_outlives_run(rows, run)).await? {
+        return Ok(Some(outcome));
+    }
+    Ok(match operations::delete(tracker, request).await?.outcome() {
+        pb::DeleteOutcome::Deleted => None,
+        outcome => Some(outcome.as_str_name().trim_start_matches("DELETE_OUTCOME_")),
+    })
+}
+
+/// Checks whether the named run, or by default the job's last dead run, was already retried or dismissed.
+fn skip_if_resolved(rows: &Rows<'_>, job: JobId, run: Option<RunId>) -> Result<Skipped, BaseError> {
+    let run = if run.is_some() { run } else { rows.last_dead_run(job)? };
+    Ok(match run.map(|run| rows.resolution(run)).transpose()?.flatten() {
+        Some(Resolution::Retried) => ALREADY_RETRIED,
+        Some(Resolution::Dismissed) => ALREADY_DISMISSED,
+        None => None,
+    })
+}
+
+fn skip_if_job_outlives_run(rows: &Rows<'_>, run: RunId) -> Result<Skipped, BaseError> {
+    let (Some(run), Some(job)) = (rows.run(run)?, rows.job_view(run.job)?) else {
+        return Ok(Some("NOT_FOUND"));
+    };
+    let is_whole_job = matches!(run.state, RunState::Active(_)) && job.periodic.is_none();
+    let has_ended = matches!(job.state, JobState::Ended(_));
+    Ok((!is_whole_job && !has_ended).then_some("JOB_IS_LIVE"))
+}
+
+/// Evaluates a guard on a job. A retried request passes, so that it gets its original response. A job that is
+/// unknown or outside the caller's scope also passes, because the command itself rejects it.
+async fn check(
+    tracker: &JobTracker,
+    job: JobId,
+    request: &RequestKey,
+    guard: impl FnOnce(&Rows<'_>) -> Result<Skipped, BaseError>,
+) -> Result<Skipped, Status> {
+    let scope = CallerContext::scope();
+    let evaluate = |machine: &StateMachine| {
+        let rows: &Rows<'_> = machine.tables();
+        let is_visible = rows.job_row(job)?.is_some_and(|row| scope.has_job(&row.spec));
+        if is_visible && rows.first_reply(request)?.is_none() { guard(rows) } else { Ok(None) }
+    };
+    Ok(read(tracker, pb::Consistency::Linearizable.into(), evaluate).await?.0)
+}

@@ -1,0 +1,266 @@
+//! `JobService.ListJobs` and `JobService.CountJobs`, and the validation of list filters.
+
+use bytes::Bytes;
+use tonic::{Request, Response, Status};
+
+use super::run_progress;
+use super::views;
+use super::wait_reasons::WaitExplainer;
+use crate::api::auth::middleware;
+use crate::api::common::handler_support::{invalid_argument, read_rows};
+use crate::api::common::pagination::{self, FilterFingerprint};
+use crate::domain::{FieldError, Identity, Kind, NodeGroup, TaskId};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::protocol::{parse_id, pb, read_timestamp};
+use crate::state_machine::{
+    GroupView, JobFilter, JobListRequest, ListCursor, ListEntry, Queue, StateMachine, TimeRange,
+};
+
+/// The maximum number of job ids in one request.
+const IDS_MAX: usize = 1_000;
+
+pub(crate) async fn list_jobs(
+    tracker: &JobTracker,
+    request: Request<pb::ListJobsRequest>,
+) -> Result<Response<pb::ListJobsResponse>, Status> {
+    let kinds = kinds(tracker, &request, &request.get_ref().kind)?;
+    let request = request.into_inner();
+    let one_page =
+        |page_size| one_page(tracker, &kinds, pb::ListJobsRequest { page_size, ..request.clone() });
+    let fitting = |response: &pb::ListJobsResponse| pagination::rows_that_fit(&response.jobs);
+    pagination::read_size_limited(request.page_size, fitting, one_page).await.map(Response::new)
+}
+
+/// Returns the kinds that the caller may list: the requested kind, or all in its scope. An invalid kind is
+/// skipped here and reported later with the other violations.
+pub(crate) fn kinds<T>(
+    tracker: &JobTracker,
+    request: &Request<T>,
+    requested: &str,
+) -> Result<Vec<Kind>, Status> {
+    let requested: Vec<String> =
+        Some(requested).filter(|kind| !kind.is_empty()).map(str::to_owned).into_iter().collect();
+    let kinds = middleware::allowed_kinds(tracker, request, &requested)?.into_iter();
+    Ok(kinds.filter_map(|kind| Kind::new(kind).ok()).collect())
+}
+
+async fn one_page(
+    tracker: &JobTracker,
+    kinds: &[Kind],
+    request: pb::ListJobsRequest,
+) -> Result<pb::ListJobsResponse, Status> {
+    let (queue, mut filter) = filter(&request)?;
+    filter.kinds = kinds.to_vec();
+    let (filters, limit) = (filters(&request), pagination::size(request.page_size));
+    let after: Option<ListCursor> = filters.parse_cursor(&request.page_token)?;
+    let list = JobListRequest { queue, filter, order: pagination::order(request.newest_first), after, limit };
+    let note =
+        |machine: &StateMachine| (machine.tables().list_snapshot(&list), machine.tables().load_snapshot());
+    let scope = CallerContext::scope();
+    let ((mut jobs, next, total), mark) =
+        read_rows(tracker, request.consistency, note, |rows, (noted, busy)| {
+            let total = noted.total;
+            let mut found = rows.list(&list, noted)?;
+            found.rows.retain(|entry| scope.has_job(&entry.view.row.spec));
+            let reasons = WaitExplainer::new(rows, &busy);
+            let jobs: Result<Vec<_>, _> = found.rows.iter().map(|entry| job(&reasons, entry)).collect();
+            Ok((jobs?, found.next, total))
+        })
+        .await?;
+    jobs.iter_mut().for_each(|job| run_progress::add(tracker, job.run.as_mut()));
+    let next_page_token = next.map(|cursor| filters.token(&cursor)).unwrap_or_default();
+    Ok(pb::ListJobsResponse { jobs, next_page_token, read: mark, total })
+}
+
+fn job(
+    reasons: &WaitExplainer<'_>,
+    entry: &ListEntry,
+) -> Result<pb::StoredJob, crate::state_machine::BaseError> {
+    let mut job = views::job(reasons, &entry.view)?;
+    if let Some(spec) = &mut job.spec {
+        spec.payload = Bytes::new();
+    }
+    Ok(job)
+}
+
+pub(crate) fn filters(request: &pb::ListJobsRequest) -> FilterFingerprint {
+    let without_paging =
+        pb::ListJobsRequest { page_size: 0, page_token: String::new(), consistency: 0, ..request.clone() };
+    FilterFingerprint::of("jobs", &without_paging)
+}
+
+/// Parses the queue and the filter of a request. All violations are reported together.
+pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter), Status> {
+    let mut errors = FilterErrors::default();
+    let mut filter = JobFilter { task_id_prefix: request.task_id_prefix.clone(), ..JobFilter::default() };
+    filter.node_group = errors.name("node_group", &request.node_group, NodeGroup::new);
+    filter.kinds = errors.name("kind", &request.kind, Kind::new).into_iter().collect();
+    filter.task_id = errors.name("task_id", &request.task_id, TaskId::new);
+    filter.tracker = errors.name("tasktracker", &request.tasktracker, Identity::new);
+    filter.job_type = request.job_type().to_domain();
+    (filter.priority_min, filter.priority_max) = (request.priority_min, request.priority_max);
+    if request.job_ids.len() > IDS_MAX {
+        errors.add("job_ids", format!("has {} ids; at most {IDS_MAX} are allowed", request.job_ids.len()));
+    }
+    filter.ids = request
+        .job_ids
+        .iter()
+        .take(IDS_MAX)
+        .filter_map(|id| errors.record(parse_id("job_ids", id)))
+        .collect();
+    for state in request.states() {
+        match views::state_filter(state) {
+            Some(state) => filter.states.push(state),
+            None => errors.add("states", format!("{state:?} cannot be used as a filter; remove it")),
+        }
+    }
+    filter.created = errors.time_range("create_time", request.create_time);
+    filter.updated = errors.time_range("update_time", request.update_time);
+    filter.due = errors.time_range("due_time", request.due_time);
+    filter.ended = errors.time_range("end_time", request.end_time);
+    let queue = match request.queue() {
+        pb::Queue::Unspecified => Queue::Jobs,
+        pb::Queue::Waiting => Queue::Waiting,
+        pb::Queue::Ready => Queue::Ready,
+        pb::Queue::Executing => Queue::Executing,
+        pb::Queue::Cron => Queue::Cron,
+        pb::Queue::Repeat => Queue::Repeat,
+        pb::Queue::Finished => Queue::Finished,
+        pb::Queue::Dead => Queue::Dead,
+        // Jobs are suspended as a whole, so this queue is a state filter and has no order of its own.
+        pb::Queue::Suspended => {
+            let suspended = views::state_filter(pb::JobState::Suspended).into_iter().collect();
+            if !filter.states.is_empty() && filter.states != suspended {
+                errors.add(
+                    "states",
+                    "conflicts with QUEUE_SUSPENDED, which holds only suspended jobs; omit the states",
+                );
+            }
+            filter.states = suspended;
+            Queue::Jobs
+        }
+    };
+    if pb::Queue::try_from(request.queue).is_err() {
+        errors.add(
+            "queue",
+            format!(
+                "{} is not a queue that this JobTracker supports; choose another or upgrade the JobTracker",
+                request.queue
+            ),
+        );
+    }
+    errors.finish((queue, filter))
+}
+
+pub(crate) async fn count_jobs(
+    tracker: &JobTracker,
+    request: pb::CountJobsRequest,
+) -> Result<Response<pb::CountJobsResponse>, Status> {
+    let mut errors = FilterErrors::default();
+    let only = errors.name("node_group", &request.node_group, NodeGroup::new);
+    let only = errors.finish(only)?;
+    let note = |machine: &StateMachine| machine.tables().counts_snapshot();
+    let (found, mark) =
+        read_rows(tracker, request.consistency, note, |rows, counted| rows.groups(&counted)).await?;
+    let found = found.into_iter().filter(|view| only.as_ref().is_none_or(|only| *only == view.node_group));
+    let mut total = pb::JobCounts::default();
+    let mut groups = Vec::new();
+    for view in found {
+        let counts = counts(&view);
+        add(&mut total, &counts);
+        groups.push(pb::GroupCounts { node_group: view.node_group.to_string(), counts: Some(counts) });
+    }
+    Ok(Response::new(pb::CountJobsResponse { total: Some(total), groups, read: mark }))
+}
+
+pub(crate) fn counts(view: &GroupView) -> pb::JobCounts {
+    let (live, row) = (&view.live, &view.counters);
+    pb::JobCounts {
+        waiting: live.waiting,
+        ready: live.ready,
+        executing: live.executing,
+        suspended: live.suspended,
+        cron: live.cron,
+        repeat: live.repeat,
+        ending: live.ending,
+        finished: row.retained,
+        submitted: row.submitted,
+        dispatched: row.dispatched,
+        succeeded: row.succeeded,
+        failed: row.failed,
+        dead: row.dead,
+        cancelled: row.cancelled,
+        skipped: row.skipped,
+        retried: row.retried,
+        reclaimed: row.reclaimed,
+    }
+}
+
+fn add(total: &mut pb::JobCounts, one: &pb::JobCounts) {
+    total.waiting += one.waiting;
+    total.ready += one.ready;
+    total.executing += one.executing;
+    total.suspended += one.suspended;
+    total.cron += one.cron;
+    total.repeat += one.repeat;
+    total.ending += one.ending;
+    total.finished += one.finished;
+    total.submitted += one.submitted;
+    total.dispatched += one.dispatched;
+    total.succeeded += one.succeeded;
+    total.failed += one.failed;
+    total.dead += one.dead;
+    total.cancelled += one.cancelled;
+    total.skipped += one.skipped;
+    total.retried += one.retried;
+    total.reclaimed += one.reclaimed;
+}
+
+/// Collects the violations in a request's filters.
+#[derive(Debug, Default)]
+pub(crate) struct FilterErrors(Vec<FieldError>);
+
+impl FilterErrors {
+    pub(crate) fn add(&mut self, field: &'static str, problem: impl Into<String>) {
+        self.0.push(FieldError::new(field, problem));
+    }
+
+    pub(crate) fn record<T>(&mut self, read: Result<T, FieldError>) -> Option<T> {
+        read.map_err(|problem| self.0.push(problem)).ok()
+    }
+
+    /// Parses a name to filter by. An empty string means no filter.
+    pub(crate) fn name<T>(
+        &mut self,
+        field: &'static str,
+        text: &str,
+        new: impl FnOnce(String) -> Result<T, FieldError>,
+    ) -> Option<T> {
+        if text.is_empty() {
+            return None;
+        }
+        new(text.to_owned()).map_err(|problem| self.add(field, problem.problem)).ok()
+    }
+
+    pub(crate) fn time_range(&mut self, field: &'static str, range: Option<pb::TimeSpan>) -> TimeRange {
+        let Some(range) = range else { return TimeRange::default() };
+        let mut time = |at: Option<prost_types::Timestamp>| {
+            let at = at.map(read_timestamp).transpose();
+            at.map_err(|problem| self.add(field, problem)).ok().flatten()
+        };
+        let range = TimeRange { from: time(range.from_time), to: time(range.to_time) };
+        if let (Some(from), Some(to)) = (range.from, range.to)
+            && from >= to
+        {
+            self.add(
+                field,
+                format!("the range from {from} to {to} is empty; the start must be before the end"),
+            );
+        }
+        range
+    }
+
+    pub(crate) fn finish<T>(self, value: T) -> Result<T, Status> {
+        if self.0.is_empty() { Ok(value) } else { Err(invalid_argument(self.0)) }
+    }
+}

@@ -1,0 +1,124 @@
+//! Pages through the job log with the newest lines first. The log is stored run by run, and runs overlap in
+//! time.
+//!
+//! So a block of many lines is sorted by time, and each page returns the next part of that block. For each
+//! page the block is read again from its start, and lines that were already returned are skipped by their
+//! time. Lines added in the meantime are newer and are skipped too.
+
+use std::cmp::Reverse;
+use std::fmt;
+use std::str::FromStr;
+
+use crate::domain::Timestamp;
+use crate::state_machine::{BaseError, LogCursor, LogLine, Page};
+
+/// A larger block would slow down every page. Runs that overlap by more than one block are returned out of
+/// order.
+const BLOCK_LINES: usize = 500;
+
+/// The position at which the next page starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct NewestFirstCursor {
+    /// The start of the block, or `None` for the first block.
+    block: Option<LogCursor>,
+    /// The time of the last returned line, and how many lines with that time were returned.
+    returned: Option<(Timestamp, usize)>,
+}
+
+/// Returns a page of at most `limit` lines. `read` returns a given number of lines from a position, run by
+/// run.
+pub(crate) fn page(
+    cursor: NewestFirstCursor,
+    limit: usize,
+    read: impl FnOnce(Option<LogCursor>, usize) -> Result<Page<LogLine, LogCursor>, BaseError>,
+) -> Result<Page<LogLine, NewestFirstCursor>, BaseError> {
+    let found = read(cursor.block.clone(), BLOCK_LINES.max(limit))?;
+    let mut lines = found.rows;
+    lines.sort_by_key(|line| Reverse(line.view.at));
+    let count_at = |at: Timestamp| lines.iter().filter(move |line| line.view.at == at).count();
+    let skipped = cursor.returned.map_or(0, |(at, returned)| {
+        lines.partition_point(|line| line.view.at > at) + returned.min(count_at(at))
+    });
+    let end = (skipped + limit).min(lines.len());
+    let next = if end < lines.len() {
+        let last = lines[end - 1].view.at;
+        let returned = lines[..end].iter().filter(|line| line.view.at == last).count();
+        Some(NewestFirstCursor { block: cursor.block, returned: Some((last, returned)) })
+    } else {
+        found.next.map(|block| NewestFirstCursor { block: Some(block), returned: None })
+    };
+    lines.truncate(end);
+    Ok(Page { rows: lines.split_off(skipped), next })
+}
+
+/// Formats the cursor as the block's start, then `|` and the returned part of the block.
+impl fmt::Display for NewestFirstCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(block) = &self.block {
+            write!(f, "{block}")?;
+        }
+        self.returned.map_or(Ok(()), |(at, returned)| write!(f, "|{} {returned}", at.as_millis()))
+    }
+}
+
+impl FromStr for NewestFirstCursor {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<NewestFirstCursor, ()> {
+        let (block, returned) =
+            text.split_once('|').map_or((text, None), |(block, returned)| (block, Some(returned)));
+        let returned = returned.map(|returned| {
+            let (at, returned) = returned.split_once(' ').ok_or(())?;
+            let at = at.parse().map(Timestamp::from_millis).map_err(|_| ())?;
+            Ok((at, returned.parse().map_err(|_| ())?))
+        });
+        let block = (!block.is_empty()).then(|| block.parse().map_err(|_| ()));
+        Ok(NewestFirstCursor { block: block.transpose()?, returned: returned.transpose()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{NodeGroup, TaskId};
+    use crate::state_machine::{LogEvent, LogView};
+
+    fn line(at: u64) -> LogLine {
+        let view = LogView {
+            at: Timestamp::from_millis(at),
+            run: "42.0/0".parse().expect("the run id is valid"),
+            execution: None,
+            tracker: None,
+            position: None,
+            event: LogEvent::Received,
+        };
+        let (node_group, task_id) = (NodeGroup::new("trade").unwrap(), TaskId::new("t").unwrap());
+        LogLine { view, node_group, task_id }
+    }
+
+    /// Reads all pages of two blocks, as lists of times.
+    fn pages(limit: usize, blocks: &[&[u64]; 2]) -> Vec<Vec<u64>> {
+        let second: LogCursor = "e 1000 42.0/0 0 0.0/0 0.0/0 0.0".parse().expect("the position is valid");
+        let (mut cursor, mut pages) = (NewestFirstCursor::default(), Vec::new());
+        loop {
+            let read = |from: Option<LogCursor>, _| {
+                let next = from.is_none().then(|| second.clone());
+                let rows = blocks[usize::from(from.is_some())].iter().map(|at| line(*at)).collect();
+                Ok(Page { rows, next })
+            };
+            let page = page(cursor, limit, read).expect("the read succeeds");
+            pages.push(page.rows.iter().map(|line| line.view.at.as_millis()).collect());
+            let Some(next) = page.next else { return pages };
+            cursor = next.to_string().parse().expect("a printed cursor can be parsed");
+            assert_eq!(cursor, next);
+        }
+    }
+
+    #[test]
+    fn overlapping_runs_are_returned_in_time_order() {
+        let blocks: [&[u64]; 2] = [&[90, 50, 10, 80, 50, 50, 40], &[9, 5, 7]];
+        assert_eq!(pages(100, &blocks), [vec![90, 80, 50, 50, 50, 40, 10], vec![9, 7, 5]]);
+        let by_two = pages(2, &blocks);
+        assert_eq!(by_two, [vec![90, 80], vec![50, 50], vec![50, 40], vec![10], vec![9, 7], vec![5]]);
+    }
+}

@@ -1,0 +1,51 @@
+//! The errors for an unknown job or run. They name the retention limits that may have removed it.
+
+use tonic::Status;
+
+use crate::domain::{Millis, NodeGroup, RunId};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::protocol::{Reason, RpcError};
+use crate::state_machine::schema::command::JobRef;
+
+pub(crate) fn job(tracker: &JobTracker, job: &JobRef) -> Status {
+    let text = match job {
+        JobRef::Id(id) => format!("job {id} is unknown or expired; {}", retention(tracker, None)),
+        JobRef::Key(group, task) => {
+            format!("no job {task} is known in node group {group}; {}", retention(tracker, Some(group)))
+        }
+    };
+    RpcError::not_applied(Reason::JobNotFound, text).into()
+}
+
+pub(crate) fn run(tracker: &JobTracker, run: RunId) -> Status {
+    let row = tracker.with_state(|machine| machine.tables().job_row(run.job)).ok().flatten();
+    let row = row.filter(|row| CallerContext::scope().has_job(&row.spec));
+    let retention = retention(tracker, row.as_ref().map(|row| &row.spec.node_group));
+    RpcError::not_applied(Reason::RunNotFound, format!("run {run} is unknown or expired; {retention}")).into()
+}
+
+/// Nothing is stored about a removed run, so the limit that applied is inferred: the count limit removes runs only from a
+/// full node group.
+fn retention(tracker: &JobTracker, group: Option<&NodeGroup>) -> String {
+    let (limits, is_full) = tracker
+        .with_state(|machine| (machine.tables().meta().limits, machine.tables().is_history_full(group)));
+    let (max_age, runs_max) = (in_largest_unit(limits.finished_kept), limits.finished_runs_max);
+    if !is_full {
+        return format!("finished runs are removed after `finished_retention` = {max_age}");
+    }
+    let which = group.map_or("a node group".to_owned(), |group| format!("node group {group}"));
+    format!(
+        "{which} has reached `finished_runs_max` = {runs_max}, so its oldest finished runs are \
+         removed before `finished_retention` = {max_age}"
+    )
+}
+
+/// Formats a duration in its largest exact unit: `7d` rather than `604800s`.
+fn in_largest_unit(duration: Millis) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m")];
+    match units.into_iter().find(|(unit, _)| duration.get() >= *unit && duration.get().is_multiple_of(*unit))
+    {
+        Some((unit, name)) => format!("{}{name}", duration.get() / unit),
+        None => duration.to_string(),
+    }
+}

@@ -1,0 +1,311 @@
+//! Handlers for manual operations on jobs and runs: terminate, retry, dismiss, suspend, resume, trigger and
+//! delete.
+
+use tonic::Status;
+
+use super::service::{parse_reason, reply_error};
+use super::views;
+use crate::api::common::handler_support::{
+    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_after_entry,
+    rejection_status, request_key, require_level,
+};
+use crate::calendar::PreparedCron;
+use crate::domain::{FieldError, JobId, RunId, Schedule, Timestamp};
+use crate::jobtracker::{Committed, JobTracker};
+use crate::protocol::{parse_id, pb, timestamp};
+use crate::state_machine::schema::command::{
+    Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate,
+};
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::reply::{OperationReply, Rejection};
+use crate::state_machine::schema::row::Recurrence;
+use crate::state_machine::{BaseError, Command, Reply, RunState, RunView, StateMachine};
+
+pub(crate) async fn terminate(
+    tracker: &JobTracker,
+    mut request: pb::TerminateRequest,
+) -> Result<pb::TerminateResponse, Status> {
+    let run: RunId = parse_id("run_id", &request.run_id).map_err(|e| invalid_argument(vec![e]))?;
+    let reason = parse_reason(&request.reason)?;
+    let key = request_key(request.idempotency.take(), "terminate", &request)?;
+    let done = propose_command(tracker, Command::Terminate(Terminate { request: key, run, reason })).await?;
+    let (outcome, execution) = match &done.reply {
+        Reply::Terminating(execution) => (pb::TerminateOutcome::Requested, execution.as_u64()),
+        Reply::Rejected(Rejection::UnknownRun(_)) => (pb::TerminateOutcome::NotFound, 0),
+        Reply::Rejected(Rejection::NotExecuting(_)) => {
+            let ended = read_after_entry(tracker, done.index, |machine| is_ended(machine, run)).await?;
+            let finished = pb::TerminateOutcome::AlreadyFinished;
+            (if ended { finished } else { pb::TerminateOutcome::NotExecuting }, 0)
+        }
+        _ => return Err(reply_error(&done)),
+    };
+    Ok(pb::TerminateResponse { outcome: outcome.into(), execution, committed: commit_info(&done) })
+}
+
+fn is_ended(machine: &StateMachine, run: RunId) -> Result<bool, BaseError> {
+    Ok(matches!(machine.tables().run(run)?, Some(RunView { state: RunState::Ended(_), .. })))
+}
+
+pub(crate) async fn retry(
+    tracker: &JobTracker,
+    request: pb::RetryRequest,
+) -> Result<pb::RetryResponse, Status> {
+    let done = propose_command(tracker, Command::Retry(retry_command(request)?)).await?;
+    let (outcome, committed) = (retry_outcome(&done)?.into(), commit_info(&done));
+    let Reply::Retried(run) = done.reply else {
+        return Ok(pb::RetryResponse { outcome, committed, ..pb::RetryResponse::default() });
+    };
+    let live = read_after_entry(tracker, done.index, |machine| machine.tables().active_run(run)).await?;
+    let is_queued = live.is_some_and(|live| live.is_queued());
+    let state = if is_queued { pb::RunState::Waiting } else { pb::RunState::Ready };
+    Ok(pb::RetryResponse { outcome, state: state.into(), committed, run_id: run.to_string() })
+}
+
+pub(crate) fn retry_command(mut request: pb::RetryRequest) -> Result<Retry, Status> {
+    let target = parse_retry_target(&request)?;
+    let reason = parse_reason(&request.reason)?;
+    let key = request_key(request.idempotency.take(), "retry", &request)?;
+    Ok(Retry { request: key, target, reason })
+}
+
+pub(crate) fn retry_outcome(done: &Committed) -> Result<pb::RetryOutcome, Status> {
+    match &done.reply {
+        Reply::Retried(_) => Ok(pb::RetryOutcome::Accepted),
+        Reply::Rejected(Rejection::UnknownRun(_) | Rejection::UnknownJob) => Ok(pb::RetryOutcome::NotFound),
+        Reply::Rejected(
+            Rejection::StillActive(_)
+            | Rejection::NoDeadRun(_)
+            | Rejection::AlreadyRetried(_)
+            | Rejection::AlreadyDismissed(_),
+        ) => Ok(pb::RetryOutcome::NotDead),
+        _ => Err(reply_error(done)),
+    }
+}
+
+/// Parses the target of a retry: a run, or the last dead run of a job.
+pub(crate) fn parse_retry_target(request: &pb::RetryRequest) -> Result<RetryTarget, Status> {
+    use pb::retry_request::LastDeadOf;
+    let (id, task) = match request.last_dead_of.clone() {
+        Some(LastDeadOf::JobId(id)) => (Some(id), None),
+        Some(LastDeadOf::Task(task)) => (None, Some(task)),
+        None => (None, None),
+    };
+    Ok(match parse_run_ref(&request.run_id, id, task)? {
+        RunRef::Id(run) => RetryTarget::Run(run),
+        RunRef::LastDead(job) => RetryTarget::LastDead(job),
+    })
+}
+
+fn parse_run_ref(run_id: &str, job_id: Option<String>, task: Option<pb::TaskKey>) -> Result<RunRef, Status> {
+    if job_id.is_none() && task.is_none() {
+        return parse_id("run_id", run_id).map(RunRef::Id).map_err(|e| invalid_argument(vec![e]));
+    }
+    if !run_id.is_empty() {
+        let problem = "cannot be combined with a job id or task; give only one of them";
+        return Err(invalid_argument(vec![FieldError::new("run_id", problem)]));
+    }
+    parse_job_ref(job_id, task).map(RunRef::LastDead)
+}
+
+pub(crate) async fn dismiss(
+    tracker: &JobTracker,
+    mut request: pb::DismissRunRequest,
+) -> Result<pb::DismissRunResponse, Status> {
+    use pb::DismissOutcome as Outcome;
+    use pb::dismiss_run_request::LastDeadOf;
+    let (id, task) = match request.last_dead_of.clone() {
+        Some(LastDeadOf::JobId(id)) => (Some(id), None),
+        Some(LastDeadOf::Task(task)) => (None, Some(task)),
+        None => (None, None),
+    };
+    let (run, reason) = (parse_run_ref(&request.run_id, id, task)?, parse_reason(&request.reason)?);
+    let key = request_key(request.idempotency.take(), "dismiss_run", &request)?;
+    require_dismiss_support(tracker)?;
+    let done = propose_command(tracker, Command::Dismiss(Dismiss { request: key, run, reason })).await?;
+    let (outcome, run) = match &done.reply {
+        Reply::Operation(OperationReply::Dismissed(run)) => (Outcome::Dismissed, Some(run)),
+        Reply::Rejected(Rejection::AlreadyDismissed(run)) => (Outcome::AlreadyDismissed, Some(run)),
+        Reply::Rejected(Rejection::AlreadyRetried(run)) => (Outcome::AlreadyRetried, Some(run)),
+        Reply::Rejected(Rejection::NotDead(_) | Rejection::NoDeadRun(_)) => (Outcome::NotDead, None),
+        Reply::Rejected(Rejection::UnknownRun(_) | Rejection::UnknownJob) => (Outcome::NotFound, None),
+        _ => return Err(reply_error(&done)),
+    };
+    Ok(pb::DismissRunResponse {
+        outcome: outcome.into(),
+        run_id: run.map(ToString::to_string).unwrap_or_default(),
+        committed: commit_info(&done),
+    })
+}
+
+/// Checks that the cluster supports dismissing runs.
+///
+/// # Errors
+/// If the feature level is below the one that introduced dismissals.
+pub(crate) fn require_dismiss_support(tracker: &JobTracker) -> Result<(), Status> {
+    require_level(tracker, level::EXTENSIONS, "dismissing a run")
+}
+
+/// Defines the request parser for Suspend, Resume, Trigger or Delete, which have the same fields.
+macro_rules! on_job {
+    ($parse:ident, $request:ident, $target:ident, $call:literal) => {
+        /// Validates the request and converts it into the command's arguments.
+        pub(crate) fn $parse(mut request: pb::$request) -> Result<JobOperation, Status> {
+            let (id, task) = match request.target.clone() {
+                Some(pb::$target::Target::JobId(id)) => (Some(id), None),
+                Some(pb::$target::Target::Task(task)) => (None, Some(task)),
+                None => (None, None),
+            };
+            let job: JobRef = parse_job_ref(id, task)?;
+            let Ok(expected_revision) = u32::try_from(request.expected_revision) else {
+                let problem = format!(
+                    "is {}, which is out of range; give the job's current revision",
+                    request.expected_revision
+                );
+                return Err(invalid_argument(vec![FieldError::new("expected_revision", problem)]));
+            };
+            let reason = reason(&request.reason)?;
+            let key = request_key(request.idempotency.take(), $call, &request)?;
+            Ok(JobOperation { request: key, job, expected_revision, reason })
+        }
+    };
+}
+
+on_job!(suspend_of, SuspendRequest, suspend_request, "suspend");
+on_job!(resume_of, ResumeRequest, resume_request, "resume");
+on_job!(trigger_of, TriggerRequest, trigger_request, "trigger");
+on_job!(delete_of, DeleteRequest, delete_request, "delete");
+
+/// Extracts the result of a job operation from the reply, or converts any other reply into an error.
+fn operation_result(done: &Committed) -> Result<&OperationReply, Status> {
+    match &done.reply {
+        Reply::Operation(result) => Ok(result),
+        Reply::Rejected(rejection) => Err(rejection_status(done, rejection)),
+        _ => Err(mismatch_status(done)),
+    }
+}
+
+pub(crate) async fn suspend(
+    tracker: &JobTracker,
+    request: pb::SuspendRequest,
+) -> Result<pb::SuspendResponse, Status> {
+    use pb::SuspendOutcome as Outcome;
+    let done = propose_command(tracker, Command::Suspend(suspend_of(request)?)).await?;
+    let (outcome, job, final_state) = match operation_result(&done)? {
+        OperationReply::Suspended(job) => (Outcome::Suspended, Some(job), None),
+        OperationReply::AlreadySuspended(job) => (Outcome::AlreadySuspended, Some(job), None),
+        OperationReply::Ended(job) => (Outcome::Ended, Some(job), None),
+        OperationReply::CancelRequested(job) => (Outcome::CancelRequested, Some(job), None),
+        OperationReply::AlreadyFinished(job, final_state) => {
+            (Outcome::AlreadyFinished, Some(job), Some(*final_state))
+        }
+        OperationReply::NotFound => (Outcome::NotFound, None, None),
+        _ => return Err(mismatch_status(&done)),
+    };
+    Ok(pb::SuspendResponse {
+        outcome: outcome.into(),
+        job_id: job.map(ToString::to_string).unwrap_or_default(),
+        committed: commit_info(&done),
+        finished_as: final_state.map_or(0, |final_state| views::final_job_state(final_state).into()),
+    })
+}
+
+pub(crate) async fn resume(
+    tracker: &JobTracker,
+    request: pb::ResumeRequest,
+) -> Result<pb::ResumeResponse, Status> {
+    use pb::ResumeOutcome as Outcome;
+    let done = propose_command(tracker, Command::Resume(resume_of(request)?)).await?;
+    let mut next = NextDue::Unknown;
+    let (outcome, job, final_state) = match operation_result(&done)? {
+        OperationReply::Resumed(job) => {
+            next = read_after_entry(tracker, done.index, |machine| next_due(machine, *job)).await?;
+            let goes_on = if matches!(next, NextDue::Never) { Outcome::Ended } else { Outcome::Resumed };
+            (goes_on, Some(job), None)
+        }
+        OperationReply::NotSuspended(job) => (Outcome::NotSuspended, Some(job), None),
+        OperationReply::Ended(job) => (Outcome::Ended, Some(job), None),
+        OperationReply::CancelRequested(job) => (Outcome::CancelRequested, Some(job), None),
+        OperationReply::AlreadyFinished(job, final_state) => {
+            (Outcome::AlreadyFinished, Some(job), Some(*final_state))
+        }
+        OperationReply::NotFound => (Outcome::NotFound, None, None),
+        _ => return Err(mismatch_status(&done)),
+    };
+    Ok(pb::ResumeResponse {
+        outcome: outcome.into(),
+        job_id: job.map(ToString::to_string).unwrap_or_default(),
+        committed: commit_info(&done),
+        finished_as: final_state.map_or(0, |final_state| views::final_job_state(final_state).into()),
+        next_time: if let NextDue::At(at) = next { Some(timestamp(at)) } else { None },
+    })
+}
+
+/// When a resumed job is next due.
+enum NextDue {
+    At(Timestamp),
+    /// The job is already due, or an earlier call has reported the time.
+    Unknown,
+    /// The job has no active run and its schedule has no further occurrence, so the next plan ends it.
+    Never,
+}
+
+/// Computes the next due time here, because the state machine has no calendar and a cron job is planned only
+/// a moment later.
+fn next_due(machine: &StateMachine, id: JobId) -> Result<NextDue, BaseError> {
+    let Some(view) = machine.tables().job_view(id)? else { return Ok(NextDue::Unknown) };
+    if let Some(at) = views::next_time(&view) {
+        return Ok(NextDue::At(at));
+    }
+    let unplanned = view.periodic.as_ref().filter(|row| matches!(row.recurrence, Recurrence::Planned { .. }));
+    let (Some(row), Schedule::Cron(cron)) = (unplanned, &view.row.spec.schedule) else {
+        return Ok(NextDue::Unknown);
+    };
+    let Ok(calendar) = PreparedCron::new(cron) else { return Ok(NextDue::Unknown) };
+    let after = row.resumed.unwrap_or(row.settled);
+    Ok(match calendar.anchored_at(view.row.updated).next_after(after, 1).first() {
+        Some(at) => NextDue::At(*at),
+        None if row.active_runs == 0 => NextDue::Never,
+        None => NextDue::Unknown,
+    })
+}
+
+pub(crate) async fn trigger(
+    tracker: &JobTracker,
+    request: pb::TriggerRequest,
+) -> Result<pb::TriggerResponse, Status> {
+    use pb::TriggerOutcome as Outcome;
+    let done = propose_command(tracker, Command::Trigger(trigger_of(request)?)).await?;
+    let (outcome, run) = match operation_result(&done)? {
+        OperationReply::Triggered(run) => (Outcome::Triggered, Some(run)),
+        OperationReply::AlreadyReady(run) => (Outcome::AlreadyReady, Some(run)),
+        OperationReply::AlreadyRunning(run) => (Outcome::AlreadyRunning, Some(run)),
+        OperationReply::NotFound => (Outcome::NotFound, None),
+        _ => return Err(mismatch_status(&done)),
+    };
+    Ok(pb::TriggerResponse {
+        outcome: outcome.into(),
+        job_id: run.map(|run| run.job.to_string()).unwrap_or_default(),
+        committed: commit_info(&done),
+        run_id: run.map(ToString::to_string).unwrap_or_default(),
+    })
+}
+
+pub(crate) async fn delete(
+    tracker: &JobTracker,
+    request: pb::DeleteRequest,
+) -> Result<pb::DeleteResponse, Status> {
+    use pb::DeleteOutcome as Outcome;
+    let done = propose_command(tracker, Command::Delete(delete_of(request)?)).await?;
+    let (outcome, job, run) = match operation_result(&done)? {
+        OperationReply::Deleted(job) => (Outcome::Deleted, Some(*job), None),
+        OperationReply::StillExecuting(run) => (Outcome::Executing, Some(run.job), Some(run)),
+        OperationReply::NotFound => (Outcome::NotFound, None, None),
+        _ => return Err(mismatch_status(&done)),
+    };
+    Ok(pb::DeleteResponse {
+        outcome: outcome.into(),
+        job_id: job.map(|job| job.to_string()).unwrap_or_default(),
+        committed: commit_info(&done),
+        run_id: run.map(ToString::to_string).unwrap_or_default(),
+    })
+}

@@ -1,0 +1,445 @@
+//! `JobService.Update`: converts a field mask and new values into a patch.
+//!
+//! The resulting job is validated as a whole, like a submitted job and including its cron schedule. The state
+//! machine then writes only the named fields. A retried request gets its original response, even if the job
+//! has ended since.
+
+use std::collections::BTreeSet;
+
+use tonic::Status;
+
+use super::service::{check_cron, normalize_cron, parse_reason, reply_error, resolve};
+use super::views;
+use crate::api::common::handler_support::{
+    commit_info, invalid_argument, linearize, mismatch_status, parse_job_ref, propose_command, request_key,
+    require_level, storage_error,
+};
+use crate::domain::extension::PatchExtension;
+use crate::domain::{FieldError, JobId, JobPatch, JobSpec, JobType, Schedule, SchedulePatch, Timestamp};
+use crate::jobtracker::{CallerContext, Committed, JobTracker};
+use crate::protocol::{parse_job, pb};
+use crate::state_machine::schema::command::{RequestKey, Update};
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::reply::UpdateReply;
+use crate::state_machine::{Command, Reply};
+
+/// The paths that a mask may name.
+const PATHS: &[&str] = &[
+    "node_group",
+    "kind",
+    "content_type",
+    "payload",
+    "params",
+    "secret_params",
+    "priority",
+    "trigger_time",
+    "trigger_delay",
+    "cron",
+    "cron.expression",
+    "cron.time_zone",
+    "cron.dst",
+    "repeat",
+    "repeat.interval",
+    "repeat.count",
+    "repeat.first_time",
+    "retry",
+    "retry.retries_max",
+    "retry.fixed",
+    "retry.exponential",
+    "run_timeout",
+    "start_deadline",
+    "rely_on_previous_cycle",
+    "misfire",
+    "misfire_after",
+    "need_feedback",
+    "submit_node_group",
+];
+
+/// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
+const FIXED_PATHS: &[&str] =
+    &["task_id", "on_conflict", "real_time", "trace", "trace.traceparent", "trace.tracestate"];
+
+pub(crate) async fn update(
+    tracker: &JobTracker,
+    mut request: pb::UpdateRequest,
+) -> Result<pb::UpdateResponse, Status> {
+    let reason_text = parse_reason(&request.reason)?;
+    let key = request_key(request.idempotency.take(), "update", &request)?;
+    let (id, task) = match request.target.take() {
+        Some(pb::update_request::Target::JobId(id)) => (Some(id), None),
+        Some(pb::update_request::Target::Task(task)) => (None, Some(task)),
+        None => (None, None),
+    };
+    let job = parse_job_ref(id, task)?;
+    let paths = paths(request.update_mask.take().unwrap_or_default().paths)?;
+    let expected_revision = u32::try_from(request.expected_revision).map_err(|_| {
+        let problem = format!(
+            "is {}, which is out of range; give the job's current revision",
+            request.expected_revision
+        );
+        invalid_argument(vec![FieldError::new("expected_revision", problem)])
+    })?;
+    let values = request.job.take().unwrap_or_default();
+    if paths.contains("secret_params") {
+        require_level(tracker, level::AUDIT, "secret params")?;
+    }
+    linearize(tracker).await?;
+    let found = tracker.with_state(|machine| match resolve(machine.tables(), &job)? {
+        Some(id) => machine.tables().job_row(id),
+        None => Ok(None),
+    });
+    // Validation errors would describe a job that the caller may not read.
+    let current =
+        found.map_err(|error| storage_error(&error))?.filter(|row| CallerContext::scope().has_job(&row.spec));
+    let patch = current.map(|row| patch(&row.spec, values, &paths, tracker.now())).transpose();
+    let (patch, violations) = match patch {
+        Ok(patch) => (patch, None),
+        Err(violations) if key == RequestKey::None => return Err(invalid_argument(violations)),
+        Err(violations) => (None, Some(violations)),
+    };
+    let update =
+        Update { request: key, job, expected_revision, patch: patch.map(Box::new), reason: reason_text };
+    let done = propose_command(tracker, Command::Update(update)).await?;
+    match &done.reply {
+        Reply::Updated(result) => to_response(&done, result, violations),
+        _ => Err(reply_error(&done)),
+    }
+}
+
+fn to_response(
+    done: &Committed,
+    result: &UpdateReply,
+    violations: Option<Vec<FieldError>>,
+) -> Result<pb::UpdateResponse, Status> {
+    let response = |outcome: pb::UpdateOutcome, job: Option<&JobId>, revision: u32| pb::UpdateResponse {
+        outcome: outcome.into(),
+        job_id: job.map(ToString::to_string).unwrap_or_default(),
+        revision: revision.into(),
+        committed: commit_info(done),
+        ..pb::UpdateResponse::default()
+    };
+    Ok(match result {
+        UpdateReply::Updated(job, revision) => response(pb::UpdateOutcome::Updated, Some(job), *revision),
+        UpdateReply::RevisionConflict(job, revision) => {
+            response(pb::UpdateOutcome::RevisionConflict, Some(job), *revision)
+        }
+        UpdateReply::AlreadyFinished(job, final_state) => pb::UpdateResponse {
+            finished_as: views::final_job_state(*final_state).into(),
+            ..response(pb::UpdateOutcome::AlreadyFinished, Some(job), 0)
+        },
+        UpdateReply::NotFound => response(pb::UpdateOutcome::NotFound, None, 0),
+        UpdateReply::KeyTaken(holder) => pb::UpdateResponse {
+            holder_job_id: holder.to_string(),
+            ..response(pb::UpdateOutcome::KeyTaken, None, 0)
+        },
+        UpdateReply::TypeDiffers(job) => {
+            let problem = format!("would change the type of job {job}; {TYPE_ADVICE}");
+            return Err(invalid_argument(vec![FieldError::new("update_mask", problem)]));
+        }
+        UpdateReply::Invalid(problem) => {
+            return Err(invalid_argument(vec![FieldError::new("job", problem.clone())]));
+        }
+        UpdateReply::Rejected => match violations {
+            Some(violations) => return Err(invalid_argument(violations)),
+            // Either the job was created between the read and the commit, or the first attempt of this
+            // request was rejected.
+            None if done.replayed => {
+                let problem = "the update was rejected in the first attempt of this request; send it again \
+                 as a new request";
+                return Err(invalid_argument(vec![FieldError::new("job", problem)]));
+            }
+            None => return Err(mismatch_status(done)),
+        },
+    })
+}
+
+const TYPE_ADVICE: &str = "to change a job's type, submit it again with on_conflict REPLACE";
+
+fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
+    let unknown = |path: &String| {
+        let problem = format!("is not an updatable field; the updatable fields are {}", PATHS.join(", "));
+        FieldError::new(format!("update_mask.{path:.64}"), problem)
+    };
+    let is_unknown =
+        |path: &&String| !PATHS.contains(&path.as_str()) && !FIXED_PATHS.contains(&path.as_str());
+    // Each violation lists all paths, so their number is bounded.
+    let wrong_paths: Vec<FieldError> =
+        named.iter().filter(is_unknown).take(PATHS.len()).map(unknown).collect();
+    if !wrong_paths.is_empty() {
+        return Err(invalid_argument(wrong_paths));
+    }
+    if named.is_empty() {
+        let problem = format!("is empty; name at least one of {}", PATHS.join(", "));
+        return Err(invalid_argument(vec![FieldError::new("update_mask", problem)]));
+    }
+    Ok(named.into_iter().collect())
+}
+
+/// Validates the updated job and returns the patch for the named fields.
+fn patch(
+    current: &JobSpec,
+    values: pb::Job,
+    paths: &BTreeSet<String>,
+    now: Timestamp,
+) -> Result<JobPatch, Vec<FieldError>> {
+    let mut merged = pb::Job::from(current.clone());
+    let mut found: Vec<FieldError> = paths
+        .iter()
+        .filter_map(|path| overlay(&mut merged, &values, path, current.job_type()).err())
+        .collect();
+    let touches_cron = paths.iter().any(|path| path.starts_with("cron"));
+    if found.is_empty()
+        && let (Some(pb::job::Schedule::Cron(cron)), Schedule::Cron(has)) =
+            (&mut merged.schedule, &current.schedule)
+        && touches_cron
+        && !cron.expression.trim().is_empty()
+    {
+        let checked = normalize_cron(cron, Some(has)).and_then(|()| check_cron(cron.clone(), now));
+        found.extend(checked.err().into_iter().flatten());
+    }
+    match parse_job(merged, now) {
+        Ok(spec) if found.is_empty() => Ok(patch_of_paths(&spec, paths)),
+        parsed => Err(found.into_iter().chain(parsed.err().into_iter().flatten()).collect()),
+    }
+}
+
+/// Copies one field of `values` into the job.
+fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -> Result<(), FieldError> {
+    if FIXED_PATHS.contains(&path) {
+        return check_unchanged(job, values, path);
+    }
+    let missing = || {
+        FieldError::new(
+            format!("job.{path}"),
+            "is named in update_mask but missing; set it or remove it from the mask",
+        )
+    };
+    let wanted = match path.split('.').next().unwrap_or_default() {
+        "trigger_time" | "trigger_delay" => Some(JobType::TriggerTime),
+        "cron" => Some(JobType::Cron),
+        "repeat" => Some(JobType::Repeat),
+        _ => None,
+    };
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != job_type) {
+        let problem = format!("applies to {wanted} jobs, but this is a {job_type} job; {TYPE_ADVICE}");
+        return Err(FieldError::new(format!("update_mask.{path}"), problem));
+    }
+    match path {
+        "node_group" => job.node_group.clone_from(&values.node_group),
+        "kind" => job.kind.clone_from(&values.kind),
+        "content_type" => job.content_type.clone_from(&values.content_type),
+        "payload" => job.payload = values.payload.clone(),
+        "params" => job.params.clone_from(&values.params),
+        "secret_params" => job.secret_params.clone_from(&values.secret_params),
+        "priority" => job.priority = values.priority,
+        "retry" => job.retry.clone_from(&values.retry),
+        "retry.retries_max" => {
+            job.retry.get_or_insert_default().retries_max =
+                values.retry.as_ref().map_or(0, |retry| retry.retries_max);
+        }
+        "retry.fixed" | "retry.exponential" => {
+            job.retry.get_or_insert_default().backoff = values.retry.as_ref().and_then(|it| it.backoff);
+        }
+        "run_timeout" => job.run_timeout = values.run_timeout,
+        "start_deadline" => job.start_deadline = values.start_deadline,
+        "rely_on_previous_cycle" => job.rely_on_previous_cycle = values.rely_on_previous_cycle,
+        "misfire" => job.misfire = values.misfire,
+        "misfire_after" => job.misfire_after = values.misfire_after,
+        "need_feedback" => job.need_feedback = values.need_feedback,
+        "submit_node_group" => job.submit_node_group.clone_from(&values.submit_node_group),
+        _ => return overlay_schedule(job, values, path).ok_or_else(missing),
+    }
+    Ok(())
+}
+
+fn check_unchanged(job: &pb::Job, values: &pb::Job, path: &str) -> Result<(), FieldError> {
+    let submit_only = "applies only to the submit and cannot be changed later; remove it from the mask";
+    let is_real_time = matches!(job.schedule, Some(pb::job::Schedule::RealTime(_)));
+    let (is_unchanged, problem) = match path {
+        "task_id" => (
+            values.task_id == job.task_id,
+            "identifies the job and cannot be changed; submit a new job instead".into(),
+        ),
+        "real_time" => (is_real_time, format!("would change the type of the job; {TYPE_ADVICE}")),
+        "on_conflict" => (values.on_conflict == job.on_conflict, submit_only.into()),
+        _ => (values.trace == job.trace, submit_only.into()),
+    };
+    if is_unchanged { Ok(()) } else { Err(FieldError::new(format!("update_mask.{path}"), problem)) }
+}
+
+/// Copies one schedule field. Returns `None` if `values` lacks that kind of schedule.
+fn overlay_schedule(job: &mut pb::Job, values: &pb::Job, path: &str) -> Option<()> {
+    use pb::job::Schedule as S;
+    let given = values.schedule.as_ref()?;
+    match (path, given, job.schedule.as_mut()?) {
+        ("trigger_time", S::TriggerTime(_), at) | ("trigger_delay", S::TriggerDelay(_), at) => {
+            at.clone_from(given);
+        }
+        ("cron", S::Cron(_), at) | ("repeat", S::Repeat(_), at) => at.clone_from(given),
+        ("cron.expression", S::Cron(new), S::Cron(old)) => old.expression.clone_from(&new.expression),
+        ("cron.time_zone", S::Cron(new), S::Cron(old)) => old.time_zone.clone_from(&new.time_zone),
+        ("cron.dst", S::Cron(new), S::Cron(old)) => old.dst = new.dst,
+        ("repeat.interval", S::Repeat(new), S::Repeat(old)) => old.interval = new.interval,
+        ("repeat.count", S::Repeat(new), S::Repeat(old)) => old.count = new.count,
+        ("repeat.first_time", S::Repeat(new), S::Repeat(old)) => old.first_time = new.first_time,
+        _ => return None,
+    }
+    Some(())
+}
+
+/// Builds a patch from the named fields of a valid job.
+fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
+    let has = |path: &str| paths.contains(path);
+    let part = |whole: &str, part: &str| has(whole) || paths.contains(&format!("{whole}.{part}"));
+    let touches = |whole: &str| paths.iter().any(|path| path.split('.').next() == Some(whole));
+    let schedule = match &spec.schedule {
+        Schedule::TriggerTime(at) if has("trigger_time") || has("trigger_delay") => {
+            Some(SchedulePatch::TriggerTime(*at))
+        }
+        Schedule::Cron(cron) if touches("cron") => Some(SchedulePatch::Cron {
+            expression: part("cron", "expression").then(|| cron.expression.clone()),
+            time_zone: part("cron", "time_zone").then(|| cron.time_zone.clone()),
+            dst: part("cron", "dst").then_some(cron.dst),
+        }),
+        Schedule::Repeat(repeat) if touches("repeat") => Some(SchedulePatch::Repeat {
+            interval: part("repeat", "interval").then_some(repeat.interval),
+            count: part("repeat", "count").then_some(repeat.count),
+            first: part("repeat", "first_time").then_some(repeat.first),
+        }),
+        Schedule::RealTime | Schedule::TriggerTime(_) | Schedule::Cron(_) | Schedule::Repeat(_) => None,
+    };
+    JobPatch {
+        node_group: has("node_group").then(|| spec.node_group.clone()),
+        kind: has("kind").then(|| spec.kind.clone()),
+        content_type: has("content_type").then(|| spec.content_type.clone()),
+        payload: has("payload").then(|| spec.payload.clone()),
+        params: has("params").then(|| spec.params.clone()),
+        secret_params: has("secret_params").then(|| spec.secret_params.clone()),
+        priority: has("priority").then_some(spec.priority),
+        schedule,
+        retries_max: part("retry", "retries_max").then_some(spec.retry.retries_max),
+        backoff: (has("retry") || has("retry.fixed") || has("retry.exponential"))
+            .then_some(spec.retry.backoff),
+        run_timeout: has("run_timeout").then_some(spec.run_timeout),
+        start_deadline: has("start_deadline").then_some(spec.start_deadline),
+        rely_on_previous_cycle: has("rely_on_previous_cycle").then_some(spec.rely_on_previous_cycle),
+        misfire: has("misfire").then_some(spec.misfire),
+        misfire_after: has("misfire_after").then_some(spec.misfire_after),
+        need_feedback: has("need_feedback").then_some(spec.need_feedback),
+        submit_node_group: has("submit_node_group").then(|| spec.submit_node_group.clone()),
+        extension: PatchExtension::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{CronSchedule, DstRule, Kind, Millis, NodeGroup, TaskId};
+
+    const NOW: Timestamp = Timestamp::from_millis(1_900_000_000_000);
+
+    fn cron() -> JobSpec {
+        let name = "any";
+        let mut job =
+            JobSpec::new(NodeGroup::new(name).unwrap(), TaskId::new(name).unwrap(), Kind::new(name).unwrap());
+        let (expression, time_zone) = ("0 0 2 * * ?".into(), "Asia/Shanghai".into());
+        job.schedule = Schedule::Cron(CronSchedule { expression, time_zone, dst: DstRule::SkipFirst });
+        job.params = [("a".to_owned(), "b".to_owned())].into();
+        job
+    }
+
+    fn set(named: &[&str]) -> BTreeSet<String> {
+        named.iter().map(|path| (*path).to_owned()).collect()
+    }
+
+    fn with_cron(expression: &str) -> pb::Job {
+        let expression = expression.to_owned();
+        let cron = pb::CronSchedule { expression, ..pb::CronSchedule::default() };
+        pb::Job { schedule: Some(pb::job::Schedule::Cron(cron)), ..pb::Job::default() }
+    }
+
+    fn problems(values: pb::Job, named: &[&str]) -> String {
+        let violations = patch(&cron(), values, &set(named), NOW).expect_err("the update is invalid");
+        violations.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
+    }
+
+    #[test]
+    fn partial_schedule_update_keeps_other_fields_and_params_can_be_cleared() {
+        let actual = patch(&cron(), with_cron("0 0 * * * ?"), &set(&["cron.expression", "params"]), NOW);
+        let expression = Some("0 0 * * * ?".to_owned());
+        let schedule = Some(SchedulePatch::Cron { expression, time_zone: None, dst: None });
+        let params = Some(std::collections::BTreeMap::new());
+        assert_eq!(actual, Ok(JobPatch { schedule, params, ..JobPatch::default() }));
+    }
+
+    #[test]
+    fn new_expression_is_normalized_and_existing_one_is_unchanged() {
+        let expression = |current: &JobSpec, text: &str, named: &[&str]| {
+            let patch = patch(current, with_cron(text), &set(named), NOW);
+            patch.map(|patch| match patch.schedule {
+                Some(SchedulePatch::Cron { expression, .. }) => expression,
+                _ => None,
+            })
+        };
+        let normalized = expression(&cron(), "0 0 9 ？ * MONDAY", &["cron.expression"]);
+        assert_eq!(normalized, Ok(Some("0 0 9 ? * MON".into())));
+        assert!(expression(&cron(), "0 0 9 * * 1-5", &["cron.expression"]).is_err());
+        let mut old = cron();
+        let Schedule::Cron(has) = &mut old.schedule else { panic!("a cron job") };
+        has.expression = "0 0 9 * * 1-5".into();
+        assert_eq!(expression(&old, "", &["cron.time_zone"]), Ok(None), "only the zone is new");
+        let again = expression(&old, "0 0 9 * * 1-5", &["cron.expression"]);
+        assert_eq!(again, Ok(Some("0 0 9 * * 1-5".into())));
+    }
+
+    #[test]
+    fn named_but_absent_field_is_cleared_or_reset() {
+        let named = set(&["run_timeout", "priority", "misfire_after"]);
+        let actual = patch(&cron(), pb::Job::default(), &named, NOW);
+        let wanted = JobPatch {
+            run_timeout: Some(None),
+            priority: Some(100),
+            misfire_after: Some(Millis::from_secs(60)),
+            ..JobPatch::default()
+        };
+        assert_eq!(actual, Ok(wanted));
+    }
+
+    #[test]
+    fn invalid_update_is_rejected_by_field() {
+        let later = pb::Job { kind: String::new(), ..with_cron("0 0 0 31 2 ?") };
+        let messages = [
+            problems(later.clone(), &["cron.expression"]),
+            problems(later, &["kind", "cron.time_zone"]),
+            problems(pb::Job::default(), &["cron"]),
+            problems(pb::Job::default(), &["repeat.interval"]),
+            problems(pb::Job { need_feedback: true, ..pb::Job::default() }, &["need_feedback"]),
+        ]
+        .join("\n");
+        expect_test::expect![[r#"
+            cron.expression: "0 0 0 31 2 ?" never fires after 2030-03-17T17:46:40.000Z; use a date that exists and is in the future
+            kind: is empty; give 1 to 64 printable characters
+            job.cron: is named in update_mask but missing; set it or remove it from the mask
+            update_mask.repeat.interval: applies to repeat jobs, but this is a cron job; to change a job's type, submit it again with on_conflict REPLACE
+            submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear"#]].assert_eq(&messages);
+    }
+
+    #[test]
+    fn fields_that_cannot_change_are_rejected_if_they_differ() {
+        let values = pb::Job { trace: Some(pb::TraceContext::default()), ..pb::Job::default() };
+        expect_test::expect![[r#"
+            update_mask.task_id: identifies the job and cannot be changed; submit a new job instead
+            update_mask.trace: applies only to the submit and cannot be changed later; remove it from the mask"#]]
+        .assert_eq(&problems(values, &["task_id", "trace"]));
+    }
+
+    #[test]
+    fn unknown_paths_are_rejected_by_name() {
+        let messages = ["nonsense", ""].map(|path| {
+            paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
+        });
+        expect_test::expect![[r#"
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group"#]].assert_eq(&messages.join("\n"));
+    }
+}

@@ -1,0 +1,411 @@
+//! Converts jobs, runs and job log lines from the state machine's rows to their wire form.
+
+use std::collections::BTreeMap;
+
+use super::wait_reasons::WaitExplainer;
+use crate::domain::{ExecutionId, JobSpec, RunId, Timestamp};
+use crate::protocol::{pb, timestamp};
+use crate::state_machine::schema::command::ReclaimReason;
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, LoggedOperation, Requester,
+    SkipReason, StopReason,
+};
+use crate::state_machine::{BaseError, JobState, JobView, LogEvent, LogView, RunState, RunView};
+
+pub(crate) fn final_job_state(final_state: FinalState) -> pb::JobState {
+    match final_state {
+        FinalState::Succeeded => pb::JobState::Succeeded,
+        FinalState::Failed => pb::JobState::Failed,
+        FinalState::Dead => pb::JobState::Dead,
+        FinalState::Cancelled => pb::JobState::Cancelled,
+        FinalState::Skipped { .. } => pb::JobState::Skipped,
+    }
+}
+
+pub(crate) fn job_state(state: JobState) -> pb::JobState {
+    match state {
+        JobState::Waiting => pb::JobState::Waiting,
+        JobState::Ready => pb::JobState::Ready,
+        JobState::Executing => pb::JobState::Executing,
+        JobState::Suspended => pb::JobState::Suspended,
+        JobState::Ended(final_state) => final_job_state(final_state),
+    }
+}
+
+/// Converts a state filter to the domain's state. Returns `None` for a state that this release does not have.
+pub(crate) fn state_filter(state: pb::JobState) -> Option<JobState> {
+    let any = Timestamp::ZERO;
+    match state {
+        pb::JobState::Waiting => Some(JobState::Waiting),
+        pb::JobState::Ready => Some(JobState::Ready),
+        pb::JobState::Executing => Some(JobState::Executing),
+        pb::JobState::Succeeded => Some(JobState::Ended(FinalState::Succeeded)),
+        pb::JobState::Failed => Some(JobState::Ended(FinalState::Failed)),
+        pb::JobState::Dead => Some(JobState::Ended(FinalState::Dead)),
+        pb::JobState::Cancelled => Some(JobState::Ended(FinalState::Cancelled)),
+        pb::JobState::Skipped => {
+            Some(JobState::Ended(FinalState::Skipped { reason: SkipReason::Misfired, last: any, count: 0 }))
+        }
+        pb::JobState::Suspended => Some(JobState::Suspended),
+        pb::JobState::Unspecified => None,
+    }
+}
+
+fn final_run_state(final_state: FinalState) -> pb::RunState {
+    match final_state {
+        FinalState::Succeeded => pb::RunState::Succeeded,
+        FinalState::Failed => pb::RunState::Failed,
+        FinalState::Dead => pb::RunState::Dead,
+        FinalState::Cancelled => pb::RunState::Cancelled,
+        FinalState::Skipped { .. } => pb::RunState::Skipped,
+    }
+}
+
+fn skip_reason(reason: SkipReason) -> pb::SkipReason {
+    match reason {
+        SkipReason::PreviousStillActive | SkipReason::TooManyActive => pb::SkipReason::PreviousLive,
+        SkipReason::Misfired => pb::SkipReason::Misfire,
+        SkipReason::DeadlinePassed => pb::SkipReason::StartDeadline,
+        SkipReason::Superseded => pb::SkipReason::Replaced,
+        SkipReason::Suspended => pb::SkipReason::Suspended,
+    }
+}
+
+pub(crate) fn run(view: &RunView) -> pb::Run {
+    match &view.state {
+        RunState::Active(active) => active_run(view.id, active),
+        RunState::Ended(row) => ended_run(view.id, row),
+    }
+}
+
+fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
+    let (state, due) = match &active.state {
+        ActiveState::Waiting { .. } if active.is_queued() => (pb::RunState::Waiting, active.due),
+        ActiveState::Waiting { until } => (pb::RunState::Waiting, *until),
+        ActiveState::Ready { .. } => (pb::RunState::Ready, active.due),
+        ActiveState::Suspended { until } => (pb::RunState::Suspended, until.unwrap_or(active.due)),
+        ActiveState::Executing { .. } => (pb::RunState::Executing, active.due),
+    };
+    let mut attempts: Vec<pb::Attempt> = active.attempts.iter().map(attempt).collect();
+    if let ActiveState::Executing { execution, session, tracker, since } = &active.state {
+        attempts.push(pb::Attempt {
+            execution: execution.as_u64(),
+            execution_id: execution.to_string(),
+            tasktracker: tracker.to_string(),
+            session_id: session.to_string(),
+            dispatch_time: Some(timestamp(*since)),
+            ..pb::Attempt::default()
+        });
+    }
+    pb::Run {
+        run_id: id.to_string(),
+        job_id: id.job.to_string(),
+        revision: active.revision.into(),
+        planned_time: Some(timestamp(active.planned())),
+        count: 1,
+        state: state.into(),
+        due_time: Some(timestamp(due)),
+        retries: active.retries,
+        reclaims: active.reclaims,
+        attempts,
+        stop_requested: active.stop.is_some(),
+        manual: active.manual,
+        ..pb::Run::default()
+    }
+}
+
+fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
+    let (skip, last, count) = match row.final_state {
+        FinalState::Skipped { reason, last, count } => {
+            (skip_reason(reason), Some(timestamp(row.extension.planned.unwrap_or(last))), count)
+        }
+        FinalState::Succeeded | FinalState::Failed | FinalState::Dead | FinalState::Cancelled => {
+            (pb::SkipReason::Unspecified, None, 1)
+        }
+    };
+    pb::Run {
+        run_id: id.to_string(),
+        job_id: id.job.to_string(),
+        revision: row.revision.into(),
+        planned_time: Some(timestamp(row.planned())),
+        planned_until_time: last,
+        count,
+        state: final_run_state(row.final_state).into(),
+        skip_reason: skip.into(),
+        due_time: Some(timestamp(row.due)),
+        retries: row.retries,
+        reclaims: row.reclaims,
+        end_time: Some(timestamp(row.ended)),
+        result: row.result.clone(),
+        error: row.error.clone(),
+        attempts: row.attempts.iter().map(attempt).collect(),
+        manual: row.manual,
+        retried_by: row
+            .extension
+            .retried_by
+            .map(|number| RunId { number, ..id }.to_string())
+            .unwrap_or_default(),
+        dismissed: row.extension.dismissed,
+        ..pb::Run::default()
+    }
+}
+
+fn attempt(attempt: &Attempt) -> pb::Attempt {
+    let (end, action, reclaim) = match attempt.end {
+        AttemptEnd::Completed(action) => {
+            (pb::AttemptEnd::Completed, pb::Action::from(action), pb::ReclaimReason::Unspecified)
+        }
+        AttemptEnd::Reclaimed(reason) => {
+            (pb::AttemptEnd::Reclaimed, pb::Action::Unspecified, reclaim_reason(reason))
+        }
+        AttemptEnd::Interrupted => {
+            (pb::AttemptEnd::Interrupted, pb::Action::Unspecified, pb::ReclaimReason::Unspecified)
+        }
+    };
+    pb::Attempt {
+        execution: attempt.execution.as_u64(),
+        execution_id: attempt.execution.to_string(),
+        tasktracker: attempt.tracker.to_string(),
+        session_id: String::new(),
+        dispatch_time: Some(timestamp(attempt.started)),
+        start_time: None,
+        end_time: Some(timestamp(attempt.ended)),
+        end: end.into(),
+        action: action.into(),
+        error: attempt.error.clone(),
+        reclaim_reason: reclaim.into(),
+    }
+}
+
+fn reclaim_reason(reason: ReclaimReason) -> pb::ReclaimReason {
+    match reason {
+        ReclaimReason::TrackerSilent => pb::ReclaimReason::Silence,
+        ReclaimReason::TrackerLeft => pb::ReclaimReason::Left,
+        ReclaimReason::TrackerRestarted => pb::ReclaimReason::Restarted,
+        ReclaimReason::Unknown => pb::ReclaimReason::UnknownToTracker,
+        ReclaimReason::TimedOut => pb::ReclaimReason::Timeout,
+    }
+}
+
+pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::StoredJob, BaseError> {
+    let spec = &view.row.spec;
+    let ended = match &view.run {
+        Some(RunView { state: RunState::Ended(row), .. }) if view.periodic.is_none() => {
+            Some(timestamp(row.ended))
+        }
+        Some(_) | None => None,
+    };
+    let stop = matches!(&view.run, Some(RunView { state: RunState::Active(active), .. }) if active.stop == Some(StopReason::Cancel));
+    let waiting = reasons.explain(view)?;
+    Ok(pb::StoredJob {
+        job_id: view.id.to_string(),
+        spec: Some(JobSpec::clone(spec).into()),
+        revision: view.row.revision.into(),
+        job_type: pb::JobType::from(spec.job_type()).into(),
+        state: job_state(view.state).into(),
+        cancel_requested: stop,
+        create_time: Some(timestamp(view.row.created)),
+        end_time: ended,
+        next_time: next_time(view).map(timestamp),
+        run: view.run.as_ref().map(run),
+        counts: None,
+        why_waiting: waiting.as_ref().map(|waiting| waiting.sentence.clone()).unwrap_or_default(),
+        waiting: waiting.map(|waiting| waiting.details),
+        suspend_time: view.row.suspended.map(timestamp),
+        submitted_by: spec.submitted_by.clone(),
+    })
+}
+
+/// Converts the number of occurrences in each final state to its wire form.
+pub(crate) fn counts(final_states: &BTreeMap<&'static str, u64>) -> pb::RunCounts {
+    let count_of = |name| final_states.get(name).copied().unwrap_or(0);
+    pb::RunCounts {
+        succeeded: count_of("succeeded"),
+        failed: count_of("failed"),
+        dead: count_of("dead"),
+        skipped: count_of("skipped"),
+        cancelled: count_of("cancelled"),
+    }
+}
+
+/// Returns the time at which the job is next due.
+pub(crate) fn next_time(view: &JobView) -> Option<Timestamp> {
+    let waiting = match &view.run {
+        Some(RunView { state: RunState::Active(active), .. }) => match active.state {
+            ActiveState::Waiting { until } => Some(until).filter(|_| !active.is_queued()),
+            ActiveState::Ready { .. } | ActiveState::Executing { .. } | ActiveState::Suspended { .. } => None,
+        },
+        Some(_) | None => None,
+    };
+    waiting.or_else(|| view.periodic.as_ref()?.next_scheduled_time())
+}
+
+/// Converts a job log line to its wire form.
+pub(crate) fn log_entry(line: &LogView) -> pb::JobLogEntry {
+    let (kind, level, text) = match &line.event {
+        LogEvent::Received => (pb::JobLogType::Receive, pb::LogLevel::Info, String::new()),
+        LogEvent::Sent => (pb::JobLogType::Sent, pb::LogLevel::Info, String::new()),
+        LogEvent::Ended(AttemptEnd::Completed(action), error) => {
+            (pb::JobLogType::Finished, pb::LogLevel::Info, with_error(action.to_string(), error))
+        }
+        LogEvent::Ended(AttemptEnd::Reclaimed(reason), _) => {
+            (pb::JobLogType::FixedDead, pb::LogLevel::Warn, reclaim_text(*reason).to_owned())
+        }
+        LogEvent::Ended(AttemptEnd::Interrupted, _) => {
+            let text = "its TaskTracker interrupted it and gave it back".to_owned();
+            (pb::JobLogType::Returned, pb::LogLevel::Warn, text)
+        }
+        LogEvent::StopRequested(StopReason::Cancel) => {
+            (pb::JobLogType::Cancel, pb::LogLevel::Info, String::new())
+        }
+        LogEvent::StopRequested(StopReason::Terminate) => {
+            (pb::JobLogType::Terminate, pb::LogLevel::Info, String::new())
+        }
+        LogEvent::FinalState(final_state, error) => final_state_line(*final_state, error),
+        LogEvent::Biz(level, text) => (pb::JobLogType::Biz, pb::LogLevel::from(*level), text.clone()),
+        LogEvent::BizDropped(lines) => {
+            (pb::JobLogType::Biz, pb::LogLevel::Warn, format!("{lines} lines were dropped"))
+        }
+        LogEvent::Resent => {
+            (pb::JobLogType::Resend, pb::LogLevel::Info, "its TaskTracker sent the result again".to_owned())
+        }
+        LogEvent::Stale => {
+            let text = "a result of an older execution came late and changed nothing".to_owned();
+            (pb::JobLogType::Resend, pb::LogLevel::Warn, text)
+        }
+        LogEvent::Operation(operation, why) => {
+            (operation_log_type(*operation), pb::LogLevel::Info, operation_text(*operation, why))
+        }
+    };
+    pb::JobLogEntry {
+        r#type: kind.into(),
+        level: level.into(),
+        time: Some(timestamp(line.at)),
+        run_id: if line.run.is_whole() { String::new() } else { line.run.to_string() },
+        execution: line.execution.map_or(0, ExecutionId::as_u64),
+        tasktracker: line.tracker.as_ref().map(ToString::to_string).unwrap_or_default(),
+        line_number: 0,
+        text,
+        ..pb::JobLogEntry::default()
+    }
+}
+
+fn operation_log_type(operation: LoggedOperation) -> pb::JobLogType {
+    match operation {
+        LoggedOperation::Updated(_) => pb::JobLogType::Update,
+        LoggedOperation::Cancelled => pb::JobLogType::Cancel,
+        LoggedOperation::Suspended => pb::JobLogType::Suspend,
+        LoggedOperation::Resumed => pb::JobLogType::Resume,
+        LoggedOperation::Triggered(_) => pb::JobLogType::Trigger,
+        LoggedOperation::Retried(_) => pb::JobLogType::Retry,
+        LoggedOperation::Terminated(_) => pb::JobLogType::Terminate,
+        LoggedOperation::Dismissed => pb::JobLogType::Update,
+    }
+}
+
+/// Describes an operation: its effect, the client session that requested it, and the reason.
+fn operation_text(operation: LoggedOperation, why: &Requester) -> String {
+    let done = match operation {
+        LoggedOperation::Updated(revision) => format!("revision {revision}"),
+        LoggedOperation::Triggered(run) | LoggedOperation::Retried(run) => format!("as run {run}"),
+        LoggedOperation::Dismissed => "dismissed".to_owned(),
+        LoggedOperation::Cancelled
+        | LoggedOperation::Suspended
+        | LoggedOperation::Resumed
+        | LoggedOperation::Terminated(_) => String::new(),
+    };
+    let by = why.by.map(|client| format!("by client session {client}")).unwrap_or_default();
+    let parts: Vec<&str> =
+        [&done, &by].into_iter().map(String::as_str).filter(|text| !text.is_empty()).collect();
+    with_error(parts.join(" "), &why.reason)
+}
+
+fn with_error(text: String, error: &str) -> String {
+    match (text.is_empty(), error.is_empty()) {
+        (_, true) => text,
+        (true, false) => error.to_owned(),
+        (false, false) => format!("{text}: {error}"),
+    }
+}
+
+fn final_state_line(final_state: FinalState, error: &str) -> (pb::JobLogType, pb::LogLevel, String) {
+    let (kind, level, text) = match final_state {
+        FinalState::Succeeded => (pb::JobLogType::Finished, pb::LogLevel::Info, "succeeded".to_owned()),
+        FinalState::Failed => (pb::JobLogType::Finished, pb::LogLevel::Error, "failed".to_owned()),
+        FinalState::Dead => (pb::JobLogType::Dead, pb::LogLevel::Error, "dead".to_owned()),
+        FinalState::Cancelled => (pb::JobLogType::Cancel, pb::LogLevel::Info, "cancelled".to_owned()),
+        FinalState::Skipped { reason, last, count } => {
+            let text = format!("{count} skipped up to {last}: {}", skip_text(reason));
+            (pb::JobLogType::Skipped, pb::LogLevel::Warn, text)
+        }
+    };
+    (kind, level, with_error(text, error))
+}
+
+fn skip_text(reason: SkipReason) -> &'static str {
+    match reason {
+        SkipReason::PreviousStillActive => "the previous run was still active",
+        SkipReason::Misfired => "the scheduled time was missed (misfire)",
+        SkipReason::DeadlinePassed => "could not start before the start deadline",
+        SkipReason::Superseded => "a newer revision of the job replaced it",
+        SkipReason::TooManyActive => "the job had too many active runs",
+        SkipReason::Suspended => "the job was suspended",
+    }
+}
+
+fn reclaim_text(reason: ReclaimReason) -> &'static str {
+    match reason {
+        ReclaimReason::TrackerSilent => "the TaskTracker was silent for too long",
+        ReclaimReason::TrackerLeft => "the TaskTracker left without a result",
+        ReclaimReason::TrackerRestarted => "the TaskTracker's process started anew",
+        ReclaimReason::Unknown => "the TaskTracker does not know the execution",
+        ReclaimReason::TimedOut => "it did not stop after its run timeout",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::AlarmRule;
+    use crate::protocol::Reason;
+    use crate::state_machine::schema::limits::FIELDS;
+
+    /// The console's Chinese translations of the English texts that the API returns.
+    const CHINESE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/words/zh-said.js"));
+
+    #[test]
+    fn named_values_have_chinese_translations() {
+        let wait = (1..).map_while(|number| pb::WaitReason::try_from(number).ok());
+        let wait =
+            wait.map(|reason| format!("wait.{}", reason.as_str_name().trim_start_matches("WAIT_REASON_")));
+        let names = AlarmRule::ALL.iter().map(|rule| format!("alarm.{rule}")).chain(wait);
+        let names = names.chain(FIELDS.iter().map(|limit| format!("limit.{}", limit.name)));
+        let names = names.chain(Reason::ALL.iter().map(|reason| format!("error.{}", reason.as_str())));
+        let missing: Vec<String> = names.filter(|name| !CHINESE.contains(&format!("'{name}': '"))).collect();
+        assert!(missing.is_empty(), "{missing:?}");
+    }
+
+    /// The console looks these translations up by their English text.
+    #[test]
+    fn fixed_job_log_texts_have_chinese_translations() {
+        let reclaims = [
+            ReclaimReason::TrackerSilent,
+            ReclaimReason::TrackerLeft,
+            ReclaimReason::TrackerRestarted,
+            ReclaimReason::Unknown,
+            ReclaimReason::TimedOut,
+        ];
+        let reclaimed = reclaims.map(|why| LogEvent::Ended(AttemptEnd::Reclaimed(why), String::new()));
+        let final_states =
+            [FinalState::Succeeded, FinalState::Failed, FinalState::Dead, FinalState::Cancelled];
+        let final_states = final_states.map(|final_state| LogEvent::FinalState(final_state, String::new()));
+        let others =
+            [LogEvent::Ended(AttemptEnd::Interrupted, String::new()), LogEvent::Resent, LogEvent::Stale];
+        for event in reclaimed.into_iter().chain(final_states).chain(others) {
+            let (at, run) = (Timestamp::ZERO, RunId::default());
+            let line = LogView { at, run, execution: None, tracker: None, position: None, event };
+            let text = log_entry(&line).text.replace('\'', "\\'");
+            assert!(CHINESE.contains(&format!("'line.{text}': '")), "{text}");
+        }
+    }
+}

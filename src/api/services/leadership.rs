@@ -1,0 +1,100 @@
+//! `LeadershipService`: streams leader changes as LTS's "available" and "unavailable" events.
+
+use std::pin::Pin;
+
+use futures_util::Stream;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb;
+use crate::protocol::pb::leadership_service_server::LeadershipService;
+use crate::protocol::pb::subscribe_response::Leadership as Event;
+use crate::raft::{Leadership, Member};
+
+/// The number of events buffered for a subscriber. Only an election storm would produce more.
+const EVENTS_MAX: usize = 16;
+
+pub(crate) struct LeadershipHandler(pub(crate) JobTracker);
+
+#[tonic::async_trait]
+impl LeadershipService for LeadershipHandler {
+    type SubscribeStream = Pin<Box<dyn Stream<Item = Result<pb::SubscribeResponse, Status>> + Send>>;
+
+    async fn subscribe(
+        &self,
+        _request: Request<pb::SubscribeRequest>,
+    ) -> Result<Response<Self::SubscribeStream>, Status> {
+        let (sender, receiver) = mpsc::channel(EVENTS_MAX);
+        tokio::spawn(send_events(self.0.clone(), sender));
+        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+    }
+}
+
+/// Sends an event whenever the leadership changes. A leader that is cut off from the majority does not learn
+/// of its successor, so a leader also polls its own state.
+async fn send_events(tracker: JobTracker, sender: mpsc::Sender<Result<pb::SubscribeResponse, Status>>) {
+    let (mut leadership, mut leader) = (tracker.leadership(), tracker.watch_leader());
+    let poll_interval = tracker.options().raft.election_timeout_min.into();
+    let mut last_sent = None;
+    loop {
+        let seen = leadership.borrow_and_update().clone();
+        leader.borrow_and_update();
+        let event = event(&tracker, &seen);
+        if last_sent.as_ref() != Some(&event) {
+            last_sent = Some(event.clone());
+            let response = pb::SubscribeResponse {
+                leadership: Some(event),
+                jobtrackers: jobtrackers(&tracker),
+                cluster_id: tracker.raft().identity().cluster().unwrap_or_default(),
+            };
+            if sender.send(Ok(response)).await.is_err() {
+                return;
+            }
+        }
+        let is_leader = seen.leader.is_some_and(|leader| leader.id == tracker.raft().id());
+        let changed = tokio::select! {
+            () = tokio::time::sleep(poll_interval), if is_leader => true,
+            changed = leadership.changed() => changed.is_ok(),
+            changed = leader.changed() => changed.is_ok(),
+            () = tracker.stopping().cancelled() => false,
+            () = tracker.raft().removed() => false,
+            () = sender.closed() => false,
+        };
+        if !changed {
+            return;
+        }
+    }
+}
+
+/// This node is available as leader once it has recovered, and until a majority has been unresponsive for the
+/// election timeout. A remote leader counts as available, because this node neither knows nor needs its
+/// recovery state.
+fn event(tracker: &JobTracker, seen: &Leadership) -> Event {
+    let election_timeout = tracker.options().raft.election_timeout_max.into();
+    let is_serving_here =
+        || tracker.leader().is_some() && !tracker.raft().metrics().has_lost_quorum(election_timeout);
+    let available =
+        seen.leader.as_ref().filter(|leader| leader.id != tracker.raft().id() || is_serving_here());
+    match available {
+        Some(leader) => {
+            let member = Member { id: leader.id, node: leader.node.clone() };
+            Event::Available(pb::Available { leader: Some(address(&member)), term: leader.term })
+        }
+        None => Event::Unavailable(pb::Unavailable { term: seen.term }),
+    }
+}
+
+pub(crate) fn jobtrackers(tracker: &JobTracker) -> Vec<pb::JobTrackerAddress> {
+    let metrics = tracker.raft().metrics();
+    metrics.voters.iter().chain(&metrics.learners).map(address).collect()
+}
+
+pub(crate) fn address(member: &Member) -> pb::JobTrackerAddress {
+    pb::JobTrackerAddress {
+        node_id: member.id.to_string(),
+        name: member.node.name.clone(),
+        client_address: member.node.client_addr.clone(),
+    }
+}

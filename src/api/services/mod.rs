@@ -1,0 +1,16 @@
+//! The gRPC services, one module for each.
+
+pub(crate) mod access;
+pub(crate) mod alarm;
+pub(crate) mod audit;
+pub(crate) mod calendar;
+pub(crate) mod cluster;
+pub(crate) mod dispatch_controls;
+pub(crate) mod grpc_health;
+pub(crate) mod job;
+pub(crate) mod job_client;
+pub(crate) mod leadership;
+pub(crate) mod log_level;
+pub(crate) mod monitor;
+pub(crate) mod node;
+pub(crate) mod task_tracker;

@@ -1,0 +1,137 @@
+//! `TaskTrackerService`: sessions and long polls. The leader serves them, and a follower forwards them to the
+//! leader (one hop).
+
+use std::future::ready;
+
+use futures_util::StreamExt;
+use tonic::transport::Channel;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::api::SESSION_BYTES_MAX;
+use crate::api::auth::middleware;
+use crate::api::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
+use crate::api::forwarding::leader_router::{LeaderRouter, Route, connect};
+use crate::api::forwarding::peer_calls;
+use crate::api::long_poll::tasktracker::TaskTrackerPolls;
+use crate::api::streams::session_stream::{self, Responses};
+use crate::jobtracker::JobTracker;
+use crate::jobtracker::leader::LeaderHandle;
+use crate::protocol::pb;
+use crate::protocol::pb::session_request::Message;
+use crate::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
+use crate::protocol::pb::task_tracker_service_server::TaskTrackerService;
+use crate::raft::Leader;
+
+type Client = TaskTrackerServiceClient<Channel>;
+type RpcResult<T> = Result<Response<T>, Status>;
+
+pub(crate) struct TaskTrackerHandler {
+    tracker: JobTracker,
+    polls: TaskTrackerPolls,
+    router: LeaderRouter,
+}
+
+#[tonic::async_trait]
+impl TaskTrackerService for TaskTrackerHandler {
+    type SessionStream = Responses;
+
+    async fn session(&self, request: Request<Streaming<pb::SessionRequest>>) -> RpcResult<Responses> {
+        match locate_leader(&self.tracker).await? {
+            LeaderLocation::Local(leader) => self.attach(leader, request).await.map(Response::new),
+            LeaderLocation::Remote(_) if peer_calls::is_forwarded(&request) => {
+                Err(not_leader("the call was forwarded to a JobTracker that is not the leader; retry"))
+            }
+            LeaderLocation::Remote(leader) => self.forward_session(&leader, request).await.map(Response::new),
+        }
+    }
+
+    async fn poll(&self, request: Request<pb::PollRequest>) -> RpcResult<pb::PollResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(leader) => {
+                let kinds = middleware::allowed_kinds(&self.tracker, &request, &request.get_ref().kinds)?;
+                let poll = pb::PollRequest { kinds, ..request.into_inner() };
+                self.polls.poll(&leader, poll).await.map(Response::new)
+            }
+            Route::Remote(leader) => client(leader)
+                .poll(peer_calls::forwarded_request(request))
+                .await
+                .map_err(peer_calls::call_error),
+        }
+    }
+
+    async fn report(&self, request: Request<pb::ReportRequest>) -> RpcResult<pb::ReportResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(_) => self.polls.report(request.into_inner()).await.map(Response::new),
+            Route::Remote(leader) => client(leader)
+                .report(peer_calls::forwarded_request(request))
+                .await
+                .map_err(peer_calls::call_error),
+        }
+    }
+
+    async fn complete(&self, request: Request<pb::CompleteRequest>) -> RpcResult<pb::CompleteResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(_) => self.polls.complete(request.into_inner()).await.map(Response::new),
+            Route::Remote(leader) => client(leader)
+                .complete(peer_calls::forwarded_request(request))
+                .await
+                .map_err(peer_calls::call_error),
+        }
+    }
+
+    async fn r#return(&self, request: Request<pb::ReturnRequest>) -> RpcResult<pb::ReturnResponse> {
+        match self.router.route(&request).await? {
+            Route::Local(_) => self.polls.return_executions(request.into_inner()).await.map(Response::new),
+            Route::Remote(leader) => client(leader)
+                .r#return(peer_calls::forwarded_request(request))
+                .await
+                .map_err(peer_calls::call_error),
+        }
+    }
+}
+
+impl TaskTrackerHandler {
+    pub(crate) fn of(tracker: &JobTracker) -> TaskTrackerHandler {
+        TaskTrackerHandler {
+            tracker: tracker.clone(),
+            polls: TaskTrackerPolls::of(tracker),
+            router: LeaderRouter::of(tracker),
+        }
+    }
+
+    async fn attach(
+        &self,
+        leader: LeaderHandle,
+        mut request: Request<Streaming<pb::SessionRequest>>,
+    ) -> Result<Responses, Status> {
+        let hello = read_hello(request.get_mut(), |first| match first.message? {
+            Message::Hello(hello) => Some(hello),
+            _ => None,
+        });
+        let mut hello = hello.await?;
+        middleware::check_group(&self.tracker, &request, &hello.node_group)?;
+        hello.kinds = middleware::allowed_kinds(&self.tracker, &request, &hello.kinds)?;
+        session_stream::open(&self.tracker, leader, hello, request.into_inner())
+    }
+
+    async fn forward_session(
+        &self,
+        leader: &Leader,
+        request: Request<Streaming<pb::SessionRequest>>,
+    ) -> Result<Responses, Status> {
+        let until_error = |messages: Streaming<pb::SessionRequest>| {
+            messages.take_while(|m| ready(m.is_ok())).filter_map(|m| ready(m.ok()))
+        };
+        let request = peer_calls::forwarded_request(request.map(until_error));
+        let mut client = client(connect(&self.tracker, leader).await?);
+        let responses = client.session(request).await.map_err(peer_calls::stream_error)?.into_inner();
+        let responses = responses.map(|response| response.map_err(peer_calls::stream_error));
+        Ok(Box::pin(responses.take_until(self.tracker.stopping().clone().cancelled_owned())))
+    }
+}
+
+fn client(channel: Channel) -> Client {
+    TaskTrackerServiceClient::new(channel)
+        .max_decoding_message_size(SESSION_BYTES_MAX)
+        .max_encoding_message_size(SESSION_BYTES_MAX)
+}

@@ -1,0 +1,105 @@
+//! Converts dispatched executions into `Push` messages that stay within the default size limit of gRPC
+//! clients.
+
+use prost::encoding::message::encoded_len;
+
+use crate::protocol::{duration, pb, timestamp};
+use crate::state_machine::schema::reply::Push;
+
+/// The maximum size of the jobs in one `Push`: half of the default limit of gRPC clients. One job always
+/// fits, because its payload is at most 1 MiB.
+const PUSH_BYTES_MAX: usize = 2 << 20;
+
+/// Packs the executions, in order, into as few messages as possible.
+pub(crate) fn pack_messages(pushes: Vec<Push>, term: u64) -> Vec<pb::Push> {
+    let mut messages = vec![pb::Push::default()];
+    let mut bytes = 0;
+    for job in pushes.into_iter().map(|push| job_push(push, term)) {
+        let size = encoded_len(1, &job);
+        if bytes > 0 && bytes + size > PUSH_BYTES_MAX {
+            messages.push(pb::Push::default());
+            bytes = 0;
+        }
+        bytes += size;
+        messages.last_mut().expect("the list starts with one message").jobs.push(job);
+    }
+    messages
+}
+
+fn job_push(push: Push, term: u64) -> pb::JobPush {
+    let spec = &push.spec;
+    pb::JobPush {
+        execution: push.execution.as_u64(),
+        execution_id: push.execution.to_string(),
+        run_id: push.run.to_string(),
+        job_id: push.run.job.to_string(),
+        task_id: spec.task_id.to_string(),
+        node_group: spec.node_group.to_string(),
+        kind: spec.kind.to_string(),
+        content_type: spec.content_type.to_string(),
+        payload: spec.payload.clone(),
+        // This is the only place where secret params are sent out.
+        params: spec.params.clone().into_iter().chain(spec.secret_params.reveal().clone()).collect(),
+        attempt: push.attempt,
+        retries: push.retries,
+        reclaims: push.reclaims,
+        planned_time: Some(timestamp(push.planned)),
+        due_time: Some(timestamp(push.due)),
+        start_at: None,
+        run_timeout: spec.run_timeout.map(duration),
+        deadline: push.start_by.map(timestamp),
+        term,
+        trace: spec.trace.clone().map(Into::into),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use prost::Message as _;
+
+    use super::*;
+    use crate::domain::limits::PAYLOAD_BYTES_MAX;
+    use crate::domain::{ExecutionId, JobSpec, Kind, NodeGroup, RunId, TaskId, Timestamp};
+
+    fn push(number: u64, payload_bytes: usize) -> Push {
+        let names = (NodeGroup::new("trade").unwrap(), TaskId::new("t1").unwrap(), Kind::new("k").unwrap());
+        let payload = Bytes::from(vec![7; payload_bytes]);
+        Push {
+            execution: ExecutionId::from_u64(number),
+            run: RunId::default(),
+            spec: Arc::new(JobSpec { payload, ..JobSpec::new(names.0, names.1, names.2) }),
+            planned: Timestamp::from_millis(1_000),
+            due: Timestamp::from_millis(1_000),
+            start_by: Some(Timestamp::from_millis(61_000)),
+            attempt: 1,
+            retries: 0,
+            reclaims: 0,
+        }
+    }
+
+    /// Returns the number of jobs in each message, and asserts that every message is within the size limit.
+    fn split(pushes: Vec<Push>) -> Vec<usize> {
+        let count = pushes.len() as u64;
+        let messages = pack_messages(pushes, 3);
+        assert!(messages.iter().all(|message| message.encoded_len() <= PUSH_BYTES_MAX));
+        let pushed = messages.iter().flat_map(|message| &message.jobs).map(|job| job.execution);
+        assert!(pushed.eq(1..=count), "every job is pushed once, in order");
+        messages.iter().map(|message| message.jobs.len()).collect()
+    }
+
+    #[test]
+    fn push_carries_the_start_deadline() {
+        assert_eq!(job_push(push(1, 0), 3).deadline, Some(timestamp(Timestamp::from_millis(61_000))));
+    }
+
+    #[test]
+    fn large_jobs_are_split_and_small_jobs_share_a_message() {
+        assert_eq!(split((1..=8).map(|n| push(n, PAYLOAD_BYTES_MAX)).collect()), [1; 8]);
+        assert_eq!(split((1..=9).map(|n| push(n, 500_000)).collect()), [4, 4, 1]);
+        assert_eq!(split((1..=1000).map(|n| push(n, 100)).collect()), [1000]);
+        assert_eq!(split(vec![]), [0]);
+    }
+}

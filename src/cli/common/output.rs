@@ -1,0 +1,201 @@
+//! Prints rows to stdout as a table, as JSON or as ids. The format does not depend on whether stdout is a
+//! terminal.
+
+use std::io::{self, Write};
+
+use clap::ValueEnum;
+use comfy_table::{ContentArrangement, Table, presets};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::domain::redact_tokens;
+
+/// The output format.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    /// Human-readable table
+    #[default]
+    Table,
+    /// Table with additional columns
+    Wide,
+    /// One JSON document: an array, or an object for a single item
+    Json,
+    /// One JSON object per line
+    Jsonl,
+    /// One id per line, for xargs
+    Id,
+}
+
+/// The output settings of a command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Output {
+    pub(crate) format: Format,
+    pub(crate) headers: bool,
+}
+
+/// A table column. Wide columns appear only with `-o wide`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Column {
+    pub(crate) name: &'static str,
+    pub(crate) wide: bool,
+}
+
+pub(crate) const fn column(name: &'static str) -> Column {
+    Column { name, wide: false }
+}
+
+pub(crate) const fn wide(name: &'static str) -> Column {
+    Column { name, wide: true }
+}
+
+/// One item, in every format in which it can be printed.
+#[derive(Clone, Debug)]
+pub(crate) struct Row<Json = Value> {
+    pub(crate) id: String,
+    /// One cell for each column.
+    pub(crate) cells: Vec<String>,
+    pub(crate) json: Json,
+}
+
+/// Whether a command prints a single item (a JSON object) or a list (a JSON array).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shape {
+    One,
+    Many,
+}
+
+impl Output {
+    /// Prints `rows` in the selected format.
+    ///
+    /// # Errors
+    /// Fails if stdout cannot be written, including when its reader has closed the pipe.
+    pub(crate) fn print<Json: Serialize>(
+        &self,
+        shape: Shape,
+        columns: &[Column],
+        rows: &[Row<Json>],
+    ) -> io::Result<()> {
+        let mut out = io::stdout().lock();
+        out.write_all(self.render(shape, columns, rows).as_bytes())?;
+        out.flush()
+    }
+
+    fn render<Json: Serialize>(&self, shape: Shape, columns: &[Column], rows: &[Row<Json>]) -> String {
+        match self.format {
+            Format::Table => self.table(columns, rows, false),
+            Format::Wide => self.table(columns, rows, true),
+            Format::Json => json(shape, rows),
+            Format::Jsonl => {
+                rows.iter().map(|row| serde_json::to_string(&row.json).expect(SERIALIZABLE) + "\n").collect()
+            }
+            Format::Id => rows.iter().map(|row| format!("{}\n", row.id)).collect(),
+        }
+    }
+
+    fn table<Json>(&self, columns: &[Column], rows: &[Row<Json>], all: bool) -> String {
+        let shown: Vec<usize> = (0..columns.len()).filter(|at| all || !columns[*at].wide).collect();
+        let mut table = Table::new();
+        table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+        if self.headers {
+            table.set_header(shown.iter().map(|at| columns[*at].name));
+        }
+        for row in rows {
+            // A line break in a cell would break the table layout.
+            table.add_row(shown.iter().map(|at| row.cells[*at].replace(['\n', '\r'], " ")));
+        }
+        table.lines().map(|line| format!("{}\n", line.trim())).filter(|line| line.len() > 1).collect()
+    }
+}
+
+/// The reason why serializing a row cannot fail.
+const SERIALIZABLE: &str = "all map keys are strings";
+
+fn json<Json: Serialize>(shape: Shape, rows: &[Row<Json>]) -> String {
+    let all: Vec<&Json> = rows.iter().map(|row| &row.json).collect();
+    let text = match (shape, all.as_slice()) {
+        (Shape::One, [one]) => serde_json::to_string_pretty(one),
+        (Shape::One | Shape::Many, _) => serde_json::to_string_pretty(&all),
+    };
+    text.expect(SERIALIZABLE) + "\n"
+}
+
+/// Prints a line to stdout, for commands that do not print rows.
+#[cfg(feature = "server")]
+pub(crate) fn print_stdout(text: impl std::fmt::Display) -> io::Result<()> {
+    writeln!(io::stdout(), "{text}")
+}
+
+/// Writes raw bytes to stdout.
+pub(crate) fn write_raw(bytes: &[u8]) -> io::Result<()> {
+    let mut out = io::stdout().lock();
+    out.write_all(bytes)?;
+    out.flush()
+}
+
+/// Prints a human-readable message to stderr, with tokens redacted.
+pub(crate) fn print_stderr(text: impl std::fmt::Display) {
+    // If stderr is closed, there is nowhere to report the error.
+    let _closed = writeln!(io::stderr(), "{}", redact_tokens(&text.to_string()));
+}
+
+/// Prints a warning to stderr. Warnings never change the exit code.
+pub(crate) fn warn(text: impl std::fmt::Display) {
+    print_stderr(format_args!("warning: {text}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COLUMNS: [Column; 3] = [column("JOB"), column("STATE"), wide("ERROR")];
+
+    fn rows() -> Vec<Row> {
+        let row = |id: &str, state: &str, error: &str| Row {
+            id: id.into(),
+            cells: vec![id.into(), state.into(), error.into()],
+            json: serde_json::json!({"job_id": id, "state": state, "error": error}),
+        };
+        vec![row("42.0", "SUCCEEDED", ""), row("1042.17", "DEAD", "exit code 3\nno such file")]
+    }
+
+    fn shown(format: Format, shape: Shape, rows: &[Row]) -> String {
+        Output { format, headers: true }.render(shape, &COLUMNS, rows)
+    }
+
+    #[test]
+    fn each_format_shows_the_same_rows() {
+        let formats = [Format::Table, Format::Wide, Format::Jsonl, Format::Id];
+        let all: Vec<String> = formats.map(|format| shown(format, Shape::Many, &rows())).into();
+        expect_test::expect![[r#"
+            JOB      STATE
+            42.0     SUCCEEDED
+            1042.17  DEAD
+
+            JOB      STATE      ERROR
+            42.0     SUCCEEDED
+            1042.17  DEAD       exit code 3 no such file
+
+            {"error":"","job_id":"42.0","state":"SUCCEEDED"}
+            {"error":"exit code 3\nno such file","job_id":"1042.17","state":"DEAD"}
+
+            42.0
+            1042.17
+        "#]]
+        .assert_eq(&all.join("\n"));
+    }
+
+    #[test]
+    fn json_is_an_object_for_one_and_an_array_for_many() {
+        let one = shown(Format::Json, Shape::One, &rows()[..1]);
+        assert_eq!(one, "{\n  \"error\": \"\",\n  \"job_id\": \"42.0\",\n  \"state\": \"SUCCEEDED\"\n}\n");
+        assert!(shown(Format::Json, Shape::Many, &rows()[..1]).starts_with("[\n"));
+        assert_eq!(shown(Format::Json, Shape::Many, &[]), "[]\n");
+    }
+
+    #[test]
+    fn headers_can_be_left_out_and_an_empty_table_has_only_them() {
+        let bare = Output { format: Format::Table, headers: false };
+        assert_eq!(bare.render(Shape::Many, &COLUMNS, &rows()[..1]), "42.0  SUCCEEDED\n");
+        assert_eq!(shown(Format::Table, Shape::Many, &[]), "JOB  STATE\n");
+    }
+}

@@ -1,0 +1,129 @@
+//! Manual actions on a job: suspend, resume, trigger and delete.
+
+use super::{ClientError, JobClient, JobRef, jobs};
+use crate::protocol::pb;
+
+/// The job that a manual action applies to, with an optional expected revision and reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobAction {
+    job: JobRef,
+    expected_revision: u64,
+    reason: String,
+}
+
+impl JobAction {
+    /// Selects a job, with no revision check and no reason.
+    pub fn on(job: impl Into<JobRef>) -> JobAction {
+        JobAction { job: job.into(), expected_revision: 0, reason: String::new() }
+    }
+
+    /// Applies the action only if the job is at this revision. Default: 0, which disables the check.
+    #[must_use]
+    pub fn expect_revision(mut self, revision: u64) -> JobAction {
+        self.expected_revision = revision;
+        self
+    }
+
+    /// Sets the reason that the job log shows: at most 256 printable characters. Default: empty.
+    #[must_use]
+    pub fn reason(mut self, reason: impl Into<String>) -> JobAction {
+        self.reason = reason.into();
+        self
+    }
+}
+
+impl<T: Into<JobRef>> From<T> for JobAction {
+    fn from(job: T) -> JobAction {
+        JobAction::on(job)
+    }
+}
+
+impl JobClient {
+    /// Suspends a job. Running executions finish, and no further run is dispatched until the job is resumed.
+    ///
+    /// # Errors
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
+    pub async fn suspend(&self, action: impl Into<JobAction>) -> Result<pb::SuspendResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
+        let target = match job {
+            JobRef::Id(id) => pb::suspend_request::Target::JobId(id),
+            JobRef::Task { node_group, task_id } => {
+                pb::suspend_request::Target::Task(JobRef::key(node_group, task_id))
+            }
+        };
+        let call = |via, idempotency| {
+            let (target, reason) = (Some(target.clone()), reason.clone());
+            let request = pb::SuspendRequest { target, expected_revision, reason, idempotency };
+            async move { jobs(via).suspend(request).await }
+        };
+        self.mutate(call).await
+    }
+
+    /// Resumes a suspended job. Occurrences that became due while it was suspended are skipped.
+    ///
+    /// # Errors
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
+    pub async fn resume(&self, action: impl Into<JobAction>) -> Result<pb::ResumeResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
+        let target = match job {
+            JobRef::Id(id) => pb::resume_request::Target::JobId(id),
+            JobRef::Task { node_group, task_id } => {
+                pb::resume_request::Target::Task(JobRef::key(node_group, task_id))
+            }
+        };
+        let call = |via, idempotency| {
+            let (target, reason) = (Some(target.clone()), reason.clone());
+            let request = pb::ResumeRequest { target, expected_revision, reason, idempotency };
+            async move { jobs(via).resume(request).await }
+        };
+        self.mutate(call).await
+    }
+
+    /// Runs a job now, even if it is suspended. Its schedule does not change.
+    ///
+    /// # Errors
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
+    pub async fn trigger(&self, action: impl Into<JobAction>) -> Result<pb::TriggerResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
+        let target = match job {
+            JobRef::Id(id) => pb::trigger_request::Target::JobId(id),
+            JobRef::Task { node_group, task_id } => {
+                pb::trigger_request::Target::Task(JobRef::key(node_group, task_id))
+            }
+        };
+        let call = |via, idempotency| {
+            let (target, reason) = (Some(target.clone()), reason.clone());
+            let request = pb::TriggerRequest { target, expected_revision, reason, idempotency };
+            async move { jobs(via).trigger(request).await }
+        };
+        self.mutate(call).await
+    }
+
+    /// Deletes a job and its history. The job must have no running execution.
+    ///
+    /// # Errors
+    /// [`ClientError::NotDone`] or [`ClientError::Unknown`] if the request times out.
+    /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
+    /// [`JobAction::expect_revision`].
+    pub async fn delete(&self, action: impl Into<JobAction>) -> Result<pb::DeleteResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action.into();
+        let target = match job {
+            JobRef::Id(id) => pb::delete_request::Target::JobId(id),
+            JobRef::Task { node_group, task_id } => {
+                pb::delete_request::Target::Task(JobRef::key(node_group, task_id))
+            }
+        };
+        let call = |via, idempotency| {
+            let (target, reason) = (Some(target.clone()), reason.clone());
+            let request = pb::DeleteRequest { target, expected_revision, reason, idempotency };
+            async move { jobs(via).delete(request).await }
+        };
+        self.mutate(call).await
+    }
+}

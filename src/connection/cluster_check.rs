@@ -1,0 +1,184 @@
+//! Decides whether an advertised address leads to the cluster that the program was configured for. Pure.
+//!
+//! A JobTracker advertises addresses that are valid on its own network. Behind a tunnel or a port mapping, the same address can
+//! lead to a different cluster. Configured addresses are always trusted and define the cluster, so a restored cluster is adopted
+//! as soon as one of them serves it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Address;
+use crate::protocol::pb;
+
+/// Node ids remembered per cluster: far more than years of node replacements produce.
+const MEMBERS_MAX: usize = 1_024;
+
+/// The cluster identities that the connected addresses have reported.
+#[derive(Debug)]
+pub(super) struct ClusterCheck {
+    configured: BTreeSet<Address>,
+    /// The latest report of each configured address. It is kept while that address is down.
+    expected: BTreeMap<Address, Report>,
+    /// The latest accepted report of each advertised address.
+    accepted: BTreeMap<Address, Report>,
+}
+
+#[derive(Clone, Debug)]
+struct Report {
+    /// Empty if the server sends none.
+    cluster_id: String,
+    members: BTreeSet<String>,
+}
+
+/// Whether any configured address is connected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Configured {
+    Up,
+    Down,
+}
+
+impl ClusterCheck {
+    pub(super) fn new(configured: &[Address]) -> ClusterCheck {
+        let configured = configured.iter().cloned().collect();
+        ClusterCheck { configured, expected: BTreeMap::new(), accepted: BTreeMap::new() }
+    }
+
+    /// Records a message from an address, and returns whether that address may be used.
+    pub(super) fn accept(
+        &mut self,
+        from: &Address,
+        message: &pb::SubscribeResponse,
+        configured: Configured,
+    ) -> bool {
+        let report = Report::of(message);
+        if self.configured.contains(from) {
+            // A node that is not initialised yet belongs to no cluster, so it changes no expectation.
+            if !report.is_empty() {
+                self.expected.insert(from.clone(), report);
+            }
+            return true;
+        }
+        // `cluster recover` gives a surviving node a new cluster id, and the configured nodes may be the lost ones.
+        let is_recovered = configured == Configured::Down
+            && self.accepted.get(from).is_some_and(|earlier| earlier.shares_member(&report));
+        if !self.is_expected(&report) && !is_recovered {
+            self.accepted.remove(from);
+            return false;
+        }
+        // Servers without an id stay recognisable while their members are replaced one by one.
+        for expected in self.expected.values_mut().filter(|expected| expected.is_same_cluster(&report)) {
+            let room = MEMBERS_MAX.saturating_sub(expected.members.len());
+            expected.members.extend(report.members.iter().take(room).cloned());
+        }
+        self.accepted.insert(from.clone(), report);
+        true
+    }
+
+    /// Removes and returns the advertised addresses whose cluster is no longer served by any configured
+    /// address.
+    pub(super) fn take_outdated(&mut self) -> Vec<Address> {
+        let outdated = self.accepted.iter().filter(|(_, report)| !self.is_expected(report));
+        let outdated: Vec<Address> = outdated.map(|(address, _)| address.clone()).collect();
+        self.accepted.retain(|address, _| !outdated.contains(address));
+        outdated
+    }
+
+    fn is_expected(&self, report: &Report) -> bool {
+        self.expected.is_empty() || self.expected.values().any(|expected| expected.is_same_cluster(report))
+    }
+}
+
+impl Report {
+    fn of(message: &pb::SubscribeResponse) -> Report {
+        let members = message.jobtrackers.iter().map(|member| member.node_id.clone());
+        Report {
+            cluster_id: message.cluster_id.clone(),
+            members: members.filter(|id| !id.is_empty()).collect(),
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.cluster_id.is_empty() && self.members.is_empty()
+    }
+
+    /// Older releases send no cluster id. Node ids are random, so a common member identifies the cluster instead.
+    fn is_same_cluster(&self, other: &Report) -> bool {
+        if self.cluster_id.is_empty() || other.cluster_id.is_empty() {
+            return self.shares_member(other);
+        }
+        self.cluster_id == other.cluster_id
+    }
+
+    fn shares_member(&self, other: &Report) -> bool {
+        !self.members.is_disjoint(&other.members)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Configured::{Down, Up};
+    use super::*;
+
+    fn address(host: &str) -> Address {
+        Address::parse(&format!("{host}:5870")).unwrap()
+    }
+
+    fn message(cluster_id: &str, members: &[&str]) -> pb::SubscribeResponse {
+        let member = |id: &&str| pb::JobTrackerAddress { node_id: (*id).into(), ..Default::default() };
+        let jobtrackers = members.iter().map(member).collect();
+        pb::SubscribeResponse { cluster_id: cluster_id.into(), jobtrackers, leadership: None }
+    }
+
+    /// The configured address has reported this cluster, with members 1 and 2.
+    fn expecting(cluster_id: &str) -> ClusterCheck {
+        let mut check = ClusterCheck::new(&[address("given")]);
+        assert!(check.accept(&address("given"), &message(cluster_id, &["1", "2"]), Down));
+        check
+    }
+
+    #[test]
+    fn clusters_are_compared_by_id_or_else_by_members() {
+        for (ours, theirs, members, is_accepted) in [
+            ("a", "a", &[][..], true),
+            ("a", "b", &["2"][..], false),
+            ("a", "", &["2"][..], true),
+            ("", "a", &["2"][..], true),
+            ("", "", &["2", "3"][..], true),
+            ("", "", &["3"][..], false),
+            ("a", "", &[][..], false),
+        ] {
+            for configured in [Up, Down] {
+                let accepted = expecting(ours).accept(&address("n2"), &message(theirs, members), configured);
+                assert_eq!(accepted, is_accepted, "{ours:?} and {theirs:?} with {members:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_restored_cluster_at_a_configured_address_replaces_the_old_one() {
+        let mut check = expecting("old");
+        assert!(check.accept(&address("n2"), &message("old", &["1", "2"]), Up));
+        assert!(check.accept(&address("given"), &message("", &[]), Up));
+        assert!(check.take_outdated().is_empty(), "an emptied node changes nothing");
+        assert!(check.accept(&address("given"), &message("new", &["7"]), Up));
+        assert_eq!(check.take_outdated(), [address("n2")]);
+        assert!(check.accept(&address("n2"), &message("new", &["7", "8"]), Up));
+    }
+
+    #[test]
+    fn a_recovered_member_is_followed_only_while_the_configured_nodes_are_down() {
+        for (configured, members, is_accepted) in
+            [(Down, ["2"], true), (Up, ["2"], false), (Down, ["9"], false)]
+        {
+            let mut check = expecting("old");
+            assert!(check.accept(&address("n2"), &message("old", &["1", "2"]), Up));
+            assert_eq!(check.accept(&address("n2"), &message("new", &members), configured), is_accepted);
+        }
+    }
+
+    #[test]
+    fn servers_without_an_id_are_followed_while_all_members_are_replaced() {
+        let mut check = expecting("");
+        assert!(check.accept(&address("n3"), &message("", &["2", "3"]), Down));
+        assert!(check.accept(&address("n4"), &message("", &["3", "4"]), Down));
+    }
+}

@@ -1,0 +1,274 @@
+//! Chooses the JobTracker to use from leadership updates and connection states. It does no I/O.
+//!
+//! The highest term wins, whichever JobTracker reports it. The leader is used while its connection is up.
+//! Otherwise any connected JobTracker is used, because followers forward to the leader.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use crate::protocol::pb;
+
+/// The maximum number of addresses that are followed. No cluster is this large.
+const ADDRESSES_MAX: usize = 32;
+
+/// `host:port` of a JobTracker's client port.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Address(Arc<str>);
+
+impl Address {
+    /// Parses `host:port`, with an optional `http://` or `https://` prefix.
+    ///
+    /// # Errors
+    /// A lower-case sentence fragment with an example of a valid address.
+    pub fn parse(text: &str) -> Result<Address, String> {
+        let text = text.trim();
+        let bare = ["http://", "https://"].iter().find_map(|scheme| text.strip_prefix(scheme));
+        let bare = bare.unwrap_or(text).trim_end_matches('/');
+        let (host, port) = bare.rsplit_once(':').unwrap_or((bare, ""));
+        let legal = !host.is_empty() && !host.contains(['/', '@', ' ', ',']) && port.parse::<u16>().is_ok();
+        legal
+            .then(|| Address(bare.into()))
+            .ok_or_else(|| format!("{text:?} is not an address such as 127.0.0.1:5870"))
+    }
+
+    /// Parses a comma-separated list of addresses.
+    ///
+    /// # Errors
+    /// If the list is empty or an address is invalid.
+    pub fn parse_list(text: &str) -> Result<Vec<Address>, String> {
+        text.split(',').map(Address::parse).collect()
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl fmt::Debug for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// The leader of the highest known term.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leader {
+    pub address: Address,
+    pub node_id: String,
+    pub name: String,
+    pub term: u64,
+}
+
+/// The known JobTrackers, their connection states and the leader.
+#[derive(Debug, Default)]
+pub(super) struct Roster {
+    /// The configured addresses, in their configured order.
+    configured: Vec<Address>,
+    /// Every address with whether its connection is up.
+    addresses: BTreeMap<Address, bool>,
+    leader: Option<Leader>,
+    /// The highest term that any JobTracker has reported.
+    term: u64,
+}
+
+impl Roster {
+    pub(super) fn new(addresses: impl IntoIterator<Item = Address>) -> Roster {
+        let configured: Vec<Address> = addresses.into_iter().collect();
+        let addresses = configured.iter().map(|address| (address.clone(), false)).collect();
+        Roster { configured, addresses, leader: None, term: 0 }
+    }
+
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &Address> {
+        self.addresses.keys()
+    }
+
+    pub(super) fn leader(&self) -> Option<&Leader> {
+        self.leader.as_ref()
+    }
+
+    pub(super) fn up(&mut self, address: &Address) {
+        self.addresses.insert(address.clone(), true);
+    }
+
+    /// Marks a connection as down. The leader stays known, because other JobTrackers may still reach it.
+    pub(super) fn down(&mut self, address: &Address) {
+        self.addresses.insert(address.clone(), false);
+    }
+
+    pub(super) fn apply_update(&mut self, from: &Address, reported: pb::SubscribeResponse) {
+        for known in &reported.jobtrackers {
+            self.learn(&known.client_address);
+        }
+        match reported.leadership {
+            Some(pb::subscribe_response::Leadership::Available(available)) => self.available(available),
+            Some(pb::subscribe_response::Leadership::Unavailable(unavailable)) => {
+                self.unavailable(from, unavailable)
+            }
+            None => {}
+        }
+    }
+
+    fn available(&mut self, available: pb::Available) {
+        let Some(reported) = available.leader else { return };
+        let Some(address) = self.learn(&reported.client_address) else { return };
+        if available.term >= self.term {
+            self.term = available.term;
+            self.leader = Some(Leader {
+                address,
+                node_id: reported.node_id,
+                name: reported.name,
+                term: available.term,
+            });
+        }
+    }
+
+    /// Clears the leader if it reported its own unavailability or a higher term exists. A follower that lost
+    /// contact proves nothing about the leader.
+    fn unavailable(&mut self, from: &Address, unavailable: pb::Unavailable) {
+        let deposed = self.leader.as_ref().is_some_and(|leader| {
+            unavailable.term > leader.term || (leader.address == *from && unavailable.term >= leader.term)
+        });
+        self.term = self.term.max(unavailable.term);
+        if deposed {
+            self.leader = None;
+        }
+    }
+
+    fn learn(&mut self, text: &str) -> Option<Address> {
+        let address = Address::parse(text).ok()?;
+        if !self.addresses.contains_key(&address) {
+            if self.addresses.len() >= ADDRESSES_MAX {
+                return None;
+            }
+            self.addresses.insert(address.clone(), false);
+        }
+        Some(address)
+    }
+
+    /// Returns the first configured address whose connection is up, whether or not it is the leader.
+    pub(super) fn first_configured(&self) -> Option<&Address> {
+        self.configured.iter().find(|address| self.addresses.get(address).copied().unwrap_or(false))
+    }
+
+    /// Returns the leader if its connection is up. Otherwise `salt` selects one of the connected JobTrackers,
+    /// if there is any.
+    pub(super) fn choose(&self, salt: usize) -> Option<Address> {
+        let is_up = |address: &Address| self.addresses.get(address).copied().unwrap_or(false);
+        if let Some(leader) = self.leader.as_ref().filter(|leader| is_up(&leader.address)) {
+            return Some(leader.address.clone());
+        }
+        let up: Vec<&Address> =
+            self.addresses.iter().filter(|(_, up)| **up).map(|(address, _)| address).collect();
+        up.get(salt % up.len().max(1)).copied().cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address(n: u16) -> Address {
+        Address::parse(&format!("127.0.0.1:{n}")).unwrap()
+    }
+
+    fn available(leader: u16, term: u64) -> pb::SubscribeResponse {
+        let leader = pb::JobTrackerAddress {
+            node_id: leader.to_string(),
+            name: format!("n{leader}"),
+            client_address: address(leader).as_str().into(),
+        };
+        let leadership =
+            pb::subscribe_response::Leadership::Available(pb::Available { leader: Some(leader), term });
+        pb::SubscribeResponse { leadership: Some(leadership), ..Default::default() }
+    }
+
+    fn unavailable(term: u64) -> pb::SubscribeResponse {
+        let leadership = pb::subscribe_response::Leadership::Unavailable(pb::Unavailable { term });
+        pb::SubscribeResponse { leadership: Some(leadership), ..Default::default() }
+    }
+
+    fn three_up() -> Roster {
+        let mut roster = Roster::new([1, 2, 3].map(address));
+        [1, 2, 3].iter().for_each(|n| roster.up(&address(*n)));
+        roster
+    }
+
+    #[test]
+    fn highest_term_wins_regardless_of_its_source() {
+        let mut roster = three_up();
+        roster.apply_update(&address(3), available(2, 7));
+        roster.apply_update(&address(1), available(1, 6));
+        assert_eq!(roster.choose(0), Some(address(2)));
+        roster.apply_update(&address(1), available(3, 8));
+        assert_eq!(roster.choose(0), Some(address(3)));
+    }
+
+    #[test]
+    fn first_configured_address_is_independent_of_the_leader() {
+        let mut roster = Roster::new([address(2), address(1)]);
+        roster.up(&address(1));
+        roster.apply_update(&address(1), available(3, 7));
+        roster.up(&address(3));
+        assert_eq!((roster.choose(0), roster.first_configured()), (Some(address(3)), Some(&address(1))));
+        roster.up(&address(2));
+        assert_eq!(roster.first_configured(), Some(&address(2)));
+    }
+
+    #[test]
+    fn unreachable_leader_is_reached_through_a_follower() {
+        let mut roster = three_up();
+        roster.apply_update(&address(3), available(2, 7));
+        roster.down(&address(2));
+        assert_eq!(roster.choose(0), Some(address(1)));
+        assert_eq!(roster.choose(1), Some(address(3)));
+        roster.up(&address(2));
+        assert_eq!(roster.choose(0), Some(address(2)));
+    }
+
+    #[test]
+    fn leader_is_cleared_by_itself_or_a_higher_term_but_not_by_a_follower() {
+        let mut roster = three_up();
+        roster.apply_update(&address(3), available(2, 7));
+        roster.apply_update(&address(3), unavailable(7));
+        assert!(roster.leader().is_some());
+        roster.apply_update(&address(2), unavailable(7));
+        assert!(roster.leader().is_none());
+        roster.apply_update(&address(3), available(2, 7));
+        roster.apply_update(&address(1), unavailable(9));
+        assert!(roster.leader().is_none());
+        roster.apply_update(&address(3), available(2, 8));
+        assert!(roster.leader().is_none(), "term 8 is stale after term 9");
+    }
+
+    #[test]
+    fn addresses_are_learned_and_bounded() {
+        let mut roster = Roster::new([address(1)]);
+        let member = |n: u16| pb::JobTrackerAddress {
+            client_address: address(n).as_str().into(),
+            ..Default::default()
+        };
+        let jobtrackers = (1..100).map(member).collect();
+        roster.apply_update(&address(1), pb::SubscribeResponse { jobtrackers, ..Default::default() });
+        assert_eq!(roster.addresses().count(), ADDRESSES_MAX);
+        assert_eq!(roster.choose(5), None, "no connection is up");
+    }
+
+    #[test]
+    fn an_address_is_host_and_port() {
+        assert_eq!(Address::parse(" http://n1.example:5870/ ").unwrap().as_str(), "n1.example:5870");
+        assert_eq!(Address::parse("https://n1.example:5870").unwrap().as_str(), "n1.example:5870");
+        assert_eq!(Address::parse("[::1]:5870").unwrap().as_str(), "[::1]:5870");
+        for invalid in ["", "n1", "n1:", ":5870", "n1:99999", "ftp://n1:5870", "n1:5870/x", "a b:1"] {
+            let problem = Address::parse(invalid).expect_err(invalid);
+            assert!(problem.ends_with("is not an address such as 127.0.0.1:5870"), "{problem}");
+        }
+        assert_eq!(Address::parse_list("a:1,b:2").unwrap().len(), 2);
+    }
+}

@@ -1,0 +1,102 @@
+//! Tests the Dkron import against the sample in `examples/dkron-export`.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::{Job, Options, needs_zone, plan, read};
+use crate::domain::Timestamp;
+use crate::import::{Disposition, Entry, format_plan};
+use crate::protocol::pb;
+
+/// 2026-12-24T00:00:00Z.
+const NOW: Timestamp = Timestamp::from_millis(1_798_070_400_000);
+
+fn options() -> Options {
+    let mut options = Options { group_tag: Some("my_role".into()), ..Options::default() };
+    options.zone.name = Some("Europe/Berlin".into());
+    options
+}
+
+fn files(text: &str) -> Vec<(Arc<str>, Vec<Job>)> {
+    vec![("jobs.json".into(), read(text).unwrap_or_else(|problem| panic!("{problem}")))]
+}
+
+fn sample() -> Vec<(Arc<str>, Vec<Job>)> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/dkron-export/jobs.json");
+    files(&std::fs::read_to_string(path).expect("the sample exists"))
+}
+
+fn job(entries: &[Entry], name: &str) -> pb::Job {
+    match entries.iter().find(|entry| entry.task_id == name).map(|entry| &entry.disposition) {
+        Some(Disposition::Import(carried)) => carried.job.clone(),
+        other => panic!("{name}: {other:?}"),
+    }
+}
+
+#[test]
+fn sample_plan_matches_the_golden_file() {
+    let plan = plan(&sample(), &options(), NOW);
+    expect_test::expect_file!["testdata/sample.txt"].assert_eq(&format_plan(&plan));
+}
+
+#[test]
+fn one_node_imports_a_job_that_ran_on_all_nodes() {
+    let plan = plan(&sample(), &Options { check_single_node: true, ..options() }, NOW);
+    assert_eq!(
+        job(&plan.entries, "every_node").payload,
+        "#!/bin/sh\nexport ENV_JOB_NAME='every_node'\nexec 'uptime'\n"
+    );
+}
+
+#[test]
+fn time_zone_comes_from_the_schedule_then_the_job_then_the_server() {
+    let with = |schedule: &str, zone: &str| {
+        let text = format!(
+            r#"{{"name":"a","schedule":"{schedule}","timezone":"{zone}","executor":"shell","executor_config":{{"command":"a"}},
+                "tags":{{"b":"c:1"}}}}"#
+        );
+        let files = files(&text);
+        let plan = plan(&files, &options(), NOW);
+        let Some(pb::job::Schedule::Cron(cron)) = job(&plan.entries, "a").schedule else {
+            panic!("expected a cron job")
+        };
+        (cron.time_zone, needs_zone(&files))
+    };
+    assert_eq!(with("TZ=Asia/Tokyo 0 0 8 * * *", "Asia/Seoul"), ("Asia/Tokyo".into(), false));
+    assert_eq!(with("0 0 8 * * *", "Asia/Seoul"), ("Asia/Seoul".into(), false));
+    assert_eq!(with("0 0 8 * * *", ""), ("Europe/Berlin".into(), true));
+    assert_eq!(
+        with("@daily", "Asia/Seoul"),
+        ("Europe/Berlin".into(), true),
+        "descriptors use the server's zone, as in Dkron"
+    );
+}
+
+/// Dkron's cron runs in both passes of the hour that repeats in autumn.
+#[test]
+fn hourly_schedule_runs_in_the_repeated_dst_hour() {
+    let text = |schedule: &str| {
+        let job = r#""name":"a","executor":"shell","executor_config":{"command":"a"},"tags":{"b":"c:1"}"#;
+        format!(r#"{{{job},"schedule":"{schedule}"}}"#)
+    };
+    let rule = |schedule: &str| {
+        let plan = plan(&files(&text(schedule)), &options(), NOW);
+        match job(&plan.entries, "a").schedule {
+            Some(pb::job::Schedule::Cron(cron)) => cron.dst(),
+            other => panic!("{schedule}: {other:?}"),
+        }
+    };
+    for schedule in ["0 0 * * * *", "*/10 * * * * *", "@hourly", "@minutely"] {
+        assert_eq!(rule(schedule), pb::DstRule::Auto, "{schedule}");
+    }
+    assert_eq!(rule("0 30 2 * * *"), pb::DstRule::SkipFirst);
+}
+
+#[test]
+fn single_jobs_are_accepted_and_other_documents_rejected() {
+    let both = read("{\"name\":\"a\"}\n[{\"name\":\"b\"}]").expect("both documents contain jobs");
+    assert_eq!(both.len(), 2);
+    for invalid in ["[1]", "{\"error\":\"not found\"}", "<html>"] {
+        assert!(read(invalid).is_err(), "{invalid}");
+    }
+}

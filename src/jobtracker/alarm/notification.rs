@@ -1,0 +1,195 @@
+//! Builds alarm notifications: the stable JSON body of a webhook and the text of an email.
+//! `docs/operations/alarms.md` documents both.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use super::AlarmView;
+use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject};
+use crate::state_machine::schema::alarm::{AlarmTransition, PendingNotification};
+
+/// The maximum number of alarms that an email lists individually.
+const MAIL_LINES_MAX: usize = 100;
+
+/// A pending notification about one alarm.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Notification {
+    pub(super) alarm: AlarmView,
+    pub(super) pending: PendingNotification,
+}
+
+/// The node that sends a notification.
+#[derive(Clone, Debug)]
+pub(super) struct NotificationSource {
+    /// The cluster's id; empty if the node belongs to none yet.
+    pub(super) cluster: String,
+    pub(super) node: String,
+}
+
+/// The JSON body of a webhook. Fields may be added but never changed.
+#[derive(Debug, Serialize)]
+pub(super) struct WebhookBody {
+    version: u32,
+    /// Stays the same when a notification is retried.
+    event_id: String,
+    /// The same for all notifications about one rule and subject.
+    dedup_key: String,
+    state: &'static str,
+    /// How many times the target has already been notified that the alarm is raised.
+    repeated: u32,
+    rule: &'static str,
+    subject: String,
+    severity: &'static str,
+    text: String,
+    value: i64,
+    threshold: i64,
+    unit: &'static str,
+    raised_at: Option<String>,
+    recovered_at: Option<String>,
+    /// `cluster`, or `node` for an alarm that is local to the sending node.
+    scope: &'static str,
+    cluster: String,
+    node: String,
+}
+
+/// A notification as a webhook body and as plain text for a chat bot.
+#[derive(Debug)]
+pub(super) struct WebhookMessage {
+    pub(super) body: WebhookBody,
+    pub(super) text: String,
+}
+
+impl NotificationSource {
+    pub(super) fn webhook_message(&self, notification: &Notification) -> WebhookMessage {
+        let (title, text) = self.mail(std::slice::from_ref(notification));
+        WebhookMessage { body: self.body(notification), text: format!("{title}\n{text}") }
+    }
+
+    pub(super) fn test_webhook_message(&self) -> WebhookMessage {
+        let (title, text) = self.test_mail();
+        WebhookMessage { body: self.test_body(), text: format!("{title}\n{text}") }
+    }
+
+    pub(super) fn body(&self, notification: &Notification) -> WebhookBody {
+        let AlarmView { rule, subject, local, row, .. } = &notification.alarm;
+        let state = state(notification.pending.transition);
+        let dedup_key = self.dedup_key(*rule, subject, *local);
+        WebhookBody {
+            version: 1,
+            event_id: format!("{dedup_key}/{}/{state}/{}", row.id, notification.pending.times),
+            dedup_key,
+            state,
+            repeated: notification.pending.times,
+            rule: rule.as_str(),
+            subject: subject.to_string(),
+            severity: row.reading.severity.as_str(),
+            text: row.reading.text.clone(),
+            value: row.reading.value,
+            threshold: row.reading.threshold,
+            unit: rule.unit(),
+            raised_at: Some(row.raised.to_string()),
+            recovered_at: row.recovered.map(|at| at.to_string()),
+            scope: if *local { "node" } else { "cluster" },
+            cluster: self.cluster.clone(),
+            node: self.node.clone(),
+        }
+    }
+
+    /// Returns the body that `raftsman alarm test` sends.
+    pub(super) fn test_body(&self) -> WebhookBody {
+        let id = fastrand::u64(..);
+        WebhookBody {
+            version: 1,
+            event_id: format!("{}/test/{id:016x}", self.cluster),
+            dedup_key: format!("{}/test", self.cluster),
+            state: "test",
+            repeated: 0,
+            rule: "test",
+            subject: "test".into(),
+            severity: AlarmSeverity::Warning.as_str(),
+            text: TEST_TEXT.into(),
+            value: 0,
+            threshold: 0,
+            unit: "",
+            raised_at: None,
+            recovered_at: None,
+            scope: "cluster",
+            cluster: self.cluster.clone(),
+            node: self.node.clone(),
+        }
+    }
+
+    fn dedup_key(&self, rule: AlarmRule, subject: &AlarmSubject, local: bool) -> String {
+        let cluster = &self.cluster;
+        // Local alarms of two nodes are distinct, even if they have the same rule and subject.
+        let node_suffix = if local { format!("@{}", self.node) } else { String::new() };
+        format!("{cluster}/{rule}/{subject}{node_suffix}")
+    }
+
+    /// Returns the subject and the text of one email that covers all `notices`.
+    pub(super) fn mail(&self, notifications: &[Notification]) -> (String, String) {
+        let mut text = String::new();
+        for notification in notifications.iter().take(MAIL_LINES_MAX) {
+            write_alarm(&mut text, notification);
+        }
+        if notifications.len() > MAIL_LINES_MAX {
+            let more = notifications.len() - MAIL_LINES_MAX;
+            writeln!(text, "and {more} more: raftsman alarm list").expect("writing to a String cannot fail");
+        }
+        write!(text, "\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster)
+            .expect("writing to a String cannot fail");
+        (title(notifications), text)
+    }
+
+    pub(super) fn test_mail(&self) -> (String, String) {
+        (
+            "[raftsman] test".into(),
+            format!("{TEST_TEXT}\n\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster),
+        )
+    }
+}
+
+const TEST_TEXT: &str = "This is a test notification. Alarms can reach this target.";
+
+fn state(event: AlarmTransition) -> &'static str {
+    match event {
+        AlarmTransition::Raised => "raised",
+        AlarmTransition::Recovered => "recovered",
+    }
+}
+
+/// Returns the email subject, which names the most severe alarm.
+fn title(notifications: &[Notification]) -> String {
+    let worst = |notification: &&Notification| {
+        let raised = notification.pending.transition == AlarmTransition::Raised;
+        (raised, raised.then_some(notification.alarm.row.reading.severity))
+    };
+    let Some(worst) = notifications.iter().rev().max_by_key(worst) else {
+        return "[raftsman] no alarm".into();
+    };
+    let more = match notifications.len() {
+        1 => String::new(),
+        all => format!(" and {} more", all - 1),
+    };
+    format!("[raftsman] {} {} {}{more}", status_label(worst), worst.alarm.rule, worst.alarm.subject)
+}
+
+fn status_label(notification: &Notification) -> &'static str {
+    match (notification.pending.transition, notification.alarm.row.reading.severity) {
+        (AlarmTransition::Recovered, _) => "RECOVERED",
+        (AlarmTransition::Raised, AlarmSeverity::Critical) => "CRITICAL",
+        (AlarmTransition::Raised, AlarmSeverity::Warning) => "WARNING",
+    }
+}
+
+fn write_alarm(text: &mut String, notification: &Notification) {
+    let AlarmView { rule, subject, row, .. } = &notification.alarm;
+    let over = row.recovered.map_or(String::new(), |at| format!(", recovered {at}"));
+    writeln!(text, "{} {rule} {subject}: {}", status_label(notification), row.reading.text)
+        .expect("writing to a String cannot fail");
+    writeln!(text, "    raised {}{over}", row.raised).expect("writing to a String cannot fail");
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,151 @@
+//! Collects the readings that the cluster-wide rules evaluate, from state that the leader already has. The
+//! cost grows with the number of node groups and TaskTrackers, never with the number of jobs.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::time::Duration;
+
+use super::tokens::{self, ExpiringToken};
+use crate::domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
+use crate::jobtracker::JobTracker;
+use crate::state_machine::schema::command::OfflineReason;
+use crate::state_machine::schema::row::{ActiveState, Row, TrackerRow, TrackerState};
+use crate::state_machine::{BaseError, Indexes, Key, ReadyGroup, Rows, StateMachine};
+
+/// How many ready runs of a group are examined to find the oldest. There is one candidate per kind and
+/// priority.
+const CANDIDATES_MAX: usize = 64;
+
+/// The cluster as its leader sees it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ClusterReadings {
+    pub(super) now: Timestamp,
+    /// Groups that have ready runs.
+    pub(super) groups: BTreeMap<NodeGroup, Backlog>,
+    pub(super) online: BTreeMap<NodeGroup, usize>,
+    /// TaskTrackers that went offline because their heartbeats stopped, with the time at which they did.
+    pub(super) silent: Vec<(NodeGroup, Identity, Timestamp)>,
+    /// For each JobClient group, the larger of its pending and dead-letter feedback counts, and the limit.
+    pub(super) feedback: BTreeMap<NodeGroup, (u64, u64)>,
+    /// The time since each other JobTracker last responded, by name.
+    pub(super) silences: Vec<(String, Duration)>,
+    /// The offset of each JobTracker's clock from the majority in milliseconds, by name.
+    pub(super) skews: Vec<(String, i64)>,
+    /// How long cluster time remains paused until the wall clocks catch up with it.
+    pub(super) time_paused_for: Option<Millis>,
+    pub(super) tokens: Vec<ExpiringToken>,
+}
+
+/// The ready runs of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Backlog {
+    pub(super) count: usize,
+    /// When the longest-waiting run became ready, across all kinds and priorities.
+    pub(super) oldest: Option<Timestamp>,
+    /// The earliest occurrence of a periodic job that is due and has not started.
+    pub(super) late: Option<(RunId, Timestamp)>,
+}
+
+/// The counts of a group's finished runs, by final state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct FinishedCounts {
+    pub(super) succeeded: u64,
+    pub(super) failed: u64,
+    pub(super) dead: u64,
+}
+
+impl ClusterReadings {
+    pub(super) async fn read(tracker: &JobTracker) -> Result<ClusterReadings, BaseError> {
+        let heads = |machine: &StateMachine| ready(machine.tables().indexes());
+        let read = |rows: &Rows<'_>, ready| -> Result<ClusterReadings, BaseError> {
+            let mut readings = ClusterReadings {
+                groups: backlogs(rows, ready)?,
+                feedback: feedback(rows)?,
+                ..ClusterReadings::default()
+            };
+            for row in rows.scan(Bound::Included(&Key::first_tracker()), &Key::first_group()) {
+                if let (key, Row::Tracker(row)) = row? {
+                    readings.add_tracker(key, &row);
+                }
+            }
+            Ok(readings)
+        };
+        let mut readings = tracker.read_rows(heads, read).await?;
+        readings.now = tracker.now();
+        readings.time_paused_for = tracker.time_paused_for();
+        readings.tokens = tracker.with_state(tokens::expiring);
+        readings.add_jobtrackers(tracker);
+        Ok(readings)
+    }
+
+    fn add_tracker(&mut self, key: Key, row: &TrackerRow) {
+        let Key::Tracker(group, identity) = key else { return };
+        match row.state {
+            TrackerState::Online => *self.online.entry(group).or_default() += 1,
+            TrackerState::Offline(OfflineReason::Silent) => self.silent.push((group, identity, row.since)),
+            TrackerState::Offline(_) => {}
+        }
+    }
+
+    fn add_jobtrackers(&mut self, tracker: &JobTracker) {
+        let metrics = tracker.raft().metrics();
+        let members = metrics.voters.iter().chain(&metrics.learners);
+        let names: BTreeMap<_, _> = members.map(|member| (member.id, member.node.name.clone())).collect();
+        let name = |id| names.get(&id).filter(|name| !name.is_empty()).cloned();
+        // A member that has never responded to this leader counts as silent since the start of the term.
+        let leads_since = tracker.leadership().borrow().since;
+        let leads_for = tracker.clock().monotonic().saturating_duration_since(leads_since);
+        let silence = |id| metrics.time_since_ack.get(&id).copied().unwrap_or(leads_for);
+        let others = names.keys().copied().filter(|id| *id != metrics.id);
+        self.silences = others.filter_map(|id| Some((name(id)?, silence(id)))).collect();
+        let skews = tracker.raft().clock_skews();
+        self.skews = skews.iter().filter_map(|skew| Some((name(skew.node)?, skew.ms))).collect();
+    }
+}
+
+/// Returns each group's backlog according to the index, with the candidates for its oldest run.
+fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
+    let of_group = |(group, ready): (&NodeGroup, &ReadyGroup)| {
+        let late = ready.first_occurrence().map(|(due, run)| (run, due));
+        let backlog = Backlog { count: ready.len(), oldest: None, late };
+        (group.clone(), backlog, ready.first_due().take(CANDIDATES_MAX).collect())
+    };
+    indexes.ready_groups().map(of_group).collect()
+}
+
+fn backlogs(
+    rows: &Rows<'_>,
+    ready: Vec<(NodeGroup, Backlog, Vec<RunId>)>,
+) -> Result<BTreeMap<NodeGroup, Backlog>, BaseError> {
+    let mut backlogs = BTreeMap::new();
+    for (group, mut backlog, first_due) in ready {
+        for run in first_due {
+            if let Some(live) = rows.active_run(run)?
+                && let ActiveState::Ready { since } = live.state
+            {
+                backlog.oldest = Some(backlog.oldest.map_or(since, |oldest| oldest.min(since)));
+            }
+        }
+        backlogs.insert(group, backlog);
+    }
+    Ok(backlogs)
+}
+
+fn feedback(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, (u64, u64)>, BaseError> {
+    let limit = rows.meta().limits.feedback_max;
+    let groups = rows.feedback_groups()?;
+    Ok(groups.into_iter().map(|(group, row)| (group, (row.pending.max(row.dead), limit))).collect())
+}
+
+/// Returns each group's counts of finished runs since the cluster was created.
+pub(super) fn finished(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, FinishedCounts>, BaseError> {
+    let (from, to) = (Key::first_group(), Key::first_client());
+    let mut groups = BTreeMap::new();
+    for row in rows.scan(Bound::Included(&from), &to) {
+        if let (Key::Group(group), Row::Group(row)) = row? {
+            let finished = FinishedCounts { succeeded: row.succeeded, failed: row.failed, dead: row.dead };
+            groups.insert(group, finished);
+        }
+    }
+    Ok(groups)
+}

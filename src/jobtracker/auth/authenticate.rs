@@ -1,0 +1,222 @@
+//! Authenticates callers by an API token from the replicated state, or by the admin secret in a member's data
+//! directory.
+//!
+//! The admin secret bootstraps a cluster and restores access if every token is lost. It grants nothing new,
+//! because a user who can read the data directory already controls the node. `api::auth::permissions` defines which
+//! right each call needs.
+
+use std::collections::BTreeMap;
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tonic::metadata::AsciiMetadataValue;
+
+use super::credential_validity::{self, Credential, CredentialValidity, UsedCredentials};
+use super::member_secrets::{self, MemberSecrets};
+use super::token::TokenText;
+use crate::domain::{Millis, Principal, Right, Role, Scope, Timestamp, TokenId};
+use crate::jobtracker::JobTracker;
+use crate::jobtracker::node::queue_of;
+use crate::state_machine::Command;
+use crate::state_machine::apply::scope_guard::Guard;
+use crate::state_machine::schema::token::{SecretHash, SetToken};
+
+/// The file in the data directory that holds the node's admin secret.
+pub const ADMIN_TOKEN_FILE: &str = "admin-token";
+/// The token id of the admin secret. It cannot collide with generated ids, which are longer.
+pub(crate) const ADMIN_TOKEN_ID: &str = "local";
+/// The use of a token is recorded at most once per this interval.
+const USE_RECORD_INTERVAL: Millis = Millis::from_secs(3600);
+
+/// The identity and permissions of the sender of a request.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    /// The caller's identity in the audit log.
+    pub who: Principal,
+    pub name: String,
+    pub role: Role,
+    pub scope: Scope,
+    /// `None` if the caller's access cannot end while this node runs.
+    pub validity: Option<CredentialValidity>,
+    /// The token that the caller presented, retained for requests that are forwarded to another JobTracker.
+    presented_token: Option<Arc<str>>,
+}
+
+impl Caller {
+    /// Returns the caller to use when authentication is disabled.
+    pub fn anonymous() -> Caller {
+        Caller::unauthenticated(None)
+    }
+
+    /// Like `anonymous`, but retains the presented token, because the leader may already require
+    /// authentication.
+    pub fn unauthenticated(presented: Option<&str>) -> Caller {
+        Caller {
+            who: Principal::Anybody,
+            name: String::new(),
+            role: Role::Admin,
+            scope: Scope::default(),
+            validity: None,
+            presented_token: presented.map(Into::into),
+        }
+    }
+
+    pub fn has(&self, right: Right) -> bool {
+        self.role.has(right)
+    }
+
+    /// Returns the `authorization` value for forwarding the caller's request to another JobTracker.
+    pub fn bearer(&self) -> Option<AsciiMetadataValue> {
+        let mut bearer: AsciiMetadataValue =
+            format!("Bearer {}", self.presented_token.as_deref()?).parse().ok()?;
+        bearer.set_sensitive(true);
+        Some(bearer)
+    }
+}
+
+/// The reason why authentication failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AuthError {
+    #[error("a token is missing; send the header `authorization: Bearer TOKEN`")]
+    Missing,
+    #[error("invalid token; a token starts with rft_")]
+    Malformed,
+    #[error("unknown token {0}; it was revoked or belongs to another cluster")]
+    Unknown(TokenId),
+    #[error("token {0} has expired")]
+    Expired(TokenId),
+}
+
+/// A node's authentication state.
+#[derive(Debug, Default)]
+pub(crate) struct AuthState {
+    /// This node's admin secret, or `None` if authentication is disabled.
+    admin_secret: Option<TokenText>,
+    recorded_uses: Mutex<BTreeMap<TokenId, Timestamp>>,
+    pub(crate) used: UsedCredentials,
+    pub(crate) member_secrets: MemberSecrets,
+}
+
+impl AuthState {
+    pub(crate) fn disabled() -> AuthState {
+        AuthState::default()
+    }
+
+    /// Enables authentication and writes a new admin secret to the data directory, readable only by the
+    /// file's owner.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub(crate) fn enabled(data_dir: &Path) -> io::Result<AuthState> {
+        let own =
+            TokenText::generate_with_id(TokenId::new(ADMIN_TOKEN_ID).expect("the admin token id is valid"));
+        let path = data_dir.join(ADMIN_TOKEN_FILE);
+        let temp_path = path.with_extension("new");
+        let _absent = std::fs::remove_file(&temp_path);
+        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp_path)?;
+        writeln!(file, "{}", own.reveal())?;
+        std::fs::rename(temp_path, path)?;
+        Ok(AuthState { admin_secret: Some(own), ..AuthState::default() })
+    }
+
+    pub(crate) fn admin_secret_hash(&self) -> Option<SecretHash> {
+        self.admin_secret.as_ref().map(TokenText::hash)
+    }
+}
+
+/// Starts the background tasks of authentication.
+pub(crate) fn start(tracker: &JobTracker) {
+    if tracker.requires_authentication() {
+        tokio::spawn(credential_validity::end_invalid_credentials(tracker.clone()));
+        tokio::spawn(member_secrets::keep_current(tracker.clone()));
+    }
+}
+
+impl JobTracker {
+    /// Returns whether callers must present a token.
+    pub fn requires_authentication(&self) -> bool {
+        self.auth().admin_secret.is_some()
+    }
+
+    /// Like [`JobTracker::caller`], but asks the other members about an `admin-token` secret that this node does not know.
+    ///
+    /// # Errors
+    /// If the token is not valid.
+    pub async fn authenticate(&self, presented: &str) -> Result<Caller, AuthError> {
+        match self.caller(presented) {
+            Err(AuthError::Unknown(id))
+                if id.as_str() == ADMIN_TOKEN_ID && self.requires_authentication() =>
+            {
+                self.auth().member_secrets.refresh().await;
+                self.caller(presented)
+            }
+            known => known,
+        }
+    }
+
+    /// The limits on the jobs that a caller may touch; `None` if there are none.
+    pub fn guard_of(&self, caller: &Caller) -> Option<Guard> {
+        let is_forbidden = |kind: &&_| caller.role != Role::Admin && !caller.scope.kinds.contains(*kind);
+        let script_kinds = self.options().script_kinds.iter().filter(is_forbidden).cloned().collect();
+        Some(Guard { scope: caller.scope.clone(), script_kinds }).filter(|guard| *guard != Guard::default())
+    }
+
+    /// Returns the caller that the presented token identifies.
+    ///
+    /// # Errors
+    /// Fails if the token is malformed, expired or unknown to this node.
+    pub fn caller(&self, presented: &str) -> Result<Caller, AuthError> {
+        let token = TokenText::parse(presented).ok_or(AuthError::Malformed)?;
+        let unknown = || AuthError::Unknown(token.id.clone());
+        if token.id.as_str() == ADMIN_TOKEN_ID {
+            let callers = self.auth();
+            let validity = if callers.admin_secret_hash().is_some_and(|own| token.matches(&own)) {
+                None
+            } else {
+                let hash = callers.member_secrets.find(|hash| token.matches(hash)).ok_or_else(unknown)?;
+                Some(callers.used.track(Credential::MemberSecret(hash)))
+            };
+            let (who, name) = (Principal::Owner, "owner".into());
+            return Ok(Caller { who, name, validity, ..Caller::unauthenticated(Some(presented.trim())) });
+        }
+        let known = self.with_state(|machine| machine.tables().indexes().token(&token.id).cloned());
+        let row = known.filter(|row| token.matches(&row.token.hash)).ok_or_else(unknown)?;
+        let now = self.now();
+        if row.token.expires.is_some_and(|expires| expires <= now) {
+            return Err(AuthError::Expired(token.id));
+        }
+        if row.used.is_none_or(|used| now.since(used) >= USE_RECORD_INTERVAL) {
+            self.record_use(&token.id, now);
+        }
+        let (name, role) = (row.token.name.to_string(), row.token.role);
+        Ok(Caller {
+            who: Principal::Token { id: token.id.clone(), name: name.clone(), role },
+            name,
+            role,
+            scope: row.token.scope.clone(),
+            validity: Some(self.auth().used.track(Credential::Token(token.id))),
+            presented_token: Some(presented.trim().into()),
+        })
+    }
+
+    /// Records the token's use in the background. If the command fails, a use at least an hour later tries
+    /// again.
+    fn record_use(&self, id: &TokenId, now: Timestamp) {
+        let mut recorded = self.auth().recorded_uses.lock();
+        recorded.retain(|_, at| now.since(*at) < USE_RECORD_INTERVAL);
+        if recorded.insert(id.clone(), now).is_some() {
+            return;
+        }
+        let (tracker, command) = (self.clone(), Command::SetToken(SetToken::Used(id.clone())));
+        tokio::spawn(async move {
+            let recorded = tracker.command(queue_of(&command), command, USE_RECORD_INTERVAL.into()).await;
+            if let Err(error) = recorded {
+                tracing::debug!(%error, "failed to record the use of a token");
+            }
+        });
+    }
+}

@@ -1,0 +1,104 @@
+//! Carries the caller's identity in a task-local variable, from the middleware in front of all APIs to the
+//! command. No handler in between can drop or change it.
+//!
+//! Work that a JobTracker starts by itself has no caller. `api::auth::middleware` determines who the caller is.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use super::JobTracker;
+use crate::domain::{Actor, Principal, Scope};
+use crate::state_machine::apply::scope_guard::Guard;
+use crate::state_machine::schema::audit::{Note, NoteKind};
+use crate::state_machine::schema::level;
+use crate::state_machine::{Command, StateMachine};
+
+/// How long a completed operation waits for its audit record to commit.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+tokio::task_local! {
+    static CALLER_CONTEXT: CallerContext;
+}
+
+/// The caller on whose behalf the current task runs.
+#[derive(Clone, Debug)]
+pub struct CallerContext {
+    pub who: Principal,
+    pub from: Option<IpAddr>,
+    /// Whether another JobTracker forwarded the request.
+    pub is_forwarded: bool,
+    /// The jobs that the caller may touch; `None` for all.
+    pub guard: Option<Arc<Guard>>,
+    /// Cancelled when the caller's token is revoked or expires.
+    pub token_ended: Option<CancellationToken>,
+}
+
+impl CallerContext {
+    /// Runs a future on behalf of this caller.
+    pub async fn run<F: Future>(self, future: F) -> F::Output {
+        CALLER_CONTEXT.scope(self, future).await
+    }
+
+    /// Returns the caller of the current task, if it has one.
+    pub fn current() -> Option<CallerContext> {
+        CALLER_CONTEXT.try_with(CallerContext::clone).ok()
+    }
+
+    /// The scope of the current caller. Work that a JobTracker does by itself has no limits.
+    pub fn scope() -> Scope {
+        let scope =
+            CALLER_CONTEXT.try_with(|context| context.guard.as_ref().map(|guard| guard.scope.clone()));
+        scope.ok().flatten().unwrap_or_default()
+    }
+
+    /// A token for state that outlives the current call: it is also cancelled when the caller's access ends.
+    pub fn cancelled_with_access() -> CancellationToken {
+        let child = CALLER_CONTEXT
+            .try_with(|context| context.token_ended.as_ref().map(CancellationToken::child_token));
+        child.ok().flatten().unwrap_or_default()
+    }
+
+    /// The caller as the audit log records it.
+    pub fn actor(self) -> Actor {
+        let from = self.from.map(|from| from.to_canonical().to_string());
+        Actor { who: self.who, from: from.unwrap_or_default() }
+    }
+}
+
+/// Wraps a future so that it retains the current caller when it runs in another task.
+pub fn with_current_caller<F: Future>(future: F) -> impl Future<Output = F::Output> {
+    let context = CallerContext::current();
+    async move {
+        match context {
+            Some(context) => context.run(future).await,
+            None => future.await,
+        }
+    }
+}
+
+/// Returns the caller to record for `command`, if the command is audited.
+pub(super) fn actor_of(command: &Command) -> Option<Actor> {
+    if command.is_auditable() { CallerContext::current().map(CallerContext::actor) } else { None }
+}
+
+impl JobTracker {
+    /// Writes an audit record for an operation that did not change the replicated tables. An empty `node`
+    /// means all nodes.
+    pub async fn record_audit_event(
+        &self,
+        event: NoteKind,
+        node: impl Into<String>,
+        detail: impl Into<String>,
+    ) {
+        if CallerContext::current().is_none() || self.with_state(StateMachine::feature_level) < level::AUDIT {
+            return;
+        }
+        let note = Command::Note(Note { kind: event, node: node.into(), detail: detail.into() });
+        if let Err(error) = self.command(note.admission_queue(), note, AUDIT_TIMEOUT).await {
+            tracing::error!(what = event.action_name(), %error, "failed to write an audit record");
+        }
+    }
+}

@@ -1,0 +1,7 @@
+//! Admission control: decides which commands the leader accepts, and in which order it proposes them.
+
+pub(crate) mod controller;
+pub(crate) mod fair_queue;
+pub mod queues;
+pub(crate) mod quotas;
+pub(crate) mod submit_throttle;

@@ -1,0 +1,276 @@
+//! The admission queues, in which commands wait for a log entry.
+//!
+//! Entries are filled in priority order, so that an overloaded cluster drains: completions and time updates,
+//! then client requests, then logs. Client requests wait in a [`FairQueue`] and are subject to the
+//! [`SubmitThrottle`]. `AdmissionControl` limits the size of the queues.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::controller::AdmissionQueue;
+use super::fair_queue::FairQueue;
+use super::submit_throttle::SubmitThrottle;
+use crate::domain::{JobSpec, NodeGroup};
+use crate::jobtracker::session::{ExecutionResult, FromTracker};
+use crate::state_machine::Command;
+use crate::state_machine::schema::codec::encoded_len;
+
+/// The maximum number of commands in one entry.
+const ENTRY_COMMANDS_MAX: usize = 4096;
+/// The maximum size of an entry. A larger command gets an entry of its own.
+const ENTRY_BYTES_MAX: usize = 1 << 20;
+/// The approximate size of a command without its payloads.
+const COMMAND_BYTES: usize = 128;
+/// The allowance for one job, result or log line beyond its encoded size.
+const ITEM_BYTES: usize = 64;
+
+/// Returns the admission queue for a TaskTracker's message, and the bytes that it reserves there until it is
+/// applied.
+pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
+    let ids = |count: usize| (AdmissionQueue::Completion, COMMAND_BYTES + 16 * count);
+    match message {
+        FromTracker::Completed { results, .. } => {
+            let weigh = |r: &ExecutionResult| COMMAND_BYTES + r.outcome.result.len() + r.outcome.error.len();
+            (AdmissionQueue::Completion, COMMAND_BYTES + results.iter().map(weigh).sum::<usize>())
+        }
+        FromTracker::BizLogs(lines) => {
+            let lines = lines.iter().flat_map(|of| &of.lines).map(|line| 32 + line.text.len());
+            (AdmissionQueue::Log, COMMAND_BYTES + lines.sum::<usize>())
+        }
+        FromTracker::Returned { executions, .. } => ids(executions.len()),
+        FromTracker::Unknown(executions) => ids(executions.len()),
+        FromTracker::Heartbeat { running, .. } => ids(running.len()),
+        FromTracker::Samples(samples) => (AdmissionQueue::Log, COMMAND_BYTES * (1 + samples.len())),
+        FromTracker::Accepting(_) | FromTracker::Resize(_) | FromTracker::Left => ids(0),
+    }
+}
+
+/// The bytes that a command counts for in admission and in an entry: its encoded size, plus an allowance for each job, result
+/// and log line, which take more memory and time than their few bytes suggest.
+pub fn weight(command: &Command) -> usize {
+    let items = match command.innermost() {
+        Command::Submit(submit) => submit.jobs.len(),
+        Command::Complete(complete) => complete.results.len(),
+        Command::BizLog(log) => log.lines.iter().map(|of| of.lines.len()).sum(),
+        _ => 0,
+    };
+    COMMAND_BYTES + encoded_len(command) + ITEM_BYTES * items
+}
+
+/// The commands that wait for an entry. Each is paired with its origin, which receives the result.
+#[derive(Debug)]
+pub(crate) struct CommandQueues<O> {
+    /// The completion queue, which has the highest priority.
+    drain: VecDeque<(Command, O)>,
+    requests: FairQueue<(Command, O)>,
+    throttle: SubmitThrottle,
+    log: VecDeque<(Command, O)>,
+}
+
+impl<O> CommandQueues<O> {
+    pub(crate) fn new() -> CommandQueues<O> {
+        let (requests, throttle) = (FairQueue::default(), SubmitThrottle::default());
+        CommandQueues { drain: VecDeque::new(), requests, throttle, log: VecDeque::new() }
+    }
+
+    pub(crate) fn push(&mut self, queue: AdmissionQueue, command: Command, origin: O) {
+        match queue {
+            AdmissionQueue::Completion => self.drain.push_back((command, origin)),
+            AdmissionQueue::Request => {
+                let (group, weight) = (group_of(&command).cloned(), weight(&command));
+                self.requests.push(group, weight, (command, origin));
+            }
+            AdmissionQueue::Log => self.log.push_back((command, origin)),
+        }
+    }
+
+    /// Moves the log commands of the matching origins to the end of the completion queue, preserving their
+    /// order.
+    pub(crate) fn promote_logs(&mut self, which: impl Fn(&O) -> bool) {
+        for (command, origin) in std::mem::take(&mut self.log) {
+            let queue = if which(&origin) { &mut self.drain } else { &mut self.log };
+            queue.push_back((command, origin));
+        }
+    }
+
+    /// Removes as many commands as fit into one entry, in priority order.
+    pub(crate) fn take_entry(&mut self, has_backlog: impl Fn(&NodeGroup) -> bool) -> Vec<(Command, O)> {
+        let mut entry = EntryBuilder { taken: Vec::new(), bytes: 0 };
+        if entry.take_all(&mut self.drain) && self.take_requests(&mut entry, has_backlog) {
+            entry.take_all(&mut self.log);
+        }
+        self.requests.resume_all();
+        if !entry.taken.is_empty() {
+            self.throttle.next_entry();
+        }
+        entry.taken
+    }
+
+    /// Adds client requests to the entry. Returns false if the entry is full.
+    fn take_requests(
+        &mut self,
+        entry: &mut EntryBuilder<O>,
+        has_backlog: impl Fn(&NodeGroup) -> bool,
+    ) -> bool {
+        while let Some(weight) = self.requests.next_weight() {
+            let is_throttled =
+                self.requests.next_group().is_some_and(|group| self.throttle.is_throttled(group));
+            if is_throttled && !entry.taken.is_empty() {
+                self.requests.suspend_next();
+                continue;
+            }
+            if !entry.try_reserve(weight) {
+                return false;
+            }
+            let Some((command, origin)) = self.requests.pop() else { break };
+            if let Some(group) = group_of(&command).filter(|group| has_backlog(group)) {
+                self.throttle.count(group, jobs_of(&command).len());
+            }
+            entry.taken.push((command, origin));
+        }
+        true
+    }
+
+    /// Removes and returns all queued commands.
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = (Command, O)> {
+        let requests = std::mem::take(&mut self.requests);
+        self.drain.drain(..).chain(requests.into_all()).chain(self.log.drain(..))
+    }
+}
+
+/// An entry that is being filled.
+struct EntryBuilder<O> {
+    taken: Vec<(Command, O)>,
+    bytes: usize,
+}
+
+impl<O> EntryBuilder<O> {
+    /// Reserves space for a command of this weight, and returns whether it fits.
+    fn try_reserve(&mut self, weight: usize) -> bool {
+        let full = self.taken.len() >= ENTRY_COMMANDS_MAX || self.bytes + weight > ENTRY_BYTES_MAX;
+        let fits = !full || self.taken.is_empty();
+        self.bytes += if fits { weight } else { 0 };
+        fits
+    }
+
+    /// Moves commands from `queue` into the entry. Returns false if not all of them fit.
+    fn take_all(&mut self, queue: &mut VecDeque<(Command, O)>) -> bool {
+        while queue.front().is_some_and(|(command, _)| self.try_reserve(weight(command))) {
+            self.taken.extend(queue.pop_front());
+        }
+        queue.is_empty()
+    }
+}
+
+/// Returns the node group under which a request is queued. A batch submission uses the group of its first
+/// job. All other requests return `None` and share one queue.
+pub fn group_of(command: &Command) -> Option<&NodeGroup> {
+    jobs_of(command).first().map(|job| &job.node_group)
+}
+
+fn jobs_of(command: &Command) -> &[Arc<JobSpec>] {
+    match command.innermost() {
+        Command::Submit(submit) => &submit.jobs,
+        _ => &[],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{Kind, TaskId};
+    use crate::state_machine::schema::command::{BizLog, RequestKey, Return, Submit};
+
+    fn command(n: usize) -> Command {
+        match n % 2 {
+            0 => Command::Return(Return { executions: Vec::new(), started: false }),
+            _ => Command::BizLog(BizLog { lines: Vec::new() }),
+        }
+    }
+
+    #[test]
+    fn higher_priority_queue_goes_first_and_order_is_preserved() {
+        let mut queues = CommandQueues::new();
+        for n in 0..6 {
+            queues.push(
+                if n % 2 == 0 { AdmissionQueue::Completion } else { AdmissionQueue::Log },
+                command(n),
+                n,
+            );
+        }
+        let order: Vec<_> = queues.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
+        assert_eq!(order, [0, 2, 4, 1, 3, 5]);
+    }
+
+    #[test]
+    fn promoted_logs_precede_later_completions() {
+        let mut queues = CommandQueues::new();
+        (0..4).for_each(|n| queues.push(AdmissionQueue::Log, command(1), n));
+        queues.push(AdmissionQueue::Completion, command(0), 10);
+        queues.promote_logs(|n| n % 2 == 1);
+        queues.push(AdmissionQueue::Completion, command(0), 11);
+        let order: Vec<_> = queues.take_entry(|_| false).into_iter().map(|(_, n)| n).collect();
+        assert_eq!(order, [10, 1, 3, 11, 0, 2]);
+    }
+
+    #[test]
+    fn an_entry_is_bounded_and_the_rest_waits() {
+        let mut queues = CommandQueues::new();
+        (0..10_000).for_each(|n| queues.push(AdmissionQueue::Completion, Command::Tick, n));
+        let sizes: Vec<_> =
+            std::iter::from_fn(|| Some(queues.take_entry(|_| false).len()).filter(|len| *len > 0)).collect();
+        assert_eq!(sizes, [4096, 4096, 1808]);
+    }
+
+    fn submit(group: &str, jobs: usize) -> Command {
+        let (task, kind) = (TaskId::new("t").unwrap(), Kind::new("k").unwrap());
+        let job = Arc::new(JobSpec::new(NodeGroup::new(group).unwrap(), task, kind));
+        Command::Submit(Submit { request: RequestKey::None, jobs: vec![job; jobs], rejected: Vec::new() })
+    }
+
+    #[test]
+    fn params_count_towards_the_size_of_an_entry() {
+        let mut queues = CommandQueues::new();
+        for n in 0..100 {
+            let Command::Submit(mut submit) = submit("trade", 1) else { unreachable!() };
+            Arc::make_mut(&mut submit.jobs[0]).params.insert("p".into(), "x".repeat(60_000));
+            queues.push(AdmissionQueue::Request, Command::Submit(submit), n);
+        }
+        let bytes: usize = queues.take_entry(|_| false).iter().map(|(command, _)| encoded_len(command)).sum();
+        assert!((ENTRY_BYTES_MAX / 2..=ENTRY_BYTES_MAX).contains(&bytes), "{bytes} bytes");
+    }
+
+    /// Returns the origins in the next entry, given that the group `flood` has a backlog.
+    fn next(queues: &mut CommandQueues<&'static str>) -> Vec<&'static str> {
+        queues.take_entry(|group| group.as_str() == "flood").into_iter().map(|(_, origin)| origin).collect()
+    }
+
+    #[test]
+    fn backlogged_group_is_throttled_without_delaying_others() {
+        let mut queues = CommandQueues::new();
+        (0..3).for_each(|_| queues.push(AdmissionQueue::Request, submit("flood", 1024), "flood"));
+        for entry in 0..12 {
+            queues.push(AdmissionQueue::Completion, command(0), "result");
+            queues.push(AdmissionQueue::Request, submit("shop", 1024), "shop");
+            queues.push(AdmissionQueue::Request, Command::Tick, "act");
+            queues.push(AdmissionQueue::Log, command(1), "log");
+            let mut taken = next(&mut queues);
+            taken.sort_unstable();
+            let flood = (entry % 4 == 0).then_some("flood");
+            let all: Vec<_> = ["act"].into_iter().chain(flood).chain(["log", "result", "shop"]).collect();
+            assert_eq!(taken, all, "entry {entry}");
+        }
+    }
+
+    #[test]
+    fn idle_entries_bypass_the_throttle_and_debt_is_capped() {
+        let mut queues = CommandQueues::new();
+        (0..101).for_each(|_| queues.push(AdmissionQueue::Request, submit("flood", 1024), "flood"));
+        (0..100).for_each(|_| assert_eq!(next(&mut queues), ["flood"]));
+        let beside_a_result = |_: &usize| {
+            queues.push(AdmissionQueue::Completion, command(0), "result");
+            next(&mut queues).contains(&"flood")
+        };
+        assert_eq!((1..100).find(beside_a_result), Some(8));
+    }
+}

@@ -1,0 +1,243 @@
+//! Enforces the cluster limits `group_submits_max`, `token_submits_max` and `group_waiting_max`: the
+//! submission rate per node group and per token, and the waiting runs per node group.
+//!
+//! The rate limits use the generic cell rate algorithm (GCRA). The leader holds the state in memory, so a new
+//! leader starts from zero. Waiting runs are counted once a second.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::domain::{JobSpec, NodeGroup};
+use crate::jobtracker::JobTracker;
+use crate::state_machine::StateMachine;
+use crate::state_machine::schema::limits::Limits;
+
+/// An idle submitter may send this much time's worth of jobs at once. A single request may be of any size.
+const BURST: Duration = Duration::from_secs(1);
+/// The retry delay for a group that has too many waiting runs. They have been counted again by then.
+const GROUP_FULL_RETRY: Duration = Duration::from_secs(1);
+
+/// How often the limits are read and the waiting runs are counted.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the node stops.
+pub(crate) async fn watch(tracker: JobTracker) {
+    let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            _ = ticker.tick() => tracker.with_state(|machine| tracker.quotas().refresh(Instant::now(), machine)),
+            () = tracker.stopping().cancelled() => return,
+        }
+    }
+}
+
+/// The limit that a request exceeded.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct QuotaExceeded {
+    pub(crate) retry_after: Duration,
+    /// Names the limit, its value, and the node group or token.
+    pub(crate) message: String,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Quotas {
+    /// Whether any limit is set. Most clusters have none, and then nothing is counted.
+    enabled: AtomicBool,
+    state: Mutex<QuotaState>,
+}
+
+#[derive(Debug, Default)]
+struct QuotaState {
+    group_rate: u64,
+    token_rate: u64,
+    waiting_max: u64,
+    full: BTreeSet<NodeGroup>,
+    /// The theoretical arrival time per group and token: when its submissions so far would be complete at the
+    /// allowed rate.
+    charged_until: BTreeMap<QuotaKey, Instant>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum QuotaKey {
+    Group(NodeGroup),
+    Token(String),
+}
+
+impl Quotas {
+    /// Reloads the limits and determines which groups have too many waiting runs. Called once a second.
+    fn refresh(&self, now: Instant, machine: &StateMachine) {
+        let limits = &machine.tables().meta().limits;
+        let any = has_any_quota(limits);
+        if any || self.enabled.load(Ordering::Relaxed) {
+            let full = match limits.group_waiting_max {
+                0 => BTreeSet::new(),
+                limit => {
+                    let waiting = machine.tables().backlogs().into_iter();
+                    waiting.filter(|(_, runs)| *runs >= limit).map(|(group, _)| group).collect()
+                }
+            };
+            let mut state = self.state.lock();
+            state.charged_until.retain(|_, until| *until > now);
+            (state.group_rate, state.token_rate) = (limits.group_submits_max, limits.token_submits_max);
+            (state.waiting_max, state.full) = (limits.group_waiting_max, full);
+        }
+        self.enabled.store(any, Ordering::Relaxed);
+    }
+
+    /// Charges all jobs of a request to the quotas, or none of them. A full group still accepts a job for
+    /// which `is_active` is true, because a duplicate task id adds no job.
+    ///
+    /// # Errors
+    /// Fails if the request would exceed a limit.
+    pub(crate) fn charge<'a>(
+        &self,
+        now: Instant,
+        jobs: impl Iterator<Item = &'a JobSpec> + Clone,
+        is_active: impl Fn(&JobSpec) -> bool,
+    ) -> Result<(), QuotaExceeded> {
+        if !self.enabled.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        // `is_active` locks the tables, and `refresh` takes this lock while it holds the tables, so release
+        // it first.
+        let (waiting_max, full) = {
+            let state = self.state.lock();
+            (state.waiting_max, state.full.clone())
+        };
+        if let Some(job) = jobs.clone().find(|job| full.contains(&job.node_group) && !is_active(job)) {
+            let message = format!(
+                "node group \"{}\" is full (`group_waiting_max` = {waiting_max} runs); retry when some have started, or \
+                 raise the limit with `raftsman cluster limits`",
+                job.node_group
+            );
+            return Err(QuotaExceeded { retry_after: GROUP_FULL_RETRY, message });
+        }
+        let state = &mut *self.state.lock();
+        let mut wanted = BTreeMap::<QuotaKey, u64>::new();
+        for job in jobs {
+            if state.group_rate > 0 {
+                *wanted.entry(QuotaKey::Group(job.node_group.clone())).or_default() += 1;
+            }
+            if state.token_rate > 0 && !job.submitted_by.is_empty() {
+                *wanted.entry(QuotaKey::Token(job.submitted_by.clone())).or_default() += 1;
+            }
+        }
+        let ahead = |key: &QuotaKey| {
+            state.charged_until.get(key).map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
+        };
+        if let Some(key) = wanted.keys().max_by_key(|key| ahead(key))
+            && let Some(excess) = ahead(key).checked_sub(BURST)
+        {
+            let retry_after = excess + Duration::from_millis(1);
+            let (subject, limit, rate) = match key {
+                QuotaKey::Group(group) => {
+                    (format!("node group \"{group}\""), "group_submits_max", state.group_rate)
+                }
+                QuotaKey::Token(token) => {
+                    (format!("token \"{token}\""), "token_submits_max", state.token_rate)
+                }
+            };
+            let message = format!(
+                "{subject} exceeded its rate limit (`{limit}` = {rate} jobs/s); retry after {} ms",
+                retry_after.as_millis()
+            );
+            return Err(QuotaExceeded { retry_after, message });
+        }
+        for (key, jobs) in wanted {
+            let rate = match key {
+                QuotaKey::Group(_) => state.group_rate,
+                QuotaKey::Token(_) => state.token_rate,
+            };
+            let until = state.charged_until.entry(key).or_insert(now);
+            *until = (*until).max(now) + Duration::from_secs(1).mul_f64(jobs as f64 / rate as f64);
+        }
+        Ok(())
+    }
+}
+
+fn has_any_quota(limits: &Limits) -> bool {
+    [limits.group_submits_max, limits.token_submits_max, limits.group_waiting_max]
+        .iter()
+        .any(|limit| *limit > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::domain::{Kind, TaskId};
+
+    fn jobs(group: &str, by: &str, count: usize) -> Vec<JobSpec> {
+        let one = || {
+            let (group, task) = (NodeGroup::new(group).unwrap(), TaskId::new("t").unwrap());
+            let mut spec = JobSpec::new(group, task, Kind::new("k").unwrap());
+            spec.submitted_by = by.into();
+            spec
+        };
+        (0..count).map(|_| one()).collect()
+    }
+
+    fn quotas(group_rate: u64, token_rate: u64, full: &[&str]) -> Quotas {
+        let full = full.iter().map(|name| NodeGroup::new(*name).unwrap()).collect();
+        let state = QuotaState { group_rate, token_rate, full, ..QuotaState::default() };
+        Quotas { enabled: true.into(), state: Mutex::new(state) }
+    }
+
+    #[test]
+    fn rate_limited_submitter_succeeds_after_retry_delay() {
+        let quotas = quotas(100, 0, &[]);
+        let begun = Instant::now();
+        let mut now = begun;
+        let mut rejected = 0;
+        for _ in 0..1000 {
+            if let Err(QuotaExceeded { retry_after: pause, .. }) =
+                quotas.charge(now, jobs("trade", "", 1).iter(), |_| false)
+            {
+                rejected += 1;
+                now += pause;
+                assert_eq!(quotas.charge(now, jobs("trade", "", 1).iter(), |_| false), Ok(()));
+            }
+        }
+        assert!(rejected > 800, "{rejected}");
+        let seconds = (now - begun).as_secs_f64();
+        assert!((8.8..=9.2).contains(&seconds), "a thousand took {seconds} s");
+        assert_eq!(
+            quotas.charge(now, jobs("shop", "", 1).iter(), |_| false),
+            Ok(()),
+            "other groups are not limited"
+        );
+    }
+
+    #[test]
+    fn the_largest_limit_does_not_hide_the_others() {
+        assert!(!has_any_quota(&Limits::default()));
+        assert!(has_any_quota(&Limits {
+            group_submits_max: u64::MAX,
+            group_waiting_max: 1,
+            ..Limits::default()
+        }));
+    }
+
+    #[test]
+    fn large_request_is_accepted_and_delays_later_ones() {
+        let quotas = quotas(0, 100, &["full"]);
+        let now = Instant::now();
+        assert_eq!(quotas.charge(now, jobs("trade", "ann", 1000).iter(), |_| false), Ok(()));
+        let QuotaExceeded { retry_after: pause, message } =
+            quotas.charge(now, jobs("shop", "ann", 1).iter(), |_| false).unwrap_err();
+        assert!(
+            message.starts_with("token \"ann\" exceeded its rate limit (`token_submits_max` = 100"),
+            "{message}"
+        );
+        assert_eq!(pause.as_secs(), 9, "ten seconds were charged, minus one second of burst");
+        assert_eq!(quotas.charge(now, jobs("shop", "bob", 1).iter(), |_| false), Ok(()));
+        assert_eq!(
+            quotas.charge(now, jobs("full", "bob", 1).iter(), |_| false).unwrap_err().retry_after,
+            GROUP_FULL_RETRY
+        );
+    }
+}

@@ -1,0 +1,218 @@
+//! Builds the next log entry from the queued commands, a tick if anything is due, and piggybacked dispatches.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::LeaderState;
+use super::proposal::{BuiltEntry, InFlightEntry, Origin};
+use crate::domain::{JobSpec, Kind, NodeGroup, SessionId, Timestamp};
+use crate::jobtracker::dispatch::{Event, Intent, ReadyCounts};
+use crate::jobtracker::leader::admission::controller::AdmissionQueue;
+use crate::state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::row::JobRow;
+use crate::state_machine::{BaseError, Command, LogEntry, StateMachine};
+
+/// When many runs become due together, only this many are dispatched in the same entry as the tick, and the
+/// rest in the next entry. Each one may need a disk read, which blocks the leader's loop.
+const PREDICTED_DUE_MAX: usize = 32;
+
+impl LeaderState {
+    /// Builds the next entry with the timestamp `at`, or returns `None` if there is nothing to propose.
+    pub(in crate::jobtracker::leader) fn build_entry(
+        &mut self,
+        now: Instant,
+        at: Timestamp,
+    ) -> Option<BuiltEntry> {
+        if self.is_backing_off(now) {
+            return None;
+        }
+        self.queue_group_stats(at);
+        let (roster, machine) = (self.dispatcher.roster(), &self.machine);
+        let mut taken = self.queues.take_entry(|group| {
+            // Throttling submissions gains nothing if no run of the group can start.
+            roster.sessions(group).next().is_some() && {
+                let machine = machine.read();
+                let indexes = machine.tables().indexes();
+                indexes.ready(group).is_some() && !indexes.is_paused(group)
+            }
+        });
+        if !self.ticking && self.next_due.is_some_and(|due| due <= at) {
+            self.ticking = true;
+            taken.push((Command::Tick, Origin::Tick));
+        }
+        let expected = self.predict_ready(now, at, &taken);
+        taken.extend(self.dispatches(now));
+        if taken.is_empty() {
+            return None;
+        }
+        let (commands, origins): (_, Vec<Origin>) = taken.into_iter().unzip();
+        let received =
+            origins.iter().filter_map(Origin::received).min().unwrap_or_else(tokio::time::Instant::now);
+        Some((LogEntry { at, commands }, InFlightEntry { origins, received, expected }))
+    }
+
+    /// Queues the node groups' statistics once a minute. They are not urgent, so they have the lowest
+    /// priority.
+    fn queue_group_stats(&mut self, at: Timestamp) {
+        if !self.stats.is_due(at) {
+            return;
+        }
+        match self.stats.take_samples(at, &self.machine.read()) {
+            Ok(commands) => {
+                commands.into_iter().for_each(|stats| {
+                    self.queues.push(AdmissionQueue::Log, Command::Stats(stats), Origin::Internal);
+                });
+            }
+            // A disk failure here also fails the next entry, which stops the node.
+            Err(error) => tracing::error!(%error, "failed to collect node group statistics for this minute"),
+        }
+    }
+
+    /// Predicts which runs the entry's commands make ready and which slots they free, so that the same entry
+    /// can dispatch them.
+    fn predict_ready(
+        &mut self,
+        now: Instant,
+        at: Timestamp,
+        taken: &[(Command, Origin)],
+    ) -> Vec<(NodeGroup, Kind, usize)> {
+        let mut expected: BTreeMap<(NodeGroup, Kind), usize> = BTreeMap::new();
+        let mut expect = |spec: &JobSpec| {
+            *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
+        };
+        for (command, origin) in taken {
+            if let Command::Submit(submit) = command.innermost() {
+                let at_once =
+                    submit.jobs.iter().filter(|spec| spec.one_shot_due(at).is_some_and(|due| due <= at));
+                at_once.for_each(|spec| expect(spec));
+            }
+            if let Command::Tick = command {
+                // A disk failure here also fails the entry, which stops the node.
+                self.due_jobs(at).unwrap_or_default().iter().for_each(|job| expect(&job.spec));
+            }
+            if let Origin::Completed { session, executions, .. } = origin {
+                let (session, executions) = (*session, executions.clone());
+                self.dispatcher.step(now, Event::Freed { session, executions });
+                self.mark_dirty_group_of(session);
+            }
+        }
+        let expected: Vec<_> =
+            expected.into_iter().map(|((group, kind), count)| (group, kind, count)).collect();
+        for (group, kind, count) in &expected {
+            *self.expected.entry(group.clone()).or_default().entry(kind.clone()).or_default() += count;
+            self.dirty.insert(group.clone());
+        }
+        expected
+    }
+
+    /// Returns the first jobs that have a run due by `at`.
+    fn due_jobs(&self, at: Timestamp) -> Result<Vec<Arc<JobRow>>, BaseError> {
+        let machine = self.machine.read();
+        let tables = machine.tables();
+        let due = tables.indexes().due(at).take(PREDICTED_DUE_MAX);
+        due.filter_map(|waiter| tables.job_row(waiter.job()).transpose()).collect()
+    }
+
+    fn dispatches(&mut self, now: Instant) -> Vec<(Command, Origin)> {
+        if self.dirty.is_empty() {
+            return Vec::new();
+        }
+        let dirty = std::mem::take(&mut self.dirty);
+        self.settle_quarantine();
+        let mut suspects = Vec::new();
+        let mut with_suspects = BTreeSet::new();
+        let mut groups = BTreeMap::new();
+        {
+            let machine = Arc::clone(&self.machine);
+            let machine = machine.read();
+            dirty.iter().for_each(|group| self.count_executing(now, &machine, group));
+            for group in dirty {
+                let Some(mut ready) = self.estimate_ready(&machine, &group) else { continue };
+                if let Some(queue) = machine.tables().indexes().ready(&group).filter(|it| it.has_suspects()) {
+                    if machine.feature_level() < level::EXTENSIONS {
+                        suspects.extend(self.dispatch_around_suspects(&machine, &group, queue));
+                        continue;
+                    }
+                    if let Some(suspect) = self.quarantine(&machine, &group, queue) {
+                        suspects.push(suspect);
+                        self.count_executing(now, &machine, &group);
+                    }
+                    for (kind, count) in queue.suspect_counts() {
+                        ready.entry(kind.clone()).and_modify(|ready| *ready = ready.saturating_sub(count));
+                    }
+                    with_suspects.extend(self.dispatcher.roster().sessions(&group));
+                }
+                groups.insert(group, ready);
+            }
+        }
+        let intents = self.dispatcher.step(now, Event::Ready { groups });
+        let dispatch = |intent| match intent {
+            Intent::Dispatch { session, runs_max } => {
+                let origin = Origin::Dispatch { session, requested: runs_max };
+                let dispatch = Dispatch { session, runs_max };
+                let command = match with_suspects.contains(&session) {
+                    true => Command::DispatchOnly(DispatchOnly { dispatch, class: RunClass::Ordinary }),
+                    false => Command::Dispatch(dispatch),
+                };
+                Some((command, origin))
+            }
+            Intent::Offline { .. }
+            | Intent::Terminate { .. }
+            | Intent::Reclaim { .. }
+            | Intent::Redispatch { .. } => None,
+        };
+        suspects.into_iter().chain(intents.into_iter().filter_map(dispatch)).collect()
+    }
+
+    /// Refreshes the dispatcher's execution counts from the tables, which may be ahead of the replies that
+    /// the leader has processed.
+    fn count_executing(&mut self, now: Instant, machine: &StateMachine, group: &NodeGroup) {
+        let sessions: Vec<SessionId> = self.dispatcher.roster().sessions(group).collect();
+        for session in sessions {
+            let indexes = machine.tables().indexes();
+            let executing = indexes.executing_on(session);
+            // A TaskTracker that runs a suspected poison job receives no other runs.
+            let is_quarantined =
+                indexes.has_suspect(session) || self.quarantining.get(group) == Some(&session);
+            let slots = if is_quarantined { 0 } else { indexes.slots(session) };
+            self.dispatcher.step(now, Event::Synced { session, executing, slots });
+        }
+    }
+
+    /// Estimates a group's ready runs, including those that in-flight entries make ready and excluding those
+    /// that in-flight dispatches will take.
+    fn estimate_ready(&self, machine: &StateMachine, group: &NodeGroup) -> Option<ReadyCounts> {
+        // A paused group becomes dirty again when it is resumed.
+        if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {
+            return None;
+        }
+        let mut ready: ReadyCounts = self.expected.get(group).cloned().unwrap_or_default();
+        if let Some(kinds) = machine.tables().indexes().ready(group) {
+            for (kind, ranks) in kinds.kinds() {
+                *ready.entry(kind.clone()).or_default() += ranks.len();
+            }
+        }
+        let mut requested = self.dispatcher.roster().reserved(group) as usize;
+        for count in ready.values_mut() {
+            let taken = requested.min(*count);
+            *count -= taken;
+            requested -= taken;
+        }
+        Some(ready)
+    }
+
+    pub(super) fn reduce_expected(&mut self, group: &NodeGroup, kind: &Kind, count: usize) {
+        let Some(ready) = self.expected.get_mut(group) else { return };
+        if let Some(expected) = ready.get_mut(kind) {
+            *expected = expected.saturating_sub(count);
+            if *expected == 0 {
+                ready.remove(kind);
+            }
+        }
+        if ready.is_empty() {
+            self.expected.remove(group);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Quarantines suspected poison jobs ("suspects"): runs that have lost their TaskTracker twice and may be
+//! causing it to crash.
+//!
+//! A TaskTracker that executes a suspect receives no further runs, so that another crash does not count
+//! against unrelated runs again. At most a quarter of the TaskTrackers that accept the same kinds, but at
+//! least one, are quarantined at a time. Other suspects wait, and ordinary runs overtake them.
+//!
+//! Below feature level 7, a dispatch cannot skip a suspect. The leader then dispatches up to the first
+//! suspect, one command at a time, and every TaskTracker may be quarantined.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::LeaderState;
+use super::proposal::Origin;
+use crate::domain::{Kind, NodeGroup, SessionId};
+use crate::state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
+use crate::state_machine::{Command, ReadyGroup, StateMachine};
+
+/// One in this many TaskTrackers may be quarantined.
+const QUARANTINE_SHARE: usize = 4;
+
+impl LeaderState {
+    /// Dispatches the group's next suspect if it is first in the queue and another TaskTracker may be
+    /// quarantined. The least loaded TaskTracker receives it.
+    pub(super) fn quarantine(
+        &mut self,
+        machine: &StateMachine,
+        group: &NodeGroup,
+        ready: &ReadyGroup,
+    ) -> Option<(Command, Origin)> {
+        // One at a time, since the tables count a quarantined session only after its dispatch is applied.
+        if self.quarantining.contains_key(group) {
+            return None;
+        }
+        let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
+        let may_start = |kinds: &BTreeSet<Kind>| {
+            let pool: Vec<SessionId> = roster.pool(group, kinds).collect();
+            let quarantined = pool.iter().filter(|session| indexes.has_suspect(**session)).count();
+            quarantined < (pool.len() / QUARANTINE_SHARE).max(1)
+                && ready.first(kinds, RunClass::SuspectedPoison).is_some_and(|suspect| {
+                    ready.first(kinds, RunClass::Ordinary).is_none_or(|ordinary| suspect < ordinary)
+                })
+        };
+        let mut pools = BTreeMap::new();
+        let load = |session| indexes.executing_on(session) + roster.reserved_of(session) as usize;
+        let (session, ..) = roster
+            .free_trackers(group)
+            .into_iter()
+            .filter(|(_, _, kinds)| *pools.entry(*kinds).or_insert_with(|| may_start(kinds)))
+            .min_by_key(|(session, ..)| load(*session))?;
+        self.dispatcher.reserve(session, 1);
+        self.quarantining.insert(group.clone(), session);
+        let dispatch =
+            DispatchOnly { dispatch: Dispatch { session, runs_max: 1 }, class: RunClass::SuspectedPoison };
+        Some((Command::DispatchOnly(dispatch), Origin::Dispatch { session, requested: 1 }))
+    }
+
+    /// Clears the quarantine markers of dispatches that are no longer in flight.
+    pub(super) fn settle_quarantine(&mut self) {
+        let roster = self.dispatcher.roster();
+        self.quarantining.retain(|_, session| roster.reserved_of(*session) > 0);
+    }
+
+    /// Returns the next dispatch for a group that has a suspect, below feature level 7. Only one such
+    /// dispatch is in flight at a time.
+    pub(super) fn dispatch_around_suspects(
+        &mut self,
+        machine: &StateMachine,
+        group: &NodeGroup,
+        ready: &ReadyGroup,
+    ) -> Option<(Command, Origin)> {
+        if self.dispatcher.roster().reserved(group) > 0 {
+            return None;
+        }
+        let (session, runs_max) = self.choose_around_suspects(machine, group, ready)?;
+        self.dispatcher.reserve(session, runs_max);
+        Some((
+            Command::Dispatch(Dispatch { session, runs_max }),
+            Origin::Dispatch { session, requested: runs_max },
+        ))
+    }
+
+    fn choose_around_suspects(
+        &self,
+        machine: &StateMachine,
+        group: &NodeGroup,
+        ready: &ReadyGroup,
+    ) -> Option<(SessionId, u32)> {
+        let mut for_suspect: Option<(usize, SessionId)> = None;
+        for (session, free, kinds) in self.dispatcher.roster().free_trackers(group) {
+            match ready.before_suspect(kinds) {
+                (0, false) => {}
+                (0, true) => {
+                    let executing = machine.tables().indexes().executing_on(session);
+                    for_suspect = for_suspect.into_iter().chain([(executing, session)]).min();
+                }
+                (others, _) => return Some((session, free.min(u32::try_from(others).unwrap_or(u32::MAX)))),
+            }
+        }
+        for_suspect.map(|(_, session)| (session, 1))
+    }
+}

@@ -1,0 +1,518 @@
+//! Handles the messages that TaskTrackers send on their session streams, and sends the leader's messages to
+//! them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use tokio::sync::mpsc;
+
+use super::LeaderState;
+use super::cleanup_schedule::{BACKLOG_RUNS, RETENTION_OVERSHOOT_MAX};
+use super::proposal::{Origin, PendingSession};
+use crate::domain::{ExecutionId, Millis, RunId, SessionId};
+use crate::fault_injection::failpoint::failpoint;
+use crate::fault_injection::planted::{self, Bug};
+use crate::jobtracker::dispatch::{Attachment, Event};
+use crate::jobtracker::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
+use crate::jobtracker::session::{
+    ExecutionResult, FromTracker, Hello, LogLines, Outbox, Sample, SessionRejection, ToTracker,
+};
+use crate::state_machine::schema::command::{
+    BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
+    TrackerOffline, TrackerOnline, TrackerSample,
+};
+use crate::state_machine::schema::reply::{CompleteReply, Push};
+use crate::state_machine::schema::row::{ActiveState, TrackerRow};
+use crate::state_machine::{BaseError, Command, ReadyGroup, StateMachine};
+
+/// The number of heartbeats between comparisons of a session's executions with the ones that its TaskTracker
+/// reports as running.
+const RECONCILE_EVERY: u64 = 10;
+/// An execution that was pushed within this time may still be in transit.
+const RECONCILE_GRACE: Millis = Millis::from_secs(5);
+
+/// A session's open stream.
+#[derive(Debug)]
+pub(super) struct OpenStream {
+    pub(super) number: u64,
+    /// The stream's sequence number within the TaskTracker process, from its hello.
+    pub(super) stream_number: u64,
+    pub(super) outbox: Outbox,
+}
+
+/// A message with more bytes of results is split into several commands: replicas reject a command above 16 MiB.
+const COMPLETE_BYTES_MAX: usize = 2 << 20;
+
+impl LeaderState {
+    pub(super) fn handle_hello(
+        &mut self,
+        hello: Hello,
+        outbox: Outbox,
+        stream: u64,
+    ) -> Result<(), BaseError> {
+        let known = self.machine.read().tables().tracker_row(&hello.node_group, &hello.identity)?;
+        let rival =
+            known.filter(|row| row.is_online() && row.incarnation != hello.start).map(|row| row.session);
+        if rival.is_some_and(|session| self.dispatcher.roster().is_attached(session)) {
+            // The other process still has a stream and may be alive. Two processes must not hold one
+            // identity.
+            send(&outbox, ToTracker::Rejected(SessionRejection::IdentityInUse));
+            return Ok(());
+        }
+        let command = Command::TrackerOnline(TrackerOnline {
+            node_group: hello.node_group.clone(),
+            identity: hello.identity.clone(),
+            incarnation: hello.start,
+            capacity: hello.capacity,
+            kinds: hello.kinds.iter().cloned().collect(),
+            held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
+        });
+        self.queues.push(
+            AdmissionQueue::Completion,
+            command,
+            Origin::Hello(Box::new(PendingSession { hello, outbox, stream })),
+        );
+        Ok(())
+    }
+
+    pub(super) fn handle_tracker_message(
+        &mut self,
+        now: Instant,
+        session: SessionId,
+        message: FromTracker,
+        permit: AdmissionPermit,
+    ) -> Result<(), BaseError> {
+        match message {
+            FromTracker::Completed { results, has_room } => {
+                if has_room {
+                    self.dispatcher.step(now, Event::Accepting { session, accepting: true });
+                }
+                let results = self.drop_foreign_results(session, results);
+                self.queue_results(session, results, permit);
+            }
+            FromTracker::Returned { mut executions, began: started } => {
+                let foreign = self.foreign_executions(session, executions.iter().copied());
+                executions.retain(|execution| !foreign.contains(execution));
+                self.dispatcher.step(now, Event::Returned { session });
+                let command = Command::Return(Return { executions: executions.clone(), started });
+                self.queues.push(
+                    AdmissionQueue::Completion,
+                    command,
+                    Origin::Completed { session, executions, _permit: permit },
+                );
+            }
+            FromTracker::BizLogs(lines) => self.queue_biz_logs(session, lines, permit),
+            FromTracker::Heartbeat { sequence, running } => {
+                if sequence.is_multiple_of(RECONCILE_EVERY) {
+                    self.reconcile(session, &running)?;
+                }
+            }
+            FromTracker::Unknown(executions) => {
+                let known = self.owned_executions(session, executions);
+                let command =
+                    Command::Reclaim(Reclaim { executions: known.clone(), reason: ReclaimReason::Unknown });
+                self.queues.push(
+                    AdmissionQueue::Completion,
+                    command,
+                    Origin::Completed { session, executions: known, _permit: permit },
+                );
+            }
+            FromTracker::Accepting(accepting) => {
+                self.dispatcher.step(now, Event::Accepting { session, accepting });
+                self.mark_dirty_group_of(session);
+            }
+            FromTracker::Resize(capacity) => self.resize(session, capacity)?,
+            FromTracker::Samples(samples) => self.queue_samples(session, samples, permit),
+            FromTracker::Left => self.propose_offline(session, OfflineReason::Left),
+        }
+        Ok(())
+    }
+
+    /// Applies a concurrency change that the TaskTracker requested, as if its hello had specified the new
+    /// value.
+    fn resize(&mut self, session: SessionId, capacity: u32) -> Result<(), BaseError> {
+        let machine = Arc::clone(&self.machine);
+        let machine = machine.read();
+        let Some((node_group, identity)) = machine.tables().indexes().session(session).cloned() else {
+            return Ok(());
+        };
+        let Some(row) = machine.tables().tracker_row(&node_group, &identity)? else { return Ok(()) };
+        if row.is_online() && row.session == session {
+            let (incarnation, kinds) = (row.incarnation, row.kinds.clone());
+            let override_messages = machine.tables().indexes().executions_of(session).collect();
+            let online = TrackerOnline {
+                node_group,
+                identity,
+                incarnation,
+                capacity,
+                kinds,
+                held_executions: override_messages,
+            };
+            self.queues.push(AdmissionQueue::Completion, Command::TrackerOnline(online), Origin::Internal);
+        }
+        Ok(())
+    }
+
+    /// Returns the executions that belong to a different TaskTracker, which this session must not affect.
+    fn foreign_executions(
+        &self,
+        session: SessionId,
+        executions: impl Iterator<Item = ExecutionId>,
+    ) -> BTreeSet<ExecutionId> {
+        let machine = self.machine.read();
+        let name = machine.tables().indexes().session(session);
+        executions.filter(|execution| machine.tables().is_foreign_execution(*execution, name)).collect()
+    }
+
+    /// Removes the results of other TaskTrackers' executions. They are acknowledged as stale and change
+    /// nothing.
+    fn drop_foreign_results(
+        &mut self,
+        session: SessionId,
+        mut results: Vec<ExecutionResult>,
+    ) -> Vec<ExecutionResult> {
+        let foreign = self.foreign_executions(session, results.iter().map(|result| result.execution));
+        if !foreign.is_empty() {
+            tracing::warn!(%session, strangers = ?foreign, "a TaskTracker sent results for executions that belong to another TaskTracker");
+            results.retain(|result| !foreign.contains(&result.execution));
+            let stale = foreign.into_iter().map(|execution| (execution, CompleteReply::Stale)).collect();
+            self.send_to(session, ToTracker::CompletedAck(stale));
+        }
+        results
+    }
+
+    fn queue_results(&mut self, session: SessionId, results: Vec<ExecutionResult>, permit: AdmissionPermit) {
+        // A finished execution can no longer write log lines, so its queued lines must precede its result.
+        let is_session_log =
+            |origin: &Origin| matches!(origin, Origin::BizLogs { session: by, .. } if *by == session);
+        self.queues.promote_logs(is_session_log);
+        self.record_durations(session, &results);
+        let completion = |result: ExecutionResult| Completion {
+            execution: result.execution,
+            run: result.run.unwrap_or_default(),
+            outcome: result.outcome,
+            resent: result.resent,
+        };
+        let mut push = |results: Vec<Completion>, permit| {
+            let executions = results.iter().map(|result| result.execution).collect();
+            let origin = Origin::Completed { session, executions, _permit: permit };
+            self.queues.push(AdmissionQueue::Completion, Command::Complete(Complete { results }), origin);
+        };
+        let (mut part, mut bytes) = (Vec::with_capacity(results.len()), 0);
+        for result in results {
+            if bytes >= COMPLETE_BYTES_MAX {
+                push(std::mem::take(&mut part), permit.for_part());
+                bytes = 0;
+            }
+            bytes += result.outcome.result.len() + result.outcome.error.len();
+            part.push(completion(result));
+        }
+        push(part, permit);
+    }
+
+    /// Records execution durations. A result that is resent on another stream counts twice in the time
+    /// series, but not in the tables.
+    fn record_durations(&mut self, session: SessionId, results: &[ExecutionResult]) {
+        let machine = Arc::clone(&self.machine);
+        if let Some((group, _)) = machine.read().tables().indexes().session(session) {
+            self.stats.record_executions(group, results.iter().filter_map(|result| result.took));
+        }
+    }
+
+    fn queue_biz_logs(&mut self, session: SessionId, lines: Vec<LogLines>, permit: AdmissionPermit) {
+        let last = |lines: &LogLines| (lines.first + lines.lines.len() as u64).saturating_sub(1);
+        let up_to = lines.iter().map(|lines| (lines.execution, last(lines))).collect();
+        // Lines for other TaskTrackers' executions are acknowledged and dropped, like lines that arrive too
+        // late.
+        let foreign = self.foreign_executions(session, lines.iter().map(|lines| lines.execution));
+        let lines = lines.into_iter().filter(|lines| !foreign.contains(&lines.execution)).map(|lines| {
+            let LogLines { execution, first, lines } = lines;
+            ExecutionLines { execution, first, lines }
+        });
+        let command = Command::BizLog(BizLog { lines: lines.collect() });
+        self.queues.push(AdmissionQueue::Log, command, Origin::BizLogs { session, up_to, _permit: permit });
+    }
+
+    fn queue_samples(&mut self, session: SessionId, samples: Vec<Sample>, permit: AdmissionPermit) {
+        let machine = Arc::clone(&self.machine);
+        let machine = machine.read();
+        let Some((node_group, identity)) = machine.tables().indexes().session(session) else { return };
+        let up_to = samples.iter().map(|sample| sample.number).max().unwrap_or(0);
+        let trackers = samples.into_iter().map(|sample| TrackerSample {
+            minute: sample.minute,
+            node_group: node_group.clone(),
+            identity: identity.clone(),
+            stats: sample.stats,
+        });
+        let command = Command::Stats(Stats { trackers: trackers.collect(), ..Stats::default() });
+        self.queues.push(AdmissionQueue::Log, command, Origin::Samples { session, up_to, _permit: permit });
+    }
+
+    /// Asks the TaskTracker about executions that the tables assign to it but it does not report, once they
+    /// are old enough to have arrived. This is LTS's JobAsk.
+    fn reconcile(&mut self, session: SessionId, running: &BTreeSet<ExecutionId>) -> Result<(), BaseError> {
+        let machine = self.machine.read();
+        let (indexes, now) = (machine.tables().indexes(), machine.now());
+        let mut missing = Vec::new();
+        for execution in indexes.executions_of(session).filter(|execution| !running.contains(execution)) {
+            let Some((run, _)) = indexes.execution(execution) else { continue };
+            let Some(live) = machine.tables().active_run(run)? else { continue };
+            if let ActiveState::Executing { since, .. } = live.state
+                && now.since(since) > RECONCILE_GRACE
+            {
+                missing.push(execution);
+            }
+        }
+        drop(machine);
+        if !missing.is_empty() && !planted::is(Bug::LostPushStaysLost) {
+            self.send_to(session, ToTracker::Ask(missing));
+        }
+        Ok(())
+    }
+
+    /// Sends a session the drain state and concurrency that operators have set for its TaskTracker.
+    pub(super) fn send_overrides(&mut self, session: SessionId) -> Result<(), BaseError> {
+        let row = {
+            let machine = self.machine.read();
+            let tables = machine.tables();
+            match tables.indexes().session(session) {
+                Some((group, identity)) => tables.tracker_row(group, identity)?,
+                None => None,
+            }
+        };
+        if let Some(row) = row.filter(|row| row.session == session) {
+            override_messages(&row).into_iter().for_each(|message| self.send_to(session, message));
+        }
+        Ok(())
+    }
+
+    /// Returns the executions that still belong to this session.
+    fn owned_executions(&self, session: SessionId, executions: Vec<ExecutionId>) -> Vec<ExecutionId> {
+        let machine = self.machine.read();
+        let indexes = machine.tables().indexes();
+        let is_held = |id: &ExecutionId| indexes.execution(*id).is_some_and(|(_, holder)| holder == session);
+        executions.into_iter().filter(is_held).collect()
+    }
+
+    pub(super) fn detach(&mut self, now: Instant, stream: u64) {
+        if let Some(session) = self.by_stream.get(&stream).copied() {
+            self.close_stream(session);
+            self.dispatcher.step(now, Event::Detached { session, stream });
+        }
+    }
+
+    /// Removes a session's stream. Messages from it that have not been processed yet are ignored.
+    fn close_stream(&mut self, session: SessionId) -> Option<OpenStream> {
+        let stream = self.streams.remove(&session)?;
+        self.by_stream.remove(&stream.number);
+        Some(stream)
+    }
+
+    pub(super) fn propose_offline(&mut self, session: SessionId, reason: OfflineReason) {
+        self.ending.insert(session);
+        let command = Command::TrackerOffline(TrackerOffline { session, reason });
+        self.queues.push(AdmissionQueue::Completion, command, Origin::Offline { session, reason });
+    }
+
+    pub(super) fn attach(
+        &mut self,
+        now: Instant,
+        session: SessionId,
+        attaching: PendingSession,
+    ) -> Result<(), BaseError> {
+        failpoint!("leader::before_welcome");
+        let PendingSession { hello, outbox, stream } = attaching;
+        if self.streams.get(&session).is_some_and(|open| open.stream_number > hello.stream_number) {
+            // The hello of a newer stream overtook this one while it was being relayed.
+            send(&outbox, ToTracker::Rejected(SessionRejection::Replaced));
+            return Ok(());
+        }
+        if outbox.is_closed() {
+            // The stream has closed in the meantime. The session stays online until its heartbeat timeout
+            // expires.
+            self.dispatcher.step(now, Event::Recovered { session, node_group: hello.node_group });
+            return Ok(());
+        }
+        let machine = Arc::clone(&self.machine);
+        let machine = machine.read();
+        let held: BTreeSet<ExecutionId> = hello.running.union(&hello.unacknowledged).copied().collect();
+        send(&outbox, ToTracker::Welcome { session, term: self.term });
+        if let Some(row) = machine.tables().tracker_row(&hello.node_group, &hello.identity)? {
+            // A welcome resets earlier overrides, so only the active ones need to be sent.
+            let [drain, resize] = override_messages(&row);
+            if row.drained.is_some() {
+                send(&outbox, drain);
+            }
+            if row.slots.is_some() {
+                send(&outbox, resize);
+            }
+        }
+        for execution in &hello.running {
+            let reason = match machine.tables().indexes().execution(*execution) {
+                Some((run, holder)) if holder == session => is_stopped(&machine, run)?
+                    .then(|| machine.tables().stop_reason(run, *execution))
+                    .transpose()?,
+                Some(_) | None => Some("reclaimed".to_owned()),
+            };
+            if let Some(reason) = reason.filter(|_| !planted::is(Bug::TerminateIsSentOnce)) {
+                send(&outbox, ToTracker::Terminate { execution: *execution, why: reason });
+            }
+        }
+        let missing = executions_of(&machine, session, |execution| !held.contains(&execution))?;
+        let (stopped, wanted): (Vec<_>, Vec<_>) = missing.into_iter().partition(|(_, stopped)| *stopped);
+        let pushes: Vec<Push> = wanted.into_iter().map(|(push, _)| push).collect();
+        if !stopped.is_empty() {
+            // These executions never started on the TaskTracker and must not start now.
+            let executions = stopped.into_iter().map(|(push, _)| push.execution).collect();
+            let reclaim = Reclaim { executions, reason: ReclaimReason::Unknown };
+            self.queues.push(AdmissionQueue::Completion, Command::Reclaim(reclaim), Origin::Internal);
+        }
+        if !pushes.is_empty() && !planted::is(Bug::LostPushStaysLost) {
+            send(&outbox, ToTracker::Push { term: self.term, pushes });
+        }
+        let executing = machine.tables().indexes().executing_on(session);
+        let attached = Attachment {
+            stream,
+            node_group: hello.node_group.clone(),
+            kinds: hello.kinds,
+            capacity: hello.capacity,
+        };
+        self.dispatcher.step(now, Event::Attached { session, attached, executing });
+        if hello.draining {
+            self.dispatcher.step(now, Event::Accepting { session, accepting: false });
+        }
+        if let Some(old) = self.close_stream(session) {
+            send(&old.outbox, ToTracker::Rejected(SessionRejection::Replaced));
+        }
+        self.streams
+            .insert(session, OpenStream { number: stream, stream_number: hello.stream_number, outbox });
+        self.by_stream.insert(stream, session);
+        self.dirty.insert(hello.node_group);
+        Ok(())
+    }
+
+    pub(super) fn push_dispatched(
+        &mut self,
+        now: Instant,
+        session: SessionId,
+        requested: u32,
+        pushes: Vec<Push>,
+    ) {
+        self.dispatcher.step(now, Event::Started { session, reserved: requested, pushes: pushes.clone() });
+        // While the dispatch was in flight, its slots may have been counted as both requested and executing.
+        self.mark_dirty_group_of(session);
+        if !pushes.is_empty() {
+            self.stats.record_dispatches(self.machine.read().now(), &pushes);
+            self.adjust_cleanup_schedule(now, session, pushes.len());
+            failpoint!("leader::before_push");
+            self.send_to(session, ToTracker::Push { term: self.term, pushes });
+        }
+    }
+
+    /// Adjusts the cleanup schedule after runs have started. At the retention limit, each start makes one old
+    /// run purgeable. Cleanup is postponed instead if the runs come from a backlog and there is space to
+    /// retain more.
+    fn adjust_cleanup_schedule(&mut self, now: Instant, session: SessionId, started: usize) {
+        let machine = self.machine.read();
+        let tables = machine.tables();
+        let Some((group, _)) = tables.indexes().session(session) else { return };
+        let ready = tables.indexes().ready(group).map_or(0, ReadyGroup::len);
+        let (retained, retained_max) = (tables.finished_runs(group), tables.meta().limits.finished_runs_max);
+        let has_room = retained < retained_max.saturating_mul(RETENTION_OVERSHOOT_MAX)
+            && !self.disk_low.load(Ordering::Relaxed);
+        if ready > BACKLOG_RUNS && has_room {
+            self.cleanup.postpone(now, started);
+        } else if retained >= retained_max {
+            self.cleanup.add_excess(started);
+        }
+    }
+
+    pub(super) fn mark_dirty_group_of(&mut self, session: SessionId) {
+        let machine = self.machine.read();
+        if let Some((group, _)) = machine.tables().indexes().session(session) {
+            self.dirty.insert(group.clone());
+        }
+    }
+
+    pub(super) fn end_session(&mut self, now: Instant, session: SessionId) {
+        self.dispatcher.step(now, Event::Offline { session });
+        if let Some(stream) = self.close_stream(session) {
+            send(&stream.outbox, ToTracker::Rejected(SessionRejection::SessionEnded));
+        }
+    }
+
+    /// Closes a session's stream, so that the TaskTracker sends a new hello. The session stays known, so its
+    /// heartbeat timeout still applies.
+    pub(super) fn break_stream(&mut self, now: Instant, session: SessionId) {
+        if let Some(stream) = self.close_stream(session) {
+            self.dispatcher.step(now, Event::Detached { session, stream: stream.number });
+            send(&stream.outbox, ToTracker::Rejected(SessionRejection::SessionEnded));
+        }
+    }
+
+    /// Sends a message if the session's stream is open. A stream that is not being read is closed, and the
+    /// TaskTracker reconnects.
+    pub(super) fn send_to(&mut self, session: SessionId, message: ToTracker) {
+        if let Some(stream) = self.streams.get(&session)
+            && !send(&stream.outbox, message)
+        {
+            // Dropping the outbox ends the stream, and the TaskTracker then sends a new hello.
+            self.stalled.push(session);
+        }
+    }
+}
+
+/// Queues a message. Returns false if the outbox is full or closed.
+pub(super) fn send(outbox: &Outbox, message: ToTracker) -> bool {
+    match outbox.try_send(message) {
+        Ok(()) => true,
+        Err(mpsc::error::TrySendError::Full(_) | mpsc::error::TrySendError::Closed(_)) => false,
+    }
+}
+
+/// Returns the messages that set or clear the operator overrides of a TaskTracker: drain state and
+/// concurrency.
+fn override_messages(row: &TrackerRow) -> [ToTracker; 2] {
+    let drained = row.drained.as_ref();
+    let drain = ToTracker::Drain {
+        draining: drained.is_some(),
+        leave: drained.is_some_and(|drained| drained.leave),
+        reason: drained.map(|drained| drained.hold.reason.clone()).unwrap_or_default(),
+    };
+    [drain, ToTracker::Resize(row.slots.unwrap_or(row.capacity))]
+}
+
+fn is_stopped(machine: &StateMachine, run: RunId) -> Result<bool, BaseError> {
+    Ok(machine.tables().active_run(run)?.is_none_or(|live| live.stop.is_some()))
+}
+
+/// Rebuilds the pushes for a session's executions from the tables. Each comes with whether the execution was
+/// asked to stop.
+pub(super) fn executions_of(
+    machine: &StateMachine,
+    session: SessionId,
+    wanted: impl Fn(ExecutionId) -> bool,
+) -> Result<Vec<(Push, bool)>, BaseError> {
+    let tables = machine.tables();
+    let mut found = Vec::new();
+    for execution in tables.indexes().executions_of(session).filter(|execution| wanted(*execution)) {
+        let Some((run, _)) = tables.indexes().execution(execution) else { continue };
+        let Some(live) = tables.active_run(run)? else { continue };
+        let Some(spec) = tables.spec_of(run, &live)? else { continue };
+        let push = Push {
+            execution,
+            run,
+            spec,
+            due: live.due,
+            planned: live.planned(),
+            start_by: live.start_by.filter(|_| live.executions == 1),
+            attempt: live.executions,
+            retries: live.retries,
+            reclaims: live.reclaims,
+        };
+        found.push((push, live.stop.is_some()));
+    }
+    Ok(found)
+}

@@ -1,0 +1,62 @@
+//! The outgoing HTTP client, shared by the HTTP runner, alarm webhooks and the trace exporter.
+//!
+//! Each request uses its own connection. A server may close a pooled connection while the next request is
+//! being written to it, which leaves the outcome of that request unknown. The cost is one connect per
+//! request, plus a TLS handshake that is resumed after the first.
+//!
+//! Redirects are not followed. Following one would turn a POST into a GET without a body, and could mistake a
+//! login page for a success.
+
+#[cfg(test)]
+pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::net::IpAddr;
+
+use reqwest::header::{CONNECTION, HeaderMap, HeaderValue};
+use reqwest::redirect::Policy;
+use reqwest::{ClientBuilder, Url};
+use rustls::{ClientConfig, RootCertStore};
+
+pub(crate) use crate::net::tls::Trust;
+use crate::net::tls::{provider, roots};
+
+/// Whether a request may go through a proxy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ProxyPolicy {
+    Never,
+    /// Follows `http_proxy`, `https_proxy`, `all_proxy` and `no_proxy`, except for requests to the local
+    /// host.
+    Environment,
+}
+
+/// Returns a client builder for requests to `url`.
+///
+/// # Errors
+/// Fails if the root certificates cannot be read or there are none.
+pub(crate) fn client(url: &Url, trust: &Trust, proxies: ProxyPolicy) -> anyhow::Result<ClientBuilder> {
+    // Plain HTTP needs no root certificates, and must also work on a system that has none.
+    let roots = if url.scheme() == "https" { roots(trust)? } else { RootCertStore::empty() };
+    let tls = ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    // `Connection: close` makes the server close first. Otherwise the local ports would stay in TIME_WAIT for
+    // a minute and run out at a few hundred requests per second.
+    let headers = HeaderMap::from_iter([(CONNECTION, HeaderValue::from_static("close"))]);
+    let client = ClientBuilder::new()
+        .tls_backend_preconfigured(tls)
+        .redirect(Policy::none())
+        .pool_max_idle_per_host(0)
+        .default_headers(headers);
+    Ok(if proxies == ProxyPolicy::Never || is_localhost(url) { client.no_proxy() } else { client })
+}
+
+fn is_localhost(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default();
+    match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().is_loopback(),
+        Err(_) => host == "localhost" || host.ends_with(".localhost"),
+    }
+}

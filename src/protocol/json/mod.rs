@@ -1,0 +1,49 @@
+//! Converts protocol messages to and from JSON by reflection, so a new proto field needs no code here.
+//!
+//! Field names are those of the protos. Enum values omit their enum's prefix, ids are strings, durations look
+//! like `60s`, and timestamps are RFC 3339. Absent fields are omitted. Bytes fields hold job payloads and
+//! results; the `bytes` module describes their lossless representation.
+
+mod bytes;
+mod enum_names;
+mod members;
+#[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a server reads requests"))]
+mod read;
+mod tree;
+mod write;
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::LazyLock;
+
+use prost_reflect::{DescriptorPool, FieldDescriptor, Kind};
+
+pub use bytes::{base64, bytes_to_json as shown_bytes};
+pub use enum_names::enum_name;
+#[cfg(feature = "server")]
+pub(crate) use members::Members;
+pub use read::{present_field_paths, read, read_text_at};
+#[cfg(feature = "server")]
+pub(crate) use read::{read_request, request_members};
+pub use tree::{Json, Object};
+pub use write::write;
+
+/// The encoded descriptors of the public protocol, with comments, as served by gRPC reflection.
+/// `protocol::generate` generates them.
+pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/descriptors.bin");
+
+/// [`DESCRIPTORS`], decoded for lookups.
+pub static PROTOCOL: LazyLock<DescriptorPool> =
+    LazyLock::new(|| DescriptorPool::decode(DESCRIPTORS).expect("the generated descriptors are valid"));
+
+/// The suffix of the companion field that holds bytes which cannot be recovered from their JSON
+/// representation.
+pub const BASE64: &str = "_base64";
+
+/// Whether a 64-bit field is an id. Ids are written as strings, because JavaScript and jq round numbers above
+/// 2^53. Every list of 64-bit numbers holds execution ids.
+pub fn is_id(field: &FieldDescriptor) -> bool {
+    matches!(field.kind(), Kind::Uint64)
+        && (field.is_list() || ["execution", "start_number"].contains(&field.name()))
+}

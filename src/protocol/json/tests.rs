@@ -1,0 +1,226 @@
+//! Round-trip tests of the JSON conversion with random messages and bytes.
+//! `SEED=7 cargo test --lib wire::json` repeats one seed.
+
+use std::collections::BTreeSet;
+
+use fastrand::Rng;
+use prost::Message as _;
+use prost_reflect::{
+    DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
+};
+use serde_json::value::RawValue;
+
+use super::write::{SECRET_PARAMS_FIELD, WellKnownType, entry_value};
+use super::{PROTOCOL, is_id, read, read_text_at, write};
+use crate::domain::{Millis, Timestamp};
+use crate::protocol::{duration, timestamp};
+
+const SEEDS: u64 = 40;
+
+fn public_messages() -> Vec<MessageDescriptor> {
+    let messages = PROTOCOL.all_messages().filter(|message| message.package_name() == "raftsman.v1");
+    messages.filter(|message| !message.is_map_entry()).collect()
+}
+
+const TEXTS: [&str; 12] = [
+    "",
+    "a",
+    "订单 100%",
+    "<script>alert(1)</script>",
+    "\"quoted\"",
+    "a\\b\n\t\u{1}",
+    "null",
+    "42.0/3",
+    " 17 ",
+    "1e5",
+    "{\"b\":1,\"a\":[4200001234202312251234567890]}",
+    "[1, 2 ,{\"x\":\"\\u00e9\"}]",
+];
+
+fn text(random: &mut Rng) -> String {
+    let mut text = random.choice(TEXTS).expect("TEXTS is not empty").to_owned();
+    if random.bool() {
+        text.extend((0..random.usize(..8)).map(|_| random.char(..)));
+    }
+    text
+}
+
+fn bytes(random: &mut Rng) -> Vec<u8> {
+    if random.bool() {
+        text(random).into_bytes()
+    } else {
+        (0..random.usize(..20)).map(|_| random.u8(..)).collect()
+    }
+}
+
+fn value(random: &mut Rng, kind: &Kind, depth: u32) -> Value {
+    match kind {
+        Kind::Bool => Value::Bool(random.bool()),
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Value::I32(random.i32(..)),
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 => Value::I64(random.i64(..)),
+        Kind::Uint32 | Kind::Fixed32 => Value::U32(random.u32(..)),
+        Kind::Uint64 | Kind::Fixed64 => Value::U64(random.u64(..)),
+        Kind::Float => Value::F32(random.f32()),
+        Kind::Double => Value::F64(random.f64() * 1e9),
+        Kind::String => Value::String(text(random)),
+        Kind::Bytes => Value::Bytes(bytes(random).into()),
+        Kind::Enum(enum_type) => {
+            let numbers: Vec<i32> = enum_type.values().map(|enum_value| enum_value.number()).collect();
+            Value::EnumNumber(random.choice(numbers).expect("an enum has at least one value"))
+        }
+        Kind::Message(descriptor) => Value::Message(message(random, descriptor, depth + 1)),
+    }
+}
+
+fn message(random: &mut Rng, descriptor: &MessageDescriptor, depth: u32) -> DynamicMessage {
+    let mut message = DynamicMessage::new(descriptor.clone());
+    let known = match WellKnownType::of(descriptor) {
+        Some(WellKnownType::Timestamp) => {
+            let at = Timestamp::from_millis(random.u64(..=Timestamp::MAX.as_millis()));
+            message.transcode_from(&timestamp(at))
+        }
+        Some(WellKnownType::Duration) => {
+            message.transcode_from(&duration(Millis::new(random.u64(..1 << 50))))
+        }
+        Some(WellKnownType::FieldMask) => {
+            let paths = (0..random.usize(..3)).map(|_| "cron.expression".to_owned()).collect();
+            message.transcode_from(&prost_types::FieldMask { paths })
+        }
+        None => {
+            for field in descriptor.fields().filter(|_| depth < 6) {
+                // Secret params are never written, so they cannot round-trip.
+                if random.bool() && field.name() != SECRET_PARAMS_FIELD {
+                    let value = field_value(random, &field, depth);
+                    message.set_field(&field, value);
+                }
+            }
+            Ok(())
+        }
+    };
+    known.expect("the descriptor matches the type");
+    message
+}
+
+fn field_value(random: &mut Rng, field: &FieldDescriptor, depth: u32) -> Value {
+    let count = random.usize(..3);
+    if field.is_map() {
+        let kind = entry_value(field).kind();
+        let entries = (0..count).map(|_| (MapKey::String(text(random)), value(random, &kind, depth)));
+        return Value::Map(entries.collect());
+    }
+    if field.is_list() {
+        return Value::List((0..count).map(|_| value(random, &field.kind(), depth)).collect());
+    }
+    value(random, &field.kind(), depth)
+}
+
+/// Encodes and decodes the message, which makes absent fields and default values equal.
+fn normalized(message: &DynamicMessage) -> DynamicMessage {
+    let bytes = message.encode_to_vec();
+    DynamicMessage::decode(message.descriptor(), bytes.as_slice()).expect("the message was just encoded")
+}
+
+fn json(text: &str) -> &RawValue {
+    serde_json::from_str(text).expect("the text is valid JSON")
+}
+
+#[test]
+fn every_message_survives_json_and_back() {
+    let given = std::env::var("SEED").ok().and_then(|seed| seed.parse().ok());
+    let seeds = given.map_or(0..SEEDS, |seed: u64| seed..seed + 1);
+    let (mut exact, mut plain) = (0, 0);
+    for seed in seeds {
+        let mut random = Rng::with_seed(seed);
+        for descriptor in public_messages() {
+            let original = normalized(&message(&mut random, &descriptor, 0));
+            let text = serde_json::to_string(&write(&original)).expect("all keys are strings");
+            let mut back = DynamicMessage::new(descriptor.clone());
+            let violations = read(&mut back, json(&text));
+            assert_eq!(violations, Ok(()), "SEED={seed} {}\n{text}", descriptor.full_name());
+            assert_eq!(normalized(&back), original, "SEED={seed} {}\n{text}", descriptor.full_name());
+            if text.contains("_base64") { exact += 1 } else { plain += 1 }
+        }
+    }
+    assert!(exact > 0 && plain > 0, "{exact} messages had bytes that needed base64, {plain} had none");
+}
+
+#[test]
+fn every_field_has_an_unambiguous_json_form() {
+    let mut ids = BTreeSet::new();
+    for field in public_messages().iter().flat_map(|message| message.fields().collect::<Vec<_>>()) {
+        let is_many = field.is_list() || field.is_map();
+        let of = if field.is_map() { entry_value(&field).kind() } else { field.kind() };
+        assert!(
+            !(is_many && matches!(of, Kind::Bytes)),
+            "{} is a collection of bytes, which cannot have a base64 companion field",
+            field.full_name()
+        );
+        if is_id(&field) {
+            ids.insert(field.name().to_owned());
+        }
+    }
+    let ids: Vec<String> = ids.into_iter().collect();
+    assert_eq!(ids.join(" "), "execution executions owed running start_number");
+}
+
+fn violations_of(message: &str, text: &str) -> String {
+    let descriptor =
+        PROTOCOL.get_message_by_name(&format!("raftsman.v1.{message}")).expect("the message type exists");
+    let violations = read(&mut DynamicMessage::new(descriptor), json(text))
+        .expect_err("the JSON is invalid for this message");
+    violations.iter().map(|violations| format!("{violations}\n")).collect()
+}
+
+#[test]
+fn all_violations_are_reported_together() {
+    let job = r#"{"jobs": [{"task_id": 7, "priorty": 5, "priority": 5000000000, "cron": {"expression": "x", "dst": "TWICE"},
+        "repeat": {"interval": "10"}, "run_timeout": 10, "params": {"a": 1}, "payload_base64": "?", "need_feedback": "yes",
+        "trigger_time": "tomorrow", "misfire": []}], "idempotency": null}"#;
+    expect_test::expect![[r#"
+        jobs[0].cron.dst: is "TWICE"; expected one of AUTO, SKIP_SECOND, SKIP_FIRST, SHIFT_FIRST, SHIFT_BOTH
+        jobs[0].misfire: is a list; expected an object
+        jobs[0].need_feedback: is a string; expected true or false
+        jobs[0].params.a: is a number; expected a string
+        jobs[0].payload_base64: is not valid base64: Invalid symbol 63, offset 0.
+        jobs[0].priority: is 5000000000, which is not a number in this field's range
+        jobs[0].priorty: is unknown; did you mean priority?
+        jobs[0].repeat.interval: "10" has no unit: write 10s, 10m or 10h
+        jobs[0].repeat: cannot be combined with cron; give only one of them
+        jobs[0].run_timeout: "10" has no unit: write 10s, 10m or 10h
+        jobs[0].task_id: is a number; expected a string
+        jobs[0].trigger_time: "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z
+    "#]]
+    .assert_eq(&violations_of("SubmitRequest", job));
+    assert!(
+        violations_of("CancelRequest", r#"{"reason": "a", "reason": "b"}"#)
+            .starts_with("body: has \"reason\" twice")
+    );
+    assert_eq!(violations_of("CancelRequest", "[]"), "body: is a list; expected an object\n");
+    assert_eq!(
+        violations_of("SubmitRequest", &format!(r#"{{"jobs":[{}]}}"#, ["1"; 500].join(","))).lines().count(),
+        100
+    );
+}
+
+#[test]
+fn path_and_query_values_set_fields() {
+    let descriptor =
+        PROTOCOL.get_message_by_name("raftsman.v1.ListJobsRequest").expect("the message type exists");
+    let mut message = DynamicMessage::new(descriptor);
+    for (path, text) in [
+        ("states", "ready"),
+        ("states", "JOB_STATE_DEAD"),
+        ("page_size", "10"),
+        ("create_time.from_time", "2031-04-05T06:07:08+02:00"),
+        ("newest_first", "true"),
+    ] {
+        assert_eq!(read_text_at(&mut message, path, text), Ok(()));
+    }
+    let written = serde_json::to_string(&write(&message)).expect("all keys are strings");
+    expect_test::expect![[r#"{"states":["READY","DEAD"],"page_size":10,"job_ids":[],"create_time":{"from_time":"2031-04-05T04:07:08.000Z"},"newest_first":true}"#]].assert_eq(&written);
+    for (path, text) in
+        [("page_size", "many"), ("nothing", "1"), ("create_time", "1"), ("create_time.x", "1")]
+    {
+        assert!(read_text_at(&mut message, path, text).is_err(), "{path}");
+    }
+}

@@ -1,0 +1,131 @@
+//! Serializes a protocol message as JSON.
+
+use prost_reflect::{
+    DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
+};
+
+use super::{BASE64, Json, Object, bytes, enum_name, is_id};
+use crate::protocol::{read_duration, read_timestamp};
+
+/// The field for secret params, which is accepted in requests but never written.
+pub(super) const SECRET_PARAMS_FIELD: &str = "secret_params";
+
+/// Writes the fields in proto order. Numbers, booleans and lists are always written; other fields only when
+/// they are set.
+pub fn write(message: &DynamicMessage) -> Object {
+    let mut object = Object::default();
+    for field in message.descriptor().fields() {
+        // No response contains secret params, and they are also omitted when a request is printed.
+        if field.name() == SECRET_PARAMS_FIELD || !message.has_field(&field) && !is_always_written(&field) {
+            continue;
+        }
+        match &*message.get_field(&field) {
+            Value::Bytes(raw) => {
+                let (shown, round_trips) = bytes::bytes_to_json(raw);
+                object.add(field.name(), shown);
+                if !round_trips {
+                    object.add(format!("{}{BASE64}", field.name()), bytes::base64(raw));
+                }
+            }
+            Value::List(values) => {
+                let values = values.iter().map(|value| value_to_json(&field, value)).collect();
+                object.add(field.name(), Json::List(values));
+            }
+            Value::Map(entries) => {
+                let value_field = entry_value(&field);
+                let mut entries: Vec<_> = entries.iter().collect();
+                entries.sort_by_key(|(key, _)| *key);
+                let entries = entries
+                    .into_iter()
+                    .map(|(key, value)| (key_to_string(key), value_to_json(&value_field, value)));
+                object.add(field.name(), Object(entries.collect()));
+            }
+            value => object.add(field.name(), value_to_json(&field, value)),
+        }
+    }
+    object
+}
+
+fn is_always_written(field: &FieldDescriptor) -> bool {
+    let is_empty_when_absent =
+        matches!(field.kind(), Kind::String | Kind::Bytes | Kind::Enum(_)) || is_id(field);
+    !field.supports_presence() && (field.is_list() || !is_empty_when_absent)
+}
+
+pub(super) fn entry_value(map: &FieldDescriptor) -> FieldDescriptor {
+    let Kind::Message(entry) = map.kind() else { unreachable!("a map field has an entry message") };
+    entry.map_entry_value_field()
+}
+
+fn key_to_string(key: &MapKey) -> String {
+    match key {
+        MapKey::Bool(key) => key.to_string(),
+        MapKey::I32(key) => key.to_string(),
+        MapKey::I64(key) => key.to_string(),
+        MapKey::U32(key) => key.to_string(),
+        MapKey::U64(key) => key.to_string(),
+        MapKey::String(key) => key.clone(),
+    }
+}
+
+fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
+    match value {
+        Value::Bool(yes) => (*yes).into(),
+        Value::I32(number) => (*number).into(),
+        Value::I64(number) => (*number).into(),
+        Value::U32(number) => (*number).into(),
+        Value::U64(number) if is_id(field) => number.to_string().into(),
+        Value::U64(number) => (*number).into(),
+        Value::F32(number) => (*number).into(),
+        Value::F64(number) => (*number).into(),
+        Value::String(text) => text.as_str().into(),
+        Value::EnumNumber(number) => match field.kind() {
+            Kind::Enum(enum_type) => enum_name(&enum_type, *number).into(),
+            _ => (*number).into(),
+        },
+        Value::Message(message) => match well_known_to_string(message) {
+            Some(text) => text.into(),
+            None => write(message).into(),
+        },
+        Value::Bytes(_) | Value::List(_) | Value::Map(_) => {
+            unreachable!("a test ensures that no collection holds bytes, lists or maps")
+        }
+    }
+}
+
+/// The well-known message types that JSON represents as a single string.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WellKnownType {
+    Timestamp,
+    Duration,
+    /// A field mask.
+    FieldMask,
+}
+
+impl WellKnownType {
+    pub(super) fn of(message: &MessageDescriptor) -> Option<WellKnownType> {
+        match message.full_name() {
+            "google.protobuf.Timestamp" => Some(WellKnownType::Timestamp),
+            "google.protobuf.Duration" => Some(WellKnownType::Duration),
+            "google.protobuf.FieldMask" => Some(WellKnownType::FieldMask),
+            _ => None,
+        }
+    }
+}
+
+const DESCRIPTOR_MATCHES: &str = "the descriptor matches the type";
+
+fn well_known_to_string(message: &DynamicMessage) -> Option<String> {
+    Some(match WellKnownType::of(&message.descriptor())? {
+        WellKnownType::Timestamp => {
+            let at = read_timestamp(message.transcode_to().expect(DESCRIPTOR_MATCHES));
+            at.map(|at| at.to_string()).unwrap_or_default()
+        }
+        WellKnownType::Duration => {
+            read_duration(message.transcode_to().expect(DESCRIPTOR_MATCHES)).unwrap_or_default().to_string()
+        }
+        WellKnownType::FieldMask => {
+            message.transcode_to::<prost_types::FieldMask>().expect(DESCRIPTOR_MATCHES).paths.join(",")
+        }
+    })
+}

@@ -1,0 +1,49 @@
+//! The wire protocol: the generated protobuf types and their conversions to and from domain types.
+//!
+//! `pb` is the public protocol, `raftsman.v1`. A request is validated once, here, and lower layers trust the
+//! result. The generated Rust is checked in; `generate.rs` detects when it is stale and regenerates it.
+//! Sockets and streams are in `link` and `rpc`.
+
+mod convert;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
+mod job;
+#[cfg(feature = "cli")]
+pub mod json;
+#[cfg(feature = "cli")]
+#[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a server reads requests"))]
+pub(crate) mod limits;
+mod lts_command;
+mod payload;
+mod reason;
+mod rpc_error;
+mod time;
+pub(crate) mod unary;
+
+pub use convert::{line_to_wire, parse_id, parse_result, result_to_wire, truncate_utf8};
+pub use job::parse_job;
+pub use lts_command::{ANY_IDENTITY, LtsResponse, lts_parameters};
+pub use payload::{JSON, Payload};
+pub use reason::Reason;
+pub use rpc_error::{
+    Certainty, ERROR_DOMAIN, LOG_INDEX_TRAILER, NOT_APPLIED, OUTCOME_TRAILER, RETRYABLE, RpcError,
+    is_connection_lost,
+};
+pub use time::{duration, read_duration, read_timestamp, timestamp};
+
+/// The maximum size of a received HTTP/2 frame. Each frame costs a write and a read, and with the default of
+/// 16 KiB a batch of jobs would need several frames.
+pub const FRAME_BYTES: u32 = 256 << 10;
+
+/// The public protocol, generated from `proto/raftsman/v1`.
+#[rustfmt::skip]
+#[path = "generated/raftsman.v1.rs"]
+#[allow(
+    clippy::all,
+    clippy::allow_attributes_without_reason,
+    clippy::wildcard_imports,
+    missing_debug_implementations,
+    unreachable_pub,
+    reason = "generated"
+)]
+pub mod pb;

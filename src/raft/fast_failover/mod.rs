@@ -1,0 +1,251 @@
+//! Fast failover: elects a new leader without waiting for the election timeout when the leader's process has
+//! provably exited.
+//!
+//! Each follower keeps a watch stream open to its leader. If the stream breaks *and* the leader's host
+//! refuses a new connection, the process has exited, as opposed to being slow, paused or partitioned. A
+//! changed incarnation id proves the same. A timeout never triggers fast failover.
+//!
+//! A surviving voter then starts the leadership transfer that the leader would have requested in a graceful
+//! shutdown. Votes and logs decide the election as usual, so a wrong diagnosis cannot violate safety.
+//! However, the election happens within the old leader's lease, so reads must never rely on a lease.
+
+mod decide;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use openraft::raft::TransferLeaderRequest;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use self::decide::{Decision, ElectionState, Liveness, WatchOutcome, decide, election_wait, voted_for_other};
+use super::core::RaftCore;
+use super::leadership::{Leader, Leadership};
+use super::pb;
+use super::transport::convert;
+use super::transport::dial::DialError;
+use super::transport::peers::{CallError, ConnectionKind, Peers};
+use crate::fault_injection::failpoint::failpoint;
+use crate::storage::NodeId;
+
+/// The maximum number of election attempts. Each takes twice as long as the previous one, so by then the
+/// normal election timeout has expired.
+const ATTEMPTS_MAX: u32 = 6;
+/// The number of reconnects without a delay, which quickly detect a listener that is about to close. Later
+/// reconnects back off.
+const IMMEDIATE_RECONNECTS: u32 = 3;
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(20);
+/// How often a waiting survivor checks whether another one still ranks before it.
+const RANK_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The delay before the watch stream is reopened after the leader did not respond.
+const REWATCH_DELAY: Duration = Duration::from_millis(200);
+/// The timeout for opening the watch stream.
+const WATCH_OPEN_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The task that watches the leader and starts an election when its process exits.
+pub(super) struct FastFailover {
+    pub(super) core: Arc<dyn RaftCore>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) leadership: watch::Receiver<Leadership>,
+    pub(super) step: Duration,
+}
+
+impl FastFailover {
+    pub(super) async fn run(mut self, stop: CancellationToken) {
+        let stopped = stop.clone();
+        tokio::select! {
+            () = stopped.cancelled() => {}
+            () = self.watch_leaders() => {}
+        }
+    }
+
+    /// Watches each successive leader until Raft stops.
+    async fn watch_leaders(&mut self) {
+        let mut leadership = self.leadership.clone();
+        loop {
+            let leader = leadership.borrow_and_update().leader.clone();
+            let is_running = match leader.filter(|leader| leader.id != self.me()) {
+                None => leadership.changed().await.is_ok(),
+                Some(leader) => tokio::select! {
+                    is_running = wait_for_new_leader(&mut leadership, &leader) => is_running,
+                    () = self.watch_leader(&leader) => wait_for_new_leader(&mut self.leadership, &leader).await,
+                },
+            };
+            if !is_running {
+                return;
+            }
+        }
+    }
+
+    fn me(&self) -> NodeId {
+        self.peers.identity.id
+    }
+
+    /// Distant survivors need longer than the configured step to reach each other, and would otherwise split the vote.
+    fn step(&self) -> Duration {
+        self.step.max(2 * self.peers.round_trips.lock().longest())
+    }
+
+    /// Watches one leader until its process exits, and then starts an election. The future is dropped as soon
+    /// as another node leads.
+    async fn watch_leader(&self, leader: &Leader) {
+        let (mut incarnation, mut reconnects) = (None, 0);
+        loop {
+            match self.read_watch_stream(leader, incarnation).await {
+                WatchOutcome::Restarted => return self.fail_over(leader).await,
+                WatchOutcome::Ended(seen) => (incarnation, reconnects) = (Some(seen), 0),
+                WatchOutcome::NotOpened => {}
+            }
+            match self.check_liveness(leader).await {
+                Liveness::Exited => return self.fail_over(leader).await,
+                Liveness::Unknown => tokio::time::sleep(REWATCH_DELAY).await,
+                Liveness::Listening => {
+                    reconnects += 1;
+                    if reconnects > IMMEDIATE_RECONNECTS {
+                        tokio::time::sleep(RECONNECT_BACKOFF * reconnects.min(10)).await;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Returns when the watch stream ends for any reason, or reports an incarnation id other than `before`.
+    async fn read_watch_stream(&self, leader: &Leader, before: Option<u64>) -> WatchOutcome {
+        let mut client = self.peers.client(leader.id, &leader.node.peer_addr, ConnectionKind::Watch);
+        let opening = client.watch(self.peers.request(leader.id, pb::WatchRequest {}));
+        let opened = tokio::time::timeout(WATCH_OPEN_TIMEOUT, opening).await;
+        let Ok(Ok(stream)) = opened else { return WatchOutcome::NotOpened };
+        let (mut stream, mut watched) = (stream.into_inner(), WatchOutcome::NotOpened);
+        while let Ok(Some(message)) = stream.message().await {
+            self.peers.record_clock(leader.id, &message);
+            watched = WatchOutcome::from_incarnation(before, message.start);
+            if watched == WatchOutcome::Restarted {
+                break;
+            }
+        }
+        watched
+    }
+
+    async fn check_liveness(&self, leader: &Leader) -> Liveness {
+        match self.peers.dialer().dial(&self.peers.address(leader.id, &leader.node.peer_addr)).await {
+            Ok(_) => Liveness::Listening,
+            Err(DialError::Refused(_)) => Liveness::Exited,
+            Err(DialError::Timeout { .. } | DialError::Failed { .. }) => Liveness::Unknown,
+        }
+    }
+
+    async fn fail_over(&self, gone: &Leader) {
+        failpoint!("hand_over::before_take_over");
+        for attempt in 0..ATTEMPTS_MAX {
+            let Some(before) = self.local_election_state().await else { return };
+            if !self.wait_for_rank(gone).await {
+                return;
+            }
+            let Some(now) = self.local_election_state().await else { return };
+            if voted_for_other(&before, &now) {
+                tracing::info!(
+                    term = now.vote.leader_id.term,
+                    "fast failover: waiting for the election of another candidate"
+                );
+            } else {
+                tracing::info!(
+                    gone = gone.id,
+                    term = gone.term,
+                    "fast failover: the leader's process has exited; starting an election"
+                );
+                if !self.start_election().await {
+                    return;
+                }
+            }
+            // If the election succeeds, the leader changes and this future is dropped.
+            tokio::time::sleep(election_wait(self.step(), attempt)).await;
+        }
+    }
+
+    /// Waits until this node's rank allows it to start an election. Returns `false` if it should not start
+    /// one.
+    ///
+    /// The leader's last entries may arrive while the survivors poll each other, so that each of them sees
+    /// the other as further ahead. The survivors therefore poll repeatedly.
+    async fn wait_for_rank(&self, gone: &Leader) -> bool {
+        let began = self.peers.local_clock.monotonic();
+        loop {
+            let Some(mine) = self.local_election_state().await else { return false };
+            let others = self.poll_survivors(gone.id).await;
+            match decide(gone.term, &mine, &others, self.step()) {
+                Decision::DoNothing => return false,
+                Decision::TryAfter(delay) if self.peers.local_clock.monotonic() - began >= delay => {
+                    return true;
+                }
+                Decision::TryAfter(_) => tokio::time::sleep(RANK_POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    /// Returns `None` if this node is not a voter, or Raft has stopped.
+    async fn local_election_state(&self) -> Option<ElectionState> {
+        let membership = self.core.metrics().membership_config;
+        let votes = membership.membership().voter_ids().any(|id| id == self.me());
+        let (vote, last_log) = self.core.vote_and_last_log().await.ok()?;
+        votes.then(|| ElectionState { node: self.me(), vote, last_log })
+    }
+
+    async fn poll_survivors(&self, gone: NodeId) -> Vec<ElectionState> {
+        let membership = self.core.metrics().membership_config.membership().clone();
+        let others = membership.voter_ids().filter(|id| *id != self.me() && *id != gone);
+        let targets = others.filter_map(|id| Some((id, membership.get_node(&id)?.peer_addr.clone())));
+        let responses =
+            join_all(targets.map(|(id, address)| election_state_of(&self.peers, id, address, self.step())))
+                .await;
+        responses.into_iter().flatten().collect()
+    }
+
+    /// Starts an election through openraft's leadership transfer, using this node's current vote. Returns
+    /// `false` if Raft has stopped.
+    async fn start_election(&self) -> bool {
+        let Ok((vote, _)) = self.core.vote_and_last_log().await else { return false };
+        let request = TransferLeaderRequest::new(vote, self.me(), None);
+        match self.core.handle_transfer(request).await {
+            Ok(Ok(())) => true,
+            Ok(Err(refused)) => {
+                tracing::info!(%refused, "fast failover: the election cannot start yet");
+                true
+            }
+            Err(_) => false,
+        }
+    }
+}
+
+/// Waits until a leader other than `old` is known, through any period without a leader. Returns `false` if
+/// Raft has stopped.
+async fn wait_for_new_leader(leadership: &mut watch::Receiver<Leadership>, old: &Leader) -> bool {
+    // The same leader with a different address counts too, because a new learner receives the address late.
+    let another = |seen: &Leadership| seen.leader.as_ref().is_some_and(|leader| leader != old);
+    leadership.wait_for(another).await.is_ok()
+}
+
+async fn election_state_of(
+    peers: &Peers,
+    id: NodeId,
+    address: String,
+    timeout: Duration,
+) -> Option<ElectionState> {
+    let result = request_election_state(peers, id, &address, timeout).await;
+    let response = result.ok()?;
+    let vote = convert::required_vote(response.vote).ok()?;
+    Some(ElectionState { node: id, vote, last_log: convert::optional_log_id_in(response.last_log) })
+}
+
+/// Requests a peer's election state. The call also keeps an idle connection open and refreshes the peer's
+/// clock reading.
+pub(super) async fn request_election_state(
+    peers: &Peers,
+    id: NodeId,
+    address: &str,
+    timeout: Duration,
+) -> Result<pb::StandingResponse, CallError> {
+    let mut client = peers.client(id, address, ConnectionKind::Control);
+    let call = client.standing(peers.request(id, pb::StandingRequest {}));
+    peers.call(id, timeout, call).await
+}

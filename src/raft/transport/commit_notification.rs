@@ -1,0 +1,100 @@
+//! Briefly delays commit notifications (appends without entries), so that the leader can dispatch jobs first.
+//!
+//! openraft notifies every follower of each commit immediately, just before the leader sends out the jobs
+//! that the commit starts. Followers that apply the commit then compete with those jobs for CPU time,
+//! although no request waits for the notification.
+//!
+//! The stream delays by waking itself. With `yield_now`, replication stalled once for 78 to 142 ms in most
+//! runs, for an unknown reason. The notification is not held until the next entries either: followers would
+//! then apply the previous commit before syncing the next entry, which raises the start latency of a job on
+//! an idle cluster by 5%.
+
+use std::task::Poll;
+
+use futures_util::stream::{self, Stream, StreamExt};
+
+use crate::raft::core::Append;
+
+/// The number of runtime scheduling rounds needed to send the jobs: one each for the leader's loop, the
+/// session and the connection.
+const DELAY_ROUNDS: u32 = 3;
+
+/// Passes `appends` through, but delays an append without entries for a few rounds. If another append arrives
+/// in the meantime, it supersedes the delayed one.
+pub(crate) fn delay_empty_appends(appends: impl Stream<Item = Append> + Unpin) -> impl Stream<Item = Append> {
+    let mut appends = appends.fuse();
+    let mut delayed: Option<(Append, u32)> = None;
+    stream::poll_fn(move |context| {
+        if let Some((_, rounds @ 1..)) = &mut delayed {
+            *rounds -= 1;
+            context.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let next = appends.poll_next_unpin(context);
+        let waited = delayed.take();
+        match next {
+            Poll::Ready(Some(append)) if append.entries.is_empty() && waited.is_none() => {
+                delayed = Some((append, DELAY_ROUNDS));
+                context.waker().wake_by_ref();
+                Poll::Pending
+            }
+            Poll::Ready(Some(append)) => Poll::Ready(Some(append)),
+            nothing => waited.map_or(nothing, |(append, _)| Poll::Ready(Some(append))),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::sync::mpsc;
+    use tokio_stream::wrappers::UnboundedReceiverStream;
+
+    use super::*;
+    use crate::storage::types::log_id;
+    use crate::storage::{Entry, Payload, Vote};
+
+    /// Returns an append of `entries` entries after `previous`, with everything up to `previous` committed.
+    fn append(previous: u64, entries: u64) -> Append {
+        let entry = |index| Entry { log_id: log_id(1, index), payload: Payload::Blank };
+        Append {
+            vote: Vote::new_committed(1, 1),
+            prev_log_id: Some(log_id(1, previous)),
+            leader_commit: Some(log_id(1, previous)),
+            entries: (previous + 1..=previous + entries).map(entry).collect(),
+        }
+    }
+
+    /// Returns an append's commit index and its number of entries.
+    fn commit_and_count(append: Append) -> (u64, usize) {
+        (append.leader_commit.expect("the test append has a commit index").index(), append.entries.len())
+    }
+
+    #[tokio::test]
+    async fn commit_notification_is_delayed_or_superseded_but_entries_are_not() {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let mut appends = delay_empty_appends(UnboundedReceiverStream::new(receiver)).map(commit_and_count);
+        sender.send(append(4, 1)).unwrap();
+        assert_eq!(appends.next().now_or_never(), Some(Some((4, 1))));
+        sender.send(append(5, 0)).unwrap();
+        assert_eq!(appends.next().now_or_never(), None, "the notification must be delayed");
+        assert_eq!(appends.next().await, Some((5, 0)));
+        sender.send(append(6, 0)).unwrap();
+        assert_eq!(appends.next().now_or_never(), None);
+        sender.send(append(6, 2)).unwrap();
+        assert_eq!(appends.next().await, Some((6, 2)));
+        assert_eq!(
+            appends.next().now_or_never(),
+            None,
+            "the append with entries must supersede the notification"
+        );
+        sender.send(append(9, 0)).unwrap();
+        drop(sender);
+        assert_eq!(
+            appends.next().await,
+            Some((9, 0)),
+            "the end of the stream must not drop a delayed notification"
+        );
+        assert_eq!(appends.next().await, None);
+    }
+}

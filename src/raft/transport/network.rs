@@ -1,0 +1,441 @@
+//! Implements openraft's network traits over the peer protocol.
+//!
+//! Failures are classified as openraft expects: unreachable (it backs off), timeout, or any other error (it
+//! retries immediately). This module enforces every deadline itself; openraft's own timeout is only a
+//! fallback. Appends are pipelined on one stream, and heartbeats are unary calls on a separate connection.
+//! Pre-vote and leadership transfer are implemented as real calls, because openraft's defaults always grant a
+//! pre-vote and reject a transfer.
+
+use std::future::Future;
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::Stream;
+use futures_util::future::{BoxFuture, FutureExt};
+use futures_util::stream::{BoxStream, StreamExt};
+use openraft::OptionalSend;
+use openraft::alias::SnapshotOf;
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::network::{
+    Backoff, RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
+};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use tokio::sync::{mpsc, watch};
+use tokio_stream::wrappers::ReceiverStream;
+
+use super::commit_notification;
+use super::convert::{self, MalformedMessage};
+use super::peers::{CallError, ConnectionKind, PeerClient, Peers};
+use super::snapshot::{SendableSnapshot, part_out};
+use crate::raft::error::Member;
+use crate::raft::pb;
+use crate::storage::{Node, NodeId, Types, Vote, blocking};
+
+/// The minimum and maximum backoff for an unreachable peer.
+const RETRY_AFTER_MIN: Duration = Duration::from_millis(10);
+const RETRY_AFTER_MAX: Duration = Duration::from_millis(160);
+/// The number of snapshot chunks that are read ahead of the network.
+const CHUNKS_AHEAD: usize = 4;
+
+type AppendResult = Result<StreamAppendResult<Types>, RPCError<Types>>;
+
+/// Creates the peer clients of one node. `P` is the storage's snapshot type.
+pub(crate) struct Network<P> {
+    peers: Arc<Peers>,
+    snapshot_type: PhantomData<fn() -> P>,
+}
+
+impl<P> Network<P> {
+    pub(crate) fn new(peers: Arc<Peers>) -> Network<P> {
+        Network { peers, snapshot_type: PhantomData }
+    }
+
+    /// Sends the snapshot that repairs `member`, and returns the member's vote after it.
+    pub(crate) async fn send_repair(
+        &self,
+        member: &Member,
+        (vote, ticket): (Vote, u64),
+        snapshot: SnapshotOf<Types, P>,
+        deadline: Duration,
+    ) -> Result<Vote, StreamingError<Types>>
+    where
+        P: SendableSnapshot,
+    {
+        let client = self.client_for(member.id, &member.node, ConnectionKind::Snapshot);
+        Ok(client.send_snapshot(vote, ticket, snapshot, deadline).await?.vote)
+    }
+
+    fn client_for(&self, target: NodeId, node: &Node, kind: ConnectionKind) -> RaftClient<P> {
+        let address = node.peer_addr.clone();
+        let rejected = AtomicBool::new(false);
+        RaftClient { peers: self.peers.clone(), target, address, kind, rejected, snapshot_type: PhantomData }
+    }
+}
+
+impl<P: SendableSnapshot> RaftNetworkFactory<Types> for Network<P> {
+    type Network = RaftClient<P>;
+
+    async fn new_client(&mut self, target: NodeId, node: &Node) -> RaftClient<P> {
+        self.client_for(target, node, ConnectionKind::Append)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &Node) -> RaftClient<P> {
+        self.client_for(target, node, ConnectionKind::Control)
+    }
+
+    async fn new_snapshot_client(&mut self, target: NodeId, node: &Node) -> RaftClient<P> {
+        self.client_for(target, node, ConnectionKind::Snapshot)
+    }
+}
+
+/// openraft's client for one peer and one connection kind.
+pub(crate) struct RaftClient<P> {
+    peers: Arc<Peers>,
+    target: NodeId,
+    address: String,
+    kind: ConnectionKind,
+    /// Whether the peer has rejected an append, typically because its log lacked the previous entry.
+    rejected: AtomicBool,
+    snapshot_type: PhantomData<fn() -> P>,
+}
+
+impl<P> RaftClient<P> {
+    /// Returns a client on the heartbeat connection, which votes and transfers always use.
+    fn control_client(&self) -> PeerClient {
+        self.peers.client(self.target, &self.address, ConnectionKind::Control)
+    }
+
+    fn rpc_error(&self, error: CallError, action: RPCTypes) -> RPCError<Types> {
+        match error {
+            CallError::Unreachable { .. } => RPCError::Unreachable(Unreachable::from_string(error)),
+            CallError::Failed { .. } => RPCError::Network(NetworkError::from_string(error)),
+            CallError::Timeout { after, .. } => RPCError::Timeout(Timeout {
+                action,
+                id: self.peers.identity.id,
+                target: self.target,
+                timeout: after,
+            }),
+        }
+    }
+
+    fn malformed(&self, malformed: &MalformedMessage) -> RPCError<Types> {
+        RPCError::Network(NetworkError::from_string(CallError::malformed(self.target, malformed)))
+    }
+}
+
+impl<P: SendableSnapshot> RaftNetworkV2<Types> for RaftClient<P> {
+    type SnapshotData = P;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let mut client = self.peers.client(self.target, &self.address, self.kind);
+        let call = client.append(self.peers.request(self.target, convert::append_out(&request)));
+        let result = self.peers.call(self.target, option.hard_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::AppendEntries))?;
+        convert::append_result_in(response).map_err(|malformed| self.malformed(&malformed))
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendResult>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        match self.kind {
+            ConnectionKind::Append => self.pipelined(input, option.hard_ttl()).boxed(),
+            ConnectionKind::Control
+            | ConnectionKind::Snapshot
+            | ConnectionKind::Forward
+            | ConnectionKind::Watch => stream_append_sequential(self, input, option),
+        }
+    }
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let message = pb::VoteRequest { candidacy: Some(convert::vote_request_out(&request)) };
+        let mut client = self.control_client();
+        let call = client.vote(self.peers.request(self.target, message));
+        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::Vote))?;
+        convert::vote_response_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
+    }
+
+    async fn pre_vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let message = pb::PreVoteRequest { candidacy: Some(convert::vote_request_out(&request)) };
+        let mut client = self.control_client();
+        let call = client.pre_vote(self.peers.request(self.target, message));
+        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::Vote))?;
+        convert::vote_response_in(response.verdict).map_err(|malformed| self.malformed(&malformed))
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        let mut client = self.control_client();
+        let call = client.transfer_leader(self.peers.request(self.target, convert::transfer_out(&request)));
+        let result = self.peers.call(self.target, option.soft_ttl(), call).await;
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::TransferLeader))?;
+        convert::transfer_result_in(response.refused).map_err(|malformed| self.malformed(&malformed))
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(backoff_delays()))
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, P>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = self.send_snapshot(vote, 0, snapshot, option.hard_ttl()) => sent,
+        }
+    }
+}
+
+/// Returns exponential backoff delays with a low cap, so that a peer that recovers is contacted quickly.
+fn backoff_delays() -> impl Iterator<Item = Duration> + Send + 'static {
+    std::iter::successors(Some(RETRY_AFTER_MIN), |after| Some((*after * 2).min(RETRY_AFTER_MAX)))
+}
+
+impl<P: SendableSnapshot> RaftClient<P> {
+    /// Sends all appends of a replication session on one stream, which ends at the first error or rejection.
+    ///
+    /// The first request is awaited before connecting. openraft's backoff delays requests, so connecting
+    /// first would retry a failed connection thousands of times per second.
+    async fn pipelined<'s, S>(
+        &'s mut self,
+        mut input: S,
+        open_timeout: Duration,
+    ) -> Result<BoxStream<'s, AppendResult>, RPCError<Types>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let Some(first) = input.next().await else { return Ok(futures_util::stream::empty().boxed()) };
+        let unacknowledged = Arc::new(AtomicUsize::new(0));
+        let sent = Arc::clone(&unacknowledged);
+        let rejected = self.rejected.load(Ordering::Relaxed);
+        let requests = futures_util::stream::once(std::future::ready(first))
+            .chain(commit_notification::delay_empty_appends(input))
+            .map(move |request| {
+                sent.fetch_add(1, Ordering::Relaxed);
+                let request = if rejected { request } else { strip_older_terms(request) };
+                pb::StreamAppendRequest { append: Some(convert::append_out(&request)) }
+            });
+        let mut client = self.peers.client(self.target, &self.address, ConnectionKind::Append);
+        let opening = client.stream_append(self.peers.request(self.target, requests));
+        let opened = tokio::time::timeout(open_timeout, opening).await;
+        let opened = opened
+            .map_err(|_| CallError::Timeout { to: self.target, after: open_timeout })
+            .and_then(|opened| opened.map_err(|status| CallError::from_status(self.target, &status)));
+        let responses = opened.map_err(|error| self.rpc_error(error, RPCTypes::AppendEntries))?.into_inner();
+        let closed_error = CallError::Failed {
+            to: self.target,
+            reason: "the peer closed the stream with unacknowledged appends".into(),
+        };
+        let closed_error = self.rpc_error(closed_error, RPCTypes::AppendEntries);
+        let responses = responses.map(move |response| self.convert_append_response(response));
+        Ok(until_first_error(fail_if_unacknowledged(responses, unacknowledged, closed_error)).boxed())
+    }
+
+    fn convert_append_response(
+        &self,
+        response: Result<pb::StreamAppendResponse, tonic::Status>,
+    ) -> AppendResult {
+        let response = response.map_err(|status| {
+            self.rpc_error(CallError::from_status(self.target, &status), RPCTypes::AppendEntries)
+        })?;
+        let append = response.append.ok_or(MalformedMessage::Missing("an append response"));
+        let append = append.map_err(|malformed| self.malformed(&malformed))?;
+        self.peers.record_clock(self.target, &append);
+        let result = convert::stream_result_in(append).map_err(|malformed| self.malformed(&malformed))?;
+        self.rejected.fetch_or(result.is_err(), Ordering::Relaxed);
+        Ok(result)
+    }
+
+    /// Streams a snapshot to the peer. `deadline` applies to each chunk and to the final response, because
+    /// the total time depends on the snapshot's size.
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        repair_ticket: u64,
+        snapshot: SnapshotOf<Types, P>,
+        deadline: Duration,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let header =
+            pb::SnapshotHeader { repair_ticket, ..convert::snapshot_header_out(&vote, &snapshot.meta) };
+        let header = part(pb::install_snapshot_request::Part::Header(header));
+        let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
+        let (progress_sender, progress) = watch::channel(());
+        let reading = tokio::spawn(read_snapshot(snapshot.snapshot, sender, progress_sender));
+        let requests = futures_util::stream::once(async { header }).chain(ReceiverStream::new(receiver));
+        let mut client = self.peers.client(self.target, &self.address, ConnectionKind::Snapshot);
+        let call = client.install_snapshot(self.peers.request(self.target, requests));
+        let result = self.peers.call_with_idle_timeout(self.target, deadline, progress, call).await;
+        if let Ok(Err(error)) = reading.await {
+            // The receiver got no end marker and installed nothing. Its error is only a consequence of this
+            // one.
+            tracing::error!(%error, to = self.target, "failed to read a snapshot for sending");
+        }
+        let response = result.map_err(|error| self.rpc_error(error, RPCTypes::InstallSnapshot))?;
+        let vote = convert::required_vote(response.vote).map_err(|malformed| self.malformed(&malformed))?;
+        Ok(SnapshotResponse::new(vote))
+    }
+}
+
+/// Replaces the entries of earlier terms in a request with a probe for the last of them.
+///
+/// A peer most likely has those entries already. A new leader probes about a dozen times to find the matching
+/// index before it can lead, and each probe would carry up to a megabyte. By the log matching property, a
+/// peer that has the last entry has all earlier ones.
+///
+/// Each probe must really reach the peer. Responding locally, from the log id in the peer's vote response,
+/// would save 3 ms. But openraft counts each response as an acknowledgement that confirms reads. A leader
+/// that is paused during the search could then confirm a read that is stale because of a later leader's
+/// writes.
+fn strip_older_terms(mut request: AppendEntriesRequest<Types>) -> AppendEntriesRequest<Types> {
+    // A request from the start of the log is for a peer that has no entries.
+    if request.prev_log_id.is_none() {
+        return request;
+    }
+    let term = request.vote.leader_id.term;
+    let older = request.entries.partition_point(|entry| entry.log_id.leader_id.term < term);
+    if let Some(last) = request.entries.drain(..older).last() {
+        request.prev_log_id = Some(last.log_id);
+    }
+    request
+}
+
+/// Appends an error if the response stream ends while requests are still unacknowledged.
+///
+/// A stopping peer ends its stream without an error, which openraft would treat as a successful session. It
+/// would then resume a request that it had abandoned, and stop the leader if that part of the log has been
+/// purged.
+fn fail_if_unacknowledged<'s>(
+    responses: impl Stream<Item = AppendResult> + Send + 's,
+    unacknowledged: Arc<AtomicUsize>,
+    closed_error: RPCError<Types>,
+) -> impl Stream<Item = AppendResult> + Send + 's {
+    let left = Arc::clone(&unacknowledged);
+    let responses = responses.inspect(move |_| {
+        unacknowledged.fetch_sub(1, Ordering::Relaxed);
+    });
+    let missing = async move { (left.load(Ordering::Relaxed) > 0).then_some(Err(closed_error)) };
+    responses.chain(futures_util::stream::once(missing).filter_map(std::future::ready))
+}
+
+/// Ends the stream after the first error or rejected append, because later responses refer to entries that
+/// the peer does not have.
+fn until_first_error<'s>(
+    responses: impl Stream<Item = AppendResult> + Send + 's,
+) -> impl Stream<Item = AppendResult> + Send + 's {
+    responses.scan(false, |ended, response| {
+        let item = (!*ended).then_some(response);
+        *ended = !matches!(item, Some(Ok(Ok(_))));
+        std::future::ready(item)
+    })
+}
+
+fn part(part: pb::install_snapshot_request::Part) -> pb::InstallSnapshotRequest {
+    pb::InstallSnapshotRequest { part: Some(part) }
+}
+
+/// Reads a snapshot's chunks into `sender`. On an error the sender is dropped, so the peer's stream ends
+/// without an end marker.
+async fn read_snapshot(
+    snapshot: impl SendableSnapshot,
+    sender: mpsc::Sender<pb::InstallSnapshotRequest>,
+    progress_sender: watch::Sender<()>,
+) -> std::io::Result<()> {
+    let mut reader = blocking(move || snapshot.reader()).await.map_err(std::io::Error::other)??;
+    loop {
+        let read = blocking(move || (reader.next(), reader)).await.map_err(std::io::Error::other)?;
+        let Some(chunk) = read.0 else { return Ok(()) };
+        reader = read.1;
+        if sender.send(part(part_out(chunk?))).await.is_err() {
+            // The call has ended, and its result carries the reason.
+            return Ok(());
+        }
+        progress_sender.send_replace(());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::raft::StreamAppendError;
+
+    use super::*;
+    use crate::storage::types::log_id;
+    use crate::storage::{Entry, Payload};
+
+    async fn session(sent: usize, responses: Vec<AppendResult>) -> Vec<AppendResult> {
+        let closed_error = RPCError::Network(NetworkError::from_string("hung up"));
+        let responses = futures_util::stream::iter(responses);
+        until_first_error(fail_if_unacknowledged(responses, Arc::new(AtomicUsize::new(sent)), closed_error))
+            .collect()
+            .await
+    }
+
+    fn acknowledged(index: u64) -> AppendResult {
+        Ok(Ok(Some(log_id(1, index))))
+    }
+
+    #[tokio::test]
+    async fn session_succeeds_only_if_every_append_is_acknowledged() {
+        assert_eq!(session(2, vec![acknowledged(1), acknowledged(2)]).await.len(), 2);
+        let unfinished = session(2, vec![acknowledged(1)]).await;
+        assert!(matches!(unfinished[..], [Ok(Ok(_)), Err(RPCError::Network(_))]), "{unfinished:?}");
+        assert!(matches!(session(1, Vec::new()).await[..], [Err(RPCError::Network(_))]));
+    }
+
+    #[test]
+    fn entries_of_older_terms_are_replaced_by_probe() {
+        let sent = |previous, entries: &[(u64, u64)]| {
+            let entry =
+                |(term, index): &(u64, u64)| Entry { log_id: log_id(*term, *index), payload: Payload::Blank };
+            let request = strip_older_terms(AppendEntriesRequest {
+                vote: Vote::new_committed(3, 1),
+                prev_log_id: previous,
+                entries: entries.iter().map(entry).collect(),
+                leader_commit: None,
+            });
+            (request.prev_log_id, request.entries.iter().map(|entry| entry.log_id).collect::<Vec<_>>())
+        };
+        let before = Some(log_id(1, 4));
+        assert_eq!(sent(before, &[(1, 5), (2, 6)]), (Some(log_id(2, 6)), vec![]));
+        assert_eq!(sent(before, &[(2, 5), (3, 6)]), (Some(log_id(2, 5)), vec![log_id(3, 6)]));
+        assert_eq!(sent(before, &[(3, 5)]), (before, vec![log_id(3, 5)]));
+        assert_eq!(sent(before, &[]), (before, vec![]));
+        assert_eq!(sent(None, &[(0, 0), (1, 1)]), (None, vec![log_id(0, 0), log_id(1, 1)]));
+    }
+
+    #[tokio::test]
+    async fn stream_ends_after_rejected_append() {
+        let rejected = || Ok(Err(StreamAppendError::Conflict(log_id(1, 1))));
+        let responses = session(3, vec![acknowledged(1), rejected(), acknowledged(2)]).await;
+        assert!(matches!(responses[..], [Ok(Ok(_)), Ok(Err(_))]), "{responses:?}");
+    }
+}

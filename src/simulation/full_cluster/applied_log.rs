@@ -1,0 +1,122 @@
+//! The reference copy of the applied log. The first JobTracker to apply an entry records it. Every later
+//! application, including a replay after a restart, must have the same entry, replies and digest.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::super::history::{CheckFailure, History};
+use crate::domain::Timestamp;
+use crate::state_machine::{Applied, Command, LogEntry, Reply};
+use crate::storage::AppliedEntry;
+
+#[derive(Debug)]
+struct LogRecord {
+    term: u64,
+    entry: Option<Arc<LogEntry>>,
+    replies: Arc<[Reply]>,
+    digest: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct AppliedLog {
+    records: BTreeMap<u64, LogRecord>,
+    /// All entries before this index have been passed to the history checker.
+    checked: u64,
+}
+
+impl AppliedLog {
+    /// Records that a host applied an entry.
+    ///
+    /// # Errors
+    /// Fails if an earlier application at the same index differs.
+    pub(super) fn record(&mut self, host: usize, applied: AppliedEntry) -> Result<(), CheckFailure> {
+        let (index, term) = (applied.log_id.index, applied.log_id.leader_id.term);
+        let Some(outcome) = applied.outcome else {
+            return Err(format!("A1: entry {index} was applied without an outcome"));
+        };
+        let Some(record) = self.records.get(&index) else {
+            let record =
+                LogRecord { term, entry: applied.entry, replies: outcome.replies, digest: outcome.digest };
+            self.records.insert(index, record);
+            return Ok(());
+        };
+        let differs = |part: &str, first: String, then: String| {
+            Err(format!(
+                "A1: n{} applied entry {index} with a different {part}: {then} instead of {first}",
+                host + 1
+            ))
+        };
+        if record.term != term {
+            return differs("term", record.term.to_string(), term.to_string());
+        }
+        if record.entry != applied.entry {
+            return differs("content", format!("{:?}", record.entry), format!("{:?}", applied.entry));
+        }
+        if record.replies != outcome.replies {
+            return differs("reply", format!("{:?}", record.replies), format!("{:?}", outcome.replies));
+        }
+        if record.digest != outcome.digest {
+            return differs("digest", format!("{:016x}", record.digest), format!("{:016x}", outcome.digest));
+        }
+        Ok(())
+    }
+
+    /// Passes the newly contiguous entries to the history checker. `true_time` is the latest time that an
+    /// entry may carry.
+    ///
+    /// # Errors
+    /// Returns the first violated guarantee.
+    pub(super) fn feed_history(
+        &mut self,
+        history: &mut History,
+        true_time: Timestamp,
+    ) -> Result<(), CheckFailure> {
+        while let Some(record) = self.records.get(&self.checked) {
+            if let Some(entry) = &record.entry {
+                history.true_time = true_time;
+                let replies = record.replies.to_vec();
+                history.entry(entry, &Applied { index: self.checked, replies, ..Applied::default() })?;
+            }
+            self.checked += 1;
+        }
+        Ok(())
+    }
+
+    pub(super) fn entries(&self) -> u64 {
+        self.checked
+    }
+
+    /// Checks an acknowledgement that `command` was applied at `index` with `reply`.
+    ///
+    /// # Errors
+    /// Fails if the log disagrees.
+    pub(super) fn check_acknowledgement(
+        &self,
+        index: u64,
+        command: &Command,
+        reply: &Reply,
+    ) -> Result<(), CheckFailure> {
+        let record = self.records.get(&index).filter(|_| index < self.checked);
+        let record = record.ok_or_else(|| {
+            format!("B1: a command was acknowledged at {index}, which no node applied: {command:?}")
+        })?;
+        let commands = record.entry.iter().flat_map(|entry| &entry.commands);
+        let found =
+            commands.zip(record.replies.iter()).any(|(at, response)| at == command && response == reply);
+        if found {
+            Ok(())
+        } else {
+            Err(format!(
+                "B1: a command was acknowledged at {index} as {reply:?}, but the log disagrees: \
+             {command:?}"
+            ))
+        }
+    }
+
+    /// Returns the index of a command in the log, if it is there.
+    pub(super) fn index_of(&self, wanted: &Command) -> Option<u64> {
+        let has =
+            |record: &LogRecord| record.entry.as_ref().is_some_and(|entry| entry.commands.contains(wanted));
+        self.records.iter().find(|(_, record)| has(record)).map(|(index, _)| *index)
+    }
+}

@@ -1,0 +1,29 @@
+//! Deterministic simulation of a full cluster. Three or five real JobTrackers, including consensus, the
+//! store, the leader loop and the peer port over tonic, run on simulated hosts, disks and a simulated
+//! network. Everything runs on one thread in virtual time.
+//!
+//! `docs/decisions/simulation.md` lists which parts are real. A run has a fault phase and a healing phase,
+//! after which the cluster must drain. During the run, `applied_log` checks that all nodes apply the same entries
+//! and that acknowledged commands are in the log, and `simulation::history` checks the replies. `simulation::guarantees`
+//! checks the final state.
+
+mod applied_log;
+mod batch;
+mod clients;
+mod command_line;
+mod drain;
+mod faults;
+mod host;
+mod minimise;
+mod net;
+mod options;
+#[cfg(feature = "planted-bugs")]
+mod planted_bugs;
+mod readmit;
+mod required_coverage;
+mod single_seed;
+mod trace;
+mod trackers;
+mod world;
+
+pub use command_line::main;

@@ -1,0 +1,217 @@
+//! The random configuration of a seed: the cluster's shape, its load, and its schedule of faults.
+//!
+//! This is swarm testing: most seeds omit most kinds of fault, so that each kind dominates in some seeds.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::super::rng::Rng;
+use super::super::tracker::{Ms, RECLAIM_AFTER};
+use super::net::NetworkPath;
+use crate::domain::Millis;
+use crate::jobtracker::leader::QueueCapacities;
+use crate::jobtracker::{NodeOptions, SessionTimes};
+use crate::raft::RaftConfig;
+use crate::storage::FlushPolicy;
+use crate::storage::simulated_disk::{Crash, DiskBehavior};
+
+#[derive(Clone, Debug)]
+pub(super) struct Options {
+    /// The number of JobTrackers.
+    pub(super) hosts: usize,
+    /// The duration of the fault phase.
+    pub(super) fault_phase: Ms,
+    pub(super) trackers: usize,
+    /// The average interval between client requests.
+    pub(super) request_interval: Ms,
+    /// The maximum duration of an execution.
+    pub(super) longest_work: Ms,
+    pub(super) path: NetworkPath,
+    pub(super) raft: RaftConfig,
+    pub(super) flush: FlushPolicy,
+    pub(super) faults: Vec<Fault>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Fault {
+    pub(super) at: Ms,
+    pub(super) duration: Ms,
+    pub(super) kind: FaultKind,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum FaultKind {
+    /// A process or host crashes and restarts.
+    Crash(FaultTarget, Crash),
+    /// All hosts lose power at once.
+    Blackout,
+    Freeze(FaultTarget),
+    /// One host is partitioned from the others.
+    Isolate(FaultTarget),
+    /// `count` hosts, starting at `first`, are partitioned from the others.
+    Split {
+        first: usize,
+        count: usize,
+    },
+    /// One direction between two hosts is cut.
+    OneWay(usize, usize),
+    Lossy(NetworkPath),
+    SlowDisk(FaultTarget, DiskBehavior),
+    /// Syncs fail, so the node stops itself.
+    BadDisk(FaultTarget),
+    /// Writes fail for lack of space, so the node stops itself.
+    FullDisk(FaultTarget),
+    /// A host loses all its data and returns as a new node that must be admitted.
+    Wipe(usize),
+    Clock(usize, i64),
+    /// A wall clock drifts by this many microseconds per second.
+    Drift(usize, i64),
+    /// A process shuts down gracefully and restarts.
+    Restart(usize),
+    /// The leader is asked to transfer leadership to this host.
+    TransferLeadership(usize),
+    TrackerDies(usize),
+    TrackerFreezes(usize),
+    TrackerCutOff(usize),
+    Snapshot(usize),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum FaultTarget {
+    Leader,
+    Host(usize),
+}
+
+const FAULT_KINDS: usize = 19;
+
+impl Options {
+    pub(super) fn draw(seed: u64) -> Options {
+        let mut rng = Rng::new(seed ^ 0x6F70_7469_6F6E_7300);
+        let rng = &mut rng;
+        let fault_phase = rng.between(15_000, 40_000);
+        let election = *rng.pick(&[300, 500, 500]);
+        let raft = RaftConfig {
+            election_timeout_min: Millis::new(election),
+            election_timeout_max: Millis::new(2 * election),
+            snapshot_entries: *rng.pick(&[30, 200, 2_000, 200_000]),
+            keep_entries: *rng.pick(&[0, 20, 1_000]),
+            snapshot_timeout: Millis::from_secs(20),
+            fast_failover: rng.percent(75),
+            ..RaftConfig::default()
+        };
+        let flush = FlushPolicy {
+            seal_bytes: *rng.pick(&[2 << 10, 64 << 10, 16 << 20]),
+            seal_age: Duration::from_millis(*rng.pick(&[20, 300, 2_000])),
+            flush_bytes: *rng.pick(&[4 << 10, 256 << 10, 64 << 20]),
+        };
+        let delay = *rng.pick(&[(1, 2), (1, 2), (1, 8), (3, 30)]);
+        let (trackers, request_interval) = (2 + rng.below(4), *rng.pick(&[20, 60, 200]));
+        let (hosts, longest_work) = (if rng.percent(15) { 5 } else { 3 }, *rng.pick(&[3_000, 6_000, 15_000]));
+        let faults = draw_faults(rng, fault_phase, hosts, trackers);
+        let path = NetworkPath { delay, ..NetworkPath::GOOD };
+        Options { hosts, fault_phase, trackers, request_interval, longest_work, path, raft, flush, faults }
+    }
+
+    pub(super) fn node(&self, number: usize) -> NodeOptions {
+        NodeOptions {
+            raft: self.raft.clone(),
+            flush: self.flush,
+            queue_capacities: QueueCapacities::default(),
+            sessions: SessionTimes {
+                reclaim_after: Duration::from_millis(RECLAIM_AFTER),
+                terminate_grace: Duration::from_secs(1),
+                ..SessionTimes::default()
+            },
+            // Disable the free space check, because it would measure the real disk that holds the snapshots.
+            disk_free_min_percent: 0,
+            ..NodeOptions::on_loopback(format!("n{}", number + 1), "")
+        }
+    }
+}
+
+fn draw_faults(rng: &mut Rng, fault_phase: Ms, hosts: usize, trackers: usize) -> Vec<Fault> {
+    let mut families: Vec<usize> = (0..FAULT_KINDS).filter(|_| rng.percent(40)).collect();
+    if families.len() < 2 {
+        families = vec![0, rng.below(FAULT_KINDS)];
+    }
+    let gap = *rng.pick(&[600, 1_500, 4_000]);
+    // Only one host per seed gets a wrong clock, because the others trust its last reading for a minute, even
+    // while it is down.
+    let wrong_clock = rng.below(hosts);
+    let (mut faults, mut at) = (Vec::new(), 3_000);
+    while at < fault_phase {
+        let family = *rng.pick(&families);
+        let duration = match rng.between(0, 99) {
+            0..=44 => rng.between(50, 600),
+            45..=84 => rng.between(600, 4_000),
+            // Long enough to elect another leader and to reclaim a silent TaskTracker's executions.
+            _ => rng.between(4_000, 14_000),
+        };
+        faults.push(Fault { at, duration, kind: draw(rng, family, hosts, trackers, wrong_clock) });
+        at += rng.between(gap / 4, gap * 2);
+    }
+    faults
+}
+
+fn draw(rng: &mut Rng, family: usize, hosts: usize, trackers: usize, wrong_clock: usize) -> FaultKind {
+    let target = if rng.percent(50) { FaultTarget::Leader } else { FaultTarget::Host(rng.below(hosts)) };
+    let (host, tracker) = (rng.below(hosts), rng.below(trackers));
+    match family {
+        0 => FaultKind::Crash(target, Crash::Killed),
+        1 => FaultKind::Crash(target, Crash::PowerCut),
+        2 => FaultKind::Blackout,
+        3 => FaultKind::Freeze(target),
+        4 => FaultKind::Isolate(target),
+        5 => FaultKind::OneWay(host, (host + 1 + rng.below(hosts - 1)) % hosts),
+        6 => {
+            let to = rng.between(5, 80);
+            FaultKind::Lossy(NetworkPath { cut: false, delay: (1, to), loss_percent: *rng.pick(&[0, 2, 20]) })
+        }
+        7 => {
+            let to = *rng.pick(&[20, 150, 800]);
+            FaultKind::SlowDisk(target, DiskBehavior { sync_ms: (1, to), ..DiskBehavior::default() })
+        }
+        8 => FaultKind::BadDisk(target),
+        9 => {
+            let by = *rng.pick(&[2_000, 60_000, 3_600_000]);
+            FaultKind::Clock(wrong_clock, if rng.percent(60) { by } else { -by })
+        }
+        10 => FaultKind::TrackerDies(tracker),
+        11 => {
+            if rng.percent(50) {
+                FaultKind::TrackerFreezes(tracker)
+            } else {
+                FaultKind::TrackerCutOff(tracker)
+            }
+        }
+        12 => FaultKind::Snapshot(host),
+        13 => FaultKind::Split { first: host, count: hosts / 2 },
+        14 => FaultKind::FullDisk(target),
+        15 => FaultKind::Wipe(host),
+        16 => FaultKind::Drift(wrong_clock, *rng.pick(&[-50_000, -1_000, 1_000, 50_000])),
+        17 => FaultKind::Restart(host),
+        _ => FaultKind::TransferLeadership(host),
+    }
+}
+
+impl fmt::Display for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let RaftConfig { election_timeout_min, snapshot_entries, keep_entries, fast_failover, .. } =
+            &self.raft;
+        write!(
+            f,
+            "faults {} in {}s, JobTrackers {}, TaskTrackers {}, work {}ms, request/{}ms, delay {:?}ms, election {election_timeout_min}, snapshot/{snapshot_entries} keep \
+             {keep_entries}, fast failover {fast_failover}, seal {}B/{:?} flush {}B",
+            self.faults.len(),
+            self.fault_phase / 1000,
+            self.hosts,
+            self.trackers,
+            self.longest_work,
+            self.request_interval,
+            self.path.delay,
+            self.flush.seal_bytes,
+            self.flush.seal_age,
+            self.flush.flush_bytes,
+        )
+    }
+}

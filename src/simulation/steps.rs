@@ -1,0 +1,351 @@
+//! The random steps of a simulation: client requests and injected faults.
+
+use std::sync::Arc;
+
+use super::cluster::NODES;
+use super::coverage::RareEvent;
+use super::history::CheckFailure;
+use super::jobs;
+use super::tracker::{Ms, RECLAIM_AFTER};
+use super::world::{SKEW, SimEvent, World};
+use crate::domain::{JobId, NodeGroup, Position, RunId, Schedule, TaskId};
+use crate::state_machine::Command;
+use crate::state_machine::schema::command::{
+    Cancel, JobOperation, JobRef, RequestKey, Retry, RetryTarget, SetLimits, Submit, Terminate,
+};
+use crate::state_machine::schema::limits::Limits;
+
+impl World {
+    /// Advances time and then performs one random step.
+    ///
+    /// # Errors
+    /// Returns the first violated guarantee.
+    pub(super) fn step(&mut self) -> Result<(), CheckFailure> {
+        let pause = match self.rng.between(0, 999) {
+            0..=599 => self.rng.between(0, 40),
+            600..=934 => self.rng.between(40, 250),
+            935..=994 => self.rng.between(250, 1_000),
+            _ => self.rng.between(1_200, 8_000),
+        };
+        self.run_until(self.now + pause)?;
+        self.random_step()?;
+        self.lead();
+        Ok(())
+    }
+
+    fn random_step(&mut self) -> Result<(), CheckFailure> {
+        match self.rng.between(0, 999) {
+            0..=299 => self.submit(1),
+            300..=339 => {
+                let size = self.rng.between(2, 8);
+                self.submit(size);
+            }
+            340..=459 => self.cancel(),
+            460..=499 => self.terminate(),
+            500..=539 => self.retry_manually(),
+            540..=559 => self.kill_random_tracker(),
+            560..=589 => self.freeze_tracker(),
+            590..=609 => self.break_stream(),
+            610..=649 => self.slow_stream(),
+            650..=659 => self.drain_tracker()?,
+            660..=669 => self.lose_leader(LeaderLoss::StepsDown),
+            670..=679 => self.lose_leader(LeaderLoss::Dies),
+            680..=689 => self.lose_leader(LeaderLoss::CutOff),
+            690..=691 => self.lose_leader(LeaderLoss::PowerCut),
+            692 => self.lose_leader(LeaderLoss::Outage),
+            693..=712 => self.crash_follower(),
+            713..=732 => self.jump_clock(),
+            733..=742 => self.snapshot(),
+            743..=842 => {
+                let node = self.rng.below(NODES);
+                self.cluster.replicas[node].seal();
+            }
+            843..=942 => {
+                let node = self.rng.below(NODES);
+                self.cluster.replicas[node].flush();
+            }
+            943..=982 => self.manage_job(),
+            983..=992 => {
+                // Drain a TaskTracker while a push may be in flight to it.
+                self.submit(1);
+                self.drain_tracker()?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Sets the cluster limits and opens the client sessions.
+    pub(super) fn prepare(&mut self) {
+        let reclaims_max = *self.rng.pick(&[1, 2, 5]);
+        let limits = Limits { reclaims_max, ..Limits::default() };
+        self.schedule_call(1, Command::SetLimits(SetLimits { limits, expected: None }), true);
+        (0..super::calls::CLIENTS).for_each(|client| self.open_session(client));
+    }
+
+    fn submit(&mut self, size: u64) {
+        let now = self.true_time();
+        let jobs = jobs::batch(&mut self.rng, now, size);
+        let request = self.request_key();
+        if self.rng.percent(20) {
+            self.race_cancel(&jobs[0]);
+        }
+        if matches!(jobs[0].schedule, Schedule::Cron(_)) && self.rng.percent(30) {
+            self.race_replace(&jobs[0]);
+        }
+        let delay = self.rng.between(1, 5);
+        let has_key = request != RequestKey::None;
+        self.schedule_call(delay, Command::Submit(Submit { request, jobs, rejected: Vec::new() }), has_key);
+    }
+
+    /// Schedules a replacement with another expression, timed to race with the planning of the first.
+    fn race_replace(&mut self, spec: &Arc<crate::domain::JobSpec>) {
+        let jobs = vec![jobs::with_another_cron(&mut self.rng, spec)];
+        let (request, delay) = (self.request_key(), self.rng.between(5, 1_500));
+        let has_key = request != RequestKey::None;
+        self.schedule_call(delay, Command::Submit(Submit { request, jobs, rejected: Vec::new() }), has_key);
+    }
+
+    /// Schedules a cancel that arrives at about the job's due time.
+    fn race_cancel(&mut self, spec: &Arc<crate::domain::JobSpec>) {
+        let (group, task) = (spec.node_group.clone(), spec.task_id.clone());
+        let due: Ms = match &spec.schedule {
+            Schedule::TriggerTime(at) => at.since(self.true_time()).get(),
+            Schedule::RealTime => 10,
+            Schedule::Cron(_) | Schedule::Repeat(_) => self.rng.between(0, 5_000),
+        };
+        let delay = (due + self.rng.between(0, 60)).saturating_sub(20);
+        self.cancel_at(delay, JobRef::Key(group, task));
+    }
+
+    fn cancel_at(&mut self, delay: Ms, job: JobRef) {
+        let request = self.request_key();
+        let has_key = request != RequestKey::None;
+        self.schedule_call(delay, Command::Cancel(Cancel { request, job, reason: String::new() }), has_key);
+    }
+
+    fn cancel(&mut self) {
+        let job = self.pick_job();
+        self.cancel_at(2, job);
+    }
+
+    /// Suspends, resumes, triggers or deletes a job. A suspend is often followed by a trigger or a resume.
+    fn manage_job(&mut self) {
+        let job = self.pick_job();
+        let choice = self.rng.between(0, 99);
+        let of =
+            |request| JobOperation { request, job: job.clone(), expected_revision: 0, reason: String::new() };
+        let command = |choice: u64, operation: JobOperation| match choice {
+            0..=59 => Command::Suspend(operation),
+            60..=74 => Command::Resume(operation),
+            75..=89 => Command::Trigger(operation),
+            _ => Command::Delete(operation),
+        };
+        let mut steps = vec![(2, choice)];
+        if choice < 60 {
+            let soon = self.rng.between(5, 400);
+            steps.extend(self.rng.percent(25).then_some((soon, 80)));
+            let later = self.rng.between(200, 6_000);
+            steps.extend(self.rng.percent(70).then_some((later, 60)));
+        }
+        for (delay, choice) in steps {
+            let request = self.request_key();
+            let has_key = request != RequestKey::None;
+            self.schedule_call(delay, command(choice, of(request)), has_key);
+        }
+    }
+
+    fn pick_job(&mut self) -> JobRef {
+        let recent = self.calls.known.len().saturating_sub(30);
+        match self.calls.known.get(recent..).filter(|known| !known.is_empty()) {
+            _ if self.rng.percent(5) => JobRef::Id(JobId(Position::new(9_999_999, 0))),
+            Some(known) => {
+                let (job, group, task) = self.rng.pick(known).clone();
+                if self.rng.percent(50) { JobRef::Id(job) } else { JobRef::Key(group, task) }
+            }
+            None => JobRef::Key(
+                NodeGroup::new(jobs::GROUPS[0]).expect("a short name"),
+                TaskId::new("nobody").expect("a short name"),
+            ),
+        }
+    }
+
+    fn terminate(&mut self) {
+        let runs: Vec<RunId> = self.history.executing().collect();
+        if !runs.is_empty() {
+            let run = *self.rng.pick(&runs);
+            let request = self.request_key();
+            let has_key = request != RequestKey::None;
+            self.schedule_call(
+                2,
+                Command::Terminate(Terminate { request, run, reason: String::new() }),
+                has_key,
+            );
+        }
+    }
+
+    fn retry_manually(&mut self) {
+        if !self.calls.known.is_empty() {
+            let (job, _, _) = self.rng.pick(&self.calls.known).clone();
+            let target = match self.rng.percent(30) {
+                true => RetryTarget::LastDead(JobRef::Id(job)),
+                false => RetryTarget::Run(RunId { job, number: self.rng.between(0, 2) }),
+            };
+            let request = self.request_key();
+            let has_key = request != RequestKey::None;
+            self.schedule_call(2, Command::Retry(Retry { request, target, reason: String::new() }), has_key);
+        }
+    }
+
+    fn kill_random_tracker(&mut self) {
+        let number = self.rng.below(self.trackers.len());
+        if self.trackers[number].alive {
+            self.kill_tracker(number);
+        }
+    }
+
+    /// Freezes a TaskTracker for a time that may be shorter or longer than the reclaim timeout.
+    fn freeze_tracker(&mut self) {
+        let number = self.rng.below(self.trackers.len());
+        if self.trackers[number].alive && !self.is_frozen(number) {
+            let pause = self.rng.between(200, 3 * RECLAIM_AFTER);
+            if pause > RECLAIM_AFTER + 1_000 {
+                self.history.count_event(RareEvent::Zombies);
+            }
+            self.trackers[number].frozen_until = self.now + pause;
+            self.after(pause, SimEvent::Thaw { tracker: number });
+        }
+    }
+
+    fn any_stream(&mut self) -> Option<u64> {
+        let open: Vec<u64> = self.trackers.iter().filter_map(|tracker| tracker.stream).collect();
+        (!open.is_empty()).then(|| *self.rng.pick(&open))
+    }
+
+    fn break_stream(&mut self) {
+        if let Some(stream) = self.any_stream() {
+            let detection_delay_max = *self.rng.pick(&[5, 50, 2_000]);
+            self.disconnect_stream(stream, detection_delay_max);
+        }
+    }
+
+    fn slow_stream(&mut self) {
+        let slow = self.rng.between(100, 3_500);
+        if let Some(stream) = self.any_stream()
+            && let Some(link) = self.links.get_mut(&stream)
+        {
+            link.slow = slow;
+        }
+    }
+
+    fn drain_tracker(&mut self) -> Result<(), CheckFailure> {
+        let number = self.rng.below(self.trackers.len());
+        if self.is_frozen(number) {
+            return Ok(());
+        }
+        self.with_tracker(number, |tracker, _, actions| tracker.drain(actions))
+    }
+
+    fn crash_follower(&mut self) {
+        let leader = self.leader_term.as_ref().map(|leader_term| leader_term.node);
+        let node = self.rng.below(NODES);
+        if Some(node) != leader && self.cluster.replicas.iter().all(|replica| replica.up) {
+            self.crash_node(node);
+        }
+    }
+
+    fn crash_node(&mut self, node: usize) {
+        self.history.count_event(RareEvent::Crashes);
+        self.cluster.replicas[node].crash();
+        let pause = self.rng.between(200, 4_000);
+        self.after(pause, SimEvent::NodeUp { node });
+    }
+
+    /// Makes one node's clock jump and corrects the others, so that at most one is wrong.
+    fn jump_clock(&mut self) {
+        self.history.count_event(RareEvent::ClockJumps);
+        for offset in &mut self.cluster.offsets {
+            *offset = (*offset).clamp(-(SKEW as i64), SKEW as i64);
+        }
+        let by = *self.rng.pick(&[2_000, 60_000, 3_600_000]) as i64;
+        let node = self.rng.below(NODES);
+        self.cluster.offsets[node] = if self.rng.percent(60) { by } else { -by };
+    }
+
+    /// Installs another replica's state on a lagging replica.
+    fn snapshot(&mut self) {
+        let (from, to) = (self.rng.below(NODES), self.rng.below(NODES));
+        let leader = self.leader_term.as_ref().map(|leader_term| leader_term.node);
+        let [source, target] = [from, to].map(|node| &self.cluster.replicas[node]);
+        let is_ahead = source.machine.applied_index() > target.machine.applied_index();
+        if from != to && Some(to) != leader && source.up && target.up && is_ahead {
+            self.history.count_event(RareEvent::Snapshots);
+            self.cluster.replicas[to] = self.cluster.replicas[from].snapshot();
+            let up_to = self.cluster.committed();
+            self.after(1, SimEvent::Apply { node: to, up_to });
+        }
+    }
+
+    /// Ends the leader's term. A prefix of its uncommitted proposals may still be committed without its
+    /// knowledge.
+    pub(super) fn lose_leader(&mut self, loss: LeaderLoss) {
+        let Some(leader_term) = self.leader_term.take() else { return };
+        self.history.count_event(RareEvent::LeaderChanges);
+        let (node, mut end) = (leader_term.node, leader_term.end());
+        if !end.uncommitted.is_empty() {
+            self.history.count_event(RareEvent::LeaderChangesMidFlight);
+        }
+        for _ in 0..self.rng.below(end.uncommitted.len() + 1) {
+            let entry = end.uncommitted.pop_front();
+            self.history.count_event(RareEvent::ProposalsCommittedLater);
+            let index = self.cluster.commit(entry);
+            self.replicate(index, None);
+        }
+        self.history.counts.add(RareEvent::ProposalsLost, end.uncommitted.len() as u64);
+        for call in end.unknown {
+            let pause = self.rng.between(1, 300);
+            self.after(pause, SimEvent::Unknown { call });
+        }
+        for call in end.not_applied {
+            let pause = self.rng.between(1, 300);
+            self.after(pause, SimEvent::Call { call });
+        }
+        self.break_all_streams(if loss == LeaderLoss::CutOff { 4_000 } else { 20 });
+        if matches!(loss, LeaderLoss::Dies) && self.cluster.replicas.iter().all(|replica| replica.up) {
+            self.crash_node(node);
+        }
+        if matches!(loss, LeaderLoss::PowerCut) {
+            self.history.count_event(RareEvent::PowerCuts);
+            let up: Vec<usize> = (0..NODES).filter(|node| self.cluster.replicas[*node].up).collect();
+            up.into_iter().for_each(|node| self.crash_node(node));
+        }
+        let pause = match loss {
+            LeaderLoss::StepsDown => self.rng.between(2, 30),
+            LeaderLoss::Dies => self.rng.between(5, 700),
+            LeaderLoss::CutOff => self.rng.between(500, 1_500),
+            LeaderLoss::PowerCut => 500,
+            LeaderLoss::Outage => self.rng.between(8_000, 90_000),
+        };
+        if loss == LeaderLoss::Outage {
+            self.history.count_event(RareEvent::Outages);
+        }
+        self.after(pause, SimEvent::Elect);
+    }
+
+    fn break_all_streams(&mut self, detection_delay_max: Ms) {
+        let open: Vec<u64> = self.links.keys().copied().collect();
+        open.into_iter().for_each(|stream| self.disconnect_stream(stream, detection_delay_max));
+    }
+}
+
+/// The reason why a leader's term ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LeaderLoss {
+    StepsDown,
+    Dies,
+    /// The leader is partitioned, and neither it nor its TaskTrackers have noticed yet.
+    CutOff,
+    PowerCut,
+    /// There is no leader for a long time.
+    Outage,
+}

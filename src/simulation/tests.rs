@@ -1,0 +1,119 @@
+//! Runs the state machine simulation on all cores, checks its coverage, and prints any failing seed.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
+
+use parking_lot::Mutex;
+
+use super::coverage::EventCounts;
+use super::world::World;
+use crate::domain::{Clock, SystemClock};
+
+const STEPS: usize = 500;
+/// The default number of seeds. An unoptimised build is about ten times slower. `make test` runs both builds,
+/// and `make jepsen` runs more seeds.
+const SEEDS_DEFAULT: u64 = if cfg!(debug_assertions) { 40 } else { 400 };
+/// Coverage is required only for runs with at least this many seeds.
+const SEEDS_TO_COUNT: u64 = 40;
+/// The number of entries between table checks. One check costs as much as twenty entries.
+pub(super) const CHECK_EVERY: u64 = 151;
+/// The run stops after this many failing seeds.
+const FAILURES_MAX: usize = 3;
+
+/// The coverage and the final digest of a passing seed.
+pub(super) struct SeedResult {
+    counts: EventCounts,
+    digest: u64,
+}
+
+/// Runs the simulation of one seed.
+pub(super) fn simulate(seed: u64, check_every: u64) -> Result<SeedResult, String> {
+    let mut world = World::new(seed, check_every);
+    world.history.trace = std::env::var("RAFTSMAN_TRACE").ok();
+    let mut step = 0;
+    let outcome = catch_unwind(AssertUnwindSafe(|| {
+        world.prepare();
+        while step < STEPS {
+            world.step()?;
+            step += 1;
+        }
+        world.end()
+    }));
+    let failure = match outcome {
+        Ok(Ok(())) => {
+            let digest = world.cluster.replicas[0].machine.digest();
+            return Ok(SeedResult { counts: world.history.counts.clone(), digest });
+        }
+        Ok(Err(failure)) => failure,
+        Err(panic) => match panic.downcast_ref::<String>() {
+            Some(text) => format!("panic: {text}"),
+            None => format!("panic: {:?}", panic.downcast_ref::<&str>()),
+        },
+    };
+    Err(format!("step {step}, {} ms: {failure}", world.now))
+}
+
+/// Runs a seed. If it fails, runs it again with a table check after every entry, because the cause may be
+/// much earlier than the symptom.
+fn simulate_and_diagnose(seed: u64) -> Result<SeedResult, String> {
+    simulate(seed, CHECK_EVERY).map_err(|seen| {
+        let first = simulate(seed, 1).err().unwrap_or_else(|| "nothing".to_owned());
+        let earlier =
+            if first == seen { String::new() } else { format!("  checking every entry: {first}\n") };
+        let again =
+            format!("RAFTSMAN_SEED={seed} cargo test --no-default-features --features machine --lib sim");
+        format!("seed {seed}, {seen}\n{earlier}  replay: {again}")
+    })
+}
+
+pub(super) fn env_number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().expect("a number"))
+}
+
+#[test]
+fn simulation_upholds_the_guarantees() {
+    if let Some(seed) = env_number("RAFTSMAN_SEED") {
+        let result = simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}"));
+        println!("seed {seed} passed, digest {:016x}\n{}", result.digest, result.counts.report());
+        return;
+    }
+    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT);
+    let began = SystemClock.monotonic();
+    let (next, covered, failure) =
+        (AtomicU64::new(0), Mutex::new(EventCounts::default()), Mutex::new(Vec::new()));
+    let work = || {
+        loop {
+            let seed = next.fetch_add(1, Ordering::Relaxed);
+            if seed >= seeds || failure.lock().len() >= FAILURES_MAX {
+                return;
+            }
+            match simulate_and_diagnose(seed) {
+                Ok(result) => covered.lock().merge(&result.counts),
+                Err(text) => failure.lock().push(text),
+            }
+        }
+    };
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(work))));
+    let (covered, failure) = (covered.into_inner(), failure.into_inner());
+    assert!(failure.is_empty(), "{}", failure.join("\n"));
+    let seconds = SystemClock.monotonic().duration_since(began).as_secs_f64();
+    println!(
+        "{seeds} seeds of {STEPS} steps in {seconds:.1} s on {cores} cores covered\n{}",
+        covered.report()
+    );
+    let missing = covered.missing(seeds);
+    assert!(
+        seeds < SEEDS_TO_COUNT || missing.is_empty(),
+        "these events were too rare:\n{}",
+        missing.join("\n")
+    );
+}
+
+#[test]
+fn same_seed_gives_the_same_history() {
+    // The frequency of table checks must not affect the history either.
+    let digests = [CHECK_EVERY, 1].map(|check_every| simulate(7, check_every).expect("seed 7 passes").digest);
+    assert_eq!(digests[0], digests[1]);
+}

@@ -1,0 +1,19 @@
+//! Deletes feedback that a JobClient has acknowledged. Missing items are ignored: they were already
+//! acknowledged or discarded.
+
+use crate::state_machine::lifecycle::feedback;
+use crate::state_machine::schema::command::AckFeedback;
+use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &AckFeedback) -> Result<Reply, BaseError> {
+    let group = &command.client_group;
+    for run in command.runs.iter().take(FEEDBACK_BATCH_MAX) {
+        let Some(row) = change.feedback(group, *run)? else { continue };
+        feedback::remove(change, group, *run, &row)?;
+        change.count_feedback(group, |counts| counts.acknowledged += 1)?;
+    }
+    Ok(Reply::Done)
+}

@@ -1,0 +1,14 @@
+//! Applies the wrapped command unchanged, then writes an audit record with the caller's identity.
+
+use crate::state_machine::schema::audit::PendingAudit;
+use crate::state_machine::schema::command::Audited;
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, audited: &Audited) -> Result<Reply, BaseError> {
+    let before = PendingAudit::capture(change, &audited.inner)?;
+    let reply = super::apply(change, &audited.inner)?;
+    before.write(change, &audited.actor, &audited.inner, &reply);
+    Ok(reply)
+}

@@ -1,0 +1,74 @@
+//! Appends lines from user code to the job log (LTS log type BIZ).
+//!
+//! Only the current execution of a run may write. Each line is stored once, up to a byte limit per execution.
+//! Lines that exceed the limit or were lost in transit are summarized by a single line that holds their
+//! count.
+
+use crate::domain::{BizLogLine, RunId};
+use crate::state_machine::schema::command::{BizLog, ExecutionLines};
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::schema::row::{ActiveRun, JobLogKind, JobLogRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::job_log::{self, LineWriter};
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, log: &BizLog) -> Result<Reply, BaseError> {
+    for lines in &log.lines {
+        let Some((run, _)) = change.indexes().execution(lines.execution) else { continue };
+        let Some(live) = change.active_run(run)? else { continue };
+        if live.execution().is_some_and(|(current, _)| current == lines.execution) {
+            append(change, run, ActiveRun::clone(&live), lines)?;
+        }
+    }
+    Ok(Reply::Done)
+}
+
+fn append(
+    change: &mut Change<'_>,
+    run: RunId,
+    mut live: ActiveRun,
+    lines: &ExecutionLines,
+) -> Result<(), BaseError> {
+    let already_seen = usize::try_from(live.log_lines.saturating_sub(lines.first)).unwrap_or(usize::MAX);
+    // Lines that were lost in transit keep their numbers. A resent line is therefore recognized by its
+    // number, and a gap in the numbers is reported as dropped lines. Numbering starts at 1.
+    let mut dropped = lines.first.saturating_sub(live.log_lines.max(1));
+    live.log_lines = live.log_lines.max(lines.first);
+    let limit = change.limits().biz_log_bytes_max;
+    let mut written = LineWriter::for_run(run);
+    for line in lines.lines.iter().skip(already_seen) {
+        // The line terminator counts as one byte, so that a loop that writes empty lines also reaches the
+        // limit.
+        let bytes = u32::try_from(line.text.len()).unwrap_or(u32::MAX).saturating_add(1);
+        live.log_lines = live.log_lines.saturating_add(1);
+        if live.log_bytes.saturating_add(bytes) > limit {
+            live.log_bytes = limit;
+            dropped += 1;
+        } else {
+            live.log_bytes += bytes;
+            written.add(change, log_row(lines, line));
+        }
+    }
+    if dropped > 0 {
+        let dropped_total = live.log_dropped.map_or(0, |(_, before)| before) + dropped;
+        let kind = JobLogKind::BizDropped { lines: dropped_total };
+        let row = JobLogRow { at: change.now(), execution: Some(lines.execution), kind };
+        let line = match live.log_dropped {
+            Some((line, _)) if job_log::rewrite(change, run, line, &row)? => line,
+            Some(_) | None => written.add(change, row),
+        };
+        live.log_dropped = Some((line, dropped_total));
+        // The counter is updated only in this rare case, so that storing lines does not also cost a write of
+        // the group's row.
+        change.count(&live.node_group, |group| {
+            group.log_lines_dropped = group.log_lines_dropped.saturating_add(dropped);
+        })?;
+    }
+    written.finish(change);
+    change.put_active(run, live)
+}
+
+fn log_row(batch: &ExecutionLines, line: &BizLogLine) -> JobLogRow {
+    let kind = JobLogKind::Biz { level: line.level, text: line.text.clone() };
+    JobLogRow { at: line.at, execution: Some(batch.execution), kind }
+}

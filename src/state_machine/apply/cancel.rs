@@ -1,0 +1,98 @@
+//! Cancels a job, like LTS's cancel, and reports exactly how far the job had progressed.
+//!
+//! CANCELLED guarantees that no active run of the job was dispatched and that none will be. If a run is
+//! executing or waits for a retry, the result is CANCEL_REQUESTED: the execution is asked to stop and the run
+//! gets no further attempt. Occurrences that are due but not yet settled are settled first, so that each of
+//! them appears in the run history.
+
+use crate::domain::{JobId, RunId};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::lifecycle::active::is_active;
+use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::lifecycle::occurrences;
+use crate::state_machine::schema::command::Cancel;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::reply::{CancelReply, Reply};
+use crate::state_machine::schema::row::{
+    ActiveRun, FinalState, LoggedOperation, PeriodicRow, Recurrence, Requester, StopReason, StoredReply,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, cancel: &Cancel) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &cancel.request, |change| {
+        let result = match job_lookup::find(change, &cancel.job)? {
+            Some(job) => cancel_job(change, job, cancel)?,
+            None => CancelReply::NotFound,
+        };
+        Ok(StoredReply::Cancelled(result))
+    })
+}
+
+fn cancel_job(change: &mut Change<'_>, job: JobId, cancel: &Cancel) -> Result<CancelReply, BaseError> {
+    occurrences::settle_all_due(change, job)?;
+    if change.job(job)?.is_none() {
+        return Ok(CancelReply::NotFound);
+    }
+    if !is_active(change, job)? {
+        return Ok(CancelReply::AlreadyFinished(job, job_lookup::last_final_state(change, job)?));
+    }
+    change.log_job(job, LoggedOperation::Cancelled, Requester::of(&cancel.request, &cancel.reason))?;
+    stop_recurrence(change, job)?;
+    let mut was_dispatched = false;
+    for (run, live) in change.active_runs(job)? {
+        let is_overlooked = live.execution().is_some() && planted::is(Bug::CancelledWhileExecuting);
+        was_dispatched |= live.executions > 0 && !is_overlooked;
+        if live.execution().is_some() && planted::is(Bug::ExecutingIsNotFound) {
+            return Ok(CancelReply::NotFound);
+        }
+        cancel_run(change, run, &live)?;
+    }
+    end_if_idle(change, job)?;
+    Ok(if was_dispatched { CancelReply::CancelRequested(job) } else { CancelReply::Cancelled(job) })
+}
+
+/// Cancels the schedule and all active runs of a job. None of its runs may be executing.
+pub(super) fn stop(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
+    stop_recurrence(change, job)?;
+    for (run, live) in change.active_runs(job)? {
+        cancel_run(change, run, &live)?;
+    }
+    end_if_idle(change, job)
+}
+
+/// Stops the job's recurrence, so that it has no further occurrences.
+fn stop_recurrence(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
+    let Some(row) = change.periodic(job)? else { return Ok(()) };
+    change.put_periodic(
+        job,
+        PeriodicRow { recurrence: Recurrence::Stopped { restart: false }, ..PeriodicRow::clone(&row) },
+    )
+}
+
+fn cancel_run(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Result<(), BaseError> {
+    match live.execution() {
+        Some((execution, session)) => {
+            change.effect(Effect::Terminate { session, execution, run });
+            change.put_active(run, ActiveRun { stop: Some(StopReason::Cancel), ..live.clone() })
+        }
+        None if planted::is(Bug::CancelledRunStays) && live.executions == 0 => Ok(()),
+        None => end::end_run(
+            change,
+            run,
+            live.clone(),
+            RunEnd::without_result(FinalState::Cancelled, "cancelled"),
+        ),
+    }
+}
+
+/// Ends a periodic job that has no active run. Normally the end of the last run does this.
+fn end_if_idle(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError> {
+    match change.periodic(job)? {
+        Some(row) if row.active_runs == 0 => {
+            end::store_or_end_recurrence(change, job, PeriodicRow::clone(&row))
+        }
+        Some(_) | None => Ok(()),
+    }
+}

@@ -1,0 +1,190 @@
+//! Applies the results of executions (LTS log type FINISHED).
+//!
+//! A result is accepted if it belongs to the run's current execution. A result that is resent because its
+//! acknowledgement was lost gets the same reply again. Any other result is stale: it is acknowledged and
+//! recorded in the job log, but does not change the run.
+
+use std::sync::Arc;
+
+use crate::domain::{Action, RunId, Timestamp};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::lifecycle::requeue::end_attempt;
+use crate::state_machine::lifecycle::{revision, suspension};
+use crate::state_machine::schema::command::{Complete, Completion};
+use crate::state_machine::schema::reply::{CompleteReply, Reply};
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, JobLogKind, JobLogRow, StopReason,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::job_log;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, complete: &Complete) -> Result<Reply, BaseError> {
+    let replies = complete.results.iter().map(|result| {
+        if planted::is(Bug::FirstResultForAll) {
+            let outcome = complete.results[0].outcome.clone();
+            return complete_execution(change, &Completion { outcome, ..result.clone() });
+        }
+        complete_execution(change, result)
+    });
+    replies.collect::<Result<_, _>>().map(Reply::Completed)
+}
+
+fn complete_execution(change: &mut Change<'_>, result: &Completion) -> Result<CompleteReply, BaseError> {
+    let current = match change.indexes().execution(result.execution) {
+        Some((run, _)) => change.active_run(run)?.map(|live| (run, live)),
+        None => None,
+    };
+    // The index shows the state before this command, so check the row too: a batch may contain the same
+    // result twice.
+    let current = current.filter(|(_, live)| live.execution().is_some_and(|(id, _)| id == result.execution));
+    let by_run = planted::is(Bug::CompleteByRun) && current.is_none();
+    let current = if by_run { executing_run(change, result.run)? } else { current };
+    let Some((run, live)) = current else { return handle_duplicate_or_stale(change, result) };
+    let mut live = ActiveRun::clone(&live);
+    let action = result.outcome.action;
+    end_attempt(change, &mut live, AttemptEnd::Completed(action), result.outcome.error.clone());
+    if let Some(ended) = live.attempts.last_mut() {
+        ended.resent = result.resent;
+    }
+    match action {
+        Action::ExecuteSuccess => end_with(change, run, live, FinalState::Succeeded, result),
+        Action::ExecuteFailed => end_with(change, run, live, FinalState::Failed, result),
+        Action::ExecuteLater | Action::ExecuteException => retry_or_end(change, run, live, result),
+    }?;
+    Ok(CompleteReply::Accepted)
+}
+
+/// Returns the run if it is executing, regardless of which execution. Used only by [`Bug::CompleteByRun`].
+fn executing_run(change: &Change<'_>, run: RunId) -> Result<Option<(RunId, Arc<ActiveRun>)>, BaseError> {
+    Ok(change.active_run(run)?.filter(|live| live.execution().is_some()).map(|live| (run, live)))
+}
+
+fn end_with(
+    change: &mut Change<'_>,
+    run: RunId,
+    live: ActiveRun,
+    final_state: FinalState,
+    result: &Completion,
+) -> Result<(), BaseError> {
+    let action = result.outcome.action;
+    let (result, error) = (result.outcome.result.clone(), result.outcome.error.clone());
+    end::end_run(change, run, live, RunEnd { final_state, result, error, runner_action: Some(action) })
+}
+
+fn retry_or_end(
+    change: &mut Change<'_>,
+    run: RunId,
+    mut live: ActiveRun,
+    result: &Completion,
+) -> Result<(), BaseError> {
+    let is_ignored = |stop: &StopReason| *stop == StopReason::Cancel && planted::is(Bug::RetryAfterCancel);
+    match live.stop.filter(|stop| !is_ignored(stop)) {
+        Some(StopReason::Cancel) => return end_with(change, run, live, FinalState::Cancelled, result),
+        Some(StopReason::Terminate) => return end_with(change, run, live, FinalState::Failed, result),
+        None if live.superseded => return end_with(change, run, live, FinalState::Failed, result),
+        None => {}
+    }
+    // The newest revision decides whether and when to retry, even if the job was updated during this
+    // execution.
+    let Some(job) = change.job(run.job)? else {
+        return end_with(change, run, live, FinalState::Dead, result);
+    };
+    let spec = Arc::clone(&job.spec);
+    if live.retries >= spec.retry.retries_max {
+        return end_with(change, run, live, FinalState::Dead, result);
+    }
+    let delay = result.outcome.retry_after.unwrap_or_else(|| spec.retry.delay(run, live.retries + 1));
+    let until = change.now() + delay;
+    let is_suspended = suspension::is_suspended(change, run.job, &live)?;
+    if is_suspended && live.periodic {
+        let failed = RunEnd::without_result(FinalState::Failed, "its job was suspended");
+        return end::end_run(
+            change,
+            run,
+            live,
+            RunEnd { runner_action: Some(result.outcome.action), ..failed },
+        );
+    }
+    if spec.rely_on_previous_cycle && next_cycle_comes_first(change, run, &live, until)? {
+        return end_with(change, run, live, FinalState::Failed, result);
+    }
+    live.retries += 1;
+    let waiting = ActiveState::Waiting { until };
+    live.state = if is_suspended { suspension::suspended_state(&waiting) } else { waiting };
+    live.reset_log();
+    change.count(&live.node_group, |group| {
+        group.retried += 1;
+        group.count_execution(result.outcome.action);
+    })?;
+    revision::adopt_newest(change, run, &mut live)?;
+    change.put_active(run, live)
+}
+
+/// Implements LTS's rule that a retry is dropped if the job's next occurrence is due no later than the retry.
+fn next_cycle_comes_first(
+    change: &Change<'_>,
+    run: RunId,
+    live: &ActiveRun,
+    until: Timestamp,
+) -> Result<bool, BaseError> {
+    if !live.periodic {
+        return Ok(false);
+    }
+    let next = change.periodic(run.job)?.and_then(|row| row.next_scheduled_time());
+    Ok(next.is_some_and(|next| next <= until))
+}
+
+/// Handles a result that does not belong to a current execution: it is either a duplicate or stale.
+fn handle_duplicate_or_stale(
+    change: &mut Change<'_>,
+    result: &Completion,
+) -> Result<CompleteReply, BaseError> {
+    if change.job(result.run.job)?.is_none() {
+        // The job was purged or deleted, although some of its rows may still exist.
+        return Ok(CompleteReply::Stale);
+    }
+    if let Some(live) = change.active_run(result.run)?
+        && let Some(index) = recorded_attempt(&live.attempts, result)
+    {
+        if !live.attempts[index].resent {
+            let mut live = ActiveRun::clone(&live);
+            live.attempts[index].resent = true;
+            change.put_active(result.run, live)?;
+        }
+        return Ok(CompleteReply::Accepted);
+    }
+    if let Some(row) = change.history_row(result.run)?
+        && let Some(index) = recorded_attempt(&row.attempts, result)
+    {
+        if !row.attempts[index].resent {
+            let mut new = HistoryRow::clone(&row);
+            new.attempts[index].resent = true;
+            change.update_history(result.run, row, new)?;
+        }
+        return Ok(CompleteReply::Accepted);
+    }
+    log_stale_result(change, result)?;
+    Ok(CompleteReply::Stale)
+}
+
+/// Returns the index of the attempt that an earlier delivery of this result ended.
+fn recorded_attempt(attempts: &[Attempt], result: &Completion) -> Option<usize> {
+    let end = AttemptEnd::Completed(result.outcome.action);
+    attempts.iter().position(|attempt| attempt.execution == result.execution && attempt.end == end)
+}
+
+/// Logs a stale result, but only for a known run: retention cleanup would never find a line about an unknown
+/// run.
+fn log_stale_result(change: &mut Change<'_>, result: &Completion) -> Result<(), BaseError> {
+    if change.active_run(result.run)?.is_none() && change.history_row(result.run)?.is_none() {
+        return Ok(());
+    }
+    let Some(job) = change.job(result.run.job)? else { return Ok(()) };
+    change.count(&job.spec.node_group, |group| group.stale += 1)?;
+    let kind = JobLogKind::StaleCompletion { action: result.outcome.action };
+    let row = JobLogRow { at: change.now(), execution: Some(result.execution), kind };
+    job_log::write(change, result.run, row);
+    Ok(())
+}

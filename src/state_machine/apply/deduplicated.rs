@@ -1,0 +1,37 @@
+//! Deduplicates a command that has no request key of its own. As for a submit, the request id is stored with
+//! the first response.
+
+use super::idempotency;
+use crate::state_machine::schema::command::{Deduplicated, RequestKey};
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::schema::row::StoredReply;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &Deduplicated) -> Result<Reply, BaseError> {
+    let key = RequestKey::Id { id: command.id.clone(), fingerprint: command.fingerprint };
+    idempotency::deduplicate(change, &key, |change| {
+        Ok(stored_response(super::apply(change, &command.inner)?))
+    })
+}
+
+/// Converts the reply of a wrapped command to the response that is stored for retries.
+fn stored_response(reply: Reply) -> StoredReply {
+    match reply {
+        Reply::Changed(changed) => StoredReply::Changed(changed),
+        Reply::FeedbackMoved(count) => StoredReply::FeedbackMoved(count),
+        Reply::Rejected(rejection) => StoredReply::Rejected(rejection),
+        Reply::Done
+        | Reply::ClientOpened(_)
+        | Reply::Submitted(_)
+        | Reply::Cancelled(_)
+        | Reply::Terminating(_)
+        | Reply::Retried(_)
+        | Reply::Operation(_)
+        | Reply::Updated(_)
+        | Reply::Online(_)
+        | Reply::Dispatched(_)
+        | Reply::Completed(_)
+        | Reply::Duplicate(_) => StoredReply::Done,
+    }
+}

@@ -1,0 +1,51 @@
+//! Deletes a job and its history. The job disappears from queries at once, and later `Expire` commands remove
+//! its rows in bounded batches. Waiting runs are cancelled first. A job with an executing run cannot be
+//! deleted.
+
+use std::sync::Arc;
+
+use crate::domain::{JobId, RunId};
+use crate::state_machine::apply::{cancel, idempotency, job_lookup};
+use crate::state_machine::lifecycle::end;
+use crate::state_machine::schema::command::JobOperation;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::{OperationReply, Reply};
+use crate::state_machine::schema::row::{JobRow, StoredReply};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &command.request, |change| {
+        match job_lookup::find_with_revision(change, command)? {
+            Ok((id, job)) => delete(change, id, job).map(StoredReply::Operation),
+            Err(result) => Ok(result),
+        }
+    })
+}
+
+fn delete(change: &mut Change<'_>, id: JobId, job: Arc<JobRow>) -> Result<OperationReply, BaseError> {
+    let executing = change.active_runs(id)?.into_iter().find(|(_, live)| live.execution().is_some());
+    if let Some((run, _)) = executing {
+        return Ok(OperationReply::StillExecuting(run));
+    }
+    cancel::stop(change, id)?;
+    let job = change.job(id)?.unwrap_or(job);
+    end::unmark_end(change, id, &job)?;
+    remove_job(change, id, &job)?;
+    // Wake the callers that wait for this job, and start the next `Expire` without the usual delay.
+    change.effect(Effect::Finished(RunId::of_whole(id)));
+    change.effect(Effect::MoreToExpire);
+    Ok(OperationReply::Deleted(id))
+}
+
+/// Removes the job row, frees the task key and marks the remaining rows for cleanup. The job must have no
+/// active run.
+fn remove_job(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
+    let key = change.task_key(&job.spec.node_group, &job.spec.task_id)?;
+    if key == Some(id) {
+        change.delete(Key::TaskKey(job.spec.node_group.clone(), job.spec.task_id.clone()))?;
+    }
+    change.delete(Key::Job(id))?;
+    change.put_deleted(id, job.spec.node_group.clone())
+}

@@ -1,0 +1,48 @@
+//! Deletes a node group. LTS also dropped the group's waiting jobs. Raftsman instead rejects the command
+//! while the group has jobs, retained runs or online TaskTrackers.
+
+use crate::domain::Identity;
+use crate::state_machine::schema::command::DeleteGroup;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, delete: &DeleteGroup) -> Result<Reply, BaseError> {
+    let group = &delete.node_group;
+    let trackers: Vec<Identity> = change
+        .indexes()
+        .sessions()
+        .filter(|(_, (tracker_group, _))| tracker_group == group)
+        .map(|(_, (_, identity))| identity.clone())
+        .collect();
+    let row = change.group_row(group)?;
+    let is_known = row.is_some() || !trackers.is_empty();
+    let (mut online, mut offline) = (0, Vec::new());
+    for identity in trackers {
+        match change.tracker(group, &identity)? {
+            Some(row) if row.is_online() => online += 1,
+            Some(_) | None => offline.push(identity),
+        }
+    }
+    let active = change.indexes().group(group).active();
+    let retained = row.map_or(0, |row| row.retained);
+    if active + retained + online > 0 || change.has_job_in(group)? {
+        return Ok(Reply::Rejected(Rejection::GroupInUse {
+            node_group: group.clone(),
+            active,
+            retained,
+            online,
+        }));
+    }
+    if !is_known {
+        return Ok(Reply::Rejected(Rejection::UnknownGroup(group.clone())));
+    }
+    for identity in offline {
+        change.delete(Key::Tracker(group.clone(), identity))?;
+    }
+    change.delete(Key::Sampled(group.clone()))?;
+    change.delete(Key::Paused(group.clone()))?;
+    change.delete(Key::Group(group.clone()))?;
+    Ok(Reply::Done)
+}

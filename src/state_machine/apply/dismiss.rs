@@ -1,0 +1,52 @@
+//! Takes a dead run out of the dead queue without running it. The run stays in the history and its job is not changed.
+
+use crate::domain::RunId;
+use crate::state_machine::Resolution;
+use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::lifecycle::dead_queue;
+use crate::state_machine::schema::command::{Dismiss, RunRef};
+use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};
+use crate::state_machine::schema::row::{FinalState, HistoryRow, LoggedOperation, Requester, StoredReply};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, dismiss: &Dismiss) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &dismiss.request, |change| {
+        let run = match &dismiss.run {
+            RunRef::Id(run) => Ok(*run),
+            RunRef::LastDead(job) => job_lookup::last_dead_run(change, job)?,
+        };
+        match run {
+            Ok(run) => dismiss_run(change, run, dismiss),
+            Err(rejection) => Ok(StoredReply::Rejected(rejection)),
+        }
+    })
+}
+
+fn dismiss_run(change: &mut Change<'_>, run: RunId, dismiss: &Dismiss) -> Result<StoredReply, BaseError> {
+    if change.active_run(run)?.is_some() {
+        return Ok(StoredReply::Rejected(Rejection::NotDead(run)));
+    }
+    let (Some(old), Some(_)) = (change.history_row(run)?, change.job(run.job)?) else {
+        return Ok(StoredReply::Rejected(Rejection::UnknownRun(run)));
+    };
+    // A run that was retried before feature level 7 is still listed, so it can be dismissed.
+    let rejection = match old.resolution() {
+        _ if old.final_state != FinalState::Dead => Some(Rejection::NotDead(run)),
+        Some(Resolution::Retried) => Some(Rejection::AlreadyRetried(run)),
+        Some(Resolution::Dismissed) => Some(Rejection::AlreadyDismissed(run)),
+        None => None,
+    };
+    if let Some(rejection) = rejection {
+        return Ok(StoredReply::Rejected(rejection));
+    }
+    let mut row = HistoryRow::clone(&old);
+    row.extension.dismissed = true;
+    dead_queue::release(change, run, old, row)?;
+    change.log_operation(
+        run,
+        LoggedOperation::Dismissed,
+        Requester::of(&dismiss.request, &dismiss.reason),
+    )?;
+    Ok(OperationReply::Dismissed(run).into())
+}

@@ -1,0 +1,116 @@
+//! Starts ready runs on a TaskTracker session (LTS log type SENT). The leader only requests a dispatch; the
+//! state machine chooses the runs.
+//!
+//! Even if the leader's view was outdated, a session never gets more runs than it has free slots, or a kind
+//! that it does not accept.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use crate::domain::{ExecutionId, Identity, RunId};
+use crate::state_machine::index::active::ReadyGroup;
+use crate::state_machine::lifecycle::end;
+use crate::state_machine::schema::command::{Dispatch, RunClass};
+use crate::state_machine::schema::limits::CAPACITY_MAX;
+use crate::state_machine::schema::reply::{Dispatched, Push, Rejection, Reply};
+use crate::state_machine::schema::row::{ActiveRun, ActiveState, TrackerRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(
+    change: &mut Change<'_>,
+    dispatch: &Dispatch,
+    only: Option<RunClass>,
+) -> Result<Reply, BaseError> {
+    let session = dispatch.session;
+    let Some((group, identity, tracker)) = change.online(session)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownSession(session)));
+    };
+    if tracker.drained.is_some() {
+        return Ok(Reply::Rejected(Rejection::Draining(session)));
+    }
+    if change.indexes().is_paused(&group) {
+        return Ok(Reply::Rejected(Rejection::Paused(group)));
+    }
+    let is_quarantined = only.is_some() && change.indexes().has_suspect(session);
+    let slots = if is_quarantined { 0 } else { tracker.slots() as usize };
+    let free = slots.saturating_sub(change.indexes().executing_on(session));
+    let want = free.min(dispatch.runs_max as usize).min(CAPACITY_MAX as usize);
+    let runs = change
+        .indexes()
+        .ready(&group)
+        .map_or_else(Vec::new, |ready| next_ready_runs(ready, &tracker, want, only));
+    change.prefetch_runs(runs.iter().copied())?;
+    let mut pushes = Vec::with_capacity(runs.len());
+    for run in runs {
+        pushes.extend(start_execution(change, run, dispatch, &identity)?);
+    }
+    if !pushes.is_empty() {
+        let started = pushes.len() as u64;
+        change.count(&group, |group| group.dispatched += started)?;
+    }
+    Ok(Reply::Dispatched(Dispatched { session, pushes }))
+}
+
+/// Returns the first `want` ready runs of the kinds that the TaskTracker accepts, ordered by priority, due
+/// time and id.
+fn next_ready_runs(
+    ready: &ReadyGroup,
+    tracker: &TrackerRow,
+    want: usize,
+    only: Option<RunClass>,
+) -> Vec<RunId> {
+    let accepts = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
+    let mut kinds: Vec<_> =
+        ready.ranks(only).filter(|(kind, _)| accepts(kind)).map(|(_, ranks)| ranks).collect();
+    let mut next: BinaryHeap<_> = kinds
+        .iter_mut()
+        .enumerate()
+        .filter_map(|(i, ranks)| ranks.next().map(|rank| Reverse((*rank, i))))
+        .collect();
+    let mut runs = Vec::with_capacity(want.min(ready.len()));
+    while runs.len() < want {
+        let Some(Reverse(((_, _, run), i))) = next.pop() else { break };
+        runs.push(run);
+        next.extend(kinds[i].next().map(|rank| Reverse((*rank, i))));
+    }
+    runs
+}
+
+fn start_execution(
+    change: &mut Change<'_>,
+    run: RunId,
+    dispatch: &Dispatch,
+    identity: &Identity,
+) -> Result<Option<Push>, BaseError> {
+    let Some(live) = change.active_run(run)? else { return Ok(None) };
+    let mut live = ActiveRun::clone(&live);
+    let now = change.now();
+    if live.is_too_late(now) {
+        end::skip_after_deadline(change, run, live)?;
+        return Ok(None);
+    }
+    let spec = change.spec_of(run.job, live.revision)?;
+    let execution = ExecutionId(change.new_id());
+    let start_by = live.may_start_by();
+    live.executions += 1;
+    live.state = ActiveState::Executing {
+        execution,
+        session: dispatch.session,
+        tracker: identity.clone(),
+        since: now,
+    };
+    let push = Push {
+        execution,
+        run,
+        spec,
+        due: live.due,
+        planned: live.planned(),
+        start_by,
+        attempt: live.executions,
+        retries: live.retries,
+        reclaims: live.reclaims,
+    };
+    change.put_active(run, live)?;
+    Ok(Some(push))
+}

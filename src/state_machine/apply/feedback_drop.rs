@@ -1,0 +1,20 @@
+//! Discards feedback at an operator's request. The feedback is deleted without being delivered, and counted
+//! as discarded.
+
+use crate::state_machine::lifecycle::feedback;
+use crate::state_machine::schema::command::FeedbackDrop;
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, drop: &FeedbackDrop) -> Result<Reply, BaseError> {
+    let group = &drop.client_group;
+    let mut moved = 0;
+    for run in feedback::selected_runs(change, group, &drop.selector) {
+        let Some(row) = change.feedback(group, run)? else { continue };
+        feedback::remove(change, group, run, &row)?;
+        change.count_feedback(group, |counts| counts.discarded += 1)?;
+        moved += 1;
+    }
+    Ok(Reply::FeedbackMoved(moved))
+}

@@ -1,0 +1,102 @@
+//! Routes each command to the module that is named after it.
+
+mod ack_feedback;
+mod alarms_notified;
+mod audited;
+mod biz_log;
+mod cancel;
+mod client_open;
+mod complete;
+mod deduplicated;
+mod delete;
+mod delete_group;
+mod dismiss;
+mod dispatch;
+mod drain;
+mod feedback_drop;
+mod feedback_failed;
+mod feedback_retry;
+mod guarded;
+mod idempotency;
+mod job_lookup;
+mod pause_queue;
+mod plan;
+mod raise_level;
+mod reclaim;
+mod resume;
+mod resume_queue;
+mod retry;
+mod return_;
+pub mod scope_guard;
+mod set_alarms;
+mod set_limits;
+mod set_slots;
+mod set_token;
+mod silence_alarm;
+mod stats;
+mod submit;
+mod suspend;
+mod terminate;
+mod tick;
+mod tracker_offline;
+mod tracker_online;
+mod trigger;
+mod undrain;
+mod update;
+
+use super::schema::command::Command;
+use super::schema::reply::Reply;
+use super::tables::base_store::BaseError;
+use super::tables::transaction::Change;
+
+/// Applies one command. Only a storage failure is an error; a rejection is an ordinary reply.
+pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError> {
+    match command {
+        Command::ClientOpen(open) => client_open::apply(change, open),
+        Command::Submit(submit) => submit::apply(change, submit),
+        Command::Cancel(cancel) => cancel::apply(change, cancel),
+        Command::Terminate(terminate) => terminate::apply(change, terminate),
+        Command::Retry(retry) => retry::apply(change, retry),
+        Command::Dismiss(dismiss) => dismiss::apply(change, dismiss),
+        Command::Suspend(operation) => suspend::apply(change, operation),
+        Command::Resume(operation) => resume::apply(change, operation),
+        Command::Trigger(operation) => trigger::apply(change, operation),
+        Command::Delete(operation) => delete::apply(change, operation),
+        Command::Update(update) => update::apply(change, update),
+        Command::TrackerOnline(online) => tracker_online::apply(change, online),
+        Command::TrackerOffline(offline) => tracker_offline::apply(change, offline),
+        Command::Dispatch(dispatch) => dispatch::apply(change, dispatch, None),
+        Command::DispatchOnly(it) => dispatch::apply(change, &it.dispatch, Some(it.class)),
+        Command::Return(returned) => return_::apply(change, returned),
+        Command::Complete(complete) => complete::apply(change, complete),
+        Command::Reclaim(reclaim) => reclaim::apply(change, reclaim),
+        Command::Plan(plan) => plan::apply(change, plan),
+        Command::Tick => tick::apply(change),
+        Command::BizLog(log) => biz_log::apply(change, log),
+        Command::Expire => super::retention::expire::apply(change, None),
+        Command::Purge(plan) => super::retention::expire::apply(change, Some(plan)),
+        Command::SetLimits(limits) => set_limits::apply(change, limits),
+        Command::AckFeedback(acknowledged) => ack_feedback::apply(change, acknowledged),
+        Command::FeedbackFailed(failed) => feedback_failed::apply(change, failed),
+        Command::FeedbackRetry(retry) => feedback_retry::apply(change, retry),
+        Command::FeedbackDrop(drop) => feedback_drop::apply(change, drop),
+        Command::DeleteGroup(delete) => delete_group::apply(change, delete),
+        Command::PauseQueue(pause) => pause_queue::apply(change, pause),
+        Command::ResumeQueue(resume) => resume_queue::apply(change, resume),
+        Command::Drain(drain) => drain::apply(change, drain),
+        Command::Undrain(undrain) => undrain::apply(change, undrain),
+        Command::SetSlots(slots) => set_slots::apply(change, slots),
+        Command::Stats(report) => stats::apply(change, report),
+        Command::SetAlarms(set) => set_alarms::apply(change, set),
+        Command::AlarmsNotified(report) => alarms_notified::apply(change, report),
+        Command::SilenceAlarm(silence) => silence_alarm::apply(change, silence),
+        Command::RaiseLevel(raise) => raise_level::apply(change, raise),
+        Command::Deduplicated(once) => deduplicated::apply(change, once),
+        Command::SetToken(set) => set_token::apply(change, set),
+        Command::Guarded(guarded) => guarded::apply(change, guarded),
+        Command::Audited(audited) => audited::apply(change, audited),
+        // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit
+        // record.
+        Command::Note(_) => Ok(Reply::Done),
+    }
+}

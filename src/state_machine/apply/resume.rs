@@ -1,0 +1,70 @@
+//! Resumes a suspended job. A suspended run returns to its previous state. The occurrences that fell due
+//! during the suspension are skipped and recorded as one range with a count. For a repeat job they are
+//! counted here; for a cron job the leader's next plan reports them.
+
+use crate::domain::{JobId, JobSpec};
+use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::lifecycle::active::is_active;
+use crate::state_machine::lifecycle::{end, occurrences, suspension};
+use crate::state_machine::schema::command::JobOperation;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::reply::{OperationReply, Reply};
+use crate::state_machine::schema::row::{
+    ActiveRun, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &command.request, |change| {
+        match job_lookup::find_with_revision(change, command)? {
+            Ok((id, job)) => resume(change, id, &job, command).map(StoredReply::Operation),
+            Err(result) => Ok(result),
+        }
+    })
+}
+
+fn resume(
+    change: &mut Change<'_>,
+    id: JobId,
+    job: &JobRow,
+    command: &JobOperation,
+) -> Result<OperationReply, BaseError> {
+    if !is_active(change, id)? {
+        return Ok(OperationReply::AlreadyFinished(id, job_lookup::last_final_state(change, id)?));
+    }
+    if job_lookup::is_being_cancelled(change, id)? {
+        return Ok(OperationReply::CancelRequested(id));
+    }
+    if job.suspended.is_none() {
+        return Ok(OperationReply::NotSuspended(id));
+    }
+    change.put_job(id, JobRow { suspended: None, ..job.clone() })?;
+    change.log_job(id, LoggedOperation::Resumed, Requester::of(&command.request, &command.reason))?;
+    for (run, live) in change.active_runs(id)? {
+        suspension::resume_run(change, run, ActiveRun::clone(&live))?;
+    }
+    if let Some(row) = change.periodic(id)? {
+        resume_recurrence(change, id, &job.spec, PeriodicRow::clone(&row))?;
+    }
+    let lives = is_active(change, id)?;
+    Ok(if lives { OperationReply::Resumed(id) } else { OperationReply::Ended(id) })
+}
+
+fn resume_recurrence(
+    change: &mut Change<'_>,
+    id: JobId,
+    spec: &JobSpec,
+    mut row: PeriodicRow,
+) -> Result<(), BaseError> {
+    row.suspended = false;
+    match row.recurrence {
+        Recurrence::Planned { ended: false, .. } => {
+            row.resumed = Some(change.now());
+            change.effect(Effect::NeedsPlan(id));
+        }
+        Recurrence::Grid { .. } => occurrences::skip_suspended(change, id, spec, &mut row)?,
+        Recurrence::Planned { ended: true, .. } | Recurrence::Stopped { .. } => {}
+    }
+    end::store_or_end_recurrence(change, id, row)
+}

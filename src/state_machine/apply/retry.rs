@@ -1,0 +1,83 @@
+//! Retries a finished run manually. The retry is a new run of the same job that is due now and uses the
+//! newest revision.
+//!
+//! From feature level 7 on, the new run keeps the original's scheduled time, and only `RetryTarget::Run` repeats
+//! a run that was already retried or dismissed.
+
+use crate::domain::{JobId, RunId};
+use crate::state_machine::Resolution;
+use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::lifecycle::active::is_active;
+use crate::state_machine::lifecycle::{manual_retry, manual_run};
+use crate::state_machine::schema::command::{Retry, RetryTarget};
+use crate::state_machine::schema::extension::ActiveRunExtension;
+use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::state_machine::schema::row::{LoggedOperation, Requester, StoredReply};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+type RetryResult = Result<Result<RunId, Rejection>, BaseError>;
+
+pub(super) fn apply(change: &mut Change<'_>, retry: &Retry) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &retry.request, |change| {
+        let retried = match &retry.target {
+            RetryTarget::Run(run) => retry_run(change, *run, retry)?,
+            RetryTarget::Unresolved(run) => retry_unless_resolved(change, *run, retry)?,
+            RetryTarget::LastDead(job) => match job_lookup::last_dead_run(change, job)? {
+                Ok(run) if change.feature_level() >= EXTENSIONS => retry_unless_resolved(change, run, retry)?,
+                Ok(run) => retry_run(change, run, retry)?,
+                Err(rejection) => Err(rejection),
+            },
+        };
+        Ok(retried.map_or_else(StoredReply::Rejected, StoredReply::Retried))
+    })
+}
+
+fn retry_unless_resolved(change: &mut Change<'_>, run: RunId, retry: &Retry) -> RetryResult {
+    if change.job(run.job)?.is_none() {
+        return Ok(Err(Rejection::UnknownRun(run)));
+    }
+    match change.rows_before().resolution(run)? {
+        Some(Resolution::Retried) => Ok(Err(Rejection::AlreadyRetried(run))),
+        Some(Resolution::Dismissed) => Ok(Err(Rejection::AlreadyDismissed(run))),
+        None => retry_run(change, run, retry),
+    }
+}
+
+fn retry_run(change: &mut Change<'_>, run: RunId, retry: &Retry) -> RetryResult {
+    if change.active_run(run)?.is_some() {
+        return Ok(Err(Rejection::StillActive(run)));
+    }
+    let (Some(original), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
+        return Ok(Err(Rejection::UnknownRun(run)));
+    };
+    let is_extended = change.feature_level() >= EXTENSIONS;
+    if !can_add_run(change, run.job)? {
+        // A periodic job cannot hold a suspended run.
+        if !(is_extended && job.spec.is_periodic() && job.suspended.is_none()) {
+            return Ok(Err(Rejection::StillActive(run)));
+        }
+        manual_retry::allow_several_runs(change, run.job, &job)?;
+    }
+    let created = if is_extended {
+        let planned = original.planned();
+        manual_retry::create(change, &job, (run, original), Some(planned))?
+    } else {
+        manual_run::create(change, run.job, &job, ActiveRunExtension::default())?
+    };
+    if let Ok(new) = created {
+        change.log_operation(
+            run,
+            LoggedOperation::Retried(new),
+            Requester::of(&retry.request, &retry.reason),
+        )?;
+    }
+    Ok(created)
+}
+
+/// Whether the job can take another run. A one-shot job has at most one active run, whereas a periodic job
+/// can have manual runs in addition to its scheduled ones.
+fn can_add_run(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
+    Ok(change.periodic(id)?.is_some() || !is_active(change, id)?)
+}

@@ -1,0 +1,188 @@
+//! The scope check for commands on jobs.
+//!
+//! A job can move to another node group, change its kind or take over a task id at any entry. So the part of the check that
+//! depends on stored jobs runs in the state machine, directly before the command that it guards.
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId};
+use crate::state_machine::schema::command::{JobRef, RetryTarget, RunRef, Update};
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::{Command, JobState, Rows};
+
+/// The jobs that a caller may touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guard {
+    pub scope: Scope,
+    /// Kinds whose payload is a script and that the token does not name. The caller may not submit, update or replace such jobs.
+    pub script_kinds: Vec<Kind>,
+}
+
+impl Guard {
+    /// Checks the node groups and kinds that the command itself names. The result does not depend on any state.
+    pub fn check_request(&self, command: &Command) -> Option<Rejection> {
+        match command.innermost() {
+            Command::Submit(submit) => submit.jobs.iter().find_map(|job| {
+                self.check_group(&job.node_group)
+                    .or_else(|| self.check_kind(&job.kind))
+                    .or_else(|| self.check_feedback_group(job.feedback_group()?))
+            }),
+            Command::Update(Update { patch: Some(patch), .. }) => {
+                let group = patch.node_group.as_ref().and_then(|group| self.check_group(group));
+                group.or_else(|| self.check_kind(patch.kind.as_ref()?))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether [`Guard::check_state`] can reject this command in some state.
+    pub fn depends_on_state(&self, command: &Command) -> bool {
+        match command.innermost() {
+            // The holder of a task id is in the node group that the request names.
+            Command::Submit(submit) => {
+                let replaces = || submit.jobs.iter().any(|job| job.on_conflict == OnConflict::Replace);
+                !self.scope.kinds.is_empty() || !self.script_kinds.is_empty() && replaces()
+            }
+            Command::Update(_) => true,
+            other => !self.scope.is_all() && target(other).is_some(),
+        }
+    }
+
+    /// Checks the stored jobs that the command reaches. A retried request passes: it only gets its first
+    /// response again, although its job may be gone by now.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn check_state(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Rejection>, BaseError> {
+        let command = command.innermost();
+        let rejection = match (command, target(command)) {
+            (Command::Submit(submit), _) => {
+                submit.jobs.iter().find_map(|job| self.check_submit(rows, job).transpose()).transpose()?
+            }
+            (_, Some(job)) => self.check_target(rows, &job, command)?,
+            (_, None) => None,
+        };
+        let Some(rejection) = rejection else { return Ok(None) };
+        let first_reply = command.request_key().map(|key| rows.first_reply(&key)).transpose()?.flatten();
+        Ok(first_reply.is_none().then_some(rejection))
+    }
+
+    fn check_submit(&self, rows: &Rows<'_>, job: &JobSpec) -> Result<Option<Rejection>, BaseError> {
+        let replaces = job.on_conflict == OnConflict::Replace;
+        let is_forbidden =
+            |kind: &Kind| !self.scope.has_kind(kind) || replaces && self.script_kinds.contains(kind);
+        check_holder(rows, &job.node_group, &job.task_id, is_forbidden)
+    }
+
+    /// A job outside the scope is rejected exactly like one that does not exist.
+    fn check_target(
+        &self,
+        rows: &Rows<'_>,
+        job: &JobRef,
+        command: &Command,
+    ) -> Result<Option<Rejection>, BaseError> {
+        let id = match job {
+            JobRef::Id(id) => Some(*id),
+            JobRef::Key(group, task) => rows.find_job(group, task)?,
+        };
+        let row = id.map(|id| rows.job_row(id)).transpose()?.flatten();
+        match (row.filter(|row| self.scope.has_job(&row.spec)), command) {
+            (Some(row), Command::Update(update)) => self.check_update(rows, &row.spec, update),
+            (Some(_), _) => Ok(None),
+            (None, _) if self.scope.is_all() => Ok(None),
+            (None, _) => Ok(Some(Rejection::NoJobInScope(match job {
+                JobRef::Id(id) => id.to_string(),
+                JobRef::Key(_, task) => task.to_string(),
+            }))),
+        }
+    }
+
+    fn check_update(
+        &self,
+        rows: &Rows<'_>,
+        job: &JobSpec,
+        update: &Update,
+    ) -> Result<Option<Rejection>, BaseError> {
+        if let Some(rejection) = self.check_kind(&job.kind) {
+            return Ok(Some(rejection));
+        }
+        let Some(patch) = &update.patch else { return Ok(None) };
+        let client_group = patch.submit_node_group.as_ref().unwrap_or(&job.submit_node_group).as_ref();
+        let feedback_group = client_group.filter(|_| patch.need_feedback.unwrap_or(job.need_feedback));
+        let redirected = feedback_group.filter(|group| Some(*group) != job.feedback_group());
+        if let Some(rejection) = redirected.and_then(|group| self.check_feedback_group(group)) {
+            return Ok(Some(rejection));
+        }
+        match &patch.node_group {
+            Some(group) => check_holder(rows, group, &job.task_id, |kind| !self.scope.has_kind(kind)),
+            None => Ok(None),
+        }
+    }
+
+    fn check_group(&self, group: &NodeGroup) -> Option<Rejection> {
+        (!self.scope.has_group(group))
+            .then(|| Rejection::OutOfScope(format!("the token is not for node group {group}")))
+    }
+
+    fn check_feedback_group(&self, group: &NodeGroup) -> Option<Rejection> {
+        (!self.scope.has_group(group)).then(|| {
+            Rejection::OutOfScope(format!(
+                "the token may not send feedback to node group {group}; use a token that also names this group"
+            ))
+        })
+    }
+
+    fn check_kind(&self, kind: &Kind) -> Option<Rejection> {
+        if !self.scope.has_kind(kind) {
+            return Some(Rejection::OutOfScope(format!("the token is not for kind {kind}")));
+        }
+        self.script_kinds.contains(kind).then(|| {
+            Rejection::OutOfScope(format!(
+                "kind {kind} runs scripts; use an admin token or one that names this kind"
+            ))
+        })
+    }
+}
+
+/// The job of a command on one job.
+fn target(command: &Command) -> Option<JobRef> {
+    Some(match command {
+        Command::Cancel(cancel) => cancel.job.clone(),
+        Command::Terminate(terminate) => JobRef::Id(terminate.run.job),
+        Command::Dismiss(dismiss) => match &dismiss.run {
+            RunRef::Id(run) => JobRef::Id(run.job),
+            RunRef::LastDead(job) => job.clone(),
+        },
+        Command::Retry(retry) => match &retry.target {
+            RetryTarget::Run(run) | RetryTarget::Unresolved(run) => JobRef::Id(run.job),
+            RetryTarget::LastDead(job) => job.clone(),
+        },
+        Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
+            on.job.clone()
+        }
+        Command::Update(update) => update.job.clone(),
+        _ => return None,
+    })
+}
+
+/// Rejects the command if an active job of a forbidden kind holds the task id. The message names neither that
+/// job nor its kind.
+fn check_holder(
+    rows: &Rows<'_>,
+    group: &NodeGroup,
+    task: &TaskId,
+    is_forbidden: impl Fn(&Kind) -> bool,
+) -> Result<Option<Rejection>, BaseError> {
+    let Some(id) = rows.find_job(group, task)? else { return Ok(None) };
+    if !rows.job_row(id)?.is_some_and(|row| is_forbidden(&row.spec.kind)) {
+        return Ok(None);
+    }
+    let is_active = rows.job_view(id)?.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));
+    Ok(is_active.then(|| {
+        Rejection::OutOfScope(format!(
+            "task id {task} in node group {group} belongs to a job of a kind that the token is not for; \
+             use another task id"
+        ))
+    }))
+}

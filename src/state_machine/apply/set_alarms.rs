@@ -1,0 +1,65 @@
+//! Raises, updates and recovers alarms. Each rule has a bounded number of subjects. At the limit, a new
+//! subject evicts the one that recovered longest ago, and is ignored if the alarms of all subjects are still
+//! raised.
+
+use crate::domain::{AlarmId, AlarmRule, AlarmSubject};
+use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
+use crate::state_machine::schema::command::{AlarmState, SetAlarms};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::ALARM_SUBJECTS_MAX;
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, set: &SetAlarms) -> Result<Reply, BaseError> {
+    for alarm in &set.changes {
+        match &alarm.to {
+            AlarmState::Raised(reading) => raise(change, alarm.rule, &alarm.subject, reading)?,
+            AlarmState::Recovered => recover(change, alarm.rule, &alarm.subject)?,
+        }
+    }
+    Ok(Reply::Done)
+}
+
+fn raise(
+    change: &mut Change<'_>,
+    rule: AlarmRule,
+    subject: &AlarmSubject,
+    reading: &AlarmReading,
+) -> Result<(), BaseError> {
+    let existing = change.alarm(rule, subject)?;
+    if existing.is_none() && !make_room(change, rule)? {
+        return Ok(());
+    }
+    let id = match existing.as_deref().filter(|row| row.is_raised()) {
+        Some(row) => row.id,
+        None => AlarmId(change.new_id()),
+    };
+    let row = AlarmRow::raise(existing.as_deref(), id, reading.clone(), change.now());
+    change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row)))
+}
+
+fn make_room(change: &mut Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {
+    let (from, to) = Key::alarms_of(rule);
+    let rows = change.scan(&from, &to, ALARM_SUBJECTS_MAX)?;
+    if rows.len() < ALARM_SUBJECTS_MAX {
+        return Ok(true);
+    }
+    let recovered = rows.into_iter().filter_map(|(key, row)| match row {
+        Row::Alarm(row) => row.recovered.map(|at| (at, key)),
+        _ => None,
+    });
+    let Some((_, oldest)) = recovered.min() else { return Ok(false) };
+    change.delete(oldest)?;
+    Ok(true)
+}
+
+fn recover(change: &mut Change<'_>, rule: AlarmRule, subject: &AlarmSubject) -> Result<(), BaseError> {
+    let Some(existing) = change.alarm(rule, subject)? else { return Ok(()) };
+    let is_silenced = change.is_silenced(rule, subject)?;
+    match existing.recover(change.now(), is_silenced) {
+        Some(row) => change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row))),
+        None => Ok(()),
+    }
+}

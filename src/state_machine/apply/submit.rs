@@ -1,0 +1,204 @@
+//! Accepts new jobs (LTS log type RECEIVE). Each job in a batch gets its own result.
+
+use std::sync::Arc;
+
+use crate::domain::{JobId, JobSpec, OnConflict};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::apply::idempotency;
+use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::lifecycle::{active, occurrences, revision, start};
+use crate::state_machine::schema::audit;
+use crate::state_machine::schema::command::Submit;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::schema::reply::{Reply, SubmitReply};
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
+    StoredReply,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, submit: &Submit) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &submit.request, |change| {
+        submit_batch(change, submit).map(StoredReply::Submitted)
+    })
+}
+
+/// Returns one result for each element of the request, including those that were rejected before the command
+/// was proposed.
+fn submit_batch(change: &mut Change<'_>, submit: &Submit) -> Result<Vec<SubmitReply>, BaseError> {
+    let (mut jobs, mut rejected) = (submit.jobs.iter(), submit.rejected.iter().peekable());
+    let mut results = Vec::with_capacity(submit.jobs.len() + submit.rejected.len());
+    loop {
+        let index = results.len() as u64;
+        if rejected.next_if(|rejected| u64::from(**rejected) == index).is_some() {
+            results.push(SubmitReply::Rejected);
+        } else if let Some(spec) = jobs.next() {
+            let is_last = jobs.len() == 0 && submit.jobs.len() > 1;
+            results.push(match planted::is(Bug::HalfABatch) && is_last {
+                true => SubmitReply::Accepted(JobId(change.new_id())),
+                false => submit_and_log(change, submit, spec)?,
+            });
+        } else {
+            return Ok(results);
+        }
+    }
+}
+
+/// Submits one job. A replacement is recorded in the job log and the audit log, like an update.
+fn submit_and_log(
+    change: &mut Change<'_>,
+    submit: &Submit,
+    sent: &Arc<JobSpec>,
+) -> Result<SubmitReply, BaseError> {
+    let actor = sent.extension.actor.as_deref();
+    let result = match actor {
+        Some(_) => submit_job(change, &Arc::new(sent.without_actor()))?,
+        None => submit_job(change, sent)?,
+    };
+    if let SubmitReply::Replaced(job, revision) = result
+        && change.feature_level() >= EXTENSIONS
+    {
+        change.log_job(
+            job,
+            LoggedOperation::Updated(revision),
+            Requester::of(&submit.request, "replaced by a submit"),
+        )?;
+        if let Some(actor) = actor {
+            audit::write_replacement(change, actor, (job, sent.as_ref()), revision);
+        }
+    }
+    Ok(result)
+}
+
+fn submit_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
+    match active::task_key_holder(change, &spec.node_group, &spec.task_id)? {
+        Some(job) => match spec.on_conflict {
+            OnConflict::Ignore => Ok(SubmitReply::Exists(job)),
+            OnConflict::Reject => Ok(SubmitReply::Conflict(job)),
+            OnConflict::Replace => match unchanged_revision(change, job, spec)? {
+                Some(revision) => Ok(SubmitReply::Unchanged(job, revision)),
+                None => replace_or_accept(change, job, spec),
+            },
+        },
+        None => accept(change, spec),
+    }
+}
+
+/// Returns the job's revision if the job is periodic, is not being cancelled, and already has this
+/// specification.
+fn unchanged_revision(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<u32>, BaseError> {
+    if change.feature_level() < EXTENSIONS || !spec.is_periodic() {
+        return Ok(None);
+    }
+    let (Some(job), Some(row)) = (change.job(id)?, change.periodic(id)?) else { return Ok(None) };
+    let is_scheduled = !matches!(row.recurrence, Recurrence::Stopped { .. });
+    Ok((is_scheduled && spec.is_equivalent_to(&job.spec, change.now())).then_some(job.revision))
+}
+
+fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
+    let (job, now) = (JobId(change.new_id()), change.now());
+    let next_number = u64::from(!spec.is_periodic());
+    change.put_new_job(
+        job,
+        JobRow {
+            revision: 1,
+            created: now,
+            updated: now,
+            next_number,
+            suspended: None,
+            end_marker: None,
+            schedule_revision: 1,
+            schedule_since: now,
+            spec: Arc::clone(spec),
+        },
+    );
+    change.put_task_key(spec, job)?;
+    change.count(&spec.node_group, |group| group.submitted += 1)?;
+    start::start_schedule(change, job, spec, start::StartingPoint::new_job())?;
+    Ok(SubmitReply::Accepted(job))
+}
+
+/// Settles the due occurrences of the existing job first. That can end the job, in which case the submission
+/// creates a new one.
+fn replace_or_accept(
+    change: &mut Change<'_>,
+    job: JobId,
+    spec: &Arc<JobSpec>,
+) -> Result<SubmitReply, BaseError> {
+    occurrences::settle_all_due(change, job)?;
+    match active::task_key_holder(change, &spec.node_group, &spec.task_id)? {
+        Some(job) => replace(change, job, spec),
+        None => accept(change, spec),
+    }
+}
+
+/// Replaces a job with its next revision. Waiting runs are superseded, and executing runs are allowed to
+/// finish.
+fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
+    let Some(old) = change.job(job)? else { return accept(change, spec) };
+    let number = match change.periodic(job)? {
+        Some(row) => row.next_number,
+        None => old.next_number,
+    };
+    let executing = supersede(change, job, &old)?;
+    change.delete(Key::Periodic(job))?;
+    let revision = old.revision + 1;
+    let starts_now = executing == 0 && !spec.is_periodic();
+    let next_number = number + u64::from(starts_now);
+    let updated = change.now();
+    // A suspended job stays suspended. Only `Resume` reactivates it.
+    let suspended = old.suspended.filter(|_| !planted::is(Bug::ReplaceRevives));
+    change.put_job(
+        job,
+        JobRow {
+            revision,
+            updated,
+            next_number,
+            suspended,
+            schedule_revision: revision,
+            schedule_since: updated,
+            spec: Arc::clone(spec),
+            ..JobRow::clone(&old)
+        },
+    )?;
+    let (schedule_revision, active_runs, suspended) = (revision, executing, suspended.is_some());
+    let from = start::StartingPoint { revision, schedule_revision, number, active_runs, suspended };
+    if executing > 0 && !spec.is_periodic() {
+        // If runs of older revisions are still executing, a one-shot revision starts after they have ended.
+        let recurrence = Recurrence::Stopped { restart: true };
+        change.put_periodic(job, start::new_periodic_row(change.now(), spec, recurrence, from))?;
+    } else if !planted::is(Bug::ReplaceStartsNothing) {
+        start::start_schedule(change, job, spec, from)?;
+    }
+    Ok(SubmitReply::Replaced(job, revision))
+}
+
+/// Ends the runs that are not executing and marks the executing ones as superseded. Returns the number of
+/// executing runs.
+fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, BaseError> {
+    // The job must not end while it is being replaced. Without the periodic row, ending a run does not end
+    // the job.
+    change.delete(Key::Periodic(job))?;
+    let mut executing = 0;
+    for (run, live) in change.active_runs(job)? {
+        if matches!(live.state, ActiveState::Executing { .. }) {
+            executing += 1;
+            revision::retain_spec(change, job, old, &live)?;
+            change
+                .put_active(run, ActiveRun { superseded: true, periodic: true, ..ActiveRun::clone(&live) })?;
+        } else {
+            let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: live.due, count: 1 };
+            let final_state = if live.executions == 0 { skipped } else { FinalState::Failed };
+            let live = ActiveRun { periodic: true, ..ActiveRun::clone(&live) };
+            end::end_run(
+                change,
+                run,
+                live,
+                RunEnd::without_result(final_state, "a newer revision of the job came"),
+            )?;
+        }
+    }
+    Ok(executing)
+}

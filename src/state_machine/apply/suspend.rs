@@ -1,0 +1,67 @@
+//! Suspends a job. Executing runs finish, but neither retries nor new occurrences are dispatched until the
+//! job is resumed.
+//!
+//! The run of a one-shot job is suspended and later returns to its previous state. For a periodic job, the
+//! occurrences that are already due are settled first, and no further ones become due. Its runs that are not
+//! executing end, because their scheduled times will have passed when the job is resumed.
+
+use crate::domain::JobId;
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::lifecycle::active::is_active;
+use crate::state_machine::lifecycle::{occurrences, suspension};
+use crate::state_machine::schema::command::JobOperation;
+use crate::state_machine::schema::reply::{OperationReply, Reply};
+use crate::state_machine::schema::row::{
+    ActiveRun, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &command.request, |change| {
+        match job_lookup::find_with_revision(change, command)? {
+            Ok((id, _)) => suspend(change, id, command).map(StoredReply::Operation),
+            Err(result) => Ok(result),
+        }
+    })
+}
+
+fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result<OperationReply, BaseError> {
+    occurrences::settle_all_due(change, id)?;
+    let Some(job) = change.job(id)? else { return Ok(OperationReply::NotFound) };
+    if !is_active(change, id)? {
+        return Ok(OperationReply::AlreadyFinished(id, job_lookup::last_final_state(change, id)?));
+    }
+    if job_lookup::is_being_cancelled(change, id)? {
+        return Ok(OperationReply::CancelRequested(id));
+    }
+    if job.suspended.is_some() {
+        return Ok(OperationReply::AlreadySuspended(id));
+    }
+    let suspended = Some(change.now());
+    change.put_job(id, JobRow { suspended, ..JobRow::clone(&job) })?;
+    change.log_job(id, LoggedOperation::Suspended, Requester::of(&command.request, &command.reason))?;
+    stop_planning(change, id)?;
+    for (run, live) in change.active_runs(id)? {
+        let live = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&live) };
+        if live.execution().is_some() {
+            change.put_active(run, live)?;
+        } else if !planted::is(Bug::SuspendLeavesReady) {
+            suspension::suspend_run(change, run, live)?;
+        }
+    }
+    Ok(if is_active(change, id)? { OperationReply::Suspended(id) } else { OperationReply::Ended(id) })
+}
+
+/// Discards the look-ahead of a cron job. The leader plans it again when the job is resumed.
+fn stop_planning(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let Some(row) = change.periodic(id)? else { return Ok(()) };
+    let mut row = PeriodicRow { suspended: true, resumed: None, ..PeriodicRow::clone(&row) };
+    if let Recurrence::Planned { ahead, ended, stalled } = &mut row.recurrence {
+        *ended &= ahead.is_empty();
+        ahead.clear();
+        *stalled = false;
+    }
+    change.put_periodic(id, row)
+}

@@ -1,0 +1,52 @@
+//! Advances time. First skips the ready runs whose start deadline has passed, then processes the runs and
+//! occurrences that are due. The work per command is bounded. A `Tick` has no payload; it uses the timestamp
+//! of its log entry.
+
+use crate::domain::{Millis, RunId};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::index::active::Waiter;
+use crate::state_machine::lifecycle::{due, end, occurrences};
+use crate::state_machine::schema::limits::DUE_PER_ENTRY_MAX;
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::schema::row::ActiveRun;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
+    let mut budget = DUE_PER_ENTRY_MAX;
+    let too_late: Vec<RunId> = change.indexes().too_late(change.now()).take(budget).collect();
+    for run in too_late {
+        skip_overdue_run(change, run)?;
+        budget -= 1;
+    }
+    let early = Millis::from_secs(u64::from(planted::is(Bug::RipensEarly)));
+    let due: Vec<Waiter> = change.indexes().due(change.now() + early).take(budget).collect();
+    let runs = due.iter().filter_map(|waiter| if let Waiter::Run(run) = waiter { Some(*run) } else { None });
+    change.prefetch_runs(runs)?;
+    for waiter in due {
+        if budget == 0 {
+            break;
+        }
+        match waiter {
+            Waiter::Run(run) => {
+                process_due_run(change, run)?;
+                budget -= 1;
+            }
+            Waiter::Occurrence(job) => budget -= occurrences::settle(change, job, budget)?.min(budget),
+        }
+    }
+    Ok(Reply::Done)
+}
+
+/// Skips a ready run that was not dispatched before its start deadline.
+fn skip_overdue_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let Some(live) = change.active_run(run)? else { return Ok(()) };
+    end::skip_after_deadline(change, run, ActiveRun::clone(&live))
+}
+
+fn process_due_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    match change.active_run(run)? {
+        Some(live) => due::make_ready_or_skip(change, run, ActiveRun::clone(&live)),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,36 @@
+//! Marks a TaskTracker as offline and reclaims its executions.
+
+use super::tracker_online;
+use crate::state_machine::lifecycle::requeue;
+use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, TrackerOffline};
+use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::state_machine::schema::row::{NodeEvent, TrackerRow, TrackerState};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result<Reply, BaseError> {
+    let Some((group, identity, row)) = change.online(offline.session)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownSession(offline.session)));
+    };
+    let (state, since) = (TrackerState::Offline(offline.reason), change.now());
+    change.put_tracker(&group, &identity, TrackerRow { state, since, ..TrackerRow::clone(&row) })?;
+    tracker_online::write_event(
+        change,
+        &group,
+        &identity,
+        offline.session,
+        NodeEvent::Offline(offline.reason),
+    );
+    let reason = match offline.reason {
+        OfflineReason::Silent => ReclaimReason::TrackerSilent,
+        OfflineReason::Left => ReclaimReason::TrackerLeft,
+        OfflineReason::Replaced => ReclaimReason::TrackerRestarted,
+    };
+    let executions: Vec<_> = change.indexes().executions_of(offline.session).collect();
+    for execution in executions {
+        if let Some((run, _)) = change.indexes().execution(execution) {
+            requeue::reclaim(change, run, reason)?;
+        }
+    }
+    Ok(Reply::Done)
+}

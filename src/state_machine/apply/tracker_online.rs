@@ -1,0 +1,104 @@
+//! Registers a TaskTracker and assigns its session. A process that reconnects while it is still online keeps
+//! its session.
+//!
+//! When a TaskTracker restarts, the new session takes over the executions that its hello message lists. All
+//! other executions of the earlier process are lost and are reclaimed at once. Rejecting a second process
+//! with an identity that is in use is left to the leader, which tracks the open streams.
+
+use crate::domain::{Identity, NodeGroup, SessionId};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::lifecycle::node_history;
+use crate::state_machine::lifecycle::requeue;
+use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, TrackerOnline};
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, Drained, NodeEvent, NodeEventRow, NodeType, TrackerRow, TrackerState,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<Reply, BaseError> {
+    let existing = change.tracker(&online.node_group, &online.identity)?;
+    let same = existing.as_ref().filter(|row| row.is_online() && row.incarnation == online.incarnation);
+    let session = match same {
+        Some(row) => row.session,
+        None => SessionId(change.new_id()),
+    };
+    let since = same.map_or(change.now(), |row| row.since);
+    if same.is_none() {
+        write_events(change, online, existing.as_deref(), session);
+    }
+    if let Some(old) = existing.as_ref().filter(|old| old.session != session) {
+        take_over(change, old.session, session, online)?;
+    }
+    let (incarnation, state) = (online.incarnation, TrackerState::Online);
+    let (capacity, kinds) = (online.capacity, online.kinds.clone());
+    let (drained, slots) = existing.as_ref().map_or((None, None), |row| (row.drained.clone(), row.slots));
+    // A request to exit applies only to the process that received it. A restarted process stays online, but
+    // remains drained.
+    let leave = same.is_some();
+    let drained = drained.map(|drained| Drained { leave: drained.leave && leave, ..drained });
+    let row = TrackerRow { session, incarnation, state, since, capacity, kinds, drained, slots };
+    if same.is_some_and(|same| same.capacity != row.capacity) {
+        change.effect(Effect::SlotsChanged(session));
+    }
+    change.put_tracker(&online.node_group, &online.identity, row)?;
+    Ok(Reply::Online(session))
+}
+
+/// Writes the node history. A process that replaces an online one also produces an offline event for the old
+/// session.
+fn write_events(
+    change: &mut Change<'_>,
+    online: &TrackerOnline,
+    existing: Option<&TrackerRow>,
+    session: SessionId,
+) {
+    let (group, identity) = (&online.node_group, &online.identity);
+    if let Some(old) = existing.filter(|old| old.is_online() && !planted::is(Bug::ReplacedSessionHasNoEnd)) {
+        write_event(change, group, identity, old.session, NodeEvent::Offline(OfflineReason::Replaced));
+    }
+    write_event(change, group, identity, session, NodeEvent::Online);
+}
+
+pub(super) fn write_event(
+    change: &mut Change<'_>,
+    group: &NodeGroup,
+    identity: &Identity,
+    session: SessionId,
+    event: NodeEvent,
+) {
+    let row = NodeEventRow {
+        at: change.now(),
+        node_type: NodeType::TaskTracker,
+        node_group: Some(group.clone()),
+        identity: identity.clone(),
+        id: session.as_u64(),
+        event,
+    };
+    node_history::write(change, row);
+}
+
+fn take_over(
+    change: &mut Change<'_>,
+    old: SessionId,
+    new: SessionId,
+    online: &TrackerOnline,
+) -> Result<(), BaseError> {
+    let executions: Vec<_> = change.indexes().executions_of(old).collect();
+    for execution in executions {
+        let Some((run, _)) = change.indexes().execution(execution) else { continue };
+        if planted::is(Bug::OwedResultsReclaimed) || !online.held_executions.contains(&execution) {
+            requeue::reclaim(change, run, ReclaimReason::TrackerRestarted)?;
+            continue;
+        }
+        let Some(live) = change.active_run(run)? else { continue };
+        let mut live = ActiveRun::clone(&live);
+        if let ActiveState::Executing { session, .. } = &mut live.state {
+            *session = new;
+        }
+        change.put_active(run, live)?;
+    }
+    Ok(())
+}

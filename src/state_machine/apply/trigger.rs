@@ -1,0 +1,90 @@
+//! Runs a job now, regardless of its schedule and even if it is suspended. The schedule does not change.
+//!
+//! A periodic job gets a manual run in addition to its scheduled ones. A finished job gets a new run, as for
+//! a manual retry. An active one-shot job has only one run, so that run is made ready now.
+
+use crate::domain::{JobId, RunId};
+use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::lifecycle::{manual_retry, manual_run};
+use crate::state_machine::schema::command::JobOperation;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::extension::ActiveRunExtension;
+use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, StoredReply,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &command.request, |change| {
+        let (id, job) = match job_lookup::find_with_revision(change, command)? {
+            Ok(found) => found,
+            Err(result) => return Ok(result),
+        };
+        let result = trigger(change, id, &job)?;
+        if let StoredReply::Operation(OperationReply::Triggered(run)) = result {
+            change.log_job(
+                id,
+                LoggedOperation::Triggered(run),
+                Requester::of(&command.request, &command.reason),
+            )?;
+        }
+        Ok(result)
+    })
+}
+
+fn trigger(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<StoredReply, BaseError> {
+    let waits_for_older =
+        |recurrence: &Recurrence| matches!(recurrence, Recurrence::Stopped { restart: true });
+    let has_one_run = match change.periodic(id)? {
+        Some(row) => waits_for_older(&row.recurrence),
+        None => true,
+    };
+    match change.active_runs(id)?.into_iter().next().filter(|_| has_one_run) {
+        Some((run, live)) => {
+            trigger_existing_run(change, run, ActiveRun::clone(&live)).map(StoredReply::Operation)
+        }
+        None => {
+            let created = new_run(change, id, job)?;
+            Ok(created.map_or_else(StoredReply::Rejected, |run| OperationReply::Triggered(run).into()))
+        }
+    }
+}
+
+/// Triggering a dead one-shot job repeats its work, so the new run counts as the retry of the dead one.
+fn new_run(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Result<RunId, Rejection>, BaseError> {
+    let last = RunId { job: id, number: job.next_number.saturating_sub(1) };
+    if change.feature_level() >= EXTENSIONS
+        && !job.spec.is_periodic()
+        && change.periodic(id)?.is_none()
+        && let Some(dead) = change.history_row(last)?.filter(|row| row.final_state == FinalState::Dead)
+    {
+        return manual_retry::create(change, job, (last, dead), None);
+    }
+    manual_run::create(change, id, job, ActiveRunExtension::default())
+}
+
+/// Triggers an existing run: the only run of a one-shot job, or a run of an older revision that blocks the
+/// newest one.
+fn trigger_existing_run(
+    change: &mut Change<'_>,
+    run: RunId,
+    mut live: ActiveRun,
+) -> Result<OperationReply, BaseError> {
+    let now = change.now();
+    match live.state {
+        ActiveState::Ready { .. } => return Ok(OperationReply::AlreadyReady(run)),
+        ActiveState::Executing { .. } => return Ok(OperationReply::AlreadyRunning(run)),
+        ActiveState::Suspended { .. } => live.despite_suspend = true,
+        ActiveState::Waiting { .. } => {}
+    }
+    live.state = ActiveState::Ready { since: now };
+    live.due = live.due.min(now);
+    // The caller wants the run to start now, so its start deadline no longer applies.
+    live.start_by = None;
+    change.effect(Effect::Ready(live.node_group.clone()));
+    change.put_active(run, live)?;
+    Ok(OperationReply::Triggered(run))
+}

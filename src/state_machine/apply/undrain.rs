@@ -1,0 +1,23 @@
+//! Lets a drained TaskTracker receive runs again. A TaskTracker that was asked to exit still exits, because
+//! its shutdown may have begun.
+
+use crate::state_machine::schema::command::Undrain;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::state_machine::schema::row::TrackerRow;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, undrain: &Undrain) -> Result<Reply, BaseError> {
+    let (group, identity) = (&undrain.node_group, &undrain.identity);
+    let Some(row) = change.tracker(group, identity)? else {
+        return Ok(Reply::Rejected(Rejection::UnknownTracker(group.clone(), identity.clone())));
+    };
+    if row.drained.is_none() {
+        return Ok(Reply::Changed(false));
+    }
+    change.put_tracker(group, identity, TrackerRow { drained: None, ..TrackerRow::clone(&row) })?;
+    change.effect(Effect::SlotsChanged(row.session));
+    change.effect(Effect::Ready(group.clone()));
+    Ok(Reply::Changed(true))
+}

@@ -1,0 +1,228 @@
+//! Updates an active job to its next revision in a single command. Runs that are not executing adopt the
+//! revision in place.
+//!
+//! An executing run keeps the revision with which it was dispatched, but the newest revision decides whether
+//! and how it is retried. A changed schedule discards the look-ahead and continues from the current time. An
+//! unchanged schedule is left alone, and a plan that is in flight for it stays valid. Occurrences that are
+//! already due are first settled under the old revision. Only a replacing submit can change the job type.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use crate::domain::{
+    JobId, JobPatch, JobSpec, JobType, PatchError, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
+};
+use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::lifecycle::active::{self, is_active};
+use crate::state_machine::lifecycle::{end, occurrences, revision, start, suspension};
+use crate::state_machine::schema::command::Update;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::{Reply, UpdateReply};
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, update: &Update) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &update.request, |change| {
+        let result = match (job_lookup::find(change, &update.job)?, &update.patch) {
+            (Some(job), Some(patch)) => update_job(change, job, update, patch)?,
+            (Some(job), None) if change.job(job)?.is_some() => UpdateReply::Rejected,
+            (Some(_) | None, _) => UpdateReply::NotFound,
+        };
+        Ok(StoredReply::Updated(result))
+    })
+}
+
+fn update_job(
+    change: &mut Change<'_>,
+    id: JobId,
+    update: &Update,
+    patch: &JobPatch,
+) -> Result<UpdateReply, BaseError> {
+    let Some(old) = change.job(id)? else { return Ok(UpdateReply::NotFound) };
+    if !is_active(change, id)? {
+        return Ok(UpdateReply::AlreadyFinished(id, job_lookup::last_final_state(change, id)?));
+    }
+    if ![0, old.revision].contains(&update.expected_revision) {
+        return Ok(UpdateReply::RevisionConflict(id, old.revision));
+    }
+    let spec = match patch.applied_to(&old.spec) {
+        Ok(spec) => Arc::new(spec),
+        Err(PatchError::TypeDiffers) => return Ok(UpdateReply::TypeDiffers(id)),
+        Err(PatchError::Wrong(errors)) => {
+            let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            return Ok(UpdateReply::Invalid(problems.join("; ")));
+        }
+    };
+    if let Some(holder) = conflicting_job(change, id, &spec)? {
+        return Ok(UpdateReply::KeyTaken(holder));
+    }
+    settle_due_occurrences(change, id, &old, &spec)?;
+    if !is_active(change, id)? {
+        return Ok(UpdateReply::AlreadyFinished(id, job_lookup::last_final_state(change, id)?));
+    }
+    let operation = LoggedOperation::Updated(old.revision + 1);
+    change.log_job(id, operation, Requester::of(&update.request, &update.reason))?;
+    revise(change, id, &old, &spec)?;
+    Ok(UpdateReply::Updated(id, old.revision + 1))
+}
+
+/// Returns the other active job, if any, that holds the task id in the job's new node group.
+fn conflicting_job(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<JobId>, BaseError> {
+    Ok(active::task_key_holder(change, &spec.node_group, &spec.task_id)?.filter(|holder| *holder != id))
+}
+
+/// Settles the due occurrences under the old revision. If the schedule is unchanged, occurrences may keep
+/// waiting for the next plan or for a resume.
+fn settle_due_occurrences(
+    change: &mut Change<'_>,
+    id: JobId,
+    old: &JobRow,
+    new: &JobSpec,
+) -> Result<(), BaseError> {
+    if old.spec.schedule == new.schedule {
+        return occurrences::settle(change, id, usize::MAX).map(drop);
+    }
+    occurrences::settle_all_due(change, id)?;
+    match change.periodic(id)? {
+        Some(row) if row.suspended => {
+            let mut row = PeriodicRow::clone(&row);
+            occurrences::skip_suspended(change, id, &old.spec, &mut row)?;
+            end::store_or_end_recurrence(change, id, row)
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Moves the job, its recurrence and its runs that are not executing to the next revision.
+fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>) -> Result<(), BaseError> {
+    let (now, revision) = (change.now(), old.revision + 1);
+    let is_rescheduled = spec.schedule != old.spec.schedule;
+    // A plan that is in flight counted its misfires under the old policy, so a new policy invalidates it. A
+    // move also starts a new schedule revision, because further skips count in the new group.
+    let is_moved = spec.node_group != old.spec.node_group;
+    let is_replanned = is_moved
+        || is_rescheduled
+        || (spec.misfire, spec.misfire_after) != (old.spec.misfire, old.spec.misfire_after);
+    let new = JobRow {
+        revision,
+        updated: now,
+        schedule_revision: if is_replanned { revision } else { old.schedule_revision },
+        schedule_since: if is_rescheduled { now } else { old.schedule_since },
+        spec: Arc::clone(spec),
+        ..old.clone()
+    };
+    if is_moved {
+        change.delete(Key::TaskKey(old.spec.node_group.clone(), TaskId::clone(&old.spec.task_id)))?;
+        change.put_task_key(spec, id)?;
+    }
+    for (run, live) in change.active_runs(id)? {
+        match live.state {
+            ActiveState::Executing { .. } => revision::retain_spec(change, id, old, &live)?,
+            ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => {
+                let follows_schedule = is_rescheduled && live.executions == 0 && !live.manual;
+                revise_run(change, run, ActiveRun::clone(&live), (&new, follows_schedule))?;
+            }
+        }
+    }
+    let schedule_revision = new.schedule_revision;
+    change.put_job(id, new)?;
+    match change.periodic(id)? {
+        Some(row) => {
+            let row =
+                revised_periodic_row(&row, schedule_revision, (&old.spec.schedule, &spec.schedule), now);
+            let row = PeriodicRow { node_group: spec.node_group.clone(), ..row };
+            if row.needs_plan() {
+                change.effect(Effect::NeedsPlan(id));
+            }
+            end::store_or_end_recurrence(change, id, row)
+        }
+        None => Ok(()),
+    }
+}
+
+/// Moves a run that is not executing to the new revision, which determines its position in the queues. The
+/// run of a trigger-time job that has not started also follows a changed trigger time.
+fn revise_run(
+    change: &mut Change<'_>,
+    run: RunId,
+    mut live: ActiveRun,
+    (job, follows_schedule): (&JobRow, bool),
+) -> Result<(), BaseError> {
+    let now = change.now();
+    if follows_schedule
+        && job.spec.job_type() == JobType::TriggerTime
+        && let Some(due) = job.spec.one_shot_due(now)
+    {
+        (live.due, live.state) = (due, start::initial_state(now, due));
+        if job.suspended.is_some() {
+            (live.despite_suspend, live.state) = (false, suspension::suspended_state(&live.state));
+        }
+        live.schedule_revision = job.schedule_revision;
+    }
+    revision::adopt(&mut live, &job.spec, job.revision);
+    if matches!(live.state, ActiveState::Ready { .. }) {
+        change.effect(Effect::Ready(live.node_group.clone()));
+    }
+    change.put_active(run, live)
+}
+
+/// Returns the periodic row for the new schedule.
+fn revised_periodic_row(
+    row: &PeriodicRow,
+    schedule_revision: u32,
+    (old, new): (&Schedule, &Schedule),
+    now: Timestamp,
+) -> PeriodicRow {
+    let mut row = row.clone();
+    if row.revision == schedule_revision {
+        return row;
+    }
+    row.revision = schedule_revision;
+    // Later skips belong to another schedule revision, so they must not extend the previous skipped range.
+    row.last_skip = None;
+    if old == new || matches!(row.recurrence, Recurrence::Stopped { .. }) {
+        return row;
+    }
+    match (new, old) {
+        (Schedule::Repeat(new), Schedule::Repeat(old)) => {
+            row.recurrence = revised_interval(&row, old, new, now)
+        }
+        _ => {
+            row.recurrence = Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false };
+            (row.settled, row.resumed) = (now, None);
+        }
+    }
+    row
+}
+
+/// Returns the recurrence of a repeat job after an update. A new interval counts from the last occurrence,
+/// and a new first time counts from that time. The next occurrence is never in the past. The new count
+/// includes the occurrences that are already settled, unless the old schedule was endless and therefore did
+/// not count them.
+fn revised_interval(
+    row: &PeriodicRow,
+    old: &RepeatSchedule,
+    new: &RepeatSchedule,
+    now: Timestamp,
+) -> Recurrence {
+    let (next, left) = match row.recurrence {
+        Recurrence::Grid { next, remaining, .. } => (next, remaining),
+        Recurrence::Planned { .. } | Recurrence::Stopped { .. } => (row.settled + old.interval, old.count),
+    };
+    let is_after_another = next == row.settled + old.interval;
+    let next = match new.first {
+        first if first != old.first => first.unwrap_or(now),
+        _ if is_after_another => row.settled + new.interval,
+        _ => next,
+    };
+    let next = if next.max(now) > row.settled { next.max(now) } else { row.settled + new.interval };
+    let remaining = match (new.count, old.count, left) {
+        (Some(new), Some(old), Some(left)) => Some(new.saturating_sub(old.saturating_sub(left))),
+        (new, ..) => new,
+    };
+    Recurrence::Grid { next, interval: new.interval, remaining }
+}

@@ -1,0 +1,766 @@
+//! In-memory indexes over the active rows: waiting runs, ready runs, executions by session, and jobs that
+//! need a plan.
+//!
+//! Every index is a function of the rows. [`Indexes::update`] receives the old and the new row of each
+//! change, and the same call rebuilds the indexes when the state machine is opened, so an index always
+//! mirrors its rows.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::dead_runs::DeadRuns;
+use super::waiting::{FirstRun, WaitingEntry, WaitingIndex};
+use crate::domain::{
+    ExecutionId, Identity, JobId, Kind, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId,
+};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::collections::id_map::IdMap;
+use crate::state_machine::schema::command::RunClass;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::PLAN_AHEAD_MIN;
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, FeedbackRow, FeedbackState, PeriodicRow, Recurrence, Row,
+};
+use crate::state_machine::schema::token::TokenRow;
+
+/// Something that becomes due: a run, or the next occurrence of a periodic job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Waiter {
+    Run(RunId),
+    Occurrence(JobId),
+}
+
+impl Waiter {
+    pub fn job(self) -> JobId {
+        match self {
+            Waiter::Run(run) => run.job,
+            Waiter::Occurrence(job) => job,
+        }
+    }
+}
+
+/// A run that was reclaimed this often is a suspected poison job: it may be crashing its TaskTrackers, so the
+/// leader dispatches it alone.
+const POISON_RECLAIMS: u32 = 2;
+
+/// The dispatch order within a kind: priority, due time, run id.
+pub type ReadyRank = (i32, Timestamp, RunId);
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Indexes {
+    waiting: WaitingIndex,
+    /// The number of waiting runs of each node group.
+    waiting_runs: BTreeMap<NodeGroup, usize>,
+    ready: BTreeMap<NodeGroup, ReadyGroup>,
+    /// The ready runs that have a start deadline, by that deadline.
+    start_by: BTreeSet<(Timestamp, RunId)>,
+    executing: IdMap<ExecutionId, (RunId, SessionId)>,
+    by_session: BTreeMap<SessionId, IdMap<ExecutionId, ()>>,
+    /// The number of suspected poison jobs that each session is executing.
+    suspects: BTreeMap<SessionId, usize>,
+    sessions: BTreeMap<SessionId, (NodeGroup, Identity)>,
+    /// The effective concurrency of each known TaskTracker.
+    slots: BTreeMap<SessionId, u32>,
+    /// The offline TaskTrackers by the time they went offline, for expiry.
+    offline: BTreeSet<(Timestamp, NodeGroup, Identity)>,
+    paused: BTreeSet<NodeGroup>,
+    /// The API tokens. They are in memory because every request checks one.
+    tokens: BTreeMap<TokenId, Arc<TokenRow>>,
+    needs_plan: BTreeSet<JobId>,
+    /// Per-group counts of the active runs and jobs that no other index counts by group.
+    by_group: BTreeMap<NodeGroup, GroupCounters>,
+    feedback: BTreeMap<NodeGroup, FeedbackGroup>,
+    /// All feedback by the end time of its run, for expiry.
+    feedback_ages: BTreeSet<(Timestamp, NodeGroup, RunId)>,
+    dead_runs: DeadRuns,
+}
+
+/// The feedback of one group of JobClients.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct FeedbackGroup {
+    /// Ordered by the time of the next delivery attempt.
+    pending: BTreeSet<(Timestamp, RunId)>,
+    dead: BTreeSet<RunId>,
+}
+
+impl FeedbackGroup {
+    /// Returns the pending feedback with the time of its next delivery attempt, ordered by that time.
+    pub fn pending(&self) -> impl Iterator<Item = (Timestamp, RunId)> {
+        self.pending.iter().copied()
+    }
+
+    /// Whether the feedback is still pending with this time for its next attempt.
+    pub fn is_pending(&self, next_try: Timestamp, run: RunId) -> bool {
+        self.pending.contains(&(next_try, run))
+    }
+
+    /// The dead letters.
+    pub fn dead(&self) -> impl Iterator<Item = RunId> {
+        self.dead.iter().copied()
+    }
+
+    fn is_empty(&self) -> bool {
+        self.pending.is_empty() && self.dead.is_empty()
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct GroupCounters {
+    waiting: u64,
+    suspended: u64,
+    cron: u64,
+    repeat: u64,
+    /// Periodic jobs that have only executing runs left.
+    ending: u64,
+}
+
+/// The numbers of active runs and periodic jobs of a node group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GroupCounts {
+    /// Runs that are not due yet or are waiting for a retry.
+    pub waiting: u64,
+    pub ready: u64,
+    pub executing: u64,
+    /// Runs that are held because their job is suspended.
+    pub suspended: u64,
+    /// Cron jobs that have occurrences left.
+    pub cron: u64,
+    /// Repeat jobs that have occurrences left.
+    pub repeat: u64,
+    /// Periodic jobs that have only active runs left.
+    pub ending: u64,
+}
+
+impl GroupCounts {
+    /// The total of active runs and periodic jobs. It is 0 if the group has no active job.
+    pub fn active(&self) -> u64 {
+        let runs = self.waiting + self.ready + self.executing + self.suspended;
+        runs + self.cron + self.repeat + self.ending
+    }
+}
+
+/// The ready runs of one node group.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ReadyGroup {
+    kinds: BTreeMap<Kind, BTreeSet<ReadyRank>>,
+    count: usize,
+    /// The scheduled occurrences of periodic jobs that have not started, by due time.
+    occurrences: BTreeSet<(Timestamp, RunId)>,
+    /// The suspected poison jobs among `kinds`.
+    suspects: BTreeMap<Kind, BTreeSet<ReadyRank>>,
+}
+
+impl ReadyGroup {
+    pub fn len(&self) -> usize {
+        self.count
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// Returns the run with the earliest due time of each kind and priority.
+    pub fn first_due(&self) -> impl Iterator<Item = RunId> {
+        self.kinds.values().flat_map(|ranks| {
+            std::iter::successors(ranks.first(), |(priority, _, _)| {
+                let next = (priority.checked_add(1)?, Timestamp::ZERO, RunId::default());
+                ranks.range(next..).next()
+            })
+            .map(|rank| rank.2)
+        })
+    }
+
+    /// Returns the earliest occurrence of a periodic job that is ready and has not started.
+    pub fn first_occurrence(&self) -> Option<(Timestamp, RunId)> {
+        self.occurrences.first().copied()
+    }
+
+    /// Whether any ready run is a suspected poison job.
+    pub fn has_suspects(&self) -> bool {
+        !self.suspects.is_empty()
+    }
+
+    /// Returns the number of runs of these kinds that are dispatched before the first suspected poison job,
+    /// and whether there is such a job. An empty set means all kinds.
+    pub fn before_suspect(&self, kinds: &BTreeSet<Kind>) -> (usize, bool) {
+        let taken = || self.kinds.iter().filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
+        match self.first(kinds, RunClass::SuspectedPoison) {
+            Some(first) => (taken().map(|(_, ranks)| ranks.range(..first).count()).sum(), true),
+            None => (taken().map(|(_, ranks)| ranks.len()).sum(), false),
+        }
+    }
+
+    /// Returns the run of this class that a TaskTracker with these kinds would get first. An empty set means
+    /// all kinds.
+    pub fn first(&self, kinds: &BTreeSet<Kind>, class: RunClass) -> Option<&ReadyRank> {
+        let taken = self.ranks(Some(class)).filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
+        taken.filter_map(|(_, mut ranks)| ranks.next()).min()
+    }
+
+    /// The number of ready suspected poison jobs of each kind.
+    pub fn suspect_counts(&self) -> impl Iterator<Item = (&Kind, usize)> {
+        self.suspects.iter().map(|(kind, ranks)| (kind, ranks.len()))
+    }
+
+    /// The ready runs of each kind in the order of dispatch: all of them, or only those of one class.
+    pub(crate) fn ranks(
+        &self,
+        only: Option<RunClass>,
+    ) -> impl Iterator<Item = (&Kind, impl Iterator<Item = &ReadyRank>)> {
+        let kinds = if only == Some(RunClass::SuspectedPoison) { &self.suspects } else { &self.kinds };
+        kinds.iter().map(move |(kind, ranks)| {
+            let skipped = self.suspects.get(kind).filter(|_| only == Some(RunClass::Ordinary));
+            (kind, ranks.iter().filter(move |rank| skipped.is_none_or(|skipped| !skipped.contains(rank))))
+        })
+    }
+
+    /// The ready runs of each kind, in the order of dispatch.
+    pub fn kinds(&self) -> impl Iterator<Item = (&Kind, &BTreeSet<ReadyRank>)> {
+        self.kinds.iter()
+    }
+}
+
+impl Indexes {
+    /// The earliest time at which a `Tick` would change something.
+    pub fn next_due(&self) -> Option<Timestamp> {
+        let becomes_due = self.waiting.after(None).next().map(|(at, _, _)| at);
+        let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
+        [becomes_due, expires].into_iter().flatten().min()
+    }
+
+    /// The ready runs that can no longer start at `now`, in order.
+    pub fn too_late(&self, now: Timestamp) -> impl Iterator<Item = RunId> {
+        self.start_by.iter().take_while(move |(start_by, _)| *start_by < now).map(|(_, run)| *run)
+    }
+
+    /// Returns the runs and occurrences that are due at `now`, in order.
+    pub fn due(&self, now: Timestamp) -> impl Iterator<Item = Waiter> {
+        self.waiting.after(None).take_while(move |(at, _, _)| *at <= now).map(|(_, _, waiter)| waiter)
+    }
+
+    pub fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+
+    /// The node groups that have waiting runs, with the number of those runs.
+    pub fn waiting_runs(&self) -> impl Iterator<Item = (&NodeGroup, usize)> {
+        self.waiting_runs.iter().map(|(group, count)| (group, *count))
+    }
+
+    pub fn ready(&self, group: &NodeGroup) -> Option<&ReadyGroup> {
+        self.ready.get(group)
+    }
+
+    /// The groups that have ready runs.
+    pub fn ready_groups(&self) -> impl Iterator<Item = (&NodeGroup, &ReadyGroup)> {
+        self.ready.iter()
+    }
+
+    pub fn execution(&self, execution: ExecutionId) -> Option<(RunId, SessionId)> {
+        self.executing.get(&execution).copied()
+    }
+
+    pub fn executing(&self) -> usize {
+        self.executing.len()
+    }
+
+    /// The executions of a session, oldest first.
+    pub fn executions_of(&self, session: SessionId) -> impl Iterator<Item = ExecutionId> {
+        self.by_session.get(&session).into_iter().flat_map(IdMap::iter).map(|(execution, ())| *execution)
+    }
+
+    pub fn executing_on(&self, session: SessionId) -> usize {
+        self.by_session.get(&session).map_or(0, IdMap::len)
+    }
+
+    /// Whether the session is executing a suspected poison job.
+    pub fn has_suspect(&self, session: SessionId) -> bool {
+        self.suspects.contains_key(&session)
+    }
+
+    /// The sessions that have executions, with the number of those executions.
+    pub fn executing_by_session(&self) -> impl Iterator<Item = (SessionId, usize)> {
+        self.by_session.iter().map(|(session, executions)| (*session, executions.len()))
+    }
+
+    pub fn session(&self, session: SessionId) -> Option<&(NodeGroup, Identity)> {
+        self.sessions.get(&session)
+    }
+
+    /// The current session of every known TaskTracker, online or not.
+    pub fn sessions(&self) -> impl Iterator<Item = (SessionId, &(NodeGroup, Identity))> {
+        self.sessions.iter().map(|(session, tracker)| (*session, tracker))
+    }
+
+    /// Returns the waiting runs and occurrences after `after`, in the order in which they become due.
+    pub(crate) fn waiting_after(&self, after: Option<WaitingEntry>) -> impl Iterator<Item = WaitingEntry> {
+        self.waiting.after(after)
+    }
+
+    /// Returns the executions after `after`, in the order in which they started.
+    pub fn executing_after(&self, after: Option<ExecutionId>) -> impl Iterator<Item = (ExecutionId, RunId)> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        self.executing.range((from, Bound::Unbounded)).map(|(execution, (run, _))| (*execution, *run))
+    }
+
+    /// Returns the executions before `read_cache`, newest first.
+    pub fn executing_before(
+        &self,
+        before: Option<ExecutionId>,
+    ) -> impl Iterator<Item = (ExecutionId, RunId)> {
+        let to = before.map_or(Bound::Unbounded, Bound::Excluded);
+        let executing = self.executing.range((Bound::Unbounded, to)).rev();
+        executing.map(|(execution, (run, _))| (*execution, *run))
+    }
+
+    /// Returns the node groups that have ready runs, starting at `first`.
+    pub(crate) fn ready_from<'a>(
+        &'a self,
+        first: Option<&NodeGroup>,
+    ) -> impl Iterator<Item = &'a NodeGroup> + use<'a> {
+        let first = first.map_or(Bound::Unbounded, Bound::Included);
+        self.ready.range::<NodeGroup, _>((first, Bound::Unbounded)).map(|(group, _)| group)
+    }
+
+    /// The ready runs of a group after `after`, in the order of dispatch.
+    pub fn ready_after(
+        &self,
+        group: &NodeGroup,
+        after: Option<ReadyRank>,
+    ) -> impl Iterator<Item = ReadyRank> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let kinds = self.ready.get(group).into_iter().flat_map(|ready| ready.kinds.values());
+        let mut kinds: Vec<_> =
+            kinds.map(|ranks| ranks.range((from, Bound::Unbounded)).copied().peekable()).collect();
+        std::iter::from_fn(move || {
+            let heads = kinds.iter_mut().enumerate();
+            let heads = heads.filter_map(|(at, ranks)| ranks.peek().map(|rank| (*rank, at)));
+            let (_, first) = heads.min()?;
+            kinds[first].next()
+        })
+    }
+
+    /// The node groups that have an active job or a known TaskTracker.
+    pub fn groups(&self) -> BTreeSet<&NodeGroup> {
+        let of_sessions = self.sessions.values().map(|(group, _)| group);
+        self.by_group.keys().chain(self.ready.keys()).chain(of_sessions).collect()
+    }
+
+    /// Counts the active runs and jobs of a node group. The cost is proportional to the number of sessions.
+    pub fn group(&self, group: &NodeGroup) -> GroupCounts {
+        let sessions = self.sessions.iter().filter(|(_, (of, _))| of == group);
+        let executing = sessions.map(|(session, _)| self.executing_on(*session) as u64).sum();
+        GroupCounts { executing, ..self.group_without_executing(group) }
+    }
+
+    /// Like [`Indexes::group`], but faster because it reports `executing` as 0.
+    pub fn group_without_executing(&self, group: &NodeGroup) -> GroupCounts {
+        let of = self.by_group.get(group).copied().unwrap_or_default();
+        let GroupCounters { waiting, suspended, cron, repeat, ending } = of;
+        let ready = self.ready.get(group).map_or(0, ReadyGroup::len) as u64;
+        GroupCounts { waiting, ready, executing: 0, suspended, cron, repeat, ending }
+    }
+
+    /// The session's effective concurrency. It is 0 if the session is drained or unknown.
+    pub fn slots(&self, session: SessionId) -> u32 {
+        self.slots.get(&session).copied().unwrap_or(0)
+    }
+
+    /// Whether dispatch is paused for the node group.
+    pub fn is_paused(&self, group: &NodeGroup) -> bool {
+        self.paused.contains(group)
+    }
+
+    /// The node groups for which dispatch is paused.
+    pub fn paused_groups(&self) -> impl Iterator<Item = &NodeGroup> {
+        self.paused.iter()
+    }
+
+    pub fn token(&self, id: &TokenId) -> Option<&Arc<TokenRow>> {
+        self.tokens.get(id)
+    }
+
+    /// All tokens, by their ids.
+    pub fn tokens(&self) -> impl Iterator<Item = (&TokenId, &Arc<TokenRow>)> {
+        self.tokens.iter()
+    }
+
+    pub fn needs_plan(&self) -> impl Iterator<Item = JobId> {
+        self.needs_plan.iter().copied()
+    }
+
+    pub fn feedback(&self, group: &NodeGroup) -> Option<&FeedbackGroup> {
+        self.feedback.get(group)
+    }
+
+    /// The groups of JobClients that have feedback, dead letters included.
+    pub fn feedback_groups(&self) -> impl Iterator<Item = (&NodeGroup, &FeedbackGroup)> {
+        self.feedback.iter()
+    }
+
+    pub(crate) fn dead_runs(&self) -> &DeadRuns {
+        &self.dead_runs
+    }
+
+    /// Returns the feedback of runs that finished before `end`, oldest first.
+    pub(crate) fn feedback_before(&self, end: Timestamp) -> impl Iterator<Item = (&NodeGroup, RunId)> {
+        let old = self.feedback_ages.iter().take_while(move |(ended, _, _)| *ended < end);
+        old.map(|(_, group, run)| (group, *run))
+    }
+
+    /// Returns the TaskTrackers that went offline before `end`, oldest first.
+    pub(crate) fn offline_before(
+        &self,
+        end: Timestamp,
+    ) -> impl Iterator<Item = &(Timestamp, NodeGroup, Identity)> {
+        self.offline.iter().take_while(move |(since, _, _)| *since < end)
+    }
+
+    /// Returns the names of the indexes that differ from those in `other`.
+    pub(crate) fn differences(&self, other: &Indexes) -> Vec<&'static str> {
+        let same = [
+            ("waiting", self.waiting == other.waiting),
+            ("waiting runs", self.waiting_runs == other.waiting_runs),
+            ("ready", self.ready == other.ready),
+            ("start by", self.start_by == other.start_by),
+            ("executing", self.executing == other.executing),
+            ("by session", self.by_session == other.by_session),
+            ("suspects", self.suspects == other.suspects),
+            ("sessions", self.sessions == other.sessions),
+            ("slots", self.slots == other.slots),
+            ("offline", self.offline == other.offline),
+            ("paused", self.paused == other.paused),
+            ("tokens", self.tokens == other.tokens),
+            ("needs plan", self.needs_plan == other.needs_plan),
+            ("feedback", self.feedback == other.feedback),
+            ("feedback ages", self.feedback_ages == other.feedback_ages),
+            ("by group", self.by_group == other.by_group),
+            ("dead runs", self.dead_runs == other.dead_runs),
+        ];
+        same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
+    }
+
+    /// Whether the row with this key is indexed. A change to such a row must supply the old row.
+    pub fn is_indexed(key: &Key) -> bool {
+        matches!(
+            key,
+            Key::Active(_)
+                | Key::Periodic(_)
+                | Key::Tracker(..)
+                | Key::Paused(_)
+                | Key::Feedback(..)
+                | Key::DeadRun(..)
+                | Key::Token(_)
+        )
+    }
+
+    /// Updates the indexes after a row changed from `old` to `new`.
+    pub fn update(&mut self, key: &Key, old: Option<&Row>, new: Option<&Row>) {
+        match key {
+            Key::Active(run) => {
+                if let Some(Row::Active(active)) = old {
+                    self.remove_active(*run, active);
+                }
+                if let Some(Row::Active(active)) = new {
+                    self.insert_active(*run, active);
+                }
+            }
+            Key::Periodic(job) => {
+                if let Some(Row::Periodic(row)) = old {
+                    self.remove_periodic(*job, row);
+                }
+                if let Some(Row::Periodic(row)) = new {
+                    self.insert_periodic(*job, row);
+                }
+            }
+            Key::Tracker(group, identity) => {
+                if let Some(Row::Tracker(row)) = old {
+                    self.sessions.remove(&row.session);
+                    self.slots.remove(&row.session);
+                    self.offline.remove(&(row.since, group.clone(), identity.clone()));
+                }
+                if let Some(Row::Tracker(row)) = new {
+                    self.sessions.insert(row.session, (group.clone(), identity.clone()));
+                    self.slots.insert(row.session, row.slots());
+                    if !row.is_online() {
+                        self.offline.insert((row.since, group.clone(), identity.clone()));
+                    }
+                }
+            }
+            Key::Paused(group) => {
+                self.paused.remove(group);
+                if new.is_some() {
+                    self.paused.insert(group.clone());
+                }
+            }
+            Key::Token(id) => {
+                self.tokens.remove(id);
+                if let Some(Row::Token(row)) = new {
+                    self.tokens.insert(id.clone(), Arc::new((**row).clone()));
+                }
+            }
+            Key::Feedback(group, run) => {
+                if let Some(Row::Feedback(row)) = old {
+                    self.remove_feedback(group, *run, row);
+                }
+                if let Some(Row::Feedback(row)) = new {
+                    self.insert_feedback(group, *run, row);
+                }
+            }
+            Key::DeadRun(group, ended, run) => match new {
+                Some(_) => self.dead_runs.insert(group, *ended, *run),
+                None => self.dead_runs.remove(group, *ended, *run),
+            },
+            Key::RaftMeta(_)
+            | Key::Meta
+            | Key::Job(_)
+            | Key::OldSpec(..)
+            | Key::TaskKey(..)
+            | Key::History(_)
+            | Key::Finished(..)
+            | Key::JobLog(..)
+            | Key::Group(_)
+            | Key::Client(_)
+            | Key::SessionReply(..)
+            | Key::Request(_)
+            | Key::RequestAge(..)
+            | Key::FeedbackGroup(_)
+            | Key::NodeEvent(_)
+            | Key::Audit(_)
+            | Key::LogAge(..)
+            | Key::GroupStats(..)
+            | Key::TrackerStats(..)
+            | Key::JobTrackerStats(..)
+            | Key::Sampled(_)
+            | Key::Deleted(_)
+            | Key::Alarm(..)
+            | Key::Silence(..) => {}
+        }
+    }
+
+    fn insert_active(&mut self, run: RunId, active: &ActiveRun) {
+        match &active.state {
+            ActiveState::Waiting { until } => {
+                self.waiting.insert((*until, active.priority, Waiter::Run(run)));
+                self.count_waiting(&active.node_group, 1);
+            }
+            ActiveState::Ready { .. } => {
+                let group = self.ready.entry(active.node_group.clone()).or_default();
+                let ranks = group.kinds.entry(active.kind.clone()).or_default();
+                group.count += usize::from(ranks.insert((active.priority, active.due, run)));
+                if active.is_unstarted_occurrence() {
+                    group.occurrences.insert((active.due, run));
+                }
+                if active.is_suspected_poison() {
+                    group.suspects.entry(active.kind.clone()).or_default().insert((
+                        active.priority,
+                        active.due,
+                        run,
+                    ));
+                }
+                if let Some(start_by) = active.may_start_by() {
+                    self.start_by.insert((start_by, run));
+                }
+            }
+            ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended += 1),
+            ActiveState::Executing { execution, session, .. } => {
+                self.executing.insert(*execution, (run, *session));
+                self.by_session.entry(*session).or_default().insert(*execution, ());
+                if active.is_suspected_poison() {
+                    *self.suspects.entry(*session).or_default() += 1;
+                }
+            }
+        }
+    }
+
+    /// Inserts the first runs of many jobs at once. The caller must also call [`Indexes::count_waiting`] for
+    /// their groups.
+    pub(crate) fn insert_first_runs(&mut self, runs: Vec<FirstRun>) {
+        self.waiting.insert_first_runs(runs);
+    }
+
+    pub(crate) fn count_waiting(&mut self, group: &NodeGroup, runs: usize) {
+        self.count(group, |of| of.waiting += runs as u64);
+        *self.waiting_runs.entry(group.clone()).or_default() += runs;
+    }
+
+    fn remove_active(&mut self, run: RunId, active: &ActiveRun) {
+        match &active.state {
+            ActiveState::Waiting { until } => {
+                self.waiting.remove((*until, active.priority, Waiter::Run(run)));
+                self.count(&active.node_group, |of| of.waiting -= 1);
+                if let Some(count) = self.waiting_runs.get_mut(&active.node_group) {
+                    *count -= 1;
+                    if *count == 0 {
+                        self.waiting_runs.remove(&active.node_group);
+                    }
+                }
+            }
+            ActiveState::Ready { .. } if planted::is(Bug::ReadyEntryStays) => {}
+            ActiveState::Ready { .. } => self.remove_ready(run, active),
+            ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended -= 1),
+            ActiveState::Executing { execution, session, .. } => {
+                if !planted::is(Bug::StaleExecutionIndex) {
+                    self.executing.remove(execution);
+                }
+                if let Some(executions) = self.by_session.get_mut(session) {
+                    executions.remove(execution);
+                    if executions.is_empty() {
+                        self.by_session.remove(session);
+                    }
+                }
+                if active.is_suspected_poison()
+                    && let Some(count) = self.suspects.get_mut(session)
+                {
+                    *count -= 1;
+                    if *count == 0 {
+                        self.suspects.remove(session);
+                    }
+                }
+            }
+        }
+    }
+
+    fn remove_ready(&mut self, run: RunId, active: &ActiveRun) {
+        if let Some(start_by) = active.may_start_by() {
+            self.start_by.remove(&(start_by, run));
+        }
+        let Some(group) = self.ready.get_mut(&active.node_group) else { return };
+        let Some(ranks) = group.kinds.get_mut(&active.kind) else { return };
+        group.count -= usize::from(ranks.remove(&(active.priority, active.due, run)));
+        if active.is_unstarted_occurrence() {
+            group.occurrences.remove(&(active.due, run));
+        }
+        if active.is_suspected_poison()
+            && let Some(suspects) = group.suspects.get_mut(&active.kind)
+        {
+            suspects.remove(&(active.priority, active.due, run));
+            if suspects.is_empty() {
+                group.suspects.remove(&active.kind);
+            }
+        }
+        if ranks.is_empty() {
+            group.kinds.remove(&active.kind);
+        }
+        if group.count == 0 {
+            self.ready.remove(&active.node_group);
+        }
+    }
+
+    fn insert_feedback(&mut self, group: &NodeGroup, run: RunId, row: &FeedbackRow) {
+        let of_group = self.feedback.entry(group.clone()).or_default();
+        match row.state {
+            FeedbackState::Pending { next_try } => of_group.pending.insert((next_try, run)),
+            FeedbackState::Dead { .. } => of_group.dead.insert(run),
+        };
+        self.feedback_ages.insert((row.ended, group.clone(), run));
+    }
+
+    fn remove_feedback(&mut self, group: &NodeGroup, run: RunId, row: &FeedbackRow) {
+        self.feedback_ages.remove(&(row.ended, group.clone(), run));
+        let Some(of_group) = self.feedback.get_mut(group) else { return };
+        match row.state {
+            FeedbackState::Pending { next_try } => of_group.pending.remove(&(next_try, run)),
+            FeedbackState::Dead { .. } => of_group.dead.remove(&run),
+        };
+        if of_group.is_empty() {
+            self.feedback.remove(group);
+        }
+    }
+
+    fn count(&mut self, group: &NodeGroup, change: impl FnOnce(&mut GroupCounters)) {
+        if !self.by_group.contains_key(group) {
+            self.by_group.insert(group.clone(), GroupCounters::default());
+        }
+        let Some(of) = self.by_group.get_mut(group) else { return };
+        change(of);
+        if *of == GroupCounters::default() {
+            self.by_group.remove(group);
+        }
+    }
+
+    fn insert_periodic(&mut self, job: JobId, row: &PeriodicRow) {
+        self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) += 1);
+        if let Some(at) = row.due_at() {
+            self.waiting.insert((at, 0, Waiter::Occurrence(job)));
+        }
+        if row.needs_plan() {
+            self.needs_plan.insert(job);
+        }
+    }
+
+    fn remove_periodic(&mut self, job: JobId, row: &PeriodicRow) {
+        self.count(&row.node_group, |of| *of.counter_for(&row.recurrence) -= 1);
+        if let Some(at) = row.due_at() {
+            self.waiting.remove((at, 0, Waiter::Occurrence(job)));
+        }
+        self.needs_plan.remove(&job);
+    }
+}
+
+impl GroupCounters {
+    fn counter_for(&mut self, recurrence: &Recurrence) -> &mut u64 {
+        match recurrence {
+            Recurrence::Planned { .. } => &mut self.cron,
+            Recurrence::Grid { .. } => &mut self.repeat,
+            Recurrence::Stopped { .. } => &mut self.ending,
+        }
+    }
+}
+
+impl ActiveRun {
+    fn is_suspected_poison(&self) -> bool {
+        self.reclaims >= POISON_RECLAIMS
+    }
+}
+
+impl PeriodicRow {
+    /// When the next occurrence becomes due, if one is known and the plan is not stalled.
+    pub fn due_at(&self) -> Option<Timestamp> {
+        match &self.recurrence {
+            Recurrence::Planned { stalled: true, .. } => None,
+            Recurrence::Planned { .. } | Recurrence::Grid { .. } | Recurrence::Stopped { .. } => {
+                self.next_scheduled_time()
+            }
+        }
+    }
+
+    /// The next scheduled time, if one is known and the job is not suspended.
+    pub fn next_scheduled_time(&self) -> Option<Timestamp> {
+        match &self.recurrence {
+            _ if self.suspended => None,
+            Recurrence::Planned { ahead, .. } => ahead.front().copied(),
+            Recurrence::Grid { remaining: Some(0), .. } | Recurrence::Stopped { .. } => None,
+            Recurrence::Grid { next, .. } => Some(*next),
+        }
+    }
+
+    /// Whether the leader should plan more occurrences.
+    pub fn needs_plan(&self) -> bool {
+        match &self.recurrence {
+            _ if self.suspended => false,
+            Recurrence::Planned { ahead, ended, stalled } => {
+                !ended && (*stalled || ahead.len() < PLAN_AHEAD_MIN)
+            }
+            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => false,
+        }
+    }
+
+    /// The scheduled time after which the next plan continues.
+    pub fn planned_until(&self) -> Timestamp {
+        match &self.recurrence {
+            Recurrence::Planned { ahead, .. } => ahead.back().copied().unwrap_or(self.settled),
+            Recurrence::Grid { .. } | Recurrence::Stopped { .. } => self.settled,
+        }
+    }
+
+    /// Whether the job has no occurrences left.
+    pub fn is_exhausted(&self) -> bool {
+        match &self.recurrence {
+            Recurrence::Planned { ahead, ended, .. } => *ended && ahead.is_empty(),
+            Recurrence::Grid { remaining, .. } => *remaining == Some(0),
+            Recurrence::Stopped { .. } => true,
+        }
+    }
+}

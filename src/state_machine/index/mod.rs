@@ -1,0 +1,6 @@
+//! In-memory indexes that are derived from the rows and rebuilt at startup.
+
+pub(crate) mod active;
+pub(crate) mod dead_runs;
+pub(crate) mod retained_runs;
+pub(crate) mod waiting;

@@ -1,0 +1,49 @@
+//! Moves dead runs into and out of the dead-run table, which protects them from the retention of finished runs.
+//!
+//! Every finished run is in exactly one of two tables: the dead-run table or the index of finished runs.
+
+use std::sync::Arc;
+
+use crate::domain::{NodeGroup, RunId, Timestamp};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::{HistoryRow, Row};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Adds a run that has just become dead to the dead-run table.
+pub(crate) fn protect(change: &mut Change<'_>, group: &NodeGroup, run: RunId) {
+    change.put_new(Key::DeadRun(group.clone(), change.now(), run), Row::DeadRun);
+}
+
+/// Replaces the history row of a run and, if the run was protected, moves it to the index of finished runs.
+///
+/// The secondary index gets a run's final state only from a history row that is written together with the
+/// index row.
+pub(crate) fn release(
+    change: &mut Change<'_>,
+    run: RunId,
+    old: Arc<HistoryRow>,
+    new: HistoryRow,
+) -> Result<(), BaseError> {
+    let ended = old.ended;
+    change.update_history(run, old, new)?;
+    let Some(group) = remove(change, run, ended)? else { return Ok(()) };
+    change.retained_runs().include(&group, ended);
+    change.put_untyped(Key::Finished(group, ended, run), Row::Finished(Vec::new()))
+}
+
+/// Removes a run from the dead-run table. Returns its node group if it was there.
+pub(crate) fn remove(
+    change: &mut Change<'_>,
+    run: RunId,
+    ended: Timestamp,
+) -> Result<Option<NodeGroup>, BaseError> {
+    let Some(group) = change.indexes().dead_runs().group_of(ended, run) else { return Ok(None) };
+    let key = Key::DeadRun(group.clone(), ended, run);
+    // The index shows the state before this command.
+    if !change.has(&key)? {
+        return Ok(None);
+    }
+    change.delete(key)?;
+    Ok(Some(group.clone()))
+}

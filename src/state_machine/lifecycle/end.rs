@@ -1,0 +1,195 @@
+//! Ends runs and jobs. A run's final state is written to the run history and, if the job requests it, to the
+//! feedback for its JobClients. A job ends with its last run.
+
+use bytes::Bytes;
+
+use super::{dead_queue, feedback, manual_retry, revision, start};
+use crate::domain::{Action, JobId, RunId};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::extension::HistoryExtension;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::schema::row::{
+    ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, Row, SkipReason,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// How a run ended.
+#[derive(Clone, Debug)]
+pub(crate) struct RunEnd {
+    pub(crate) final_state: FinalState,
+    pub(crate) result: Bytes,
+    pub(crate) error: String,
+    /// The action that the runner returned, if an execution result ended the run.
+    pub(crate) runner_action: Option<Action>,
+}
+
+impl RunEnd {
+    /// Describes the end of a run that has no execution result.
+    pub(crate) fn without_result(final_state: FinalState, error: impl Into<String>) -> RunEnd {
+        RunEnd { final_state, result: Bytes::new(), error: error.into(), runner_action: None }
+    }
+}
+
+/// Moves an active run to the run history.
+pub(crate) fn end_run(
+    change: &mut Change<'_>,
+    run: RunId,
+    live: ActiveRun,
+    end: RunEnd,
+) -> Result<(), BaseError> {
+    change.delete(Key::Active(run))?;
+    // A schedule change or the next occurrence can cut a run's retries short. No later occurrence makes up
+    // for a manual retry, so such a run returns to the dead queue.
+    let is_cut_short = end.final_state == FinalState::Failed
+        && live.stop.is_none()
+        && end.runner_action != Some(Action::ExecuteFailed);
+    let final_state =
+        if is_cut_short && live.extension.planned.is_some() { FinalState::Dead } else { end.final_state };
+    let history = HistoryRow {
+        revision: live.revision,
+        schedule_revision: live.schedule_revision,
+        manual: live.manual,
+        due: live.due,
+        ended: change.now(),
+        final_state,
+        retries: live.retries,
+        reclaims: live.reclaims,
+        executions: live.executions,
+        attempts: live.attempts,
+        result: end.result,
+        error: end.error,
+        extension: HistoryExtension { planned: live.extension.planned, ..HistoryExtension::default() },
+    };
+    if let Some(client_group) = &live.feedback_to {
+        feedback::write(change, client_group, run, &history)?;
+    }
+    change.put_history(run, history)?;
+    if final_state == FinalState::Dead && change.feature_level() >= EXTENSIONS {
+        dead_queue::protect(change, &live.node_group, run);
+    } else {
+        change.put_finished(&live.node_group, run)?;
+    }
+    if let Some(original) = live.extension.resolves {
+        manual_retry::on_retry_ended(change, run, original, live.executions)?;
+    }
+    change.count(&live.node_group, |group| {
+        group.retained += 1;
+        if let Some(action) = end.runner_action {
+            group.count_execution(action);
+        }
+        count_final_state(group, final_state);
+    })?;
+    change.effect(Effect::Finished(run));
+    let newest = change.job(run.job)?;
+    if newest.as_ref().is_some_and(|newest| newest.revision != live.revision) {
+        revision::release_spec(change, run.job, live.revision)?;
+    }
+    if live.periodic {
+        periodic_run_ended(change, run.job)
+    } else {
+        end_job(change, run.job, newest.as_deref())
+    }
+}
+
+/// Skips a ready run that was not started before its deadline.
+pub(crate) fn skip_after_deadline(
+    change: &mut Change<'_>,
+    id: RunId,
+    live: ActiveRun,
+) -> Result<(), BaseError> {
+    let final_state = FinalState::Skipped { reason: SkipReason::DeadlinePassed, last: live.due, count: 1 };
+    end_run(change, id, live, RunEnd::without_result(final_state, "could not start before its deadline"))
+}
+
+/// Adds a final state to the group's counters.
+pub(crate) fn count_final_state(group: &mut GroupRow, final_state: FinalState) {
+    match final_state {
+        FinalState::Succeeded => group.succeeded += 1,
+        FinalState::Failed => group.failed += 1,
+        FinalState::Dead => group.dead += 1,
+        FinalState::Cancelled => group.cancelled += 1,
+        FinalState::Skipped { count, .. } => group.skipped += count,
+    }
+}
+
+fn periodic_run_ended(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let Some(row) = change.periodic(id)? else { return Ok(()) };
+    let mut row = PeriodicRow::clone(&row);
+    row.active_runs =
+        row.active_runs.saturating_sub(u32::from(!planted::is(Bug::CompletionWithoutNextCycle)));
+    if row.active_runs > 0 && change.feature_level() >= EXTENSIONS {
+        manual_retry::start_next(change, id)?;
+    }
+    store_or_end_recurrence(change, id, row)
+}
+
+/// Stores a periodic row, or ends the recurrence if it has no active run and no further occurrence.
+pub(crate) fn store_or_end_recurrence(
+    change: &mut Change<'_>,
+    id: JobId,
+    row: PeriodicRow,
+) -> Result<(), BaseError> {
+    let endless = matches!(row.recurrence, Recurrence::Grid { remaining: None, .. });
+    let is_over = row.is_exhausted() || endless && planted::is(Bug::EndlessRepeatEnds);
+    if row.active_runs > 0 || !is_over {
+        return change.put_periodic(id, row);
+    }
+    change.delete(Key::Periodic(id))?;
+    let Some(newest) = change.job(id)? else { return Ok(()) };
+    change.put_job(id, JobRow { next_number: row.next_number, ..JobRow::clone(&newest) })?;
+    match row.recurrence {
+        Recurrence::Stopped { restart: true } => start_pending_revision(change, id, &newest, row.next_number),
+        Recurrence::Stopped { restart: false } | Recurrence::Planned { .. } | Recurrence::Grid { .. } => {
+            mark_end(change, id)?;
+            let newest = change.job(id)?;
+            end_job(change, id, newest.as_deref())
+        }
+    }
+}
+
+/// Writes an end marker for the job. A periodic job can end without any retained run, and retention cleanup
+/// needs an index entry to find it.
+fn mark_end(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let Some(row) = change.job(id)? else { return Ok(()) };
+    unmark_end(change, id, &row)?;
+    let mark = (row.spec.node_group.clone(), change.now());
+    let end = RunId::of_whole(id);
+    change.effect(Effect::Finished(end));
+    change.put_untyped(Key::Finished(mark.0.clone(), mark.1, end), Row::Finished(Vec::new()))?;
+    change.put_job(id, JobRow { end_marker: Some(mark), ..JobRow::clone(&row) })
+}
+
+/// Removes the job's end marker, because the job has ended again or is being removed.
+pub(crate) fn unmark_end(change: &mut Change<'_>, id: JobId, row: &JobRow) -> Result<(), BaseError> {
+    match &row.end_marker {
+        Some((group, at)) => change.delete(Key::Finished(group.clone(), *at, RunId::of_whole(id))),
+        None => Ok(()),
+    }
+}
+
+/// Starts a one-shot revision that had to wait for the executing runs of older revisions.
+fn start_pending_revision(
+    change: &mut Change<'_>,
+    id: JobId,
+    newest: &JobRow,
+    number: u64,
+) -> Result<(), BaseError> {
+    change.put_job(id, JobRow { next_number: number + 1, ..newest.clone() })?;
+    let (revision, schedule_revision) = (newest.revision, newest.schedule_revision);
+    let suspended = newest.suspended.is_some();
+    let from = start::StartingPoint { revision, schedule_revision, number, active_runs: 0, suspended };
+    start::start_schedule(change, id, &newest.spec, from)
+}
+
+/// Ends a job. Its task key needs no write: the key is free because the job is inactive, and still resolves
+/// to the job for lookups.
+fn end_job(change: &mut Change<'_>, id: JobId, row: Option<&JobRow>) -> Result<(), BaseError> {
+    match row {
+        // Clear the suspension, so that it does not block a later manual run.
+        Some(row) if row.suspended.is_some() => change.put_job(id, JobRow { suspended: None, ..row.clone() }),
+        Some(_) | None => Ok(()),
+    }
+}

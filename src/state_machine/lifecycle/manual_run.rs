@@ -1,0 +1,57 @@
+//! Creates manual runs. A manual run is due now, uses the newest revision, and is additional to a periodic
+//! job's occurrences.
+
+use crate::domain::{JobId, RunId};
+use crate::state_machine::lifecycle::{active, start};
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::extension::ActiveRunExtension;
+use crate::state_machine::schema::limits::ACTIVE_RUNS_MAX;
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::schema::row::{ActiveState, JobRow, PeriodicRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Creates the run and thereby makes the job active. The run is ready, unless it is a retry that must wait
+/// for earlier runs. A one-shot job must have no active run.
+pub(crate) fn create(
+    change: &mut Change<'_>,
+    id: JobId,
+    job: &JobRow,
+    extension: ActiveRunExtension,
+) -> Result<Result<RunId, Rejection>, BaseError> {
+    let holder = active::task_key_holder(change, &job.spec.node_group, &job.spec.task_id)?;
+    if let Some(other) = holder.filter(|holder| *holder != id) {
+        return Ok(Err(Rejection::KeyTaken(other)));
+    }
+    let periodic = change.periodic(id)?;
+    if periodic.as_ref().is_some_and(|row| row.active_runs >= ACTIVE_RUNS_MAX) {
+        return Ok(Err(Rejection::TooManyActive(id)));
+    }
+    let number = match &periodic {
+        Some(row) => {
+            let (next_number, active_runs) = (row.next_number + 1, row.active_runs + 1);
+            change.put_periodic(id, PeriodicRow { next_number, active_runs, ..PeriodicRow::clone(row) })?;
+            row.next_number
+        }
+        None => {
+            change.put_job(id, JobRow { next_number: job.next_number + 1, ..job.clone() })?;
+            job.next_number
+        }
+    };
+    change.put_task_key(&job.spec, id)?;
+    let (run, now) = (RunId { job: id, number }, change.now());
+    let revisions = (job.revision, job.schedule_revision);
+    let overlaps =
+        job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.active_runs > 0);
+    let is_queued = overlaps && extension.planned.is_some();
+    let state = if is_queued { ActiveState::QUEUED } else { ActiveState::Ready { since: now } };
+    let mut active_runs = start::new_run(now, &job.spec, revisions, now, state);
+    (active_runs.periodic, active_runs.extension) = (periodic.is_some(), extension);
+    (active_runs.start_by, active_runs.manual, active_runs.despite_suspend) =
+        (None, true, job.suspended.is_some());
+    change.put_new_active(run, active_runs);
+    if !is_queued {
+        change.effect(Effect::Ready(job.spec.node_group.clone()));
+    }
+    Ok(Ok(run))
+}

@@ -1,0 +1,16 @@
+//! The run lifecycle: how runs are created, become due, are reclaimed and end. Each function is a step that
+//! several commands share.
+
+pub(super) mod active;
+pub(super) mod dead_queue;
+pub(super) mod due;
+pub(super) mod end;
+pub(super) mod feedback;
+pub(super) mod manual_retry;
+pub(super) mod manual_run;
+pub(crate) mod node_history;
+pub(super) mod occurrences;
+pub(super) mod requeue;
+pub(super) mod revision;
+pub(super) mod start;
+pub(super) mod suspension;

@@ -1,0 +1,311 @@
+//! Settles the due occurrences of a periodic job: each one either gets a run or is recorded as skipped, with
+//! a reason.
+//!
+//! An occurrence that is at most `misfire_after` late gets a run. A later one is a misfire, and the misfire
+//! policy determines how many of the most recent misfires run. A job that relies on its previous cycle skips
+//! occurrences while it has an active run. Consecutive skipped occurrences share one history row.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::{end, start};
+use crate::domain::{JobId, JobSpec, Millis, MisfirePolicy, RunId, Timestamp};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::schema::command::SkippedRange;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::extension::HistoryExtension;
+use crate::state_machine::schema::limits::ACTIVE_RUNS_MAX;
+use crate::state_machine::schema::row::{
+    ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Settles a job's due occurrences in at most `budget` steps, each of which creates a run or skips a range.
+/// Returns the number of steps.
+pub(crate) fn settle(change: &mut Change<'_>, id: JobId, budget: usize) -> Result<usize, BaseError> {
+    let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(0) };
+    let mut settler = Settler::new(id, &job, &row);
+    let mut steps = 0;
+    while steps < budget && settler.step(change)? {
+        steps += 1;
+    }
+    if settler.row.needs_plan() {
+        change.effect(Effect::NeedsPlan(id));
+    }
+    end::store_or_end_recurrence(change, id, settler.row)?;
+    Ok(steps)
+}
+
+/// Settles all due occurrences before the caller stops the recurrence. No further plan will arrive, so the
+/// misfire policy must decide without waiting for one.
+pub(crate) fn settle_all_due(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
+    let mut settler = Settler::new(id, &job, &row);
+    while settler.step(change)? {}
+    if settler.assume_no_more_plans() {
+        while settler.step(change)? {}
+        settler.expect_more_plans();
+    }
+    end::store_or_end_recurrence(change, id, settler.row)
+}
+
+/// Skips, as one range, the occurrences of a repeat job that fell due while the job was suspended.
+pub(crate) fn skip_suspended(
+    change: &mut Change<'_>,
+    id: JobId,
+    spec: &JobSpec,
+    row: &mut PeriodicRow,
+) -> Result<(), BaseError> {
+    let Recurrence::Grid { next: first, interval, remaining } = row.recurrence else { return Ok(()) };
+    let count = count_intervals(first, interval, remaining, change.now() + Millis::new(1));
+    if count == 0 {
+        return Ok(());
+    }
+    let last = advance(row, count);
+    skip(change, id, spec, row, SkippedRange { first, last, count }, SkipReason::Suspended)
+}
+
+/// Records a range of occurrences as skipped.
+pub(crate) fn skip(
+    change: &mut Change<'_>,
+    id: JobId,
+    spec: &JobSpec,
+    row: &mut PeriodicRow,
+    range: SkippedRange,
+    reason: SkipReason,
+) -> Result<(), BaseError> {
+    row.settled = range.last;
+    change.count(&spec.node_group, |group| group.skipped += range.count)?;
+    if let Some((number, _)) = row.last_skip.filter(|(_, last)| *last == reason)
+        && extend(change, RunId { job: id, number }, range)?
+    {
+        return Ok(());
+    }
+    let run = RunId { job: id, number: row.next_number };
+    row.next_number += 1;
+    row.last_skip = Some((run.number, reason));
+    let now = change.now();
+    let history = HistoryRow {
+        revision: change.job(id)?.map_or(row.revision, |job| job.revision),
+        schedule_revision: row.revision,
+        manual: false,
+        due: range.first,
+        ended: now,
+        final_state: FinalState::Skipped { reason, last: range.last, count: range.count },
+        retries: 0,
+        reclaims: 0,
+        executions: 0,
+        attempts: Vec::new(),
+        result: bytes::Bytes::new(),
+        error: String::new(),
+        extension: HistoryExtension::default(),
+    };
+    change.count(&spec.node_group, |group| group.retained += 1)?;
+    change.put_finished(&spec.node_group, run)?;
+    change.put_history(run, history)
+}
+
+/// How long a skipped range may keep growing. Retention cleanup measures the age of a range from when its row
+/// was created.
+const RANGE_MAX: Millis = Millis::from_secs(3600);
+
+/// Extends an earlier skipped range. Returns false if its row has been purged or is too old.
+fn extend(change: &mut Change<'_>, run: RunId, range: SkippedRange) -> Result<bool, BaseError> {
+    let Some(row) = change.history_row(run)? else { return Ok(false) };
+    let FinalState::Skipped { reason, count, .. } = row.final_state else { return Ok(false) };
+    if change.now().since(row.ended) > RANGE_MAX {
+        return Ok(false);
+    }
+    let final_state = FinalState::Skipped { reason, last: range.last, count: count + range.count };
+    change.put_history(run, HistoryRow { final_state, ..HistoryRow::clone(&row) })?;
+    Ok(true)
+}
+
+/// Settles the occurrences of one job on a working copy of its periodic row.
+struct Settler {
+    id: JobId,
+    /// The job's newest revision.
+    revision: u32,
+    spec: Arc<JobSpec>,
+    row: PeriodicRow,
+}
+
+/// The decision for the next occurrences.
+enum Decision {
+    Run,
+    Skip(u64, SkipReason),
+    /// The look-ahead ends before the misfire policy can decide.
+    Stall,
+}
+
+impl Settler {
+    fn new(id: JobId, job: &JobRow, row: &PeriodicRow) -> Settler {
+        Settler { id, revision: job.revision, spec: Arc::clone(&job.spec), row: row.clone() }
+    }
+
+    /// Settles the next occurrences that share a decision. Returns false if none is due or the decision needs
+    /// another plan.
+    fn step(&mut self, change: &mut Change<'_>) -> Result<bool, BaseError> {
+        let Some(scheduled) = self.row.due_at().filter(|scheduled| *scheduled <= change.now()) else {
+            return Ok(false);
+        };
+        match self.decide(scheduled, change.now()) {
+            Decision::Run => self.create_run(change, scheduled),
+            Decision::Skip(count, reason) => self.skip(change, scheduled, count, reason)?,
+            Decision::Stall => {
+                self.stall();
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn decide(&self, scheduled: Timestamp, now: Timestamp) -> Decision {
+        if now.since(scheduled) > self.spec.misfire_after && !planted::is(Bug::MisfiresAllRun) {
+            let missed = self.count_missed(now - self.spec.misfire_after);
+            let catch_up = misfires_to_run(self.spec.misfire);
+            if missed.count > catch_up {
+                return Decision::Skip(missed.count - catch_up, SkipReason::Misfired);
+            }
+            if missed.may_have_more && catch_up > 0 {
+                return Decision::Stall;
+            }
+        }
+        if let Some(deadline) = self.spec.start_deadline.filter(|deadline| now.since(scheduled) > *deadline) {
+            return Decision::Skip(self.count_missed(now - deadline).count, SkipReason::DeadlinePassed);
+        }
+        let relies = self.spec.rely_on_previous_cycle && !planted::is(Bug::PreviousCycleIgnored);
+        if relies && self.row.active_runs > 0 {
+            return Decision::Skip(self.count_due(now), SkipReason::PreviousStillActive);
+        }
+        if self.row.active_runs >= ACTIVE_RUNS_MAX {
+            return Decision::Skip(self.count_due(now), SkipReason::TooManyActive);
+        }
+        Decision::Run
+    }
+
+    /// Counts the occurrences before `limit`, and reports whether there may be more beyond the look-ahead.
+    fn count_missed(&self, limit: Timestamp) -> MissedCount {
+        match &self.row.recurrence {
+            Recurrence::Planned { ahead, ended, .. } => {
+                let count = ahead.iter().take_while(|scheduled| **scheduled < limit).count();
+                MissedCount { count: count as u64, may_have_more: count == ahead.len() && !ended }
+            }
+            Recurrence::Grid { next, interval, remaining } => MissedCount {
+                count: count_intervals(*next, *interval, *remaining, limit),
+                may_have_more: false,
+            },
+            Recurrence::Stopped { .. } => MissedCount { count: 0, may_have_more: false },
+        }
+    }
+
+    /// Returns how many due occurrences, starting with the next one, can be skipped in one step.
+    fn count_due(&self, now: Timestamp) -> u64 {
+        match &self.row.recurrence {
+            Recurrence::Planned { .. } | Recurrence::Stopped { .. } => 1,
+            Recurrence::Grid { next, interval, remaining } => {
+                count_intervals(*next, *interval, *remaining, now + Millis::new(1)).max(1)
+            }
+        }
+    }
+
+    fn create_run(&mut self, change: &mut Change<'_>, scheduled: Timestamp) {
+        if planted::is(Bug::RunsNamedByTheSecond)
+            && scheduled.as_millis() / 1000 == self.row.settled.as_millis() / 1000
+        {
+            self.row.next_number = self.row.next_number.saturating_sub(1);
+        }
+        let run = RunId { job: self.id, number: self.row.next_number };
+        advance(&mut self.row, 1);
+        self.row.settled = scheduled;
+        self.row.next_number += 1;
+        self.row.active_runs += 1;
+        self.row.last_skip = None;
+        let state = ActiveState::Ready { since: change.now() };
+        let revisions = (self.revision, self.row.revision);
+        change.put_new_active(run, start::new_run(change.now(), &self.spec, revisions, scheduled, state));
+        change.effect(Effect::Ready(self.spec.node_group.clone()));
+    }
+
+    fn skip(
+        &mut self,
+        change: &mut Change<'_>,
+        first: Timestamp,
+        count: u64,
+        reason: SkipReason,
+    ) -> Result<(), BaseError> {
+        let last = advance(&mut self.row, count);
+        skip(change, self.id, &self.spec, &mut self.row, SkippedRange { first, last, count }, reason)
+    }
+
+    fn stall(&mut self) {
+        if let Recurrence::Planned { stalled, .. } = &mut self.row.recurrence {
+            *stalled = true;
+        }
+    }
+
+    /// Lets a stalled recurrence be decided as if it ended with its look-ahead. Returns false if it was not
+    /// stalled.
+    fn assume_no_more_plans(&mut self) -> bool {
+        match &mut self.row.recurrence {
+            Recurrence::Planned { ended, stalled, .. } if *stalled => {
+                (*ended, *stalled) = (true, false);
+                true
+            }
+            Recurrence::Planned { .. } | Recurrence::Grid { .. } | Recurrence::Stopped { .. } => false,
+        }
+    }
+
+    fn expect_more_plans(&mut self) {
+        if let Recurrence::Planned { ended, .. } = &mut self.row.recurrence {
+            *ended = false;
+        }
+    }
+}
+
+/// Advances past the next `count` occurrences and returns the last of them.
+fn advance(row: &mut PeriodicRow, count: u64) -> Timestamp {
+    match &mut row.recurrence {
+        Recurrence::Planned { ahead, .. } => advance_planned(ahead, count),
+        Recurrence::Grid { next, interval, remaining } => {
+            let last = *next + Millis::new(interval.get().saturating_mul(count - 1));
+            *next = last + *interval;
+            *remaining = if last.can_add(*interval) {
+                remaining.map(|left| left.saturating_sub(count))
+            } else {
+                // The next occurrence would exceed the largest timestamp. Saturating would repeat that
+                // timestamp forever.
+                Some(0)
+            };
+            last
+        }
+        Recurrence::Stopped { .. } => row.settled,
+    }
+}
+
+fn advance_planned(ahead: &mut VecDeque<Timestamp>, count: u64) -> Timestamp {
+    let count = usize::try_from(count).expect("the look-ahead length fits in usize");
+    ahead.drain(..count).next_back().expect("the look-ahead contains the occurrences that are being settled")
+}
+
+struct MissedCount {
+    count: u64,
+    may_have_more: bool,
+}
+
+/// Counts the occurrences of a fixed-interval schedule before `limit`.
+fn count_intervals(next: Timestamp, interval: Millis, remaining: Option<u64>, limit: Timestamp) -> u64 {
+    let duration = limit.since(next).get();
+    let count = duration.div_ceil(interval.get().max(1));
+    remaining.map_or(count, |left| left.min(count))
+}
+
+/// Returns how many of the misfired occurrences the policy runs late.
+pub(crate) fn misfires_to_run(policy: MisfirePolicy) -> u64 {
+    match policy {
+        MisfirePolicy::RunOnceLate => 1,
+        MisfirePolicy::Skip => 0,
+        MisfirePolicy::CatchUp(n) => u64::from(n),
+    }
+}

@@ -1,0 +1,113 @@
+//! Handles executions that end without a result because they are reclaimed or returned. The run becomes ready
+//! again, or ends if it may not have another attempt.
+
+use crate::domain::RunId;
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::lifecycle::{revision, suspension};
+use crate::state_machine::schema::command::ReclaimReason;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::limits::ATTEMPTS_RETAINED;
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, StopReason,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Reclaims the current execution of a run, if it has one.
+pub(crate) fn reclaim(change: &mut Change<'_>, run: RunId, reason: ReclaimReason) -> Result<(), BaseError> {
+    let Some(live) = change.active_run(run)? else { return Ok(()) };
+    let Some((execution, session)) = live.execution() else { return Ok(()) };
+    let mut live = ActiveRun::clone(&live);
+    change.effect(Effect::Terminate { session, execution, run });
+    change.count(&live.node_group, |group| group.reclaimed += 1)?;
+    end_attempt(change, &mut live, AttemptEnd::Reclaimed(reason), String::new());
+    live.reclaims += u32::from(!planted::is(Bug::ReclaimsNotCounted));
+    let (dead, reclaims_max) = (live.reclaims > change.limits().reclaims_max, change.limits().reclaims_max);
+    match live.stop {
+        Some(StopReason::Cancel) => {
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Cancelled, "cancelled"))
+        }
+        Some(StopReason::Terminate) => {
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Failed, "terminated"))
+        }
+        None if live.superseded => end::end_run(
+            change,
+            run,
+            live,
+            RunEnd::without_result(FinalState::Failed, "a newer revision of the job came"),
+        ),
+        None if reason == ReclaimReason::TimedOut => end::end_run(
+            change,
+            run,
+            live,
+            RunEnd::without_result(FinalState::Dead, "did not stop after its run timeout"),
+        ),
+        None if dead => {
+            let error = format!("reclaimed more than {reclaims_max} times");
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error))
+        }
+        None => make_ready(change, run, live),
+    }
+}
+
+/// Returns a run to its position in the ready queue. The execution counts as an attempt only if it `began`,
+/// and never as a retry or a reclaim.
+pub(crate) fn return_execution(change: &mut Change<'_>, run: RunId, began: bool) -> Result<(), BaseError> {
+    let Some(live) = change.active_run(run)? else { return Ok(()) };
+    if live.execution().is_none() {
+        return Ok(());
+    }
+    let mut live = ActiveRun::clone(&live);
+    if began {
+        end_attempt(change, &mut live, AttemptEnd::Interrupted, String::new());
+    } else {
+        live.executions = live.executions.saturating_sub(1);
+    }
+    match live.stop {
+        Some(StopReason::Cancel) => {
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Cancelled, "cancelled"))
+        }
+        Some(StopReason::Terminate) => {
+            end::end_run(change, run, live, RunEnd::without_result(FinalState::Failed, "terminated"))
+        }
+        None if live.superseded => end::end_run(
+            change,
+            run,
+            live,
+            RunEnd::without_result(FinalState::Failed, "a newer revision of the job came"),
+        ),
+        None => make_ready(change, run, live),
+    }
+}
+
+fn make_ready(change: &mut Change<'_>, run: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
+    live.reset_log();
+    live.state = ActiveState::Ready { since: change.now() };
+    if suspension::is_suspended(change, run.job, &live)? {
+        return suspension::suspend_run(change, run, live);
+    }
+    revision::adopt_newest(change, run, &mut live)?;
+    change.effect(Effect::Ready(live.node_group.clone()));
+    change.put_active(run, live)
+}
+
+/// Records the current execution as a finished attempt.
+pub(crate) fn end_attempt(change: &Change<'_>, live: &mut ActiveRun, end: AttemptEnd, error: String) {
+    let ActiveState::Executing { execution, tracker, since, .. } = live.state.clone() else { return };
+    let resent = false;
+    if live.attempts.len() == ATTEMPTS_RETAINED {
+        live.attempts.remove(0);
+    }
+    // Most runs have only one attempt, so do not over-allocate.
+    live.attempts.reserve_exact(1);
+    live.attempts.push(Attempt {
+        execution,
+        tracker,
+        started: since,
+        ended: change.now(),
+        end,
+        resent,
+        error,
+    });
+}

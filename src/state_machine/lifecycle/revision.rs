@@ -1,0 +1,63 @@
+//! Tracks which revision of a job each run uses. An executing run keeps the specification with which it was
+//! dispatched. A run that has not been dispatched yet, or that is retried, uses the newest revision.
+
+use std::sync::Arc;
+
+use crate::domain::{JobId, JobSpec, RunId};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::{ActiveRun, JobRow, OldSpecRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Retains the specification of `old` before a newer revision replaces it. The executing run needs it if its
+/// push is resent.
+pub(crate) fn retain_spec(
+    change: &mut Change<'_>,
+    job: JobId,
+    old: &JobRow,
+    live: &ActiveRun,
+) -> Result<(), BaseError> {
+    if live.revision != old.revision {
+        return Ok(());
+    }
+    let users = change.old_spec(job, live.revision)?.map_or(0, |body| body.users);
+    change.put_old_spec(job, live.revision, OldSpecRow { users: users + 1, spec: Arc::clone(&old.spec) })
+}
+
+/// Decrements the reference count of an old specification, and deletes it when the count reaches zero.
+pub(crate) fn release_spec(change: &mut Change<'_>, job: JobId, revision: u32) -> Result<(), BaseError> {
+    match change.old_spec(job, revision)? {
+        Some(mut old) if old.users > 1 => {
+            old.users -= 1;
+            change.put_old_spec(job, revision, old)
+        }
+        Some(_) => change.delete(Key::OldSpec(job, revision)),
+        None => Ok(()),
+    }
+}
+
+/// Moves a run to the newest revision after its execution has ended and before it is dispatched again.
+pub(crate) fn adopt_newest(
+    change: &mut Change<'_>,
+    run: RunId,
+    live: &mut ActiveRun,
+) -> Result<(), BaseError> {
+    let Some(job) = change.job(run.job)?.filter(|job| job.revision != live.revision) else { return Ok(()) };
+    release_spec(change, run.job, live.revision)?;
+    adopt(live, &job.spec, job.revision);
+    Ok(())
+}
+
+/// Copies the fields that a run caches from a specification. The due time does not change. Neither does the
+/// node group once the run has executed, so that a run is counted and retried in the group in which it was
+/// dispatched.
+pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
+    live.revision = revision;
+    if live.executions == 0 {
+        live.node_group = spec.node_group.clone();
+    }
+    live.kind = spec.kind.clone();
+    live.priority = spec.priority;
+    live.feedback_to = spec.feedback_group().cloned();
+    live.start_by = spec.start_deadline.filter(|_| !live.manual).map(|deadline| live.due + deadline);
+}

@@ -1,0 +1,134 @@
+//! Starts a job's schedule by creating the run of a one-shot job or the recurrence of a periodic job.
+
+use std::collections::VecDeque;
+
+use crate::domain::{CronSchedule, JobId, JobSpec, JobType, RepeatSchedule, RunId, Schedule, Timestamp};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::lifecycle::suspension;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::extension::ActiveRunExtension;
+use crate::state_machine::schema::row::{ActiveRun, ActiveState, PeriodicRow, Recurrence};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// The state from which a job's schedule starts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct StartingPoint {
+    pub(crate) revision: u32,
+    pub(crate) schedule_revision: u32,
+    pub(crate) number: u64,
+    /// The number of runs of older revisions that are still executing.
+    pub(crate) active_runs: u32,
+    /// Whether the job is suspended, so that none of its runs may be dispatched.
+    pub(crate) suspended: bool,
+}
+
+impl StartingPoint {
+    pub(crate) fn new_job() -> StartingPoint {
+        StartingPoint { revision: 1, schedule_revision: 1, number: 0, active_runs: 0, suspended: false }
+    }
+}
+
+/// Starts a job's schedule now. A one-shot job must have no active run.
+pub(crate) fn start_schedule(
+    change: &mut Change<'_>,
+    id: JobId,
+    spec: &JobSpec,
+    from: StartingPoint,
+) -> Result<(), BaseError> {
+    let now = change.now();
+    let recurrence = match &spec.schedule {
+        Schedule::RealTime | Schedule::TriggerTime(_) => {
+            let due = spec.one_shot_due(now).unwrap_or(now);
+            create_one_shot_run(change, RunId { job: id, number: from.number }, spec, due, from);
+            return Ok(());
+        }
+        Schedule::Cron(CronSchedule { .. }) => {
+            if !planted::is(Bug::NewCronNotPlanned) && !from.suspended {
+                change.effect(Effect::NeedsPlan(id));
+            }
+            Recurrence::Planned { ahead: VecDeque::new(), ended: false, stalled: false }
+        }
+        Schedule::Repeat(RepeatSchedule { interval, count, first }) => {
+            Recurrence::Grid { next: first.unwrap_or(now).max(now), interval: *interval, remaining: *count }
+        }
+    };
+    change.put_periodic(id, new_periodic_row(now, spec, recurrence, from))
+}
+
+/// Returns the periodic row of a recurrence that has no settled occurrences yet.
+pub(crate) fn new_periodic_row(
+    now: Timestamp,
+    spec: &JobSpec,
+    recurrence: Recurrence,
+    from: StartingPoint,
+) -> PeriodicRow {
+    PeriodicRow {
+        node_group: spec.node_group.clone(),
+        revision: from.schedule_revision,
+        recurrence,
+        settled: now,
+        next_number: from.number,
+        active_runs: from.active_runs,
+        last_skip: None,
+        suspended: from.suspended,
+        resumed: None,
+    }
+}
+
+fn create_one_shot_run(
+    change: &mut Change<'_>,
+    run: RunId,
+    spec: &JobSpec,
+    due: Timestamp,
+    from: StartingPoint,
+) {
+    let state = initial_state(change.now(), due);
+    let state = if from.suspended { suspension::suspended_state(&state) } else { state };
+    if matches!(state, ActiveState::Ready { .. }) {
+        change.effect(Effect::Ready(spec.node_group.clone()));
+    }
+    let revisions = (from.revision, from.schedule_revision);
+    change.put_new_active(run, new_run(change.now(), spec, revisions, due, state));
+}
+
+/// Returns the initial state of a run: ready if it is due, otherwise waiting.
+pub(crate) fn initial_state(now: Timestamp, due: Timestamp) -> ActiveState {
+    if due <= now { ActiveState::Ready { since: now } } else { ActiveState::Waiting { until: due } }
+}
+
+/// Returns a run that has not been executed yet. `schedule_revision` is the revision that introduced its
+/// schedule.
+pub(crate) fn new_run(
+    now: Timestamp,
+    spec: &JobSpec,
+    (revision, schedule_revision): (u32, u32),
+    due: Timestamp,
+    state: ActiveState,
+) -> ActiveRun {
+    ActiveRun {
+        node_group: spec.node_group.clone(),
+        kind: spec.kind.clone(),
+        priority: spec.priority,
+        revision,
+        schedule_revision,
+        due,
+        created: now,
+        start_by: spec.start_deadline.map(|deadline| due + deadline),
+        periodic: matches!(spec.job_type(), JobType::Cron | JobType::Repeat),
+        manual: false,
+        superseded: false,
+        feedback_to: spec.feedback_group().cloned(),
+        state,
+        retries: 0,
+        reclaims: 0,
+        stop: None,
+        despite_suspend: false,
+        executions: 0,
+        attempts: Vec::new(),
+        log_lines: 0,
+        log_bytes: 0,
+        log_dropped: None,
+        extension: ActiveRunExtension::default(),
+    }
+}

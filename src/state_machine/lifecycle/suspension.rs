@@ -1,0 +1,60 @@
+//! Suspends the runs of a suspended job, and restores them when the job is resumed.
+
+use crate::domain::{JobId, RunId};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::lifecycle::{due, revision};
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, SkipReason};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Whether the job's suspension prevents this run from being dispatched.
+pub(crate) fn is_suspended(change: &Change<'_>, job: JobId, live: &ActiveRun) -> Result<bool, BaseError> {
+    let suspended = change.job(job)?.is_some_and(|job| job.suspended.is_some());
+    Ok(suspended && !live.despite_suspend && !planted::is(Bug::RetryOfSuspended))
+}
+
+/// Suspends a waiting or ready run. The run of a periodic job ends instead.
+pub(crate) fn suspend_run(change: &mut Change<'_>, id: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
+    if live.periodic {
+        return end_periodic_run(change, id, live);
+    }
+    live.state = suspended_state(&live.state);
+    revision::adopt_newest(change, id, &mut live)?;
+    change.put_active(id, live)
+}
+
+/// Returns the suspended state that corresponds to `state`.
+pub(crate) fn suspended_state(state: &ActiveState) -> ActiveState {
+    match state {
+        ActiveState::Waiting { until } => ActiveState::Suspended { until: Some(*until) },
+        ActiveState::Suspended { until } => ActiveState::Suspended { until: *until },
+        ActiveState::Ready { .. } | ActiveState::Executing { .. } => ActiveState::Suspended { until: None },
+    }
+}
+
+fn end_periodic_run(change: &mut Change<'_>, id: RunId, live: ActiveRun) -> Result<(), BaseError> {
+    let skipped = FinalState::Skipped { reason: SkipReason::Suspended, last: live.due, count: 1 };
+    let final_state = if live.executions == 0 { skipped } else { FinalState::Failed };
+    end::end_run(change, id, live, RunEnd::without_result(final_state, "its job was suspended"))
+}
+
+/// Returns a suspended run to its previous state. If its wait ended during the suspension, the run becomes
+/// due now.
+pub(crate) fn resume_run(change: &mut Change<'_>, id: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
+    let ActiveState::Suspended { until } = live.state else { return Ok(()) };
+    let now = change.now();
+    match until {
+        Some(until) if until > now => {
+            live.state = ActiveState::Waiting { until };
+            change.put_active(id, live)
+        }
+        Some(_) => due::make_ready_or_skip(change, id, live),
+        None => {
+            live.state = ActiveState::Ready { since: now };
+            change.effect(Effect::Ready(live.node_group.clone()));
+            change.put_active(id, live)
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! The replicated state machine of the JobTracker, as one pure function:
+//! `apply(index, entry) -> replies, effects`.
+//!
+//! The same entries must produce the same tables on every replica and in every release. This module therefore
+//! uses no clock, randomness, `await`, unordered iteration, leader flag, cron evaluation, time zone or local
+//! configuration. The time comes from the entry, ids are derived from the log index, and scheduled times come
+//! from the leader's calendar in `Plan` commands.
+
+mod apply;
+pub(crate) mod collections;
+#[cfg(any(test, feature = "fuzzing"))]
+pub(crate) mod fuzz;
+pub(crate) mod index;
+mod invariants;
+mod lifecycle;
+pub mod query;
+mod restore;
+pub(crate) mod retention;
+pub mod schema;
+pub(crate) mod tables;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+pub use index::active::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
+pub use invariants::Violation;
+pub use query::job_log_feed::{Cursor, Feed, FeedBatch, LineNumber, LineRef};
+pub use query::job_view::{JobState, JobView};
+pub use query::listing::{
+    AuditFilter, AuditView, CountsSnapshot, GroupView, JobFilter, JobListRequest, ListCursor, ListEntry,
+    ListSnapshot, LoadSnapshot, LogCursor, LogFilter, LogLine, LogScope, NodeEventFilter, NodeEventView,
+    Order, Queue, TimeRange, TrackerView,
+};
+pub use query::lookup::{LogEvent, LogView, Page, RunState, RunView};
+pub use query::overdue::{Overdue, SnapshotState};
+pub use query::queue_depth::{QueueDepth, QueueHeads};
+pub use query::resolution::Resolution;
+pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore};
+pub use retention::purge_search::find_purge;
+pub use schema::command::{Command, LogEntry};
+pub use schema::effect::Effect;
+pub use schema::key::Key;
+pub use schema::reply::Reply;
+pub use tables::base_store::{BaseError, BaseStore, EmptyBaseStore, RawRow, RowVisitor};
+pub use tables::inventory::{Inventory, InventoryBuilder, QueueContent, TableContent};
+pub use tables::row_reader::Rows;
+pub use tables::secondary_index::SecondaryIndex;
+pub use tables::state::Tables;
+pub use tables::write_buffer::WriteBuffer;
+
+use crate::domain::Timestamp;
+use schema::row::{MetaRow, Row};
+use tables::digest::Digest;
+use tables::transaction::{Change, IdGenerator};
+use tables::write_set::WriteSet;
+
+/// The upper limit of cluster time. It is below the maximum timestamp, so that the maximum is an exclusive
+/// upper bound for all events.
+const CLOCK_MAX: Timestamp = Timestamp::from_millis(Timestamp::MAX.as_millis() - 1);
+
+/// The tables, together with the only interface that changes them.
+#[derive(Debug)]
+pub struct StateMachine {
+    tables: Tables,
+    feed: Feed,
+    /// The write set that every command reuses. It is empty between commands and keeps its capacity to avoid
+    /// allocations.
+    writes: WriteSet,
+}
+
+/// The result of applying one log entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    pub index: u64,
+    /// One reply per command, in command order.
+    pub replies: Vec<Reply>,
+    pub effects: Vec<Effect>,
+}
+
+impl StateMachine {
+    /// Opens the tables on disk and rebuilds the in-memory indexes. The time this takes is proportional to
+    /// the number of active runs.
+    ///
+    /// # Errors
+    /// Fails if the disk fails or contains data that this version cannot read.
+    pub fn open(base: Arc<dyn BaseStore>) -> Result<StateMachine, BaseError> {
+        let tables = Tables::open(base)?;
+        let feed = Feed::since(tables.meta().applied);
+        Ok(StateMachine { tables, feed, writes: WriteSet::default() })
+    }
+
+    /// Applies the commands of one log entry in order, each atomically.
+    ///
+    /// # Errors
+    /// Fails only if storage fails. The node must then stop.
+    ///
+    /// # Panics
+    /// Panics if `index` is not greater than the last applied index.
+    pub fn apply(&mut self, index: u64, entry: &LogEntry) -> Result<Applied, BaseError> {
+        self.advance(index);
+        self.tables.rows.meta.now = self.tables.meta.now.max(entry.at.min(CLOCK_MAX));
+        let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);
+        let mut applied =
+            Applied { index, replies: Vec::with_capacity(entry.commands.len()), effects: Vec::new() };
+        let mut digest = Digest::new(self.tables.meta.digest, index);
+        for command in &entry.commands {
+            let mut change = Change::new(&self.tables, &mut ids, &mut applied.effects, &mut self.writes);
+            applied.replies.push(apply::apply(&mut change, command)?);
+            let (meta, disk_reads) = change.finish();
+            self.commit_command(index, meta, disk_reads, &mut digest);
+        }
+        self.tables.rows.meta.digest = digest.finish();
+        Ok(applied)
+    }
+
+    /// Commits the writes of one command to the tables and caches the rows that it read from disk.
+    fn commit_command(
+        &mut self,
+        index: u64,
+        meta: Option<MetaRow>,
+        disk_reads: impl Iterator<Item = (Key, Row)>,
+        digest: &mut Digest,
+    ) {
+        for (key, row) in disk_reads.filter(|(key, _)| self.writes.get(key).is_none()) {
+            self.tables.cache(key, row);
+        }
+        for (from, to) in self.writes.take_deleted_ranges() {
+            digest.add_range_deletion(&from, &to);
+            self.tables.delete_range(index, from, to);
+        }
+        let mut watch = self.feed.observer(index);
+        for (key, write) in self.writes.drain() {
+            digest.add(&key, write.new.as_ref());
+            watch.observe(&key, &write);
+            self.tables.commit(index, key, write);
+        }
+        if let Some(meta) = meta {
+            digest.add(&Key::Meta, Some(&Row::Meta(Box::new(meta))));
+            self.tables.rows.meta = meta;
+        }
+    }
+
+    /// Skips an entry that has no commands: a blank entry or a membership change.
+    ///
+    /// # Panics
+    /// Panics if `index` is not greater than the last applied index.
+    pub fn skip(&mut self, index: u64) {
+        self.advance(index);
+    }
+
+    fn advance(&mut self, index: u64) {
+        let MetaRow { applied, .. } = self.tables.meta;
+        assert!(index > applied, "entry {index} must come after the last applied entry {applied}");
+        self.tables.rows.meta.applied = index;
+    }
+
+    /// The newest lines of the job log, in the order in which they were written.
+    pub fn feed(&self) -> &Feed {
+        &self.feed
+    }
+
+    pub fn tables(&self) -> &Tables {
+        &self.tables
+    }
+
+    pub fn applied_index(&self) -> u64 {
+        self.tables.meta.applied
+    }
+
+    /// Cluster time: the greatest `at` of all applied entries.
+    pub fn now(&self) -> Timestamp {
+        self.tables.meta.now
+    }
+
+    /// The feature level, which determines the enabled behaviour of `apply`. See [`schema::level`].
+    pub fn feature_level(&self) -> u32 {
+        self.tables.meta.feature_level
+    }
+
+    /// The replica digest. It is equal on all replicas at the same log index.
+    pub fn digest(&self) -> u64 {
+        self.tables.meta.digest
+    }
+
+    /// Stores opaque Raft metadata in the same write buffer as the rows that it describes.
+    pub fn put_raft_meta(&mut self, slot: u8, bytes: Bytes) {
+        self.tables.put_unindexed(self.tables.meta.applied, Key::RaftMeta(slot), Row::RaftMeta(bytes));
+    }
+
+    /// Reads metadata stored by [`StateMachine::put_raft_meta`].
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn raft_meta(&self, slot: u8) -> Result<Option<Bytes>, BaseError> {
+        match self.tables.get(&Key::RaftMeta(slot))? {
+            Some(Row::RaftMeta(bytes)) => Ok(Some(bytes)),
+            Some(_) | None => Ok(None),
+        }
+    }
+
+    /// The approximate size of the active write buffer.
+    pub fn active_bytes(&self) -> usize {
+        self.tables.active_bytes()
+    }
+
+    /// The number of sealed write buffers that have not been flushed yet.
+    pub fn sealed_buffers(&self) -> usize {
+        self.tables.sealed_buffers()
+    }
+
+    /// Seals the active write buffer so that it can be flushed. Returns `None` if nothing changed.
+    pub fn seal(&mut self) -> Option<Arc<WriteBuffer>> {
+        self.tables.seal()
+    }
+
+    /// Drops the oldest sealed write buffer after it was flushed to disk.
+    ///
+    /// # Panics
+    /// Panics if `buffer` is not the oldest sealed buffer.
+    pub fn flushed(&mut self, buffer: &Arc<WriteBuffer>) {
+        self.tables.flushed(buffer);
+    }
+}

@@ -1,0 +1,252 @@
+//! Prepares the tables of a snapshot for a new cluster. No id is reused, the old cluster's TaskTracker
+//! sessions are ended, and runs that were in flight or became due in the meantime are handled as the operator
+//! chose.
+//!
+//! All of this happens before the cluster's first entry and outside its log. Nodes that join later receive
+//! the resulting tables.
+
+use super::StateMachine;
+use super::index::active::Waiter;
+use super::lifecycle::end::{self, RunEnd};
+use super::lifecycle::occurrences;
+use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
+use super::schema::key::Key;
+use super::schema::limits::DUE_PER_ENTRY_MAX;
+use super::schema::row::{ActiveRun, FinalState, PeriodicRow, Recurrence, Row, SkipReason};
+use super::tables::base_store::BaseError;
+use super::tables::digest::Digest;
+use super::tables::transaction::{Change, IdGenerator};
+use crate::domain::{JobId, Millis, Position, RunId, SessionId, Timestamp};
+
+/// The time at which the schedule of id indexes starts: 2026-01-01T00:00:00Z, before the first release.
+const SCHEDULE_START: Timestamp = Timestamp::from_millis(1_767_225_600_000);
+/// The schedule advances by 10,000 log entries a second, five times the rate of the busiest hour in the benchmarks.
+const ENTRIES_PER_MS: u64 = 10;
+/// The allowance for a wrong clock, where the schedule does not cover it.
+const CLOCK_ERROR_MAX: Millis = Millis::from_secs(24 * 3600);
+/// Fencing tokens must fit a signed 64-bit integer, which leaves 43 bits for the index. The schedule gets there in 2053.
+const INDEX_MAX: u64 = Position::MAX.index() / 2;
+/// The number of TaskTrackers that one step disconnects. Each may have thousands of executions.
+const SESSIONS_PER_STEP: usize = 16;
+
+/// The range of ids is exhausted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("new fencing tokens would exceed 2^63; check this host's clock and `--fencing-floor`")]
+pub struct NoIdsLeft;
+
+/// The lower bound for the ids of a new cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct IdFloor {
+    /// The time of the restore, after every earlier cluster has stopped.
+    pub now: Timestamp,
+    /// All new fencing tokens are greater than this one.
+    pub above_token: u64,
+}
+
+impl From<Timestamp> for IdFloor {
+    fn from(now: Timestamp) -> IdFloor {
+        IdFloor { now, above_token: 0 }
+    }
+}
+
+/// How to handle runs that were in flight at the snapshot or became due between the snapshot and the restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MissedPolicy {
+    /// None of them runs. Runs that had not started are skipped, and runs that had started become dead.
+    Skip,
+    /// They are treated as after an outage. Runs that had started run again, and misfire policies decide
+    /// about the rest.
+    RunLate,
+}
+
+impl StateMachine {
+    /// Moves all future ids, and so all fencing tokens, above those of every earlier cluster. Returns the index at which they
+    /// continue.
+    ///
+    /// A snapshot cannot know about clusters that were restored from other snapshots, so the index is a function of the time
+    /// alone: a later restore always starts higher, whichever snapshot it uses. Only a snapshot that is itself ahead of this
+    /// schedule, or the operator's floor, raises it further.
+    ///
+    /// # Errors
+    /// Fails if the index would leave the range of fencing tokens.
+    pub fn raise_ids(&mut self, floor: IdFloor) -> Result<u64, NoIdsLeft> {
+        let meta = &mut self.tables.rows.meta;
+        let entries_in = |duration: Millis| duration.get().saturating_mul(ENTRIES_PER_MS);
+        let scheduled = |at: Timestamp| entries_in(at.since(SCHEDULE_START));
+        let known = meta.id_base.saturating_add(meta.applied);
+        let on_schedule = known <= scheduled(meta.now) && meta.now < floor.now;
+        let index = if on_schedule {
+            scheduled(floor.now)
+        } else {
+            let unknown = entries_in(floor.now.since(meta.now)).saturating_add(entries_in(CLOCK_ERROR_MAX));
+            known.saturating_add(unknown).max(scheduled(floor.now))
+        };
+        let index = index.max(Position::from_u64(floor.above_token).index());
+        if index >= INDEX_MAX {
+            return Err(NoIdsLeft);
+        }
+        meta.id_base = index - meta.applied;
+        Ok(index)
+    }
+
+    /// Applies `operation` to the tables as if it were a log entry of its own.
+    fn apply_unlogged<T>(
+        &mut self,
+        at: Timestamp,
+        operation: impl FnOnce(&mut Change<'_>) -> Result<T, BaseError>,
+    ) -> Result<T, BaseError> {
+        let index = self.tables.meta.applied + 1;
+        self.advance(index);
+        self.tables.rows.meta.now = self.tables.meta.now.max(at);
+        let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);
+        let mut digest = Digest::new(self.tables.meta.digest, index);
+        let mut effects = Vec::new();
+        let mut change = Change::new(&self.tables, &mut ids, &mut effects, &mut self.writes);
+        let done = operation(&mut change)?;
+        let (meta, disk_reads) = change.finish();
+        self.commit_command(index, meta, disk_reads, &mut digest);
+        self.tables.rows.meta.digest = digest.finish();
+        Ok(done)
+    }
+}
+
+/// A restore in progress.
+#[derive(Debug)]
+pub struct Restore {
+    at: Timestamp,
+    missed: MissedPolicy,
+    next: Phase,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Begin,
+    Sessions(Vec<SessionId>),
+    Ready,
+    Due,
+    /// The cron jobs after this id remain to be processed.
+    Planned(JobId),
+    Done,
+}
+
+impl Restore {
+    /// Starts a restore at the time `at`. Runs that are due later do not count as missed.
+    pub fn new(at: Timestamp, missed: MissedPolicy) -> Restore {
+        Restore { at, missed, next: Phase::Begin }
+    }
+
+    /// Performs a bounded part of the work. Returns false once the restore is complete.
+    ///
+    /// # Errors
+    /// Fails if the disk fails.
+    pub fn step(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
+        let at = self.at.max(machine.now());
+        self.next = match std::mem::replace(&mut self.next, Phase::Done) {
+            Phase::Begin => Phase::Sessions(online(machine)?),
+            Phase::Sessions(mut left) if !left.is_empty() => {
+                let sessions = left.split_off(left.len().saturating_sub(SESSIONS_PER_STEP));
+                disconnect(machine, at, sessions)?;
+                Phase::Sessions(left)
+            }
+            Phase::Sessions(_) if self.missed == MissedPolicy::RunLate => Phase::Done,
+            Phase::Sessions(_) => Phase::Ready,
+            Phase::Ready => {
+                let indexes = machine.tables.indexes();
+                let groups = indexes.ready_groups();
+                let runs = groups.flat_map(|(group, _)| indexes.ready_after(group, None).map(|rank| rank.2));
+                let runs: Vec<RunId> = runs.take(DUE_PER_ENTRY_MAX).collect();
+                machine.apply_unlogged(at, |change| {
+                    change.prefetch_runs(runs.iter().copied())?;
+                    runs.iter().try_for_each(|run| finish_missed_run(change, *run))
+                })?;
+                if runs.is_empty() { Phase::Due } else { Phase::Ready }
+            }
+            Phase::Due => {
+                let due: Vec<Waiter> = machine.tables.indexes().due(at).take(DUE_PER_ENTRY_MAX).collect();
+                machine.apply_unlogged(at, |change| {
+                    change.prefetch_runs(due.iter().filter_map(|waiter| match waiter {
+                        Waiter::Run(run) => Some(*run),
+                        Waiter::Occurrence(_) => None,
+                    }))?;
+                    due.iter().try_for_each(|waiter| match waiter {
+                        Waiter::Run(run) => finish_missed_run(change, *run),
+                        Waiter::Occurrence(job) => skip_missed_occurrences(change, *job),
+                    })
+                })?;
+                match (due.is_empty(), machine.tables.indexes().ready_groups().next()) {
+                    (false, _) => Phase::Due,
+                    // Finishing a run may have started a newer revision of its job.
+                    (true, Some(_)) => Phase::Ready,
+                    (true, None) => Phase::Planned(JobId::default()),
+                }
+            }
+            Phase::Planned(after) => {
+                let jobs = machine.tables.indexes().needs_plan().filter(|job| *job > after);
+                let jobs: Vec<JobId> = jobs.take(DUE_PER_ENTRY_MAX).collect();
+                machine.apply_unlogged(at, |change| {
+                    jobs.iter().try_for_each(|job| skip_missed_occurrences(change, *job))
+                })?;
+                jobs.last().map_or(Phase::Done, |last| Phase::Planned(*last))
+            }
+            Phase::Done => Phase::Done,
+        };
+        Ok(!matches!(self.next, Phase::Done))
+    }
+}
+
+/// Returns the sessions of the TaskTrackers that were online in the old cluster.
+fn online(machine: &StateMachine) -> Result<Vec<SessionId>, BaseError> {
+    let mut online = Vec::new();
+    for (session, (group, identity)) in machine.tables.indexes().sessions() {
+        let key = Key::Tracker(group.clone(), identity.clone());
+        if let Some(Row::Tracker(row)) = machine.tables.get(&key)?
+            && row.is_online()
+        {
+            online.push(session);
+        }
+    }
+    Ok(online)
+}
+
+/// Marks these sessions offline. Their executions are reclaimed as if the TaskTrackers had gone silent.
+fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId>) -> Result<(), BaseError> {
+    let offline =
+        |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
+    let entry = LogEntry { at, commands: sessions.into_iter().map(offline).collect() };
+    machine.apply(machine.applied_index() + 1, &entry).map(drop)
+}
+
+/// Finishes a missed run. The error texts are stored in the run's row, so they must not change.
+fn finish_missed_run(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let Some(active) = change.active_run(run)? else { return Ok(()) };
+    let (final_state, error) = if active.executions == 0 {
+        let skipped = FinalState::Skipped { reason: SkipReason::Suspended, last: active.due, count: 1 };
+        (skipped, "it was due before its cluster was restored from a snapshot")
+    } else {
+        (FinalState::Dead, "it was under way when the snapshot was made from which its cluster was restored")
+    };
+    end::end_run(change, run, ActiveRun::clone(&active), RunEnd::without_result(final_state, error))
+}
+
+/// Makes a periodic job continue from now, as if it had been suspended since the snapshot. The occurrences up
+/// to now become one skipped range, which is counted here for a repeat job and by the leader's next plan for
+/// a cron job.
+fn skip_missed_occurrences(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
+    let (Some(row), Some(job)) = (change.periodic(id)?, change.job(id)?) else { return Ok(()) };
+    let now = change.now();
+    if row.suspended || row.next_scheduled_time().is_some_and(|next| next > now) {
+        return Ok(());
+    }
+    let mut row = PeriodicRow::clone(&row);
+    match &mut row.recurrence {
+        Recurrence::Planned { ahead, ended, stalled } => {
+            *ended &= ahead.is_empty();
+            ahead.clear();
+            *stalled = false;
+            row.resumed = Some(now).filter(|_| !*ended);
+        }
+        Recurrence::Grid { .. } => occurrences::skip_suspended(change, id, &job.spec, &mut row)?,
+        Recurrence::Stopped { .. } => {}
+    }
+    end::store_or_end_recurrence(change, id, row)
+}

@@ -1,0 +1,30 @@
+//! Ends the protection of dead runs that exceed `dead_retention` or `dead_runs_max`. The limits for finished
+//! runs then apply.
+
+use crate::domain::RunId;
+use crate::state_machine::lifecycle::dead_queue;
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::EXPIRE_MAX;
+use crate::state_machine::schema::row::HistoryRow;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Must follow the other steps that remove finished runs: they rely on the dead-run index, which lags within a command.
+pub(super) fn release_excess(change: &mut Change<'_>) -> Result<(), BaseError> {
+    let limits = change.limits().extension;
+    let excess =
+        change.indexes().dead_runs().over_limit(change.now() - limits.dead_kept, limits.dead_runs_max);
+    let runs: Vec<RunId> = excess.take(EXPIRE_MAX).collect();
+    if runs.is_empty() {
+        return Ok(());
+    }
+    change.effect(Effect::MoreToExpire);
+    change.prefetch(runs.iter().map(|run| Key::History(*run)))?;
+    for run in runs {
+        let Some(row) = change.history_row(run)? else { continue };
+        let same = HistoryRow::clone(&row);
+        dead_queue::release(change, run, row, same)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,239 @@
+//! Purges the oldest runs according to the leader's [search](crate::machine::search), normally without
+//! reading their jobs.
+//!
+//! The tables may have changed since the search. The command is therefore treated as a claim about the
+//! current tables, and is used only if the whole claim is true. A replica trusts the claim if its write
+//! buffers show that nothing was added to the affected ranges since the search. Otherwise the replica reads
+//! the rows to verify the claim, and reaches the same result.
+
+use super::{RunPurge, range_deletes};
+use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
+use crate::state_machine::lifecycle::active;
+use crate::state_machine::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::finished_index::FinishedBatch;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::{EXPIRE_MAX, PURGE_MAX, RANGE_DELETE_ROWS_MIN};
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::job_log;
+use crate::state_machine::tables::transaction::Change;
+
+/// Returns false, without changing anything, if the tables no longer match the leader's search.
+pub(super) fn purge(change: &mut Change<'_>, plan: &Purge) -> Result<bool, BaseError> {
+    if !plan.is_well_formed() {
+        return Ok(false);
+    }
+    let (mut groups, mut runs) = (Vec::new(), Vec::new());
+    for (group, count) in &plan.runs {
+        let Some(oldest) = OldestRuns::take(change, group, *count as usize, &mut runs)? else {
+            return Ok(false);
+        };
+        groups.push(oldest);
+    }
+    runs.sort_unstable();
+    let Some((single_runs, others)) =
+        partition_runs(plan, &runs).filter(|(_, others)| others.len() <= EXPIRE_MAX)
+    else {
+        return Ok(false);
+    };
+    if !matches_tables(change, plan, &single_runs)? {
+        return Ok(false);
+    }
+    let have_lines = job_log::has_lines_in_range(change, &others)?;
+    let Some(with_lines) =
+        (if have_lines { runs_with_log_lines(change, &others)? } else { Some(Vec::new()) })
+    else {
+        return Ok(false);
+    };
+    let task_keys = individual_task_keys(change, plan)?;
+    for run in with_lines {
+        job_log::purge(change, run, Position::MIN, Position::MAX, EXPIRE_MAX)?;
+    }
+    groups.into_iter().try_for_each(|oldest| oldest.purge(change))?;
+    RunPurge { have_lines, ..RunPurge::new() }.purge_individually(change, others)?;
+    plan.jobs.iter().zip(single_runs).try_for_each(|(range, runs)| purge_jobs(change, range, runs))?;
+    for free in &plan.tasks {
+        free.ranges
+            .iter()
+            .for_each(|(from, to)| change.delete_range(task_key(free, from), task_key(free, to)));
+    }
+    task_keys.into_iter().try_for_each(|key| change.delete(key))?;
+    if runs.len() == PURGE_MAX {
+        change.effect(Effect::MoreToExpire);
+    }
+    Ok(true)
+}
+
+/// The oldest finished runs of a node group.
+struct OldestRuns<'a> {
+    group: &'a NodeGroup,
+    /// The rows of the finished-run index that lose all their runs.
+    emptied: Vec<Key>,
+    /// The remainder of the last row, if it loses only some of its runs.
+    rest: Option<FinishedBatch>,
+    last_ended: Timestamp,
+    /// The number of runs. It excludes the end markers of jobs, which the index also contains.
+    runs: u64,
+}
+
+impl<'a> OldestRuns<'a> {
+    /// Appends the group's `count` oldest runs to `runs`. Returns `None` if fewer are eligible for purging.
+    fn take(
+        change: &Change<'_>,
+        group: &'a NodeGroup,
+        count: usize,
+        runs: &mut Vec<RunId>,
+    ) -> Result<Option<OldestRuns<'a>>, BaseError> {
+        let (before, since) = (runs.len(), change.retained_runs().since(group));
+        let (mut emptied, mut rest, mut last_ended) = (Vec::new(), None, since);
+        for mut row in change.finished(group, since, Timestamp::MAX, count)? {
+            let purged = row.runs.len().min(before + count - runs.len());
+            runs.extend(row.runs.drain(..purged));
+            last_ended = row.at;
+            if row.runs.is_empty() {
+                emptied.push(Key::Finished(group.clone(), row.at, row.first));
+            } else {
+                rest = Some(row);
+            }
+        }
+        let too_many = change
+            .retained_runs()
+            .count_towards_limit(group, change.indexes().dead_runs())
+            .saturating_sub(change.limits().finished_runs_max);
+        let is_eligible =
+            count as u64 <= too_many || last_ended < change.now() - change.limits().finished_kept;
+        let taken = &runs[before..];
+        let runs = taken.iter().filter(|run| !run.is_whole()).count() as u64;
+        Ok((is_eligible && taken.len() == count).then_some(OldestRuns {
+            group,
+            emptied,
+            rest,
+            last_ended,
+            runs,
+        }))
+    }
+
+    fn purge(self, change: &mut Change<'_>) -> Result<(), BaseError> {
+        range_deletes::delete_adjacent(change, &self.emptied, Key::clone, None)?;
+        self.rest.map_or(Ok(()), |rest| change.rewrite_finished(self.group, rest))?;
+        change.retained_runs().set_since(self.group, self.last_ended);
+        change.count(self.group, |row| row.retained -= self.runs)
+    }
+}
+
+/// Splits `runs` into the runs of each job range and all other runs. Returns `None` unless each range
+/// contains exactly one run, number 0, for each of its jobs.
+fn partition_runs<'a>(plan: &Purge, mut runs: &'a [RunId]) -> Option<(Vec<&'a [RunId]>, Vec<RunId>)> {
+    let (mut single_runs, mut others) = (Vec::new(), Vec::new());
+    for range in &plan.jobs {
+        let (before, rest) = runs.split_at(runs.partition_point(|run| run.job < range.from));
+        let (within, rest) = rest.split_at(rest.partition_point(|run| run.job < range.to));
+        if within.len() != range.jobs as usize || within.iter().any(|run| run.number != 0) {
+            return None;
+        }
+        others.extend_from_slice(before);
+        single_runs.push(within);
+        runs = rest;
+    }
+    others.extend_from_slice(runs);
+    Some((single_runs, others))
+}
+
+/// Checks that the job ranges contain only the single-run jobs of these runs, and that the task key ranges
+/// contain only the keys of those jobs.
+fn matches_tables(change: &Change<'_>, plan: &Purge, single_runs: &[&[RunId]]) -> Result<bool, BaseError> {
+    let (from, to) = (Key::Deleted(JobId(Position::MIN)), Key::Deleted(JobId(Position::MAX)));
+    if !change.scan(&from, &to, 1)?.is_empty() {
+        return Ok(false);
+    }
+    let buffers = change.buffers_since(plan.as_of_index);
+    for (range, runs) in plan.jobs.iter().zip(single_runs) {
+        let is_unchanged = buffers.is_some_and(|buffers| !buffers.has_job_upserts(range));
+        if !is_unchanged && !are_single_run_jobs(change, range, runs)? {
+            return Ok(false);
+        }
+    }
+    for free in &plan.tasks {
+        let changed = buffers.map(|buffers| buffers.task_key_upserts(&free.node_group, &free.ranges));
+        for (index, (from, to)) in free.ranges.iter().enumerate() {
+            if changed.as_ref().is_none_or(|changed| changed[index]) {
+                let keys = change.task_holders(
+                    &free.node_group,
+                    (&task_key(free, from), &task_key(free, to)),
+                    PURGE_MAX + 1,
+                )?;
+                if !keys.iter().all(|(_, holder)| plan.contains_job(*holder)) {
+                    return Ok(false);
+                }
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Checks that every job in the range has only the given run, and that these runs have no lines in the job
+/// log.
+fn are_single_run_jobs(change: &Change<'_>, range: &JobIdRange, runs: &[RunId]) -> Result<bool, BaseError> {
+    for (job, head) in change.job_heads(range.from, range.to, runs.len() + 1)? {
+        if runs.binary_search(&RunId { job, number: 0 }).is_err() || !active::had_only_run(&head, 0) {
+            return Ok(false);
+        }
+    }
+    if job_log::has_lines_in_range(change, runs)? {
+        for run in runs {
+            if job_log::has_lines_in_range(change, &[*run])? {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Returns the runs that have lines in the job log, or `None` if there are more lines than one command may
+/// remove.
+fn runs_with_log_lines(change: &Change<'_>, runs: &[RunId]) -> Result<Option<Vec<RunId>>, BaseError> {
+    let (mut with_lines, mut budget) = (Vec::new(), EXPIRE_MAX);
+    // Lines about the job itself are purged together with the job.
+    for run in runs.iter().filter(|run| !run.is_whole()) {
+        let (from, to) = (Key::JobLog(*run, Position::MIN), Key::JobLog(*run, Position::MAX));
+        let lines = change.scan(&from, &to, budget + 1)?.len();
+        let Some(rest) = budget.checked_sub(lines) else { return Ok(None) };
+        budget = rest;
+        with_lines.extend((lines > 0).then_some(*run));
+    }
+    Ok(Some(with_lines))
+}
+
+/// Returns the individually listed task keys that no other job has taken since the search.
+fn individual_task_keys(change: &Change<'_>, plan: &Purge) -> Result<Vec<Key>, BaseError> {
+    let alone = || plan.tasks.iter().flat_map(|free| free.single_keys.iter().map(move |task| (free, task)));
+    let buffers = change.buffers_since(plan.as_of_index);
+    if buffers.is_none() {
+        change.prefetch(alone().map(|(free, task)| task_key(free, task)))?;
+    }
+    let mut held = Vec::new();
+    for (free, task) in alone() {
+        let key = task_key(free, task);
+        let is_held = match buffers.map(|buffers| buffers.in_buffers(&key)) {
+            Some(None) => true,
+            Some(Some(row)) => matches!(row, Some(Row::TaskKey(holder)) if plan.contains_job(*holder)),
+            None => change.task_key(&free.node_group, task)?.is_some_and(|holder| plan.contains_job(holder)),
+        };
+        held.extend(is_held.then_some(key));
+    }
+    Ok(held)
+}
+
+fn purge_jobs(change: &mut Change<'_>, range: &JobIdRange, runs: &[RunId]) -> Result<(), BaseError> {
+    if runs.len() < RANGE_DELETE_ROWS_MIN {
+        let keys = runs.iter().flat_map(|run| [Key::Job(run.job), Key::History(*run)]);
+        return keys.into_iter().try_for_each(|key| change.delete(key));
+    }
+    range_deletes::delete_job_range(change, range.from, range.to);
+    Ok(())
+}
+
+fn task_key(free: &PurgedTaskKeys, task: &TaskId) -> Key {
+    Key::TaskKey(free.node_group.clone(), task.clone())
+}

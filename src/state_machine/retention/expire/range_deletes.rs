@@ -1,0 +1,177 @@
+//! Purges adjacent jobs with range deletes. When thousands of jobs are purged, this avoids one write per job,
+//! and compaction does not have to merge thousands of tombstones. It works because most jobs run once and end
+//! roughly in submission order.
+//!
+//! A range ends at any job that is retained or that has more than one run and a task key. Isolated jobs are
+//! deleted individually.
+
+use std::collections::BTreeSet;
+
+use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId};
+use crate::state_machine::lifecycle::active;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::RANGE_DELETE_ROWS_MIN;
+use crate::state_machine::schema::row::JobHead;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// The maximum number of jobs with additional rows to look for. Each one can cost a separate seek.
+const OBSTACLES_MAX: usize = 64;
+
+/// Purges with range deletes, where possible, the jobs whose only runs are in `runs`. Returns the other runs,
+/// sorted.
+pub(super) fn purge_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Result<Vec<RunId>, BaseError> {
+    runs.sort_unstable();
+    let (Some(first), Some(last)) = (runs.first(), runs.last()) else { return Ok(runs) };
+    // Extend the range to the next existing job, so that the ranges of consecutive commands merge.
+    let after = change.scan(&Key::Job(last.job.next()), &Key::Job(JobId(Position::MAX)), 1)?;
+    let end = if let Some((Key::Job(id), _)) = after.first() { *id } else { last.job.next() };
+    let (obstacles, end) = find_obstacles(change, first.job, end)?;
+    let limit = 2 * runs.len();
+    let jobs = change.job_heads(first.job, end, limit)?;
+    let (is_complete, mut seen) = (jobs.len() < limit, first.job);
+    let (mut adjacent, mut runs) = (AdjacentJobs::default(), runs.into_iter().peekable());
+    for (id, job) in jobs {
+        if let Some(obstacle) = obstacles.range(seen..=id).next() {
+            adjacent.end_range_at(change, *obstacle);
+        }
+        seen = id.next();
+        // These runs belong to deleted jobs, which have no job row.
+        adjacent.others.extend(std::iter::from_fn(|| runs.next_if(|run| run.job < id)));
+        let run = runs.next_if(|run| run.job == id);
+        let is_only = runs.peek().is_none_or(|run| run.job != id) && !obstacles.contains(&id);
+        match run {
+            Some(run) if is_only && active::had_only_run(&job, run.number) => adjacent.jobs.push((run, job)),
+            Some(_) | None => {
+                adjacent.end_range_at(change, id);
+                adjacent.others.extend(run);
+            }
+        }
+    }
+    let end = obstacles.range(seen..).next().map_or(end, |obstacle| end.min(*obstacle));
+    adjacent.end_range_at(change, if is_complete { end } else { seen });
+    let AdjacentJobs { mut others, tasks, .. } = adjacent;
+    others.extend(runs);
+    others.sort_unstable();
+    free_task_keys(change, tasks)?;
+    Ok(others)
+}
+
+/// Collects a sequence of adjacent jobs, and holds the results of the earlier sequences.
+#[derive(Default)]
+struct AdjacentJobs {
+    jobs: Vec<(RunId, JobHead)>,
+    /// The task keys of purged jobs, which still have to be freed.
+    tasks: Vec<Task>,
+    /// The runs that cannot be removed by a range delete.
+    others: Vec<RunId>,
+}
+
+type Task = (NodeGroup, TaskId, JobId);
+
+impl AdjacentJobs {
+    /// Ends the current sequence. No other job may exist between its last job and `end`.
+    fn end_range_at(&mut self, change: &mut Change<'_>, end: JobId) {
+        if self.jobs.len() < RANGE_DELETE_ROWS_MIN {
+            self.others.extend(self.jobs.drain(..).map(|(run, _)| run));
+            return;
+        }
+        delete_job_range(change, self.jobs[0].0.job, end);
+        self.tasks.extend(self.jobs.drain(..).map(|(run, job)| (job.node_group, job.task_id, run.job)));
+    }
+}
+
+/// Deletes the jobs in `from..to` and their run history.
+pub(super) fn delete_job_range(change: &mut Change<'_>, from: JobId, to: JobId) {
+    let first_run = |job| Key::History(RunId { job, number: 0 });
+    change.delete_range(Key::Job(from), Key::Job(to));
+    change.delete_range(first_run(from), first_run(to));
+}
+
+/// Finds the jobs from `first` on that have additional rows (log lines or a deletion marker). Also returns
+/// the id up to which the set is complete, which is at most `end`.
+fn find_obstacles(
+    change: &Change<'_>,
+    first: JobId,
+    mut end: JobId,
+) -> Result<(BTreeSet<JobId>, JobId), BaseError> {
+    let deleted = change.scan(&Key::Deleted(first), &Key::Deleted(end), OBSTACLES_MAX)?;
+    let deleted =
+        deleted.iter().filter_map(|(key, _)| if let Key::Deleted(job) = key { Some(*job) } else { None });
+    let mut found: BTreeSet<JobId> = deleted.collect();
+    if found.len() == OBSTACLES_MAX {
+        end = found.last().map_or(end, |last| *last);
+    }
+    let first_line = |job| Key::JobLog(RunId { job, number: 0 }, Position::MIN);
+    let mut from = first;
+    for _ in 0..OBSTACLES_MAX {
+        let lines = change.scan(&first_line(from), &first_line(end), 1)?;
+        let Some((Key::JobLog(about, _), _)) = lines.first() else { return Ok((found, end)) };
+        found.insert(about.job);
+        from = about.job.next();
+    }
+    Ok((found, from))
+}
+
+/// Frees the task keys of purged jobs, except for keys that another job has taken since.
+fn free_task_keys(change: &mut Change<'_>, mut tasks: Vec<Task>) -> Result<(), BaseError> {
+    // The keys are usually sorted already.
+    tasks.sort();
+    let mut by_group = tasks.chunk_by(|(one, ..), (other, ..)| one == other);
+    by_group.try_for_each(|tasks| free_group_task_keys(change, tasks))
+}
+
+fn free_group_task_keys(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), BaseError> {
+    let key = |(group, task, _): &Task| Key::TaskKey(group.clone(), task.clone());
+    let (Some(first), Some(last)) = (tasks.first(), tasks.last()) else { return Ok(()) };
+    let group = &last.0;
+    let (limit, end) = (2 * tasks.len(), Key::task_key_range(group).1);
+    let mut holders = change.task_holders(group, (&key(first), &key(last)), limit)?;
+    let is_complete = holders.len() < limit;
+    if is_complete {
+        // Also read the last key and its successor, which ends the range.
+        holders.extend(change.task_holders(group, (&key(last), &end), 2)?);
+    }
+    let key_of = |(task, _): &(TaskId, JobId)| Key::TaskKey(group.clone(), task.clone());
+    let (mut tasks, mut free_from) = (tasks.iter().peekable(), 0);
+    for (index, one @ (task, holder)) in holders.iter().enumerate() {
+        let mut is_free = false;
+        while let Some((_, own, job)) = tasks.next_if(|(_, own, _)| own <= task) {
+            is_free |= job == holder && own == task;
+        }
+        if !is_free {
+            delete_adjacent(change, &holders[free_from..index], key_of, Some(&key_of(one)))?;
+            free_from = index + 1;
+        }
+    }
+    delete_adjacent(change, &holders[free_from..], key_of, Some(&end).filter(|_| is_complete))?;
+    // The remaining keys are too far apart for a range scan.
+    change.prefetch(tasks.clone().map(key))?;
+    for task in tasks {
+        if change.task_key(&task.0, &task.1)? == Some(task.2) {
+            change.delete(key(task))?;
+        }
+    }
+    Ok(())
+}
+
+/// Deletes adjacent rows of one table. No other row may exist between them or, if `end` is given, between
+/// them and `end`.
+pub(super) fn delete_adjacent<T>(
+    change: &mut Change<'_>,
+    rows: &[T],
+    key: impl Fn(&T) -> Key,
+    end: Option<&Key>,
+) -> Result<(), BaseError> {
+    match (rows, end) {
+        ([first, ..], Some(end)) if rows.len() >= RANGE_DELETE_ROWS_MIN => {
+            change.delete_range(key(first), end.clone());
+            Ok(())
+        }
+        ([first, .., last], None) if rows.len() >= RANGE_DELETE_ROWS_MIN => {
+            change.delete_range(key(first), key(last));
+            change.delete(key(last))
+        }
+        _ => rows.iter().try_for_each(|row| change.delete(key(row))),
+    }
+}

@@ -1,0 +1,196 @@
+//! Encodes and decodes the body of each command. The tags come from the command table.
+
+use bytes::Bytes;
+
+use super::extension_block::{frame_tag, put_extended};
+use super::frame::{Frame, Sink, put_frame, put_frame_v2};
+use super::{CodecError, decode_command, encode_command};
+use crate::domain::{Actor, RequestId, SecretParams};
+use crate::state_machine::apply::scope_guard::Guard;
+use crate::state_machine::schema::command::{
+    Audited, Command, Deduplicated, Fingerprint, Guarded, SetLimits, Update,
+};
+use crate::state_machine::schema::command_table::CommandKind as Kind;
+use crate::state_machine::schema::limits::AddedLimits;
+
+/// The commands that have a second frame version.
+const V2_TAGS: &[u8] = &[Kind::Submit as u8, Kind::Update as u8, Kind::SetLimits as u8];
+
+pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
+    let tag = command.kind() as u8;
+    match command {
+        Command::ClientOpen(c) => put_frame(out, tag, c, &[]),
+        Command::Submit(c) => put_extended(out, c, |out| put_frame(out, tag, c, &c.jobs)),
+        Command::Cancel(c) => put_frame(out, tag, c, &[]),
+        Command::Terminate(c) => put_frame(out, tag, c, &[]),
+        Command::Retry(c) => put_frame(out, tag, c, &[]),
+        Command::Dismiss(c) => put_frame(out, tag, c, &[]),
+        Command::TrackerOnline(c) => put_frame(out, tag, c, &[]),
+        Command::TrackerOffline(c) => put_frame(out, tag, c, &[]),
+        Command::Dispatch(c) => put_frame(out, tag, c, &[]),
+        Command::DispatchOnly(c) => put_frame(out, tag, c, &[]),
+        Command::Return(c) => put_frame(out, tag, c, &[]),
+        Command::Complete(c) => put_frame(out, tag, c, &[]),
+        Command::Reclaim(c) => put_frame(out, tag, c, &[]),
+        Command::Plan(c) => put_frame(out, tag, c, &[]),
+        Command::Tick => put_frame(out, tag, &(), &[]),
+        Command::BizLog(c) => put_frame(out, tag, c, &[]),
+        Command::Expire => put_frame(out, tag, &(), &[]),
+        Command::SetLimits(c) => put_extended(out, c, |out| {
+            match (c.limits.added(), c.expected.as_ref().and_then(|limits| limits.added())) {
+                (None, None) => put_frame(out, tag, c, &[]),
+                added => put_frame_v2(out, tag, &(c, added)),
+            }
+        }),
+        Command::Suspend(c) => put_frame(out, tag, c, &[]),
+        Command::Resume(c) => put_frame(out, tag, c, &[]),
+        Command::Trigger(c) => put_frame(out, tag, c, &[]),
+        Command::Delete(c) => put_frame(out, tag, c, &[]),
+        Command::AckFeedback(c) => put_frame(out, tag, c, &[]),
+        Command::FeedbackFailed(c) => put_frame(out, tag, c, &[]),
+        Command::FeedbackRetry(c) => put_frame(out, tag, c, &[]),
+        Command::FeedbackDrop(c) => put_frame(out, tag, c, &[]),
+        Command::DeleteGroup(c) => put_frame(out, tag, c, &[]),
+        Command::Update(c) => put_extended(out, c, |out| {
+            match c.patch.as_ref().and_then(|patch| patch.secret_params.as_ref()) {
+                None => put_frame(out, tag, c, &[]),
+                Some(secrets) => put_frame_v2(out, tag, &(c, secrets)),
+            }
+        }),
+        Command::PauseQueue(c) => put_frame(out, tag, c, &[]),
+        Command::ResumeQueue(c) => put_frame(out, tag, c, &[]),
+        Command::Drain(c) => put_frame(out, tag, c, &[]),
+        Command::Undrain(c) => put_frame(out, tag, c, &[]),
+        Command::SetSlots(c) => put_frame(out, tag, c, &[]),
+        Command::Stats(c) => put_frame(out, tag, c, &[]),
+        Command::SetAlarms(c) => put_frame(out, tag, c, &[]),
+        Command::AlarmsNotified(c) => put_frame(out, tag, c, &[]),
+        Command::SilenceAlarm(c) => put_frame(out, tag, c, &[]),
+        Command::RaiseLevel(c) => put_frame(out, tag, c, &[]),
+        Command::SetToken(c) => put_frame(out, tag, c, &[]),
+        Command::Deduplicated(Deduplicated { id, fingerprint, inner }) => {
+            put_frame(out, tag, &(id, fingerprint, encode_command(inner)), &[]);
+        }
+        Command::Audited(Audited { actor, inner }) => {
+            put_frame(out, tag, &(actor, encode_command(inner)), &[])
+        }
+        Command::Guarded(Guarded { guard, inner }) => {
+            put_frame(out, tag, &(guard, encode_command(inner)), &[])
+        }
+        Command::Note(c) => put_frame(out, tag, c, &[]),
+        Command::Purge(c) => put_frame(out, tag, c, &[]),
+    }
+}
+
+pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result<Command, CodecError> {
+    let frame = Frame::take(rest, V2_TAGS)?;
+    let tag = frame.tag;
+    Ok(match Kind::from_tag(tag).ok_or(CodecError::Tag(tag))? {
+        Kind::ClientOpen => Command::ClientOpen(frame.body()?),
+        Kind::Submit => Command::Submit(frame.submit(source)?),
+        Kind::Cancel => Command::Cancel(frame.body()?),
+        Kind::Terminate => Command::Terminate(frame.body()?),
+        Kind::Retry => Command::Retry(frame.body()?),
+        Kind::Dismiss => Command::Dismiss(frame.body()?),
+        Kind::TrackerOnline => Command::TrackerOnline(frame.body()?),
+        Kind::TrackerOffline => Command::TrackerOffline(frame.body()?),
+        Kind::Dispatch => Command::Dispatch(frame.body()?),
+        Kind::DispatchOnly => Command::DispatchOnly(frame.body()?),
+        Kind::Return => Command::Return(frame.body()?),
+        Kind::Complete => Command::Complete(frame.body()?),
+        Kind::Reclaim => Command::Reclaim(frame.body()?),
+        Kind::Plan => Command::Plan(frame.body()?),
+        Kind::Tick => frame.body::<()>().map(|()| Command::Tick)?,
+        Kind::BizLog => Command::BizLog(frame.body()?),
+        Kind::Expire => frame.body::<()>().map(|()| Command::Expire)?,
+        Kind::Purge => Command::Purge(frame.body()?),
+        Kind::SetLimits => Command::SetLimits(frame.extended(take_limits)?),
+        Kind::Suspend => Command::Suspend(frame.body()?),
+        Kind::Resume => Command::Resume(frame.body()?),
+        Kind::Trigger => Command::Trigger(frame.body()?),
+        Kind::Delete => Command::Delete(frame.body()?),
+        Kind::AckFeedback => Command::AckFeedback(frame.body()?),
+        Kind::FeedbackFailed => Command::FeedbackFailed(frame.body()?),
+        Kind::FeedbackRetry => Command::FeedbackRetry(frame.body()?),
+        Kind::FeedbackDrop => Command::FeedbackDrop(frame.body()?),
+        Kind::DeleteGroup => Command::DeleteGroup(frame.body()?),
+        Kind::Update => Command::Update(frame.extended(take_update)?),
+        Kind::PauseQueue => Command::PauseQueue(frame.body()?),
+        Kind::ResumeQueue => Command::ResumeQueue(frame.body()?),
+        Kind::Drain => Command::Drain(frame.body()?),
+        Kind::Undrain => Command::Undrain(frame.body()?),
+        Kind::SetSlots => Command::SetSlots(frame.body()?),
+        Kind::Stats => Command::Stats(frame.body()?),
+        Kind::SetAlarms => Command::SetAlarms(frame.body()?),
+        Kind::AlarmsNotified => Command::AlarmsNotified(frame.body()?),
+        Kind::SilenceAlarm => Command::SilenceAlarm(frame.body()?),
+        Kind::RaiseLevel => Command::RaiseLevel(frame.body()?),
+        Kind::SetToken => Command::SetToken(frame.body()?),
+        Kind::Deduplicated => {
+            let (id, fingerprint, act): (RequestId, Fingerprint, Bytes) = frame.body()?;
+            // Checked before decoding, which bounds the depth of the recursion.
+            if frame_tag(&act)? == Some(tag) {
+                return Err(CodecError::Body {
+                    tag,
+                    problem: "a deduplication wrapper inside another".into(),
+                });
+            }
+            let act = decode_command(act)?;
+            if !act.is_deduplicated_by_wrapper() {
+                return Err(CodecError::Body {
+                    tag,
+                    problem: "a deduplication wrapper around a command that does not allow one".into(),
+                });
+            }
+            Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(act) })
+        }
+        Kind::Audited => {
+            let (actor, act): (Actor, Bytes) = frame.body()?;
+            if frame_tag(&act)? == Some(tag) {
+                return Err(CodecError::Body { tag, problem: "an audit wrapper inside another".into() });
+            }
+            let act = decode_command(act)?;
+            if !act.is_auditable() {
+                return Err(CodecError::Body {
+                    tag,
+                    problem: "an audit wrapper around a command that is not audited".into(),
+                });
+            }
+            Command::Audited(Audited { actor, inner: Box::new(act) })
+        }
+        Kind::Guarded => {
+            let (guard, act): (Guard, Bytes) = frame.body()?;
+            // Checked before decoding, which bounds the depth of the recursion.
+            if frame_tag(&act)?
+                .is_some_and(|inner| [tag, Kind::Audited as u8, Kind::Deduplicated as u8].contains(&inner))
+            {
+                return Err(CodecError::Body { tag, problem: "a guard around another wrapper".into() });
+            }
+            Command::Guarded(Guarded { guard, inner: Box::new(decode_command(act)?) })
+        }
+        Kind::Note => Command::Note(frame.body()?),
+    })
+}
+
+fn take_limits(frame: Frame<'_>) -> Result<SetLimits, CodecError> {
+    if !frame.is_v2 {
+        return frame.body();
+    }
+    type Added = (Option<AddedLimits>, Option<AddedLimits>);
+    let (set, (limits, expected)): (SetLimits, Added) = frame.body()?;
+    Ok(SetLimits {
+        limits: set.limits.with_added(limits.unwrap_or_default()),
+        expected: set.expected.map(|limits| Box::new(limits.with_added(expected.unwrap_or_default()))),
+    })
+}
+
+fn take_update(frame: Frame<'_>) -> Result<Update, CodecError> {
+    if !frame.is_v2 {
+        return frame.body();
+    }
+    let (mut update, secrets): (Update, SecretParams) = frame.body()?;
+    if let Some(patch) = &mut update.patch {
+        patch.secret_params = Some(secrets);
+    }
+    Ok(update)
+}

@@ -1,0 +1,571 @@
+//! The keys of the tables. Encoded keys sort in the same order as the variants and fields of [`Key`], so that
+//! scans of the disk and of the in-memory write buffers can be merged.
+//!
+//! An encoded key is one tag byte followed by big-endian numbers and zero-terminated names (names contain no
+//! control characters). A tag never changes its meaning and is never reused.
+
+use crate::domain::{
+    AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, TaskId,
+    Timestamp, TokenId,
+};
+
+/// The key of a row. Each variant is one table, and the variants are in the order of their tags.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Key {
+    /// Opaque metadata that the Raft module stores with the tables.
+    RaftMeta(u8),
+    Meta,
+    Job(JobId),
+    /// The specification of an older job revision that an active run still uses.
+    OldSpec(JobId, u32),
+    TaskKey(NodeGroup, TaskId),
+    Active(RunId),
+    Periodic(JobId),
+    History(RunId),
+    /// The retention index: finished runs by end time. The run id is the first of the runs that one command
+    /// finished. The maximum run number stands for the end of the job itself.
+    Finished(NodeGroup, Timestamp, RunId),
+    /// A job log line. The maximum run number stands for the job itself.
+    JobLog(RunId, Position),
+    Tracker(NodeGroup, Identity),
+    Group(NodeGroup),
+    Client(ClientId),
+    SessionReply(ClientId, u64),
+    Request(RequestId),
+    RequestAge(Timestamp, RequestId),
+    /// A tombstone for a deleted or purged job, kept while any of the job's rows remain.
+    Deleted(JobId),
+    /// Feedback, keyed by the JobClient group that receives it.
+    Feedback(NodeGroup, RunId),
+    FeedbackGroup(NodeGroup),
+    /// The connection history of nodes, in log order.
+    NodeEvent(Position),
+    /// The retention index of the job log, keyed by the first line that one command wrote about a run.
+    LogAge(Position, RunId),
+    /// Statistics of a node group. The three statistics tables are keyed by minute first, so that old rows
+    /// are easy to find.
+    GroupStats(Timestamp, NodeGroup),
+    TrackerStats(Timestamp, NodeGroup, Identity),
+    /// Statistics of a JobTracker, keyed by minute and name.
+    JobTrackerStats(Timestamp, Identity),
+    Sampled(NodeGroup),
+    /// A paused node group.
+    Paused(NodeGroup),
+    Alarm(AlarmRule, AlarmSubject),
+    /// The silence of one subject, or of all subjects of the rule if `None`.
+    Silence(AlarmRule, Option<AlarmSubject>),
+    Token(TokenId),
+    /// An audit record. Records are numbered consecutively from 0.
+    Audit(u64),
+    /// A dead run that has its own retention limits, keyed by end time. While it is here, it is not in
+    /// [`Key::Finished`].
+    DeadRun(NodeGroup, Timestamp, RunId),
+}
+
+/// The stored tag of each table.
+pub(crate) mod tag {
+    pub(crate) const RAFT_META: u8 = 1;
+    pub(crate) const META: u8 = 2;
+    pub(crate) const JOB: u8 = 3;
+    pub(crate) const OLD_SPEC: u8 = 4;
+    pub(crate) const TASK_KEY: u8 = 5;
+    pub(crate) const ACTIVE: u8 = 6;
+    pub(crate) const PERIODIC: u8 = 7;
+    pub(crate) const HISTORY: u8 = 8;
+    pub(crate) const FINISHED: u8 = 9;
+    pub(crate) const JOB_LOG: u8 = 10;
+    pub(crate) const TRACKER: u8 = 11;
+    pub(crate) const GROUP: u8 = 12;
+    pub(crate) const CLIENT: u8 = 13;
+    pub(crate) const SESSION_REPLY: u8 = 14;
+    pub(crate) const REQUEST: u8 = 15;
+    pub(crate) const REQUEST_AGE: u8 = 16;
+    pub(crate) const DELETED: u8 = 20;
+    pub(crate) const FEEDBACK: u8 = 22;
+    pub(crate) const FEEDBACK_GROUP: u8 = 23;
+    pub(crate) const NODE_EVENT: u8 = 26;
+    pub(crate) const LOG_AGE: u8 = 27;
+    pub(crate) const GROUP_STATS: u8 = 30;
+    pub(crate) const TRACKER_STATS: u8 = 31;
+    pub(crate) const JOBTRACKER_STATS: u8 = 32;
+    pub(crate) const SAMPLED: u8 = 33;
+    pub(crate) const PAUSED: u8 = 34;
+    pub(crate) const ALARM: u8 = 36;
+    pub(crate) const SILENCE: u8 = 37;
+    pub(crate) const TOKEN: u8 = 38;
+    pub(crate) const AUDIT: u8 = 39;
+    pub(crate) const DEAD_RUN: u8 = 40;
+}
+
+impl Key {
+    pub const fn tag(&self) -> u8 {
+        match self {
+            Key::RaftMeta(_) => tag::RAFT_META,
+            Key::Meta => tag::META,
+            Key::Job(_) => tag::JOB,
+            Key::OldSpec(..) => tag::OLD_SPEC,
+            Key::TaskKey(..) => tag::TASK_KEY,
+            Key::Active(_) => tag::ACTIVE,
+            Key::Periodic(_) => tag::PERIODIC,
+            Key::History(_) => tag::HISTORY,
+            Key::Finished(..) => tag::FINISHED,
+            Key::JobLog(..) => tag::JOB_LOG,
+            Key::Tracker(..) => tag::TRACKER,
+            Key::Group(_) => tag::GROUP,
+            Key::Client(_) => tag::CLIENT,
+            Key::SessionReply(..) => tag::SESSION_REPLY,
+            Key::Request(_) => tag::REQUEST,
+            Key::RequestAge(..) => tag::REQUEST_AGE,
+            Key::Deleted(_) => tag::DELETED,
+            Key::Feedback(..) => tag::FEEDBACK,
+            Key::FeedbackGroup(_) => tag::FEEDBACK_GROUP,
+            Key::NodeEvent(_) => tag::NODE_EVENT,
+            Key::LogAge(..) => tag::LOG_AGE,
+            Key::GroupStats(..) => tag::GROUP_STATS,
+            Key::TrackerStats(..) => tag::TRACKER_STATS,
+            Key::JobTrackerStats(..) => tag::JOBTRACKER_STATS,
+            Key::Sampled(_) => tag::SAMPLED,
+            Key::Paused(_) => tag::PAUSED,
+            Key::Alarm(..) => tag::ALARM,
+            Key::Silence(..) => tag::SILENCE,
+            Key::Token(_) => tag::TOKEN,
+            Key::Audit(_) => tag::AUDIT,
+            Key::DeadRun(..) => tag::DEAD_RUN,
+        }
+    }
+
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(40);
+        self.write(&mut bytes);
+        bytes
+    }
+
+    /// Appends the key's bytes.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        out.push(self.tag());
+        match self {
+            Key::RaftMeta(slot) => out.push(*slot),
+            Key::Meta => {}
+            Key::Job(job) | Key::Periodic(job) | Key::Deleted(job) => number(out, job.as_u64()),
+            Key::OldSpec(job, revision) => {
+                number(out, job.as_u64());
+                out.extend_from_slice(&revision.to_be_bytes());
+            }
+            Key::TaskKey(group, task) => {
+                name(out, group.as_str());
+                name(out, task.as_str());
+            }
+            Key::Active(run) | Key::History(run) => run_id(out, *run),
+            Key::Finished(group, at, run) | Key::DeadRun(group, at, run) => {
+                name(out, group.as_str());
+                number(out, at.as_millis());
+                run_id(out, *run);
+            }
+            Key::JobLog(run, position) => {
+                run_id(out, *run);
+                number(out, position.as_u64());
+            }
+            Key::Tracker(group, identity) => {
+                name(out, group.as_str());
+                name(out, identity.as_str());
+            }
+            Key::Group(group) | Key::FeedbackGroup(group) | Key::Sampled(group) | Key::Paused(group) => {
+                name(out, group.as_str())
+            }
+            Key::Client(client) => number(out, client.as_u64()),
+            Key::SessionReply(client, sequence) => {
+                number(out, client.as_u64());
+                number(out, *sequence);
+            }
+            Key::Request(request) => name(out, request.as_str()),
+            Key::RequestAge(at, request) => {
+                number(out, at.as_millis());
+                name(out, request.as_str());
+            }
+            Key::Feedback(group, run) => {
+                name(out, group.as_str());
+                run_id(out, *run);
+            }
+            Key::NodeEvent(position) => number(out, position.as_u64()),
+            Key::LogAge(position, run) => {
+                number(out, position.as_u64());
+                run_id(out, *run);
+            }
+            Key::GroupStats(minute, group) => {
+                number(out, minute.as_millis());
+                name(out, group.as_str());
+            }
+            Key::TrackerStats(minute, group, identity) => {
+                number(out, minute.as_millis());
+                name(out, group.as_str());
+                name(out, identity.as_str());
+            }
+            Key::JobTrackerStats(minute, identity) => {
+                number(out, minute.as_millis());
+                name(out, identity.as_str());
+            }
+            Key::Alarm(rule, subject) => {
+                out.push(rule.number());
+                name(out, subject.as_str());
+            }
+            Key::Silence(rule, subject) => {
+                out.push(rule.number());
+                name(out, subject.as_ref().map_or("", |subject| subject.as_str()));
+            }
+            Key::Token(id) => name(out, id.as_str()),
+            Key::Audit(count) => number(out, *count),
+        }
+    }
+
+    /// Returns the half-open range of encoded keys that contains all task keys of a group.
+    pub(crate) fn encoded_task_key_range(group: &NodeGroup) -> (Vec<u8>, Vec<u8>) {
+        let mut from = vec![tag::TASK_KEY];
+        name(&mut from, group.as_str());
+        // No byte of a UTF-8 name is 0xff.
+        let to = from.iter().copied().chain([u8::MAX]).collect();
+        (from, to)
+    }
+
+    /// Decodes the task id of an encoded task key. `group_bytes` is the length of the prefix that
+    /// [`Key::encoded_task_key_range`] returns as the start of the range.
+    pub(crate) fn task_id_of(bytes: &[u8], group_bytes: usize) -> Option<TaskId> {
+        let mut rest = Reader(bytes.get(group_bytes..)?);
+        TaskId::new(rest.name()?).ok().filter(|_| rest.0.is_empty())
+    }
+
+    /// Returns the half-open range of a group's task keys.
+    pub(crate) fn task_key_range(group: &NodeGroup) -> (Key, Key) {
+        let key = |task| Key::TaskKey(group.clone(), TaskId::new(task).expect("the task id is printable"));
+        (key("\u{20}"), key("\u{10ffff}"))
+    }
+
+    /// Returns the half-open key ranges of the tables that are indexed in memory, split into two parts. The
+    /// parts are about equally large if jobs were submitted evenly up to the log index `last`.
+    pub(crate) fn indexed_halves(last: u64) -> [Vec<(Key, Key)>; 2] {
+        let run = |job| RunId { job: JobId(job), number: 0 };
+        let middle = Key::Active(run(Position::new(last / 2, 0)));
+        [
+            vec![(Key::Active(run(Position::MIN)), middle.clone())],
+            vec![
+                (middle, Key::Active(run(Position::MAX))),
+                (Key::Periodic(JobId(Position::MIN)), Key::Periodic(JobId(Position::MAX))),
+                (Key::first_tracker(), Key::first_group()),
+                (Key::first_feedback(), Key::first_feedback_group()),
+                (Key::first_paused(), Key::alarms().0),
+                Key::tokens(),
+                (Key::DeadRun(first_group_name(), Timestamp::ZERO, RunId::default()), Key::end()),
+            ],
+        ]
+    }
+
+    /// A lower bound for the keys of TaskTrackers.
+    pub fn first_tracker() -> Key {
+        let first = "\u{20}";
+        let (group, identity) = (NodeGroup::new(first), Identity::new(first));
+        Key::Tracker(group.expect("a space is printable"), identity.expect("a space is printable"))
+    }
+
+    /// Returns the half-open key range of the index of finished runs.
+    pub(crate) fn finished() -> (Key, Key) {
+        let first = Key::Finished(first_group_name(), Timestamp::ZERO, RunId::default());
+        (first, Key::JobLog(RunId::default(), Position::MIN))
+    }
+
+    /// Returns the half-open key range of a group's TaskTrackers.
+    pub fn trackers_of(group: &NodeGroup) -> (Key, Key) {
+        let name = |name: &str| Identity::new(name).expect("the identity is printable");
+        let key = |name| Key::Tracker(group.clone(), name);
+        (key(name("\u{20}")), key(name(&"\u{10ffff}".repeat(2))))
+    }
+
+    /// An upper bound for the keys of TaskTrackers and a lower bound for the keys of node groups.
+    pub fn first_group() -> Key {
+        Key::Group(first_group_name())
+    }
+
+    /// A lower bound for the keys of paused node groups.
+    pub fn first_paused() -> Key {
+        Key::Paused(NodeGroup::new("\u{20}").expect("a space is printable"))
+    }
+
+    /// An upper bound for the keys of node groups.
+    pub fn first_client() -> Key {
+        Key::Client(ClientId::default())
+    }
+
+    /// A lower bound for the keys of feedback.
+    pub fn first_feedback() -> Key {
+        Key::Feedback(first_group_name(), RunId::default())
+    }
+
+    /// An upper bound for the keys of feedback and a lower bound for the keys of feedback counters.
+    pub fn first_feedback_group() -> Key {
+        Key::FeedbackGroup(first_group_name())
+    }
+
+    /// An upper bound for the keys of feedback counters.
+    pub fn after_feedback_groups() -> Key {
+        Key::NodeEvent(Position::MIN)
+    }
+
+    /// Returns a lower bound for the rows of this minute in each of the three statistics tables.
+    pub fn first_stats(minute: Timestamp) -> [Key; 3] {
+        let first = "\u{20}";
+        let group = NodeGroup::new(first).expect("a space is printable");
+        let identity = Identity::new(first).expect("a space is printable");
+        [
+            Key::GroupStats(minute, group.clone()),
+            Key::TrackerStats(minute, group, identity.clone()),
+            Key::JobTrackerStats(minute, identity),
+        ]
+    }
+
+    /// Returns the minute of a statistics row.
+    pub fn stats_minute(&self) -> Option<Timestamp> {
+        match self {
+            Key::GroupStats(minute, _) | Key::TrackerStats(minute, ..) | Key::JobTrackerStats(minute, _) => {
+                Some(*minute)
+            }
+            _ => None,
+        }
+    }
+
+    /// An upper bound for all keys that this version knows.
+    pub fn end() -> Key {
+        let last = NodeGroup::new("\u{10ffff}".repeat(64)).expect("64 printable characters are a valid name");
+        Key::DeadRun(last, Timestamp::MAX, RunId::default())
+    }
+
+    /// Returns the half-open key range of a rule's alarms.
+    pub fn alarms_of(rule: AlarmRule) -> (Key, Key) {
+        let name = |name: &str| AlarmSubject::new(name).expect("the subject is printable");
+        (Key::Alarm(rule, name("\u{20}")), Key::Alarm(rule, name(&"\u{10ffff}".repeat(2))))
+    }
+
+    /// Returns the half-open key range of all alarms.
+    pub fn alarms() -> (Key, Key) {
+        let first = AlarmRule::ALL.first().expect("at least one alarm rule exists");
+        (Key::alarms_of(*first).0, Key::Silence(*first, None))
+    }
+
+    /// Returns the half-open key range of all silences.
+    pub fn silences() -> (Key, Key) {
+        (Key::alarms().1, Key::tokens().0)
+    }
+
+    /// Returns the half-open key range of all tokens.
+    pub fn tokens() -> (Key, Key) {
+        (Key::Token(TokenId::new("\u{20}").expect("a space is printable")), Key::Audit(0))
+    }
+
+    /// Decodes a key. Returns `None` if the bytes are not a valid key.
+    pub fn from_bytes(bytes: &[u8]) -> Option<Key> {
+        let (tag, rest) = bytes.split_first()?;
+        let mut rest = Reader(rest);
+        let key = match *tag {
+            tag::RAFT_META => Key::RaftMeta(rest.byte()?),
+            tag::META => Key::Meta,
+            tag::JOB => Key::Job(JobId::from_u64(rest.number()?)),
+            tag::OLD_SPEC => Key::OldSpec(JobId::from_u64(rest.number()?), rest.revision()?),
+            tag::TASK_KEY => {
+                Key::TaskKey(NodeGroup::new(rest.name()?).ok()?, TaskId::new(rest.name()?).ok()?)
+            }
+            tag::ACTIVE => Key::Active(rest.run_id()?),
+            tag::PERIODIC => Key::Periodic(JobId::from_u64(rest.number()?)),
+            tag::HISTORY => Key::History(rest.run_id()?),
+            tag::FINISHED => {
+                let group = NodeGroup::new(rest.name()?).ok()?;
+                Key::Finished(group, rest.time()?, rest.run_id()?)
+            }
+            tag::JOB_LOG => Key::JobLog(rest.run_id()?, Position::from_u64(rest.number()?)),
+            tag::TRACKER => {
+                Key::Tracker(NodeGroup::new(rest.name()?).ok()?, Identity::new(rest.name()?).ok()?)
+            }
+            tag::GROUP => Key::Group(NodeGroup::new(rest.name()?).ok()?),
+            tag::CLIENT => Key::Client(ClientId::from_u64(rest.number()?)),
+            tag::SESSION_REPLY => Key::SessionReply(ClientId::from_u64(rest.number()?), rest.number()?),
+            tag::REQUEST => Key::Request(RequestId::new(rest.name()?).ok()?),
+            tag::REQUEST_AGE => Key::RequestAge(rest.time()?, RequestId::new(rest.name()?).ok()?),
+            tag::DELETED => Key::Deleted(JobId::from_u64(rest.number()?)),
+            tag::FEEDBACK => Key::Feedback(NodeGroup::new(rest.name()?).ok()?, rest.run_id()?),
+            tag::FEEDBACK_GROUP => Key::FeedbackGroup(NodeGroup::new(rest.name()?).ok()?),
+            tag::NODE_EVENT => Key::NodeEvent(Position::from_u64(rest.number()?)),
+            tag::LOG_AGE => Key::LogAge(Position::from_u64(rest.number()?), rest.run_id()?),
+            tag::GROUP_STATS => Key::GroupStats(rest.time()?, NodeGroup::new(rest.name()?).ok()?),
+            tag::TRACKER_STATS => {
+                let (minute, group) = (rest.time()?, NodeGroup::new(rest.name()?).ok()?);
+                Key::TrackerStats(minute, group, Identity::new(rest.name()?).ok()?)
+            }
+            tag::JOBTRACKER_STATS => Key::JobTrackerStats(rest.time()?, Identity::new(rest.name()?).ok()?),
+            tag::SAMPLED => Key::Sampled(NodeGroup::new(rest.name()?).ok()?),
+            tag::PAUSED => Key::Paused(NodeGroup::new(rest.name()?).ok()?),
+            tag::ALARM => Key::Alarm(rest.rule()?, AlarmSubject::new(rest.name()?).ok()?),
+            tag::SILENCE => {
+                let rule = rest.rule()?;
+                let subject = Some(rest.name()?).filter(|subject| !subject.is_empty());
+                Key::Silence(rule, subject.map(AlarmSubject::new).transpose().ok()?)
+            }
+            tag::AUDIT => Key::Audit(rest.number()?),
+            tag::DEAD_RUN => Key::DeadRun(NodeGroup::new(rest.name()?).ok()?, rest.time()?, rest.run_id()?),
+            tag::TOKEN => Key::Token(TokenId::new(rest.name()?).ok()?),
+            _ => return None,
+        };
+        rest.0.is_empty().then_some(key)
+    }
+}
+
+/// A lower bound for the names of node groups.
+fn first_group_name() -> NodeGroup {
+    NodeGroup::new("\u{20}").expect("a space is printable")
+}
+
+fn number(out: &mut Vec<u8>, number: u64) {
+    out.extend_from_slice(&number.to_be_bytes());
+}
+
+fn name(out: &mut Vec<u8>, name: &str) {
+    out.extend_from_slice(name.as_bytes());
+    out.push(0);
+}
+
+fn run_id(out: &mut Vec<u8>, run: RunId) {
+    number(out, run.job.as_u64());
+    number(out, run.number);
+}
+
+struct Reader<'a>(&'a [u8]);
+
+impl<'a> Reader<'a> {
+    fn byte(&mut self) -> Option<u8> {
+        let (byte, rest) = self.0.split_first()?;
+        self.0 = rest;
+        Some(*byte)
+    }
+
+    fn rule(&mut self) -> Option<AlarmRule> {
+        AlarmRule::from_number(self.byte()?)
+    }
+
+    fn number(&mut self) -> Option<u64> {
+        let (bytes, rest) = self.0.split_first_chunk::<8>()?;
+        self.0 = rest;
+        Some(u64::from_be_bytes(*bytes))
+    }
+
+    /// Reads a timestamp. Values above [`Timestamp::MAX`] are invalid, so that each key has exactly one
+    /// encoding.
+    fn time(&mut self) -> Option<Timestamp> {
+        let ms = self.number()?;
+        (ms <= Timestamp::MAX.as_millis()).then(|| Timestamp::from_millis(ms))
+    }
+
+    fn revision(&mut self) -> Option<u32> {
+        let (bytes, rest) = self.0.split_first_chunk::<4>()?;
+        self.0 = rest;
+        Some(u32::from_be_bytes(*bytes))
+    }
+
+    fn name(&mut self) -> Option<&'a str> {
+        let end = self.0.iter().position(|&byte| byte == 0)?;
+        let (name, rest) = self.0.split_at(end);
+        self.0 = &rest[1..];
+        std::str::from_utf8(name).ok()
+    }
+
+    fn run_id(&mut self) -> Option<RunId> {
+        Some(RunId { job: JobId::from_u64(self.number()?), number: self.number()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn any_name() -> impl Strategy<Value = String> + Clone {
+        "[ -~é-ÿ]{1,12}"
+    }
+
+    fn any_rule() -> impl Strategy<Value = AlarmRule> {
+        proptest::sample::select(AlarmRule::ALL)
+    }
+
+    fn any_run() -> impl Strategy<Value = RunId> {
+        (any::<u64>(), 0..9u64).prop_map(|(job, number)| RunId { job: JobId::from_u64(job), number })
+    }
+
+    fn any_time() -> impl Strategy<Value = Timestamp> {
+        (0..9_000u64).prop_map(Timestamp::from_millis)
+    }
+
+    fn any_key() -> impl Strategy<Value = Key> {
+        let named = (any_name(), any_name());
+        prop_oneof![
+            any::<u8>().prop_map(Key::RaftMeta),
+            Just(Key::Meta),
+            any::<u64>().prop_map(|id| Key::Job(JobId::from_u64(id))),
+            (any::<u64>(), any::<u32>())
+                .prop_map(|(id, revision)| Key::OldSpec(JobId::from_u64(id), revision)),
+            named
+                .clone()
+                .prop_map(|(g, t)| Key::TaskKey(NodeGroup::new(g).unwrap(), TaskId::new(t).unwrap())),
+            any_run().prop_map(Key::Active),
+            any::<u64>().prop_map(|id| Key::Periodic(JobId::from_u64(id))),
+            any_run().prop_map(Key::History),
+            (any_name(), any_time(), any_run()).prop_map(|(g, at, run)| Key::Finished(
+                NodeGroup::new(g).unwrap(),
+                at,
+                run
+            )),
+            (any_run(), any::<u64>()).prop_map(|(run, at)| Key::JobLog(run, Position::from_u64(at))),
+            named.prop_map(|(g, i)| Key::Tracker(NodeGroup::new(g).unwrap(), Identity::new(i).unwrap())),
+            any_name().prop_map(|g| Key::Group(NodeGroup::new(g).unwrap())),
+            any::<u64>().prop_map(|id| Key::Client(ClientId::from_u64(id))),
+            (any::<u64>(), any::<u64>()).prop_map(|(id, seq)| Key::SessionReply(ClientId::from_u64(id), seq)),
+            any_name().prop_map(|r| Key::Request(RequestId::new(r).unwrap())),
+            (any_time(), any_name()).prop_map(|(at, r)| Key::RequestAge(at, RequestId::new(r).unwrap())),
+            any::<u64>().prop_map(|id| Key::Deleted(JobId::from_u64(id))),
+            (any_name(), any_time(), any_run()).prop_map(|(g, at, run)| Key::DeadRun(
+                NodeGroup::new(g).unwrap(),
+                at,
+                run
+            )),
+            (any_name(), any_run()).prop_map(|(g, run)| Key::Feedback(NodeGroup::new(g).unwrap(), run)),
+            any_name().prop_map(|g| Key::FeedbackGroup(NodeGroup::new(g).unwrap())),
+            any::<u64>().prop_map(|at| Key::NodeEvent(Position::from_u64(at))),
+            (any::<u64>(), any_run()).prop_map(|(at, run)| Key::LogAge(Position::from_u64(at), run)),
+            (any_time(), any_name()).prop_map(|(at, g)| Key::GroupStats(at, NodeGroup::new(g).unwrap())),
+            (any_time(), any_name(), any_name()).prop_map(|(at, g, i)| Key::TrackerStats(
+                at,
+                NodeGroup::new(g).unwrap(),
+                Identity::new(i).unwrap()
+            )),
+            (any_time(), any_name()).prop_map(|(at, i)| Key::JobTrackerStats(at, Identity::new(i).unwrap())),
+            any_name().prop_map(|g| Key::Sampled(NodeGroup::new(g).unwrap())),
+            any_name().prop_map(|g| Key::Paused(NodeGroup::new(g).unwrap())),
+            (any_rule(), any_name()).prop_map(|(rule, s)| Key::Alarm(rule, AlarmSubject::new(s).unwrap())),
+            (any_rule(), proptest::option::of(any_name()))
+                .prop_map(|(rule, s)| Key::Silence(rule, s.map(|s| AlarmSubject::new(s).unwrap()))),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn key_round_trips_through_bytes(key in any_key()) {
+            prop_assert_eq!(Key::from_bytes(&key.to_bytes()), Some(key));
+        }
+
+        #[test]
+        fn encoded_keys_sort_like_keys(a in any_key(), b in any_key()) {
+            prop_assert_eq!(a.to_bytes().cmp(&b.to_bytes()), a.cmp(&b));
+        }
+
+        #[test]
+        fn arbitrary_bytes_round_trip_or_are_rejected(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
+            if let Some(key) = Key::from_bytes(&bytes) {
+                prop_assert_eq!(key.to_bytes(), bytes);
+            }
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The stored and replicated formats: keys, rows, commands, replies, their codec and the feature levels.
+//!
+//! These formats only grow. Never reorder fields or variants.
+
+pub mod alarm;
+pub mod audit;
+pub mod codec;
+pub mod command;
+pub mod command_table;
+pub(crate) mod effect;
+pub mod extension;
+pub(crate) mod finished_index;
+pub(crate) mod key;
+pub mod level;
+pub mod limits;
+pub mod reply;
+pub mod row;
+pub mod stats;
+pub mod token;

@@ -1,0 +1,99 @@
+//! Rebuilds the in-memory indexes from the rows on disk when the state machine is opened.
+//!
+//! Ten million runs may be waiting, nearly all of them the first run of their job. Those rows are not fully
+//! decoded: only the indexed fields are read, and their set is built in bulk.
+
+use std::collections::BTreeMap;
+use std::sync::mpsc::{self, SyncSender};
+
+use bytes::Bytes;
+
+use super::base_store::{BaseError, BaseStore};
+use super::state::{decode, read_key};
+use crate::domain::{NodeGroup, RunId};
+use crate::state_machine::index::active::Indexes;
+use crate::state_machine::index::waiting::FirstRun;
+use crate::state_machine::schema::codec;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::{ActiveState, Row};
+
+/// The number of rows in a batch that a reader thread sends, and the number of batches that may be queued.
+const READ_ROWS: usize = 1024;
+const READ_AHEAD: usize = 16;
+
+type RowBatch = Vec<(Key, Row)>;
+
+/// Builds the indexes from the rows on disk, which reflect the log entries up to `last`.
+pub(crate) fn indexes(base: &dyn BaseStore, last: u64) -> Result<Indexes, BaseError> {
+    let mut indexes = Indexes::default();
+    std::thread::scope(|scope| {
+        let (sender, rows) = mpsc::sync_channel(READ_AHEAD);
+        let readers = Key::indexed_halves(last).map(|ranges| {
+            let reader = Reader::new(sender.clone());
+            scope.spawn(move || reader.read(base, ranges))
+        });
+        drop(sender);
+        for (key, row) in rows.into_iter().flatten() {
+            indexes.update(&key, None, Some(&row));
+        }
+        let mut first_runs = Vec::new();
+        for reader in readers {
+            let (runs, by_group) = reader.join().expect("a reader thread does not panic")?;
+            first_runs.extend(runs);
+            by_group.iter().for_each(|(group, runs)| indexes.count_waiting(group, *runs));
+        }
+        indexes.insert_first_runs(first_runs);
+        Ok(indexes)
+    })
+}
+
+/// Reads a part of the rows on its own thread.
+struct Reader {
+    /// The waiting first runs, and their number per node group.
+    first_runs: Vec<FirstRun>,
+    by_group: BTreeMap<NodeGroup, usize>,
+    others: RowBatch,
+    sender: SyncSender<RowBatch>,
+}
+
+impl Reader {
+    fn new(sender: SyncSender<RowBatch>) -> Reader {
+        Reader { first_runs: Vec::new(), by_group: BTreeMap::new(), others: Vec::new(), sender }
+    }
+
+    fn read(
+        mut self,
+        base: &dyn BaseStore,
+        ranges: Vec<(Key, Key)>,
+    ) -> Result<(Vec<FirstRun>, BTreeMap<NodeGroup, usize>), BaseError> {
+        for (from, to) in ranges {
+            base.for_each(&from.to_bytes(), &to.to_bytes(), &mut |key, row| self.row(key, row))?;
+        }
+        self.send_others();
+        // Sort in parallel with the other reader. Merging two sorted halves is fast.
+        self.first_runs.sort_unstable();
+        Ok((self.first_runs, self.by_group))
+    }
+
+    fn row(&mut self, key: &[u8], bytes: &[u8]) -> Result<(), BaseError> {
+        let key = read_key(key)?;
+        if let Key::Active(RunId { job, number: 0 }) = key
+            && let Ok((group, priority, ActiveState::Waiting { until })) = codec::decode_active_head(bytes)
+        {
+            self.first_runs.push((until, priority, job));
+            *self.by_group.entry(group).or_default() += 1;
+            return Ok(());
+        }
+        let row = decode(&key, Bytes::copy_from_slice(bytes))?;
+        self.others.push((key, row));
+        if self.others.len() == READ_ROWS {
+            self.send_others();
+        }
+        Ok(())
+    }
+
+    fn send_others(&mut self) {
+        let others = std::mem::take(&mut self.others);
+        self.sender.send(others).expect("the receiver lives until all readers have finished");
+    }
+}

@@ -1,0 +1,228 @@
+//! Reads rows through the active write buffer, the sealed write buffers that are being flushed, and the disk.
+//! A read sees the newest version of each row.
+//!
+//! [`Rows`] is either the current, changing state of the tables or a point-in-time snapshot. Long reads use a
+//! snapshot so that they do not block writes.
+
+use std::collections::VecDeque;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::base_store::{BaseError, BaseStore};
+use super::deleted_ranges::DeletedRanges;
+use super::scan::{Scan, ScannedRow};
+use super::secondary_index::IndexSegment;
+use super::state::decode;
+use super::task_key_bounds::TaskKeyBounds;
+use super::write_buffer::WriteBuffer;
+use crate::domain::{JobId, NodeGroup, Position, RunId, TaskId, Timestamp};
+use crate::state_machine::schema::command::JobIdRange;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::{MetaRow, Row};
+
+/// All rows, either current or as of one point in time.
+#[derive(Debug)]
+pub struct Rows<'a> {
+    pub(crate) base: Arc<dyn BaseStore + 'a>,
+    pub(crate) active: WriteBuffer,
+    /// Oldest first.
+    pub(crate) sealed: VecDeque<Arc<WriteBuffer>>,
+    pub(crate) task_key_bounds: TaskKeyBounds,
+    pub(crate) meta: MetaRow,
+    /// The secondary index of the jobs on disk, once it has been fully built.
+    pub(crate) index_segments: Option<Arc<IndexSegment>>,
+}
+
+impl Rows<'static> {
+    pub(crate) fn new(base: Arc<dyn BaseStore>) -> Rows<'static> {
+        let (active, sealed) = (WriteBuffer::default(), VecDeque::new());
+        let (task_key_bounds, meta) = (TaskKeyBounds::default(), MetaRow::default());
+        Rows { base, active, sealed, task_key_bounds, meta, index_segments: None }
+    }
+}
+
+impl Rows<'_> {
+    /// Returns a point-in-time snapshot. `base` must be a snapshot of the disk at the same moment. The active
+    /// write buffer is copied, so it should be small.
+    pub(crate) fn snapshot<'a>(
+        &self,
+        base: Arc<dyn BaseStore + 'a>,
+        index_segments: Option<Arc<IndexSegment>>,
+    ) -> Rows<'a> {
+        let (active, sealed) = (self.active.clone_changes(), self.sealed.clone());
+        Rows {
+            base,
+            active,
+            sealed,
+            task_key_bounds: TaskKeyBounds::default(),
+            meta: self.meta,
+            index_segments,
+        }
+    }
+
+    pub fn meta(&self) -> &MetaRow {
+        &self.meta
+    }
+
+    pub fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+        match self.in_buffers(key) {
+            Some(row) => Ok(row.cloned()),
+            None => self.on_disk(key),
+        }
+    }
+
+    /// Returns `None` if no write buffer has an entry for the key, and `Some(None)` if the row is deleted.
+    pub(crate) fn in_buffers(&self, key: &Key) -> Option<Option<&Row>> {
+        self.newest_first().find_map(|buffer| buffer.get(key))
+    }
+
+    pub(crate) fn on_disk(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+        if let Key::TaskKey(group, task) = key
+            && self.task_key_bounds.is_beyond(self.base.as_ref(), group, task)?
+        {
+            return Ok(None);
+        }
+        self.base.get(&key.to_bytes())?.map(|bytes| decode(key, Bytes::from(bytes))).transpose()
+    }
+
+    /// Reads from disk, in one batch, the keys for which no write buffer has an entry.
+    pub(crate) fn on_disk_many(
+        &self,
+        keys: impl Iterator<Item = Key>,
+    ) -> Result<Vec<(Key, Option<Row>)>, BaseError> {
+        let keys: Vec<Key> = keys.filter(|key| self.in_buffers(key).is_none()).collect();
+        let stored = self.base.get_many(keys.iter().map(Key::to_bytes).collect())?;
+        let rows = keys.into_iter().zip(stored);
+        rows.map(|(key, bytes)| {
+            let row = bytes.map(|bytes| decode(&key, Bytes::from(bytes))).transpose()?;
+            Ok((key, row))
+        })
+        .collect()
+    }
+
+    /// Returns the rows in the order of `keys`. The rows on disk are read in one batch.
+    pub(crate) fn get_many(&self, keys: &[Key]) -> Result<Vec<Option<Row>>, BaseError> {
+        let mut rows = vec![None; keys.len()];
+        let mut stored = Vec::new();
+        for (position, key) in keys.iter().enumerate() {
+            match self.in_buffers(key) {
+                Some(row) => rows[position] = row.cloned(),
+                None => stored.push(position),
+            }
+        }
+        let found = self.base.get_many(stored.iter().map(|position| keys[*position].to_bytes()).collect())?;
+        for (position, bytes) in stored.into_iter().zip(found) {
+            rows[position] = bytes.map(|bytes| decode(&keys[position], Bytes::from(bytes))).transpose()?;
+        }
+        Ok(rows)
+    }
+
+    /// Iterates in key order from `from` up to, but excluding, `to`. The caller must limit how many rows it
+    /// takes.
+    pub fn scan<'a>(
+        &'a self,
+        from: Bound<&Key>,
+        to: &Key,
+    ) -> impl Iterator<Item = Result<(Key, Row), BaseError>> + use<'a> {
+        self.scan_undecoded(from, to).map(decode_scanned)
+    }
+
+    /// Like [`Rows::scan`], but without decoding the rows.
+    pub(crate) fn scan_undecoded<'a>(&'a self, from: Bound<&Key>, to: &Key) -> Scan<'a> {
+        Scan::forward(self.newest_first(), self.base.as_ref(), from, to)
+    }
+
+    /// Returns the parts of a range that no range deletion covers. Their rows are the same as on disk, except
+    /// for [individually deleted rows](Self::deleted_keys). Returns `None` if a write buffer creates or
+    /// changes a row in the range.
+    pub(crate) fn unchanged_disk_ranges(&self, from: &Key, to: &Key) -> Option<Vec<(Key, Key)>> {
+        if self.newest_first().any(|buffer| buffer.has_upserts_in(from, to)) {
+            return None;
+        }
+        let mut deleted = DeletedRanges::default();
+        for buffer in self.newest_first() {
+            let ranges = buffer.deleted_range_set().overlapping(from, to);
+            ranges.for_each(|(start, end)| deleted.add(start.clone(), end.clone()));
+        }
+        let (mut left, mut at) = (Vec::new(), from.clone());
+        for (start, end) in deleted.into_ranges() {
+            if at < start {
+                left.push((at.clone(), start));
+            }
+            at = at.max(end);
+        }
+        if at < *to {
+            left.push((at, to.clone()));
+        }
+        Some(left)
+    }
+
+    /// Whether a write buffer creates or changes a job in the id range, or a job log line about such a job.
+    pub(crate) fn has_job_upserts(&self, JobIdRange { from, to, .. }: &JobIdRange) -> bool {
+        let line = |job: &JobId| Key::JobLog(RunId { job: *job, number: 0 }, Position::MIN);
+        let ranges = [(Key::Job(*from), Key::Job(*to)), (line(from), line(to))];
+        self.newest_first().any(|buffer| ranges.iter().any(|(from, to)| buffer.has_upserts_in(from, to)))
+    }
+
+    /// For each range of a node group's task keys, returns whether a write buffer creates or changes a key in
+    /// it. The ranges must be sorted.
+    pub(crate) fn task_key_upserts(&self, group: &NodeGroup, ranges: &[(TaskId, TaskId)]) -> Vec<bool> {
+        let mut adds = vec![false; ranges.len()];
+        let (Some((first, _)), Some((_, end))) = (ranges.first(), ranges.last()) else { return adds };
+        for task in self.newest_first().flat_map(|buffer| buffer.added_tasks(group, first, end)) {
+            let position = ranges.partition_point(|(_, to)| to <= task);
+            if ranges.get(position).is_some_and(|(from, _)| from <= task) {
+                adds[position] = true;
+            }
+        }
+        adds
+    }
+
+    /// Returns the encoded keys in a range that the write buffers delete individually, in order.
+    pub(crate) fn deleted_keys(&self, from: &Key, to: &Key) -> Vec<Vec<u8>> {
+        let rows = self.newest_first().flat_map(|buffer| buffer.range(Bound::Included(from), to));
+        let mut deleted: Vec<_> =
+            rows.filter(|(_, row)| row.is_none()).map(|(key, _)| key.to_bytes()).collect();
+        deleted.sort_unstable();
+        deleted
+    }
+
+    /// Iterates over the range `from..to` in reverse key order. The caller must limit how many rows it takes.
+    pub fn scan_back<'a>(
+        &'a self,
+        from: &Key,
+        to: &Key,
+    ) -> impl Iterator<Item = Result<(Key, Row), BaseError>> + use<'a> {
+        Scan::back(self.newest_first(), self.base.as_ref(), from, to).map(decode_scanned)
+    }
+
+    /// Returns the secondary indexes of each write buffer and of the disk, or `None` while the disk's index
+    /// is being built.
+    pub(crate) fn index_segments(&self) -> Option<Vec<&IndexSegment>> {
+        let on_disk = self.index_segments.as_deref()?;
+        Some(self.newest_first().map(WriteBuffer::index_segment).chain([on_disk]).collect())
+    }
+
+    fn newest_first(&self) -> impl Iterator<Item = &WriteBuffer> {
+        std::iter::once(&self.active).chain(self.sealed.iter().rev().map(Arc::as_ref))
+    }
+
+    /// Returns the end time of the group's first run that finished at or after `from`, or the current time if
+    /// there is none.
+    pub(crate) fn first_finished(&self, group: &NodeGroup, from: Timestamp) -> Result<Timestamp, BaseError> {
+        let finished = |at| Key::Finished(group.clone(), at, RunId::default());
+        let first = self.scan(Bound::Included(&finished(from)), &finished(Timestamp::MAX)).next();
+        Ok(match first.transpose()? {
+            Some((Key::Finished(_, ended, _), _)) => ended,
+            Some(_) | None => self.meta.now,
+        })
+    }
+}
+
+fn decode_scanned(newest: Result<(Key, ScannedRow<'_>), BaseError>) -> Result<(Key, Row), BaseError> {
+    let (key, row) = newest?;
+    let row = row.read(&key)?;
+    Ok((key, row))
+}

@@ -1,0 +1,629 @@
+//! The transaction of one command: an overlay of uncommitted writes over the tables.
+//!
+//! Reads see the command's own writes, but the indexes show the state before the command. The overlay is
+//! committed as a whole when the command finishes, so a command is never partially applied.
+
+mod partial_reads;
+
+use std::convert::Infallible;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::base_store::BaseError;
+use super::job_log;
+use super::read_cache::ReadCache;
+use super::row_reader::Rows;
+use super::state::Tables;
+use super::write_set::{Write, WriteSet};
+use crate::domain::{
+    AlarmRule, AlarmSubject, ClientId, Identity, JobId, JobSpec, Millis, NodeGroup, Position, RequestId,
+    RunId, SessionId, TaskId, Timestamp, TokenId,
+};
+use crate::fault_injection::planted::{self, Bug};
+use crate::state_machine::index::active::Indexes;
+use crate::state_machine::index::retained_runs::RetainedRuns;
+use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
+use crate::state_machine::schema::audit::{AuditRange, AuditRow};
+use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::finished_index::FinishedBatch;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::{JOB_LINES_MAX, Limits};
+use crate::state_machine::schema::row::{
+    ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow,
+    JobRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row, SessionReplyRow,
+    TrackerRow,
+};
+use crate::state_machine::schema::stats::GroupStats;
+use crate::state_machine::schema::token::TokenRow;
+
+/// Generates the ids of one log entry from its index plus the id base, and an ordinal that counts the ids
+/// within the entry.
+#[derive(Debug)]
+pub(crate) struct IdGenerator {
+    index: u64,
+    next_ordinal: u32,
+}
+
+impl IdGenerator {
+    pub(crate) fn of_entry(id_base: u64, index: u64) -> IdGenerator {
+        let index = if planted::is(Bug::IdsRestart) { index % 500 } else { index };
+        IdGenerator { index: id_base + index, next_ordinal: 0 }
+    }
+
+    fn next(&mut self) -> Position {
+        let position = Position::new(self.index, self.next_ordinal);
+        self.next_ordinal += 1;
+        position
+    }
+}
+
+/// The uncommitted writes of one command, with typed access to the tables.
+#[derive(Debug)]
+pub(crate) struct Change<'a> {
+    tables: &'a Tables,
+    read_cache: ReadCache<'a>,
+    ids: &'a mut IdGenerator,
+    effects: &'a mut Vec<Effect>,
+    writes: &'a mut WriteSet,
+    meta: MetaRow,
+    /// The position in the write set of the most recently started row of finished runs.
+    finished: Option<usize>,
+    /// The position in the write set of the most recently changed group counters.
+    counters_position: Option<usize>,
+}
+
+impl<'a> Change<'a> {
+    /// Starts a change. `writes` must be empty.
+    pub(crate) fn new(
+        tables: &'a Tables,
+        ids: &'a mut IdGenerator,
+        effects: &'a mut Vec<Effect>,
+        writes: &'a mut WriteSet,
+    ) -> Change<'a> {
+        Change {
+            tables,
+            read_cache: ReadCache::new(tables),
+            ids,
+            effects,
+            writes,
+            meta: *tables.meta(),
+            finished: None,
+            counters_position: None,
+        }
+    }
+
+    /// Returns the meta row if the command changed it, and the rows that were read from disk.
+    pub(crate) fn finish(self) -> (Option<MetaRow>, impl Iterator<Item = (Key, Row)> + use<>) {
+        (Some(self.meta).filter(|meta| meta != self.tables.meta()), self.read_cache.finish())
+    }
+
+    /// Cluster time: the greatest `at` of all entries so far, this one included.
+    pub(crate) fn now(&self) -> Timestamp {
+        if planted::is(Bug::ApplySeesLocalState) {
+            return self.tables.meta().now + Millis::new(self.tables.sealed_buffers() as u64);
+        }
+        self.tables.meta().now
+    }
+
+    pub(crate) fn limits(&self) -> &Limits {
+        &self.tables.meta().limits
+    }
+
+    pub(crate) fn set_limits(&mut self, limits: Limits) {
+        self.meta.limits = limits;
+    }
+
+    pub(crate) fn feature_level(&self) -> u32 {
+        self.meta.feature_level
+    }
+
+    pub(crate) fn set_feature_level(&mut self, level: u32) {
+        self.meta.feature_level = level;
+    }
+
+    /// The session at which the last `Expire` stopped scanning for expired client sessions.
+    pub(crate) fn clients_swept(&self) -> ClientId {
+        self.tables.meta().clients_swept
+    }
+
+    #[expect(clippy::unnecessary_wraps, reason = "it has the same signature as the other write methods")]
+    pub(crate) fn sweep_clients_from(&mut self, next: ClientId) -> Result<(), BaseError> {
+        self.meta.clients_swept = next;
+        Ok(())
+    }
+
+    /// The range of retained audit records.
+    pub(crate) fn audit(&mut self) -> &mut AuditRange {
+        &mut self.meta.audit
+    }
+
+    /// The number of retained node events.
+    pub(crate) fn node_events(&mut self) -> &mut u64 {
+        &mut self.meta.node_events
+    }
+
+    /// The total size of the stored job log lines.
+    pub(crate) fn job_log_bytes(&mut self) -> &mut u64 {
+        &mut self.meta.job_log_bytes
+    }
+
+    /// The number of statistics rows.
+    pub(crate) fn stats_rows(&self) -> u64 {
+        self.meta.stats_rows
+    }
+
+    /// Writes a statistics row, and counts it if it is new.
+    pub(crate) fn put_stats(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
+        if self.get(&key)?.is_none() {
+            self.meta.stats_rows += 1;
+        }
+        self.put(key, row)
+    }
+
+    /// Deletes a statistics row, which must exist.
+    pub(crate) fn delete_stats(&mut self, key: Key) -> Result<(), BaseError> {
+        self.meta.stats_rows = self.meta.stats_rows.saturating_sub(1);
+        self.delete(key)
+    }
+
+    /// The retained run counts of each node group.
+    pub(crate) fn retained_runs(&self) -> &'a RetainedRuns {
+        &self.tables.retained_runs
+    }
+
+    /// Returns the end time of the group's first run that finished at or after `from`, or the current time if
+    /// there is none. It ignores this command's writes.
+    pub(crate) fn first_finished(&self, group: &NodeGroup, from: Timestamp) -> Result<Timestamp, BaseError> {
+        self.tables.first_finished(group, from)
+    }
+
+    /// Returns the rows before this command if their write buffers hold all changes after the entry `index`.
+    /// That differs between replicas, so the caller may use it to avoid a disk read but must not let it
+    /// change a result.
+    pub(crate) fn buffers_since(&self, index: u64) -> Option<&'a Rows<'static>> {
+        (self.tables.on_disk_up_to() <= index).then_some(&self.tables.rows)
+    }
+
+    /// The rows as they were before this command.
+    pub(crate) fn rows_before(&self) -> &'a Rows<'static> {
+        &self.tables.rows
+    }
+
+    /// The indexes as they were before this command.
+    pub(crate) fn indexes(&self) -> &'a Indexes {
+        self.tables.indexes()
+    }
+
+    pub(crate) fn new_id(&mut self) -> Position {
+        self.ids.next()
+    }
+
+    /// Emits an effect. Consecutive duplicates are dropped, for example when many runs of a group become
+    /// ready.
+    pub(crate) fn effect(&mut self, effect: Effect) {
+        if self.effects.last() != Some(&effect) {
+            self.effects.push(effect);
+        }
+    }
+
+    fn get(&self, key: &Key) -> Result<Option<Row>, BaseError> {
+        match self.writes.get(key) {
+            Some(write) => Ok(write.new.clone()),
+            None if self.writes.is_range_deleted(key) => Ok(None),
+            None => self.read_cache.get(key),
+        }
+    }
+
+    pub(crate) fn has(&self, key: &Key) -> Result<bool, BaseError> {
+        Ok(self.get(key)?.is_some())
+    }
+
+    /// Prefetches the rows of these runs and their jobs.
+    pub(crate) fn prefetch_runs(&self, runs: impl Iterator<Item = RunId>) -> Result<(), BaseError> {
+        let old = runs.filter(|run| self.tables.may_be_on_disk(run.job));
+        self.prefetch(old.flat_map(|run| [Key::Job(run.job), Key::Active(run)]))
+    }
+
+    /// Prefetches these rows.
+    pub(crate) fn prefetch(&self, keys: impl Iterator<Item = Key>) -> Result<(), BaseError> {
+        self.read_cache.prefetch(keys)
+    }
+
+    /// Returns the first `limit` rows of a range, including this command's own writes.
+    pub(crate) fn scan(&self, from: &Key, to: &Key, limit: usize) -> Result<Vec<(Key, Row)>, BaseError> {
+        self.scan_weighted(from, to, limit, |_| 1)
+    }
+
+    /// Like [`Change::scan`], but stops when the total weight of the rows reaches `limit`.
+    fn scan_weighted(
+        &self,
+        from: &Key,
+        to: &Key,
+        limit: usize,
+        weight: impl Fn(&Row) -> usize,
+    ) -> Result<Vec<(Key, Row)>, BaseError> {
+        let mut written = self.writes.range(from, to).into_iter().peekable();
+        let mut stored = self.tables.scan(Bound::Included(from), to).peekable();
+        let (mut rows, mut weighed) = (Vec::new(), 0);
+        while weighed < limit {
+            let own = match (written.peek(), stored.peek()) {
+                (Some((own, _)), Some(Ok((other, _)))) => *own <= other,
+                (own, other) => own.is_some() && other.is_none(),
+            };
+            let row = if own {
+                let Some((key, write)) = written.next() else { break };
+                stored.next_if(|other| matches!(other, Ok((other, _)) if other == key));
+                write.new.clone().map(|row| (key.clone(), row))
+            } else {
+                let Some(row) = stored.next() else { break };
+                Some(row?).filter(|(key, _)| !self.writes.is_range_deleted(key))
+            };
+            weighed += row.as_ref().map_or(0, |(_, row)| weight(row));
+            rows.extend(row);
+        }
+        Ok(rows)
+    }
+
+    fn put(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
+        self.write(key, Some(row))
+    }
+
+    pub(crate) fn delete(&mut self, key: Key) -> Result<(), BaseError> {
+        self.write(key, None)
+    }
+
+    /// Deletes all rows in the range `from..to`. Both keys must be in the same table, and that table must not
+    /// be indexed.
+    pub(crate) fn delete_range(&mut self, from: Key, to: Key) {
+        debug_assert!(from.tag() == to.tag() && !Indexes::is_indexed(&from), "{from:?} to {to:?}");
+        self.writes.delete_range(from, to);
+    }
+
+    fn write(&mut self, key: Key, new: Option<Row>) -> Result<(), BaseError> {
+        self.writes.put(key, new, |key, new| {
+            let old = self.read_cache.old_indexed_row(key)?;
+            Ok(Write { new, old, is_new: false })
+        })
+    }
+
+    /// Writes a row whose key contains a newly generated id, so that no old row needs to be looked up.
+    pub(crate) fn put_new(&mut self, key: Key, row: Row) {
+        let put = self
+            .writes
+            .put(key, Some(row), |_, new| Ok::<_, Infallible>(Write { new, old: None, is_new: true }));
+        put.unwrap_or_else(|never| match never {});
+    }
+}
+
+/// The error for a row that is stored under a key of a different table.
+fn wrong_table(key: &Key) -> BaseError {
+    BaseError::Corrupt {
+        key: format!("{key:?}"),
+        problem: "the row belongs to a different table than its key".to_owned(),
+    }
+}
+
+/// Defines a typed getter for one table.
+macro_rules! table {
+    ($row:ty as $variant:ident, get $get:ident($($arg:ident: $type:ty),*) by $key:expr) => {
+        pub(crate) fn $get(&self, $($arg: $type),*) -> Result<Option<$row>, BaseError> {
+            let key = $key;
+            match self.get(&key)? {
+                Some(Row::$variant(row)) => Ok(Some(row)),
+                Some(_) => Err(wrong_table(&key)),
+                None => Ok(None),
+            }
+        }
+    };
+}
+
+impl Change<'_> {
+    table!(Arc<JobRow> as Job, get job(job: JobId) by Key::Job(job));
+    table!(OldSpecRow as OldSpec, get old_spec(job: JobId, revision: u32) by Key::OldSpec(job, revision));
+    table!(JobId as TaskKey, get task_key(group: &NodeGroup, task: &TaskId) by Key::TaskKey(group.clone(), task.clone()));
+    table!(Arc<ActiveRun> as Active, get active_run(run: RunId) by Key::Active(run));
+    table!(Arc<PeriodicRow> as Periodic, get periodic(job: JobId) by Key::Periodic(job));
+    table!(Arc<HistoryRow> as History, get history_row(run: RunId) by Key::History(run));
+    table!(Arc<TrackerRow> as Tracker, get tracker(group: &NodeGroup, identity: &Identity) by Key::Tracker(group.clone(), identity.clone()));
+    table!(Box<GroupRow> as Group, get group_row(group: &NodeGroup) by Key::Group(group.clone()));
+    table!(Box<GroupRow> as Sampled, get sampled(group: &NodeGroup) by Key::Sampled(group.clone()));
+    table!(Box<GroupStats> as GroupStats, get group_stats(minute: Timestamp, group: &NodeGroup) by Key::GroupStats(minute, group.clone()));
+    table!(ClientRow as Client, get client(client: ClientId) by Key::Client(client));
+    table!(Box<SessionReplyRow> as SessionReply, get session_reply(client: ClientId, sequence: u64) by Key::SessionReply(client, sequence));
+    table!(Box<Hold> as Paused, get paused(group: &NodeGroup) by Key::Paused(group.clone()));
+    table!(Box<RequestRow> as Request, get request(request: &RequestId) by Key::Request(request.clone()));
+    table!(Box<AlarmRow> as Alarm, get alarm(rule: AlarmRule, subject: &AlarmSubject) by Key::Alarm(rule, subject.clone()));
+    table!(Box<AuditRow> as Audit, get audit_row(number: u64) by Key::Audit(number));
+    table!(Box<TokenRow> as Token, get token(id: &TokenId) by Key::Token(id.clone()));
+    table!(Box<SilenceRow> as Silence, get silence(rule: AlarmRule, subject: Option<&AlarmSubject>) by Key::Silence(rule, subject.cloned()));
+
+    /// Whether the alarm is currently silenced.
+    pub(crate) fn is_silenced(&self, rule: AlarmRule, subject: &AlarmSubject) -> Result<bool, BaseError> {
+        let covers = |row: Option<Box<SilenceRow>>| row.is_some_and(|row| row.until > self.now());
+        Ok(covers(self.silence(rule, Some(subject))?) || covers(self.silence(rule, None)?))
+    }
+
+    table!(Arc<FeedbackRow> as Feedback, get feedback(group: &NodeGroup, run: RunId) by Key::Feedback(group.clone(), run));
+    table!(Box<FeedbackGroupRow> as FeedbackGroup, get feedback_group(group: &NodeGroup) by Key::FeedbackGroup(group.clone()));
+
+    pub(crate) fn put_job(&mut self, job: JobId, row: JobRow) -> Result<(), BaseError> {
+        self.put(Key::Job(job), Row::Job(Arc::new(row)))
+    }
+
+    /// Writes a newly created job.
+    pub(crate) fn put_new_job(&mut self, job: JobId, row: JobRow) {
+        self.put_new(Key::Job(job), Row::Job(Arc::new(row)));
+    }
+
+    pub(crate) fn put_old_spec(
+        &mut self,
+        job: JobId,
+        revision: u32,
+        row: OldSpecRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::OldSpec(job, revision), Row::OldSpec(row))
+    }
+
+    pub(crate) fn put_task_key(&mut self, spec: &JobSpec, job: JobId) -> Result<(), BaseError> {
+        self.put(Key::TaskKey(spec.node_group.clone(), spec.task_id.clone()), Row::TaskKey(job))
+    }
+
+    pub(crate) fn put_active(&mut self, run: RunId, row: ActiveRun) -> Result<(), BaseError> {
+        self.put(Key::Active(run), Row::Active(Arc::new(row)))
+    }
+
+    /// Writes a run whose number has never been used.
+    pub(crate) fn put_new_active(&mut self, run: RunId, row: ActiveRun) {
+        self.put_new(Key::Active(run), Row::Active(Arc::new(row)));
+    }
+
+    pub(crate) fn put_periodic(&mut self, job: JobId, row: PeriodicRow) -> Result<(), BaseError> {
+        self.put(Key::Periodic(job), Row::Periodic(Arc::new(row)))
+    }
+
+    pub(crate) fn put_history(&mut self, run: RunId, row: HistoryRow) -> Result<(), BaseError> {
+        self.put(Key::History(run), Row::History(Arc::new(row)))
+    }
+
+    /// Updates the history row of a run that finished earlier. Passing the old row lets the job log feed emit
+    /// only the new lines.
+    pub(crate) fn update_history(
+        &mut self,
+        run: RunId,
+        old: Arc<HistoryRow>,
+        row: HistoryRow,
+    ) -> Result<(), BaseError> {
+        self.put_history(run, row)?;
+        if let Some(write) = self.writes.get_mut(&Key::History(run)) {
+            write.old.get_or_insert(Row::History(old));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn put_tracker(
+        &mut self,
+        group: &NodeGroup,
+        identity: &Identity,
+        row: TrackerRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::Tracker(group.clone(), identity.clone()), Row::Tracker(Arc::new(row)))
+    }
+
+    pub(crate) fn put_paused(&mut self, group: &NodeGroup, row: Hold) -> Result<(), BaseError> {
+        self.put(Key::Paused(group.clone()), Row::Paused(Box::new(row)))
+    }
+
+    pub(crate) fn put_client(&mut self, client: ClientId, row: ClientRow) -> Result<(), BaseError> {
+        self.put(Key::Client(client), Row::Client(row))
+    }
+
+    pub(crate) fn put_session_reply(
+        &mut self,
+        client: ClientId,
+        sequence: u64,
+        row: SessionReplyRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::SessionReply(client, sequence), Row::SessionReply(Box::new(row)))
+    }
+
+    pub(crate) fn put_request(&mut self, request: &RequestId, row: RequestRow) -> Result<(), BaseError> {
+        self.put(Key::RequestAge(row.at, request.clone()), Row::RequestAge)?;
+        self.put(Key::Request(request.clone()), Row::Request(Box::new(row)))
+    }
+
+    /// Writes the tombstone of a job whose remaining rows `Expire` will delete.
+    pub(crate) fn put_deleted(&mut self, job: JobId, group: NodeGroup) -> Result<(), BaseError> {
+        self.put(Key::Deleted(job), Row::Deleted(group))
+    }
+
+    pub(crate) fn job_log(
+        &self,
+        run: RunId,
+        position: Position,
+    ) -> Result<Option<Box<JobLogRow>>, BaseError> {
+        let key = Key::JobLog(run, position);
+        match self.get(&key)? {
+            Some(Row::JobLog(row)) => Ok(Some(row)),
+            Some(_) => Err(wrong_table(&key)),
+            None => Ok(None),
+        }
+    }
+
+    /// Writes a row of a table that has no typed setter, such as the expiry index or the job log.
+    pub(crate) fn put_untyped(&mut self, key: Key, row: Row) -> Result<(), BaseError> {
+        self.put(key, row)
+    }
+
+    /// Logs an operation on a job. If the job already has the maximum number of lines, its oldest line is
+    /// deleted.
+    pub(crate) fn log_job(
+        &mut self,
+        job: JobId,
+        operation: LoggedOperation,
+        requester: Requester,
+    ) -> Result<(), BaseError> {
+        let about = RunId::of_whole(job);
+        let (from, to) = (Key::JobLog(about, Position::MIN), Key::JobLog(about, Position::MAX));
+        if self.scan(&from, &to, JOB_LINES_MAX)?.len() == JOB_LINES_MAX {
+            job_log::purge(self, about, Position::MIN, Position::MAX, 1)?;
+        }
+        self.log_operation(about, operation, requester)
+    }
+
+    /// Logs an operation on a run, or on a job if `about` is a [`RunId::of_whole`].
+    #[expect(clippy::unnecessary_wraps, reason = "it has the same signature as the other write methods")]
+    pub(crate) fn log_operation(
+        &mut self,
+        about: RunId,
+        operation: LoggedOperation,
+        requester: Requester,
+    ) -> Result<(), BaseError> {
+        let execution = match operation {
+            LoggedOperation::Terminated(execution) => Some(execution),
+            LoggedOperation::Updated(_)
+            | LoggedOperation::Cancelled
+            | LoggedOperation::Suspended
+            | LoggedOperation::Resumed
+            | LoggedOperation::Triggered(_)
+            | LoggedOperation::Retried(_)
+            | LoggedOperation::Dismissed => None,
+        };
+        let row =
+            JobLogRow { at: self.now(), execution, kind: JobLogKind::Operation { operation, requester } };
+        job_log::write(self, about, row);
+        Ok(())
+    }
+
+    /// Changes a group's counters.
+    pub(crate) fn count(
+        &mut self,
+        group: &NodeGroup,
+        change: impl FnOnce(&mut GroupRow),
+    ) -> Result<(), BaseError> {
+        // Fast path: a batch updates the same counters several times per job.
+        let last = self.counters_position.and_then(|position| self.writes.at(position));
+        if !matches!(last, Some((Key::Group(last), _)) if last == group) {
+            self.counters_position = self.writes.position(&Key::Group(group.clone()));
+        }
+        if let Some(position) = self.counters_position
+            && let Some((_, Write { new: Some(Row::Group(row)), .. })) = self.writes.at(position)
+        {
+            change(row);
+            return Ok(());
+        }
+        let mut row = self.group_row(group)?.unwrap_or_default();
+        change(&mut row);
+        let key = Key::Group(group.clone());
+        self.put(key.clone(), Row::Group(row))?;
+        self.counters_position = self.writes.position(&key);
+        Ok(())
+    }
+
+    pub(crate) fn put_feedback(
+        &mut self,
+        group: &NodeGroup,
+        run: RunId,
+        row: FeedbackRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::Feedback(group.clone(), run), Row::Feedback(Arc::new(row)))
+    }
+
+    /// Changes the feedback counters of a JobClient group. `change` receives their current values.
+    pub(crate) fn count_feedback(
+        &mut self,
+        group: &NodeGroup,
+        change: impl FnOnce(&mut FeedbackGroupRow),
+    ) -> Result<(), BaseError> {
+        let mut row = self.feedback_group(group)?.unwrap_or_default();
+        change(&mut row);
+        self.put(Key::FeedbackGroup(group.clone()), Row::FeedbackGroup(row))
+    }
+
+    /// The specification that a run of this revision uses.
+    pub(crate) fn spec_of(&self, job: JobId, revision: u32) -> Result<Arc<JobSpec>, BaseError> {
+        let missing = || BaseError::Corrupt {
+            key: format!("{job} revision {revision}"),
+            problem: "the row is missing".into(),
+        };
+        let newest = self.job(job)?.ok_or_else(missing)?;
+        if newest.revision == revision {
+            return Ok(Arc::clone(&newest.spec));
+        }
+        self.old_spec(job, revision)?.map(|old| old.spec).ok_or_else(missing)
+    }
+
+    /// Adds a run that has just finished to the index of finished runs.
+    pub(crate) fn put_finished(&mut self, group: &NodeGroup, run: RunId) -> Result<(), BaseError> {
+        // A batch finishes many runs of one group, and they share a row.
+        if let Some(position) = self.finished
+            && let Some((Key::Finished(begun, _, first), Write { new: Some(Row::Finished(runs)), .. })) =
+                self.writes.at(position)
+            && begun == group
+        {
+            if runs.is_empty() {
+                runs.push(*first);
+            }
+            runs.push(run);
+            return Ok(());
+        }
+        let key = Key::Finished(group.clone(), self.now(), run);
+        self.put(key.clone(), Row::Finished(Vec::new()))?;
+        self.finished = self.writes.position(&key);
+        Ok(())
+    }
+
+    /// Returns the oldest rows of a group's runs that finished in the time range `from..to`, until they hold
+    /// `limit` runs.
+    pub(crate) fn finished(
+        &self,
+        group: &NodeGroup,
+        from: Timestamp,
+        to: Timestamp,
+        limit: usize,
+    ) -> Result<Vec<FinishedBatch>, BaseError> {
+        let at = |at| Key::Finished(group.clone(), at, RunId::default());
+        let runs = |row: &Row| if let Row::Finished(runs) = row { runs.len().max(1) } else { 1 };
+        let rows = self.scan_weighted(&at(from), &at(to), limit, runs)?;
+        Ok(rows.into_iter().filter_map(FinishedBatch::read).collect())
+    }
+
+    /// Rewrites a row of finished runs with the runs that remain in it, or deletes it if none do.
+    pub(crate) fn rewrite_finished(
+        &mut self,
+        group: &NodeGroup,
+        left: FinishedBatch,
+    ) -> Result<(), BaseError> {
+        let key = Key::Finished(group.clone(), left.at, left.first);
+        if left.runs.is_empty() { self.delete(key) } else { self.put(key, Row::Finished(left.runs)) }
+    }
+
+    /// Whether the node group has any job, active or finished.
+    pub(crate) fn has_job_in(&self, group: &NodeGroup) -> Result<bool, BaseError> {
+        let (from, to) = Key::task_key_range(group);
+        let finished = |at| Key::Finished(group.clone(), at, RunId::default());
+        Ok(!self.scan(&from, &to, 1)?.is_empty()
+            || !self.scan(&finished(Timestamp::ZERO), &finished(Timestamp::MAX), 1)?.is_empty())
+    }
+
+    /// Returns the active runs of a job.
+    pub(crate) fn active_runs(&self, job: JobId) -> Result<Vec<(RunId, Arc<ActiveRun>)>, BaseError> {
+        let (from, to) =
+            (Key::Active(RunId { job, number: 0 }), Key::Active(RunId { job, number: u64::MAX }));
+        let rows = self.scan(&from, &to, usize::MAX)?;
+        let active = |(key, row)| match (key, row) {
+            (Key::Active(run), Row::Active(active)) => Ok((run, active)),
+            (key, _) => Err(wrong_table(&key)),
+        };
+        rows.into_iter().map(active).collect()
+    }
+
+    /// Returns the TaskTracker whose current session this is, if it is online.
+    pub(crate) fn online(
+        &self,
+        session: SessionId,
+    ) -> Result<Option<(NodeGroup, Identity, Arc<TrackerRow>)>, BaseError> {
+        let Some((group, identity)) = self.indexes().session(session) else { return Ok(None) };
+        let row = self.tracker(group, identity)?.filter(|row| row.session == session && row.is_online());
+        Ok(row.map(|row| (group.clone(), identity.clone(), row)))
+    }
+}

@@ -1,0 +1,201 @@
+//! Tests that each command does a bounded amount of work, and that later commands finish the rest.
+
+use std::sync::Arc;
+
+use super::memory_base::MemoryBase;
+use super::script::{self, Names};
+use crate::domain::{AlarmRule, AlarmSubject};
+use crate::state_machine::schema::limits::{ALARM_SUBJECTS_MAX, DUE_PER_ENTRY_MAX, EXPIRE_MAX};
+use crate::state_machine::{Effect, Key, StateMachine};
+
+struct Harness {
+    machine: StateMachine,
+    base: Arc<MemoryBase>,
+    names: Names,
+}
+
+impl Harness {
+    fn new() -> Harness {
+        let base = Arc::new(MemoryBase::default());
+        Harness {
+            machine: StateMachine::open(Arc::clone(&base) as _).unwrap(),
+            base,
+            names: Names::default(),
+        }
+    }
+
+    /// Applies one script line. Returns the number of rows that it wrote, excluding the meta row.
+    fn play(&mut self, line: &str) -> usize {
+        let entry = script::entry(line, &self.names, self.machine.tables().meta().limits);
+        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
+        let Some(buffer) = self.machine.seal() else { return 0 };
+        self.base.write(&buffer);
+        self.machine.flushed(&buffer);
+        buffer.len() - 1
+    }
+
+    fn rows_from(&self, from: &Key, to: &Key) -> usize {
+        self.machine.tables().scan(std::ops::Bound::Included(from), to).count()
+    }
+
+    fn check(&self) {
+        let violations: Vec<String> = self.machine.check().unwrap().iter().map(ToString::to_string).collect();
+        assert!(violations.is_empty(), "{violations:#?}");
+    }
+}
+
+#[test]
+fn new_alarm_subject_evicts_the_earliest_recovered_one_at_the_limit() {
+    let mut harness = Harness::new();
+    let many: Vec<String> =
+        (1..=ALARM_SUBJECTS_MAX).map(|n| format!("raise tasktracker_offline trade/w{n}")).collect();
+    harness.play(&format!("at 1 {}", many.join(" + ")));
+    let (from, to) = Key::alarms();
+    assert_eq!(harness.rows_from(&from, &to), ALARM_SUBJECTS_MAX);
+    assert_eq!(
+        harness.play("at 2 raise tasktracker_offline trade/late"),
+        0,
+        "no subject can be evicted while all are raised"
+    );
+    harness.play("at 3 recover tasktracker_offline trade/w7");
+    harness.play("at 4 recover tasktracker_offline trade/w3");
+    assert_eq!(
+        harness.play("at 5 raise tasktracker_offline trade/late"),
+        2,
+        "one subject is evicted and one is added"
+    );
+    let is_retained = |subject: &str| {
+        let key = Key::Alarm(AlarmRule::TaskTrackerOffline, AlarmSubject::new(subject).unwrap());
+        harness.machine.tables().get(&key).unwrap().is_some()
+    };
+    assert_eq!(
+        [is_retained("trade/w7"), is_retained("trade/w3"), is_retained("trade/late")],
+        [false, true, true]
+    );
+    assert_eq!(harness.play("at 6 raise disk_low n1"), 1, "each rule has its own limit");
+    harness.check();
+}
+
+/// Repeats a command until it writes nothing, and returns the number of repetitions. Each may write at most
+/// `rows_max` rows.
+fn repeat_until_idle(harness: &mut Harness, line: &str, rows_max: usize) -> usize {
+    for times in 0..100 {
+        match harness.play(line) {
+            0 => return times,
+            wrote => assert!(wrote <= rows_max, "{line} wrote {wrote} rows, more than {rows_max}"),
+        }
+    }
+    panic!("{line} still writes rows after 100 repetitions");
+}
+
+#[test]
+fn expire_reports_that_more_runs_remain() {
+    let mut harness = Harness::new();
+    harness.play("at 0 limits kept=1000");
+    harness.play("at 0 online w1 trade 4000");
+    let jobs: Vec<String> = (0..=EXPIRE_MAX).map(|n| format!("t{n} trade deadline=1")).collect();
+    harness.play(&format!("at 0 submit {}", jobs.join(" , ")));
+    harness.play("at 10 tick");
+    let more = |harness: &mut Harness| {
+        let entry =
+            script::entry("at 9000000 expire", &harness.names, harness.machine.tables().meta().limits);
+        let applied = harness.machine.apply(harness.machine.applied_index() + 1, &entry).unwrap();
+        applied.effects.contains(&Effect::MoreToExpire)
+    };
+    assert!(more(&mut harness));
+    assert!(!more(&mut harness), "the second command purges the remaining runs");
+}
+
+#[test]
+fn expired_client_session_is_found_behind_many_active_ones() {
+    let mut harness = Harness::new();
+    let used = 2 * EXPIRE_MAX;
+    let opens: Vec<String> = (0..used).map(|n| format!("open c{n}")).collect();
+    harness.play(&format!("at 9000000 {}", opens.join(" + ")));
+    harness.play("at 9000000 open old");
+    harness.play("at 9000000 limits clients=60000");
+    let keep: Vec<String> = (0..used).map(|n| format!("cancel trade/x req=1.{n}:1")).collect();
+    harness.play(&format!("at 18000000 {}", keep.join(" + ")));
+    let first = "0.0".parse().map(Key::Client).unwrap();
+    let last = Key::Client("999.0".parse().unwrap());
+    assert_eq!(harness.rows_from(&first, &last), used + 1);
+    for _ in 0..4 {
+        harness.play("at 18000000 expire");
+    }
+    assert_eq!(harness.rows_from(&first, &last), used);
+    harness.check();
+}
+
+#[test]
+fn long_job_log_is_purged_in_several_commands() {
+    let mut harness = Harness::new();
+    harness.names.sessions.insert("w1".into(), "1.0".parse().unwrap());
+    harness.play("at 1 online w1 trade 1");
+    harness.play("at 1 submit t1 trade + dispatch w1 1");
+    let lines = vec!["x"; 5 * EXPIRE_MAX].join(" ");
+    harness.play(&format!("at 1 log 2.1 from=0 {lines}"));
+    harness.play("at 1 complete 2.1 success");
+    harness.play("at 1 limits kept=1");
+    let times = repeat_until_idle(&mut harness, "at 99 expire", EXPIRE_MAX + 8);
+    assert_eq!(times, 6);
+    assert_eq!(harness.rows_from(&Key::Job("0.0".parse().unwrap()), &Key::first_tracker()), 0);
+    harness.check();
+}
+
+#[test]
+fn group_over_its_limit_is_purged_although_an_older_group_is_not() {
+    let mut harness = Harness::new();
+    for (group, count, at) in [("idle", EXPIRE_MAX + 9, 2), ("busy", EXPIRE_MAX + 500, 12)] {
+        let jobs: Vec<String> =
+            (0..count).map(|n| format!("t{n} {group} at={at} misfire=skip misfire_after=0")).collect();
+        harness.play(&format!("at 1 submit {}", jobs.join(" , ")));
+        harness.play(&format!("at {} tick", at + 1));
+    }
+    harness.play(&format!("at 14 limits runs={}", EXPIRE_MAX + 100));
+    repeat_until_idle(&mut harness, "at 15 expire", 4 * EXPIRE_MAX + 8);
+    let group = |name: &str| match harness.machine.tables().get(&Key::Group(name.parse().unwrap())) {
+        Ok(Some(crate::state_machine::schema::row::Row::Group(row))) => row.retained,
+        other => panic!("{other:?}"),
+    };
+    assert_eq!((group("idle"), group("busy")), (EXPIRE_MAX as u64 + 9, EXPIRE_MAX as u64 + 100));
+    harness.check();
+}
+
+#[test]
+fn finished_periodic_job_with_many_runs_is_purged_in_few_commands() {
+    let mut harness = Harness::new();
+    harness.play("at 0 limits kept=1");
+    harness.play("at 0 submit r trade every=1 norely misfire=skip misfire_after=0 deadline=1");
+    // Each occurrence runs and ends separately, so that each has its own history row.
+    harness.names.sessions.insert("w1".into(), "3.0".parse().unwrap());
+    harness.play("at 0 online w1 trade 1");
+    let runs = EXPIRE_MAX + 200;
+    for at in 0..runs {
+        let dispatch = harness.machine.applied_index() + 1;
+        harness.play(&format!("at {at} tick + dispatch w1 1"));
+        harness.play(&format!("at {at} complete {dispatch}.0 success"));
+    }
+    harness.play(&format!("at {runs} cancel trade/r"));
+    harness.check();
+    let times = repeat_until_idle(&mut harness, &format!("at {} expire", runs * 2), 3 * EXPIRE_MAX + 8);
+    assert_eq!(times, 2);
+    assert_eq!(harness.rows_from(&Key::Job("0.0".parse().unwrap()), &Key::first_tracker()), 0);
+}
+
+#[test]
+fn tick_processes_a_bounded_number_of_due_jobs() {
+    let mut harness = Harness::new();
+    let jobs = 5000;
+    let batch = |from: usize, options: &str| {
+        let jobs: Vec<String> = (from..from + jobs).map(|n| format!("t{n} trade {options}")).collect();
+        format!("at 1 submit {}", jobs.join(" , "))
+    };
+    harness.play(&batch(0, "at=1000"));
+    harness.play(&batch(jobs, "every=1000 count=1 first=1000"));
+    // A tick writes a run and a periodic row for each job, and the group's row once.
+    let times = repeat_until_idle(&mut harness, "at 1000 tick", 2 * DUE_PER_ENTRY_MAX + 1);
+    assert_eq!(times, (2 * jobs).div_ceil(DUE_PER_ENTRY_MAX));
+    let ready = harness.machine.tables().indexes().ready(&"trade".parse().unwrap()).map(|ready| ready.len());
+    assert_eq!(ready, Some(2 * jobs));
+    harness.check();
+}

@@ -1,0 +1,89 @@
+//! A guarded command is checked against the state in which it is applied, not the one in which it was proposed.
+
+use std::sync::Arc;
+
+use super::memory_base::MemoryBase;
+use crate::domain::{JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId, Timestamp};
+use crate::state_machine::apply::scope_guard::Guard;
+use crate::state_machine::schema::command::{Cancel, Guarded, JobRef, RequestKey, Submit, Update};
+use crate::state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
+use crate::state_machine::schema::{codec, level};
+use crate::state_machine::{Command, LogEntry, Reply, StateMachine};
+
+fn submit(kind: &str, on_conflict: OnConflict) -> Command {
+    let job =
+        JobSpec::new(NodeGroup::new("trade").unwrap(), TaskId::new("t").unwrap(), Kind::new(kind).unwrap());
+    let jobs = vec![Arc::new(JobSpec { on_conflict, ..job })];
+    Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() })
+}
+
+fn cancel(job: JobId) -> Command {
+    Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() })
+}
+
+/// Wraps a command as if it came from a token that is limited to the kind `own` in the group `trade`.
+fn guarded(operation: Command) -> Command {
+    let scope =
+        Scope { groups: vec![NodeGroup::new("trade").unwrap()], kinds: vec![Kind::new("own").unwrap()] };
+    Command::Guarded(Guarded { guard: Guard { scope, script_kinds: Vec::new() }, inner: Box::new(operation) })
+}
+
+/// Applies the commands as one entry, and returns the last reply.
+fn apply(machine: &mut StateMachine, commands: Vec<Command>) -> Reply {
+    let entry = LogEntry { at: Timestamp::from_millis(1), commands };
+    assert_eq!(codec::decode_entry(codec::encode_entry(&entry)).as_ref(), Ok(&entry));
+    machine.apply(machine.applied_index() + 1, &entry).unwrap().replies.pop().unwrap()
+}
+
+fn machine_with_a_job(kind: &str) -> (StateMachine, JobId) {
+    let mut machine = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
+    let Reply::Submitted(results) = apply(&mut machine, vec![submit(kind, OnConflict::Ignore)]) else {
+        panic!()
+    };
+    let [SubmitReply::Accepted(job)] = results[..] else { panic!("{results:?}") };
+    (machine, job)
+}
+
+#[test]
+fn job_that_just_moved_to_another_group_is_out_of_scope() {
+    let (mut machine, job) = machine_with_a_job("own");
+    let patch = JobPatch { node_group: Some(NodeGroup::new("payroll").unwrap()), ..JobPatch::default() };
+    let moves = Command::Update(Update {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        expected_revision: 0,
+        patch: Some(Box::new(patch)),
+        reason: String::new(),
+    });
+    let reply = apply(&mut machine, vec![moves, guarded(cancel(job))]);
+    assert_eq!(reply, Reply::Rejected(Rejection::NoJobInScope(job.to_string())));
+    assert_eq!(apply(&mut machine, vec![cancel(job)]), Reply::Cancelled(CancelReply::Cancelled(job)));
+}
+
+#[test]
+fn a_task_id_is_protected_while_a_job_of_another_kind_holds_it() {
+    let (mut machine, job) = machine_with_a_job("own");
+    let replace = || guarded(submit("own", OnConflict::Replace));
+    let reply = apply(&mut machine, vec![submit("sh", OnConflict::Replace), replace()]);
+    assert!(matches!(reply, Reply::Rejected(Rejection::OutOfScope(_))), "{reply:?}");
+    let reply = apply(&mut machine, vec![cancel(job), replace()]);
+    assert!(matches!(reply, Reply::Submitted(_)), "{reply:?}");
+}
+
+#[test]
+fn a_guard_needs_its_feature_level_and_wraps_no_other_wrapper() {
+    let once = guarded(cancel(JobId::default()));
+    assert_eq!(once.level(), level::EXTENSIONS);
+    assert!(codec::decode_command(codec::encode_command(&guarded(once))).is_err());
+}
+
+/// Once released, these bytes must never change.
+#[test]
+fn a_guarded_command_has_fixed_bytes() {
+    let scope = Scope { groups: vec![NodeGroup::new("g").unwrap()], kinds: Vec::new() };
+    let guard = Guard { scope, script_kinds: vec![Kind::new("sh").unwrap()] };
+    let command = Command::Guarded(Guarded { guard, inner: Box::new(Command::Tick) });
+    let bytes = b"\x37\x01\x13\0\0\0\0\0\0\0\x01\x01g\0\x01\x02sh\x0a\x0d\x01\0\0\0\0\0\0\0\0";
+    assert_eq!(&codec::encode_command(&command)[..], bytes);
+    assert_eq!(codec::decode_command(bytes[..].into()), Ok(command));
+}

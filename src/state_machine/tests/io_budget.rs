@@ -1,0 +1,156 @@
+//! Tests how many keys a job reads and writes during its lifetime. The budget lets three replicas run on two
+//! cores.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::memory_base::MemoryBase;
+use super::script::{self, Names};
+use crate::state_machine::schema::limits::CLIENT_WINDOW;
+use crate::state_machine::{EmptyBaseStore, Key, StateMachine};
+
+/// The maximum number of keys that belong to one job. Keys that a group or a client session shares are
+/// counted separately.
+const KEYS_MAX: usize = 6;
+
+/// Applies a script line and returns the keys that it wrote, excluding the meta row.
+fn written_keys(machine: &mut StateMachine, line: &str, names: &Names) -> BTreeSet<Key> {
+    let entry = script::entry(line, names, machine.tables().meta().limits);
+    let index = machine.applied_index() + 1;
+    machine.apply(index, &entry).unwrap();
+    let buffer = machine.seal();
+    let keys = buffer.iter().flat_map(|buffer| buffer.encoded());
+    keys.map(|(key, _)| Key::from_bytes(&key).unwrap()).filter(|key| *key != Key::Meta).collect()
+}
+
+/// Returns a state machine in a steady state: a session with a full window, a TaskTracker, and a group that
+/// has had jobs.
+fn steady_state_machine(names: &mut Names) -> StateMachine {
+    let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+    written_keys(&mut machine, "at 60000 open c1", names);
+    written_keys(&mut machine, "at 60000 online w1 trade 9", names);
+    names.clients.insert("c1".into(), "1.0".parse().unwrap());
+    names.sessions.insert("w1".into(), "2.0".parse().unwrap());
+    for sequence in 1..=CLIENT_WINDOW {
+        written_keys(&mut machine, &format!("at 60000 cancel trade/x req=c1:{sequence}"), names);
+    }
+    written_keys(&mut machine, "at 60000 submit warm trade", names);
+    written_keys(&mut machine, "at 60000 cancel trade/warm", names);
+    machine
+}
+
+#[test]
+fn a_one_shot_job_touches_at_most_six_keys_of_its_own() {
+    let mut names = Names::default();
+    let mut machine = steady_state_machine(&mut names);
+    let mut puts = BTreeMap::<Key, usize>::new();
+    let mut simulate = |line: &str| {
+        for key in written_keys(&mut machine, line, &names) {
+            *puts.entry(key).or_default() += 1;
+        }
+        machine.applied_index()
+    };
+    let job = simulate(&format!("at 60001 submit t1 trade req=c1:{}", CLIENT_WINDOW + 1));
+    let dispatched = simulate("at 60002 dispatch w1 1");
+    simulate(&format!("at 60003 complete {dispatched}.0 success of={job}.0/0"));
+    // Storing this job's response deletes the one that leaves the window, so each job costs one insert and
+    // one delete.
+    let first = "1.0".parse().map(|client| Key::SessionReply(client, 1)).unwrap();
+    assert_eq!(puts.remove(&first), Some(1), "the oldest response must leave the window");
+    let is_shared = |key: &Key| matches!(key, Key::Group(_) | Key::Client(_));
+    for (key, puts) in &puts {
+        println!("{} {puts} x {key:?}", if is_shared(key) { "shared" } else { "own   " });
+    }
+    let own = puts.keys().filter(|key| !is_shared(key)).count();
+    let all: usize = puts.values().sum();
+    println!("{own} keys of its own, {} with shared ones, {all} puts, 1 delete a window later", puts.len());
+    assert!(own <= KEYS_MAX, "{own} keys: {puts:?}");
+    assert!(puts.len() <= KEYS_MAX + 2, "{puts:?}");
+}
+
+#[test]
+fn batch_submit_writes_shared_keys_once() {
+    let mut names = Names::default();
+    let mut machine = steady_state_machine(&mut names);
+    let jobs: Vec<String> = (0..100).map(|n| format!("t{n} trade")).collect();
+    let request = format!("req=c1:{}", CLIENT_WINDOW + 1);
+    let line = format!("at 60001 submit {} {request}", jobs.join(" , "));
+    let keys = written_keys(&mut machine, &line, &names);
+    println!("{} keys for the submit of 100 jobs", keys.len());
+    // Each job writes its row, its task key and its run. The new response, the evicted response, the session
+    // and the group are written once.
+    assert_eq!(keys.len(), 3 * 100 + 4);
+}
+
+#[test]
+fn run_that_ends_within_one_write_buffer_never_reaches_the_disk() {
+    let mut names = Names::default();
+    let mut machine = steady_state_machine(&mut names);
+    let mut simulate = |sealed: bool| {
+        let mut keys = BTreeMap::new();
+        let mut play = |line: &str| {
+            let entry = script::entry(line, &names, machine.tables().meta().limits);
+            let index = machine.applied_index() + 1;
+            machine.apply(index, &entry).unwrap();
+            let buffer = (sealed || line.contains("complete")).then(|| machine.seal()).flatten();
+            keys.extend(buffer.iter().flat_map(|buffer| buffer.encoded()));
+            index
+        };
+        let job = play("at 60001 submit t1 trade");
+        let dispatched = play("at 60002 dispatch w1 1");
+        play(&format!("at 60003 complete {dispatched}.0 success of={job}.0/0"));
+        let of_runs = |(key, row): (Vec<u8>, _)| match Key::from_bytes(&key) {
+            Some(Key::Active(_)) => Some(row),
+            _ => None,
+        };
+        keys.into_iter().filter_map(of_runs).collect::<Vec<_>>()
+    };
+    assert_eq!(simulate(true), [None], "a run that an earlier write buffer stored needs a tombstone");
+    assert_eq!(simulate(false), [], "a run that starts and ends in one write buffer needs no tombstone");
+}
+
+#[test]
+fn task_id_above_the_highest_stored_one_needs_no_lookup() {
+    let base = Arc::new(MemoryBase::default());
+    let mut machine = StateMachine::open(Arc::clone(&base) as _).unwrap();
+    let mut is_looked_up = |task: &str, group: &str| {
+        let entry = script::entry(
+            &format!("at 1000 submit {task} {group}"),
+            &Names::default(),
+            machine.tables().meta().limits,
+        );
+        machine.apply(machine.applied_index() + 1, &entry).unwrap();
+        let buffer = machine.seal().unwrap();
+        base.write(&buffer);
+        machine.flushed(&buffer);
+        base.take_lookups().iter().any(|key| matches!(key, Key::TaskKey(..)))
+    };
+    let lookups = ["t5", "t6", "t4", "t6", "t7"].map(|task| is_looked_up(task, "trade"));
+    assert_eq!(lookups, [false, false, true, true, false]);
+    assert!(!is_looked_up("t1", "another"), "each group tracks its own highest task id");
+}
+
+#[test]
+fn flushed_run_is_looked_up_only_once() {
+    let base = Arc::new(MemoryBase::default());
+    let (mut machine, mut names) = (StateMachine::open(Arc::clone(&base) as _).unwrap(), Names::default());
+    let mut play = |line: &str| {
+        let entry = script::entry(line, &names, machine.tables().meta().limits);
+        let applied = machine.apply(machine.applied_index() + 1, &entry).unwrap();
+        names.remember(&entry, &applied);
+        if line.contains("submit") {
+            let buffer = machine.seal().unwrap();
+            base.write(&buffer);
+            machine.flushed(&buffer);
+        }
+        let lookups = base.take_lookups().into_iter();
+        lookups.filter(|key| matches!(key, Key::Job(_) | Key::Active(_))).collect::<Vec<_>>()
+    };
+    play("at 1000 online w1 trade 9");
+    let jobs = play("at 2000 submit t1 trade at=5000 , t2 trade at=5000");
+    assert_eq!(jobs, [], "new jobs need no lookup in the base store");
+    let due = play("at 5000 tick");
+    assert_eq!(due.len(), 4, "two jobs and their runs: {due:?}");
+    assert_eq!(play("at 5001 dispatch w1 9"), []);
+    assert_eq!(play("at 5002 complete 4.0 success , 4.1 success"), []);
+}

@@ -1,0 +1,26 @@
+//! Tests of the state machine: scripted scenarios, golden bytes, comparison with a reference model, and I/O
+//! budgets.
+
+mod alarm_model;
+mod arbitrary;
+mod bounds;
+mod codec;
+mod counters;
+mod determinism;
+mod filtered_listing;
+mod golden_retries;
+mod guard;
+mod io_budget;
+mod listing;
+mod memory_base;
+mod model;
+mod operations_by_state;
+mod planned_purge;
+mod random;
+mod rebuild;
+mod released;
+mod restore;
+mod scenario_runner;
+mod scenarios;
+mod script;
+mod transcript;

@@ -1,0 +1,480 @@
+//! A reference model of the state machine, written as simply as possible: one map of jobs with their runs,
+//! and full scans.
+//!
+//! It follows the specification rather than the implementation. It has no write buffers, indexes or work
+//! limits, and it settles one occurrence at a time. It shares only types (commands, replies and ids) with the
+//! state machine. It does not model the lines of the job log or the limit on the number of finished runs.
+
+mod drain;
+mod executions;
+mod feedback;
+mod jobs;
+mod manual_retries;
+mod operations;
+mod requests;
+mod time;
+mod trackers;
+mod update;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::alarm_model::Alarms;
+use crate::domain::{
+    Action, AlarmId, ClientId, ExecutionId, Identity, JobId, JobSpec, Millis, NodeGroup, Position, RequestId,
+    RunId, SessionId, TaskId, Timestamp, TokenId,
+};
+use crate::state_machine::schema::command::{Command, Fingerprint, LogEntry, RequestKey, RetryTarget};
+use crate::state_machine::schema::limits::Limits;
+use crate::state_machine::schema::reply::{Rejection, Reply, SubmitReply};
+use crate::state_machine::schema::row::{FinalState, SkipReason, StopReason};
+use crate::state_machine::schema::token::SetToken;
+
+#[derive(Debug, Default)]
+pub(super) struct Model {
+    pub(super) now: Timestamp,
+    pub(super) limits: Limits,
+    /// The feature level, or 0 if it was never raised.
+    level: u32,
+    tokens: BTreeSet<TokenId>,
+    index: u64,
+    ordinal: u32,
+    pub(super) jobs: BTreeMap<JobId, Job>,
+    /// The job that holds each task key, or held it last.
+    keys: BTreeMap<(NodeGroup, TaskId), JobId>,
+    pub(super) trackers: BTreeMap<(NodeGroup, Identity), Tracker>,
+    pub(super) clients: BTreeMap<ClientId, Client>,
+    requests: BTreeMap<RequestId, (Timestamp, (Fingerprint, Reply))>,
+    /// The paused node groups.
+    pub(super) paused: BTreeSet<NodeGroup>,
+    pub(super) alarms: Alarms,
+    /// The end markers of periodic jobs. A marker retains its job in the same way as a finished run.
+    ends: BTreeSet<(Timestamp, JobId)>,
+    /// The feedback of each group of JobClients.
+    pub(super) feedback: BTreeMap<NodeGroup, Feedback>,
+    /// The node history: time, node, session, and whether the node connected.
+    pub(super) events: Vec<(Timestamp, (NodeGroup, Identity), SessionId, bool)>,
+    /// The groups that have counters.
+    groups: BTreeSet<NodeGroup>,
+    /// For each group, the counts that cannot be derived from the remaining runs.
+    pub(super) counts: BTreeMap<NodeGroup, Counts>,
+    /// For each group, the number of runs of deleted jobs that the next `Expire` purges.
+    deleted_runs: BTreeMap<NodeGroup, u64>,
+    /// The keys of the time series: minute, table, group and node.
+    pub(super) series: BTreeSet<(Timestamp, u8, String, String)>,
+    /// Coverage counters: how often each rare case was reached.
+    pub(super) coverage: BTreeMap<&'static str, u64>,
+}
+
+/// The undelivered feedback of a group of JobClients, and the counts of all its feedback.
+#[derive(Debug, Default)]
+pub(super) struct Feedback {
+    pub(super) items: BTreeMap<RunId, FeedbackItem>,
+    pub(super) created: u64,
+    pub(super) acknowledged: u64,
+    pub(super) dropped: u64,
+    pub(super) expired: u64,
+    pub(super) discarded: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct FeedbackItem {
+    pub(super) fate: FinalState,
+    ended: Timestamp,
+    pub(super) tries: u32,
+    /// `None` for a dead letter.
+    pub(super) next_try: Option<Timestamp>,
+}
+
+impl Feedback {
+    pub(super) fn pending(&self) -> u64 {
+        self.items.values().filter(|it| it.next_try.is_some()).count() as u64
+    }
+
+    pub(super) fn dead(&self) -> u64 {
+        self.items.len() as u64 - self.pending()
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) spec: Arc<JobSpec>,
+    pub(super) revision: u32,
+    /// The revision that introduced the schedule and misfire policy. A plan must refer to it.
+    pub(super) schedule_revision: u32,
+    next_number: u64,
+    pub(super) runs: BTreeMap<u64, Run>,
+    pub(super) recurrence: Option<Recurrence>,
+    active: bool,
+    pub(super) suspended: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Recurrence {
+    pub(super) settled: Timestamp,
+    pub(super) next: Upcoming,
+    pub(super) stalled: bool,
+    /// The time at which the job was resumed. The next plan clears it.
+    pub(super) resumed: Option<Timestamp>,
+    /// The run number and reason of the last settled occurrences, if they were skipped.
+    last_skip: Option<(u64, SkipReason)>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Upcoming {
+    Planned {
+        ahead: Vec<Timestamp>,
+        ended: bool,
+    },
+    Interval {
+        next: Timestamp,
+        interval: Millis,
+        remaining: Option<u64>,
+    },
+    /// There are no further occurrences. With `restart`, a one-shot revision waits for the executing runs.
+    Stopped {
+        restart: bool,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    spec: Arc<JobSpec>,
+    /// The group in which the run is dispatched. It follows the job's group until the first execution.
+    pub(super) group: NodeGroup,
+    pub(super) revision: u32,
+    pub(super) due: Timestamp,
+    pub(super) manual: bool,
+    start_by: Option<Timestamp>,
+    pub(super) state: State,
+    pub(super) executions: u32,
+    pub(super) retries: u32,
+    pub(super) reclaims: u32,
+    pub(super) stop: Option<StopReason>,
+    superseded: bool,
+    /// The run was requested manually while its job was suspended.
+    ignores_suspension: bool,
+    /// The results that were accepted.
+    recorded: BTreeSet<(ExecutionId, Action)>,
+    pub(super) retry: manual_retries::RetryState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    Waiting(Timestamp),
+    Ready,
+    /// On resume, the run waits until the given time, or becomes ready if there is none.
+    Suspended(Option<Timestamp>),
+    Executing(ExecutionId, SessionId),
+    Ended(FinalState, Timestamp),
+}
+
+#[derive(Debug)]
+pub(super) struct Tracker {
+    pub(super) session: SessionId,
+    start: u64,
+    pub(super) online: bool,
+    since: Timestamp,
+    pub(super) capacity: u32,
+    kinds: Vec<crate::domain::Kind>,
+    /// `Some` if the TaskTracker is drained. The value is whether it must exit.
+    pub(super) drained: Option<bool>,
+    pub(super) slots: Option<u32>,
+}
+
+/// The counts of a group that cannot be derived from its remaining runs.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Counts {
+    pub(super) received: u64,
+    pub(super) executed: BTreeMap<&'static str, u64>,
+    pub(super) returned: u64,
+    pub(super) stale: u64,
+    /// The runs that were purged.
+    pub(super) purged: Vec<Run>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Client {
+    high: u64,
+    used: Timestamp,
+    responses: BTreeMap<u64, (Fingerprint, Reply)>,
+}
+
+impl Run {
+    pub(super) fn is_active(&self) -> bool {
+        !matches!(self.state, State::Ended(..))
+    }
+
+    fn execution(&self) -> Option<(ExecutionId, SessionId)> {
+        match self.state {
+            State::Executing(execution, session) => Some((execution, session)),
+            State::Waiting(_) | State::Ready | State::Suspended(_) | State::Ended(..) => None,
+        }
+    }
+}
+
+impl Recurrence {
+    fn new(settled: Timestamp, next: Upcoming) -> Recurrence {
+        Recurrence { settled, next, stalled: false, resumed: None, last_skip: None }
+    }
+
+    fn is_exhausted(&self) -> bool {
+        match &self.next {
+            Upcoming::Planned { ahead, ended } => *ended && ahead.is_empty(),
+            Upcoming::Interval { remaining, .. } => *remaining == Some(0),
+            Upcoming::Stopped { restart } => !restart,
+        }
+    }
+
+    fn first(&self) -> Option<Timestamp> {
+        match &self.next {
+            Upcoming::Planned { ahead, .. } => ahead.first().copied(),
+            Upcoming::Interval { remaining: Some(0), .. } | Upcoming::Stopped { .. } => None,
+            Upcoming::Interval { next, .. } => Some(*next),
+        }
+    }
+
+    pub(super) fn planned_until(&self) -> Timestamp {
+        match &self.next {
+            Upcoming::Planned { ahead, .. } => ahead.last().copied().unwrap_or(self.settled),
+            Upcoming::Interval { .. } | Upcoming::Stopped { .. } => self.settled,
+        }
+    }
+
+    /// Removes and returns the next occurrence.
+    fn take(&mut self) -> Timestamp {
+        match &mut self.next {
+            Upcoming::Planned { ahead, .. } => ahead.remove(0),
+            Upcoming::Interval { next, interval, remaining } => {
+                let occurrence = *next;
+                *next = occurrence + *interval;
+                *remaining = remaining.map(|remaining| remaining - 1);
+                occurrence
+            }
+            Upcoming::Stopped { .. } => unreachable!("a stopped recurrence has no occurrence"),
+        }
+    }
+
+    /// Returns the number of known occurrences before `limit`, and whether there may be more.
+    fn count_before(&self, limit: Timestamp) -> (u64, bool) {
+        match &self.next {
+            Upcoming::Planned { ahead, ended } => {
+                let count = ahead.iter().filter(|occurrence| **occurrence < limit).count();
+                (count as u64, count == ahead.len() && !ended)
+            }
+            Upcoming::Interval { .. } => {
+                let mut ahead = self.clone();
+                let mut count = 0;
+                while ahead.first().is_some_and(|first| first < limit) {
+                    ahead.take();
+                    count += 1;
+                }
+                (count, false)
+            }
+            Upcoming::Stopped { .. } => (0, false),
+        }
+    }
+}
+
+impl Job {
+    pub(super) fn active_runs(&self) -> usize {
+        self.runs.values().filter(|run| run.is_active()).count()
+    }
+
+    fn active_run_numbers(&self) -> Vec<u64> {
+        self.runs.iter().filter(|(_, run)| run.is_active()).map(|(number, _)| *number).collect()
+    }
+
+    pub(super) fn is_active(&self) -> bool {
+        self.active
+    }
+}
+
+impl Model {
+    pub(super) fn apply(&mut self, index: u64, entry: &LogEntry) -> Vec<Reply> {
+        (self.index, self.ordinal) = (index, 0);
+        self.now = self.now.max(entry.at);
+        entry
+            .commands
+            .iter()
+            .map(|command| {
+                let reply = self.command(command);
+                self.settle_retries();
+                reply
+            })
+            .collect()
+    }
+
+    fn next_id(&mut self) -> Position {
+        self.ordinal += 1;
+        Position::new(self.index, self.ordinal - 1)
+    }
+
+    fn counts(&mut self, group: &NodeGroup) -> &mut Counts {
+        self.counts.entry(group.clone()).or_default()
+    }
+
+    fn coverage(&mut self, case: &'static str) {
+        *self.coverage.entry(case).or_default() += 1;
+    }
+
+    fn command(&mut self, command: &Command) -> Reply {
+        match command {
+            Command::ClientOpen(_) => {
+                let client = ClientId(self.next_id());
+                self.clients.insert(client, Client { used: minute(self.now), ..Client::default() });
+                Reply::ClientOpened(client)
+            }
+            Command::Submit(submit) => self.deduplicate(&submit.request, |model| {
+                let mut results: Vec<SubmitReply> =
+                    submit.jobs.iter().map(|spec| model.submit(spec)).collect();
+                for index in &submit.rejected {
+                    if *index as usize <= results.len() {
+                        results.insert(*index as usize, SubmitReply::Rejected);
+                    }
+                }
+                Reply::Submitted(results)
+            }),
+            Command::Cancel(cancel) => {
+                self.deduplicate(&cancel.request, |model| Reply::Cancelled(model.cancel(&cancel.job)))
+            }
+            Command::Terminate(it) => self.deduplicate(&it.request, |model| model.terminate(it.run)),
+            Command::Retry(it) => self.deduplicate(&it.request, |model| match &it.target {
+                RetryTarget::Run(run) => model.retry(*run),
+                RetryTarget::Unresolved(run) => model.retry_unresolved(*run),
+                RetryTarget::LastDead(job) => model.retry_last_dead(job),
+            }),
+            Command::Dismiss(it) => self.deduplicate(&it.request, |model| model.dismiss(&it.run)),
+            Command::Suspend(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::suspend))
+            }
+            Command::Resume(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::resume))
+            }
+            Command::Trigger(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::trigger))
+            }
+            Command::Delete(operation) => {
+                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::delete))
+            }
+            Command::Update(it) => self.deduplicate(&it.request, |model| Reply::Updated(model.update(it))),
+            Command::PauseQueue(it) => Reply::Changed(self.paused.insert(it.node_group.clone())),
+            Command::ResumeQueue(it) => Reply::Changed(self.paused.remove(&it.node_group)),
+            Command::Drain(it) => self.drain(it),
+            Command::Undrain(it) => self.undrain(it),
+            Command::SetSlots(it) => self.set_slots(it),
+            Command::TrackerOnline(online) => Reply::Online(self.online(online)),
+            Command::TrackerOffline(offline) => self.offline(offline.session),
+            Command::Dispatch(dispatch) => self.dispatch(dispatch.session, dispatch.runs_max, None),
+            Command::DispatchOnly(it) => {
+                self.dispatch(it.dispatch.session, it.dispatch.runs_max, Some(it.class))
+            }
+            Command::Return(it) => {
+                it.executions.iter().for_each(|execution| self.return_execution(*execution, it.started));
+                Reply::Done
+            }
+            Command::Complete(it) => {
+                Reply::Completed(it.results.iter().map(|result| self.complete(result)).collect())
+            }
+            Command::Reclaim(it) => {
+                it.executions.iter().for_each(|execution| self.reclaim(*execution, it.reason));
+                Reply::Done
+            }
+            Command::Plan(plan) => {
+                let rejected: Vec<JobId> =
+                    plan.jobs.iter().filter(|job| !self.plan(job)).map(|job| job.job).collect();
+                rejected.first().map_or(Reply::Done, |job| Reply::Rejected(Rejection::PlanOutdated(*job)))
+            }
+            Command::Tick => {
+                self.tick();
+                Reply::Done
+            }
+            // The model stores no log lines. The tests follow each planned purge with `Expire`, which has the
+            // same result without it.
+            Command::BizLog(_) | Command::Purge(_) => Reply::Done,
+            Command::Expire => {
+                self.expire();
+                Reply::Done
+            }
+            Command::Stats(report) => {
+                self.stats(report);
+                Reply::Done
+            }
+            Command::SetLimits(set) => match set.limits.check() {
+                Ok(()) if set.expected.as_deref().is_some_and(|expected| *expected != self.limits) => {
+                    Reply::Rejected(Rejection::LimitsChanged)
+                }
+                Ok(()) => {
+                    self.limits = set.limits;
+                    Reply::Done
+                }
+                Err(error) => Reply::Rejected(error.into()),
+            },
+            Command::AckFeedback(it) => {
+                let feedback = self.feedback.entry(it.client_group.clone()).or_default();
+                let acknowledged = it.runs.iter().filter(|run| feedback.items.remove(run).is_some()).count();
+                feedback.acknowledged += acknowledged as u64;
+                *self.coverage.entry("feedback acknowledged").or_default() += acknowledged as u64;
+                Reply::Done
+            }
+            Command::FeedbackFailed(it) => {
+                it.failures.iter().for_each(|failure| self.feedback_failed(&it.client_group, failure));
+                Reply::Done
+            }
+            Command::FeedbackRetry(it) => self.retry_feedback(&it.client_group, &it.selector),
+            Command::FeedbackDrop(it) => {
+                let chosen = self.selected_feedback(&it.client_group, &it.selector);
+                let feedback = self.feedback.entry(it.client_group.clone()).or_default();
+                let removed = chosen.iter().filter(|run| feedback.items.remove(run).is_some()).count();
+                feedback.discarded += removed as u64;
+                Reply::FeedbackMoved(removed as u32)
+            }
+            Command::DeleteGroup(delete) => self.delete_group(&delete.node_group),
+            Command::SetAlarms(set) => {
+                for one in &set.changes {
+                    let id = AlarmId(Position::new(self.index, self.ordinal));
+                    self.ordinal += u32::from(self.alarms.change(self.now, id, one));
+                }
+                Reply::Done
+            }
+            Command::AlarmsNotified(report) => {
+                report.deliveries.iter().for_each(|one| self.alarms.record_notification(one));
+                Reply::Done
+            }
+            Command::SilenceAlarm(silence) => {
+                self.alarms.silence(self.now, silence);
+                Reply::Done
+            }
+            Command::SetToken(set) => Reply::Changed(match set {
+                SetToken::Create(id, _) => self.tokens.insert(id.clone()),
+                SetToken::Revoke(id) => self.tokens.remove(id),
+                SetToken::Used(id) => self.tokens.contains(id),
+            }),
+            Command::RaiseLevel(raise) => {
+                let rises = raise.to > self.level.max(1);
+                self.level = self.level.max(raise.to);
+                Reply::Changed(rises)
+            }
+            Command::Deduplicated(once) => {
+                let key = RequestKey::Id { id: once.id.clone(), fingerprint: once.fingerprint };
+                self.deduplicate(&key, |model| model.command(&once.inner))
+            }
+            Command::Guarded(_) => unreachable!("the model has no tokens; `guard` tests these"),
+            Command::Audited(audited) => self.command(&audited.inner),
+            Command::Note(_) => Reply::Done,
+        }
+    }
+}
+
+/// Returns the final state of a run that must not have another attempt.
+fn forced_final_state(run: &Run) -> Option<FinalState> {
+    match run.stop {
+        Some(StopReason::Cancel) => Some(FinalState::Cancelled),
+        Some(StopReason::Terminate) => Some(FinalState::Failed),
+        None => run.superseded.then_some(FinalState::Failed),
+    }
+}
+
+fn minute(at: Timestamp) -> Timestamp {
+    Timestamp::from_millis(at.as_millis() - at.as_millis() % 60_000)
+}

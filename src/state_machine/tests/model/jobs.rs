@@ -1,0 +1,233 @@
+//! Models submitting, replacing, starting, ending and cancelling jobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::{Job, Model, Recurrence, Run, State, Upcoming};
+use crate::domain::{JobId, JobSpec, OnConflict, RunId, Schedule, Timestamp};
+use crate::state_machine::schema::command::JobRef;
+use crate::state_machine::schema::reply::{CancelReply, SubmitReply};
+use crate::state_machine::schema::row::{FinalState, SkipReason, StopReason};
+
+impl Model {
+    pub(super) fn submit(&mut self, spec: &Arc<JobSpec>) -> SubmitReply {
+        let key = (spec.node_group.clone(), spec.task_id.clone());
+        let holder =
+            self.keys.get(&key).copied().filter(|job| self.jobs.get(job).is_some_and(Job::is_active));
+        match (holder, spec.on_conflict) {
+            (None, _) => {
+                let job = JobId(self.next_id());
+                self.groups.insert(spec.node_group.clone());
+                self.counts(&spec.node_group).received += 1;
+                self.keys.insert(key, job);
+                let new = Job {
+                    spec: Arc::clone(spec),
+                    revision: 1,
+                    schedule_revision: 1,
+                    next_number: 0,
+                    runs: BTreeMap::new(),
+                    recurrence: None,
+                    active: true,
+                    suspended: false,
+                };
+                self.jobs.insert(job, new);
+                self.start(job);
+                SubmitReply::Accepted(job)
+            }
+            (Some(job), OnConflict::Ignore) => SubmitReply::Exists(job),
+            (Some(job), OnConflict::Reject) => SubmitReply::Conflict(job),
+            (Some(job), OnConflict::Replace) if self.is_unchanged(job, spec) => {
+                self.coverage("unchanged");
+                SubmitReply::Unchanged(job, self.jobs[&job].revision)
+            }
+            (Some(job), OnConflict::Replace) => {
+                self.settle_all_due(job);
+                if self.jobs[&job].is_active() { self.replace(job, spec) } else { self.submit(spec) }
+            }
+        }
+    }
+
+    fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitReply {
+        let now = self.now;
+        let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
+        job.recurrence = None;
+        let mut ended = Vec::new();
+        for (number, run) in job.runs.iter_mut().filter(|(_, run)| run.is_active()) {
+            if run.execution().is_some() {
+                run.superseded = true;
+            } else {
+                let skipped = FinalState::Skipped { reason: SkipReason::Superseded, last: run.due, count: 1 };
+                let cut_short =
+                    if run.retry.planned.is_some() { FinalState::Dead } else { FinalState::Failed };
+                let final_state = if run.executions == 0 { skipped } else { cut_short };
+                (run.state, run.retry.is_protected) =
+                    (State::Ended(final_state, now), final_state == FinalState::Dead);
+                ended.push(RunId { job: id, number: *number });
+            }
+        }
+        ended.into_iter().for_each(|run| self.create_feedback(run));
+        let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
+        (job.spec, job.revision) = (Arc::clone(spec), job.revision + 1);
+        job.schedule_revision = job.revision;
+        let revision = job.revision;
+        let one_shot = matches!(spec.schedule, Schedule::RealTime | Schedule::TriggerTime(_));
+        if one_shot && job.active_runs() > 0 {
+            job.recurrence = Some(Recurrence::new(now, Upcoming::Stopped { restart: true }));
+            self.coverage("replaced while executing");
+        } else {
+            self.start(id);
+        }
+        if self.is_extended() {
+            // The line in the job log consumes an id.
+            self.next_id();
+        }
+        SubmitReply::Replaced(id, revision)
+    }
+
+    /// Starts the schedule of the newest revision.
+    fn start(&mut self, id: JobId) {
+        let now = self.now;
+        let job = self.jobs.get_mut(&id).expect("the job exists");
+        let next = match &job.spec.schedule {
+            Schedule::RealTime => return self.create_run(id, now, false),
+            Schedule::TriggerTime(at) => {
+                let due = (*at).max(now);
+                return self.create_run(id, due, false);
+            }
+            Schedule::Cron(_) => Upcoming::Planned { ahead: Vec::new(), ended: false },
+            Schedule::Repeat(it) => {
+                let next = it.first.unwrap_or(now).max(now);
+                Upcoming::Interval { next, interval: it.interval, remaining: it.count }
+            }
+        };
+        job.recurrence = Some(Recurrence::new(now, next));
+    }
+
+    /// Creates a run of the newest revision.
+    pub(super) fn create_run(&mut self, id: JobId, due: Timestamp, manual: bool) {
+        let now = self.now;
+        let job = self.jobs.get_mut(&id).expect("the job exists");
+        let is_suspended = job.suspended && !manual;
+        let state = match due <= now {
+            true if is_suspended => State::Suspended(None),
+            true => State::Ready,
+            false if is_suspended => State::Suspended(Some(due)),
+            false => State::Waiting(due),
+        };
+        let run = Run {
+            spec: Arc::clone(&job.spec),
+            group: job.spec.node_group.clone(),
+            revision: job.revision,
+            due,
+            manual,
+            start_by: job.spec.start_deadline.filter(|_| !manual).map(|deadline| due + deadline),
+            state,
+            executions: 0,
+            retries: 0,
+            reclaims: 0,
+            stop: None,
+            superseded: false,
+            ignores_suspension: manual && job.suspended,
+            recorded: BTreeSet::new(),
+            retry: Default::default(),
+        };
+        job.runs.insert(job.next_number, run);
+        job.next_number += 1;
+    }
+
+    pub(super) fn end(&mut self, run: RunId, final_state: FinalState) {
+        let is_retry = self.run(run).is_some_and(|run| run.retry.planned.is_some() && run.stop.is_none());
+        self.end_as(
+            run,
+            if is_retry && final_state == FinalState::Failed { FinalState::Dead } else { final_state },
+        );
+    }
+
+    pub(super) fn end_as(&mut self, run: RunId, final_state: FinalState) {
+        let now = self.now;
+        match final_state {
+            FinalState::Dead => self.coverage("dead"),
+            FinalState::Skipped { reason: SkipReason::DeadlinePassed, .. } => {
+                self.coverage("deadline passed")
+            }
+            FinalState::Skipped { .. }
+            | FinalState::Succeeded
+            | FinalState::Failed
+            | FinalState::Cancelled => {}
+        }
+        let is_protected = final_state == FinalState::Dead && self.is_extended();
+        if let Some(live) = self.run_mut(run) {
+            (live.state, live.retry.is_protected) = (State::Ended(final_state, now), is_protected);
+        }
+        self.create_feedback(run);
+        self.end_job_if_done(run.job);
+    }
+
+    /// If the job has no active run and no further occurrence, ends it or starts its pending one-shot
+    /// revision.
+    pub(super) fn end_job_if_done(&mut self, id: JobId) {
+        let now = self.now;
+        let Some(job) = self.jobs.get_mut(&id) else { return };
+        if !job.active || job.active_runs() > 0 {
+            return;
+        }
+        match &job.recurrence {
+            Some(Recurrence { next: Upcoming::Stopped { restart: true }, .. }) => {
+                job.recurrence = None;
+                self.start(id);
+            }
+            Some(recurrence) if recurrence.is_exhausted() => {
+                (job.recurrence, job.active, job.suspended) = (None, false, false);
+                self.ends.retain(|(_, ended)| *ended != id);
+                self.ends.insert((now, id));
+            }
+            Some(_) => {}
+            None => (job.active, job.suspended) = (false, false),
+        }
+    }
+
+    pub(super) fn run_mut(&mut self, run: RunId) -> Option<&mut Run> {
+        self.jobs.get_mut(&run.job)?.runs.get_mut(&run.number)
+    }
+
+    pub(super) fn run(&self, run: RunId) -> Option<&Run> {
+        self.jobs.get(&run.job)?.runs.get(&run.number)
+    }
+
+    pub(super) fn cancel(&mut self, job: &JobRef) -> CancelReply {
+        let Some(id) = self.find_job(job) else { return CancelReply::NotFound };
+        self.settle_all_due(id);
+        if !self.jobs[&id].active {
+            return CancelReply::AlreadyFinished(id, self.jobs[&id].last_final_state());
+        }
+        // The line in the job log consumes an id.
+        self.next_id();
+        let job = self.jobs.get_mut(&id).expect("the job was looked up above");
+        if let Some(recurrence) = &mut job.recurrence {
+            recurrence.next = Upcoming::Stopped { restart: false };
+        }
+        let (mut was_dispatched, mut ended) = (false, Vec::new());
+        for number in job.active_run_numbers() {
+            let run = job.runs.get_mut(&number).expect("the run is active");
+            was_dispatched |= run.executions > 0;
+            match run.execution() {
+                Some(_) => run.stop = Some(StopReason::Cancel),
+                None => {
+                    run.state = State::Ended(FinalState::Cancelled, self.now);
+                    ended.push(RunId { job: id, number });
+                }
+            }
+        }
+        ended.into_iter().for_each(|run| self.create_feedback(run));
+        self.end_job_if_done(id);
+        if was_dispatched { CancelReply::CancelRequested(id) } else { CancelReply::Cancelled(id) }
+    }
+
+    pub(super) fn find_job(&self, job: &JobRef) -> Option<JobId> {
+        let id = match job {
+            JobRef::Id(job) => Some(*job),
+            JobRef::Key(group, task) => self.keys.get(&(group.clone(), task.clone())).copied(),
+        };
+        id.filter(|id| self.jobs.contains_key(id))
+    }
+}

@@ -1,0 +1,159 @@
+//! The model of feature level 7: resolved runs, queued retries, protected dead runs and unchanged replacements.
+
+use super::{Model, Recurrence, State, Upcoming};
+use crate::domain::{JobId, JobSpec, RunId, Schedule, Timestamp};
+use crate::state_machine::schema::command::RunRef;
+use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};
+use crate::state_machine::schema::row::FinalState;
+
+const QUEUED: State = State::Waiting(Timestamp::MAX);
+
+#[derive(Clone, Debug, Default)]
+pub(in crate::state_machine::tests) struct RetryState {
+    pub(in crate::state_machine::tests) planned: Option<Timestamp>,
+    pub(in crate::state_machine::tests) retried_by: Option<u64>,
+    pub(in crate::state_machine::tests) dismissed: bool,
+    /// Whether the run is exempt from the limits for finished runs.
+    pub(super) is_protected: bool,
+    resolves: Option<u64>,
+    is_withdrawn: bool,
+}
+
+impl Model {
+    pub(super) fn is_extended(&self) -> bool {
+        self.level >= EXTENSIONS
+    }
+
+    pub(super) fn is_unchanged(&self, id: JobId, spec: &JobSpec) -> bool {
+        let job = &self.jobs[&id];
+        let mut old = JobSpec { on_conflict: spec.on_conflict, ..JobSpec::clone(&job.spec) };
+        if let (Schedule::Repeat(old), Schedule::Repeat(new)) = (&mut old.schedule, &spec.schedule)
+            && new.first.is_none()
+        {
+            old.first.take_if(|first| *first <= self.now);
+        }
+        let is_scheduled =
+            job.recurrence.as_ref().is_some_and(|it| !matches!(it.next, Upcoming::Stopped { .. }));
+        self.is_extended() && is_scheduled && old == *spec
+    }
+
+    /// Returns the reason why a bulk retry skips the run, if there is one.
+    fn resolved(&self, id: RunId) -> Option<Rejection> {
+        let rerun = &self.run(id).filter(|run| !run.is_active())?.retry;
+        let next = self.run(RunId { number: id.number + 1, ..id });
+        let ran_again = !self.jobs[&id.job].spec.is_periodic() && next.is_some_and(|run| run.manual);
+        match rerun.retried_by {
+            Some(_) => Some(Rejection::AlreadyRetried(id)),
+            None if rerun.dismissed => Some(Rejection::AlreadyDismissed(id)),
+            None => (ran_again && !rerun.is_withdrawn).then_some(Rejection::AlreadyRetried(id)),
+        }
+    }
+
+    pub(super) fn retry_unresolved(&mut self, id: RunId) -> Reply {
+        let Some(rejection) = self.resolved(id) else { return self.retry(id) };
+        self.coverage("resolved run skipped");
+        Reply::Rejected(rejection)
+    }
+
+    /// Creates a manual run that repeats `id`. A retry passes the original's scheduled time.
+    pub(super) fn create_retry(&mut self, id: RunId, planned: Option<Timestamp>) -> Result<RunId, Rejection> {
+        let resolves = self.resolved(id).is_none().then_some(id.number);
+        let job = &self.jobs[&id.job];
+        let is_queued = planned.is_some() && job.spec.rely_on_previous_cycle && job.active_runs() > 0;
+        let new = self.create_manual_run(id.job)?;
+        self.run_mut(id).expect("the original run exists").retry.retried_by = Some(new.number);
+        let run = self.run_mut(new).expect("the run was created above");
+        run.retry = RetryState { planned, resolves, ..RetryState::default() };
+        if is_queued {
+            run.state = QUEUED;
+            self.coverage("retry queued");
+        }
+        Ok(new)
+    }
+
+    /// Recreates the recurrence of a periodic job whose schedule has ended, so that it can have several
+    /// active runs.
+    pub(super) fn allow_several(&mut self, id: JobId) {
+        let now = self.now;
+        let job = self.jobs.get_mut(&id).expect("the job is active");
+        let settled = job.runs.values().rfind(|run| !run.manual).map_or(now, |run| match run.state {
+            State::Ended(FinalState::Skipped { last, .. }, _) => last,
+            _ => run.due,
+        });
+        job.recurrence = Some(Recurrence::new(settled, Upcoming::Stopped { restart: false }));
+        self.coverage("several retries after the schedule");
+    }
+
+    pub(super) fn dismiss(&mut self, run: &RunRef) -> Reply {
+        let id = match run {
+            RunRef::Id(id) => *id,
+            RunRef::LastDead(job) => match self.last_dead(job) {
+                Ok(id) => id,
+                Err(rejection) => return Reply::Rejected(rejection),
+            },
+        };
+        let Some(run) = self.run_mut(id) else { return Reply::Rejected(Rejection::UnknownRun(id)) };
+        Reply::Rejected(match run.state {
+            State::Ended(FinalState::Dead, _) if run.retry.retried_by.is_some() => {
+                Rejection::AlreadyRetried(id)
+            }
+            State::Ended(FinalState::Dead, _) if run.retry.dismissed => Rejection::AlreadyDismissed(id),
+            State::Ended(FinalState::Dead, _) => {
+                (run.retry.dismissed, run.retry.is_protected) = (true, false);
+                // The line in the job log consumes an id.
+                self.next_id();
+                self.coverage("dismissed");
+                return Reply::Operation(OperationReply::Dismissed(id));
+            }
+            _ => Rejection::NotDead(id),
+        })
+    }
+
+    /// Runs after each command. Finished retries resolve their original runs or return them to the dead
+    /// queue, and queued retries start.
+    pub(super) fn settle_retries(&mut self) {
+        let mut reached = Vec::new();
+        for job in self.jobs.values_mut() {
+            let ended = job.runs.iter_mut().filter(|(_, run)| !run.is_active());
+            let ended: Vec<(u64, u64, u32)> = ended
+                .filter_map(|(number, run)| Some((*number, run.retry.resolves.take()?, run.executions)))
+                .collect();
+            for (retry, original, executions) in ended {
+                let Some(original) = job.runs.get_mut(&original).map(|run| &mut run.retry) else { continue };
+                if executions == 0 && original.retried_by == Some(retry) {
+                    (original.retried_by, original.is_withdrawn) = (None, true);
+                    reached.push("retry withdrawn");
+                } else {
+                    original.is_protected = false;
+                }
+            }
+            if let Some(first) =
+                job.runs.values_mut().find(|run| run.is_active()).filter(|run| run.state == QUEUED)
+            {
+                first.state = State::Ready;
+                reached.push("queued retry started");
+            }
+        }
+        reached.into_iter().for_each(|case| self.coverage(case));
+    }
+
+    pub(super) fn release_old_dead_runs(&mut self) {
+        let (oldest, old) =
+            (self.now - self.limits.extension.dead_kept, self.now - self.limits.finished_kept);
+        let mut reached = Vec::new();
+        for run in self.jobs.values_mut().flat_map(|job| job.runs.values_mut()) {
+            match run.state {
+                State::Ended(_, at) if run.retry.is_protected && at < oldest => {
+                    run.retry.is_protected = false;
+                    reached.push("dead run released");
+                }
+                State::Ended(_, at) if run.retry.is_protected && at < old => {
+                    reached.push("dead run protected")
+                }
+                _ => {}
+            }
+        }
+        reached.into_iter().for_each(|case| self.coverage(case));
+    }
+}

@@ -1,0 +1,142 @@
+//! Tests that a restore from any state satisfies all invariants and leaves no overdue work to run.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes};
+
+use super::memory_base::MemoryBase;
+use super::scenario_runner;
+use super::scenarios::SCRIPTS;
+use crate::domain::{Millis, Position, Timestamp};
+use crate::state_machine::schema::codec;
+use crate::state_machine::{
+    IdFloor, Inventory, InventoryBuilder, Key, LogEntry, MissedPolicy, Restore, StateMachine,
+};
+
+/// The time between the last entry and the restore, in which many runs become due.
+const DOWNTIME: Millis = Millis::from_secs(7);
+
+fn flush_to_new_base(machine: &mut StateMachine) -> Arc<MemoryBase> {
+    let base = Arc::new(MemoryBase::default());
+    if let Some(buffer) = machine.seal() {
+        base.write(&buffer);
+        machine.flushed(&buffer);
+    }
+    base
+}
+
+/// Applies a log to a new state machine, and restores the resulting state.
+fn restored(log: &[(u64, LogEntry)], missed: MissedPolicy) -> (StateMachine, Timestamp) {
+    let mut old = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
+    for (index, entry) in log {
+        old.apply(*index, entry).unwrap();
+    }
+    let mut machine = StateMachine::open(flush_to_new_base(&mut old)).unwrap();
+    let now = machine.now() + DOWNTIME;
+    // One scenario ends in the year 9999, for which no ids are left.
+    machine.raise_ids(now.min(REFERENCE_TIME).into()).unwrap();
+    let mut work = Restore::new(now, missed);
+    while work.step(&mut machine).unwrap() {}
+    (machine, now)
+}
+
+fn check(log: &[(u64, LogEntry)], name: &str) {
+    for missed in [MissedPolicy::Skip, MissedPolicy::RunLate] {
+        let (machine, now) = restored(log, missed);
+        assert_eq!(machine.check().unwrap(), [], "{name}, {missed:?}, after {} entries", log.len());
+        let indexes = machine.tables().indexes();
+        assert_eq!(indexes.executing(), 0, "{name}");
+        if missed == MissedPolicy::Skip {
+            assert_eq!(indexes.ready_groups().count(), 0, "{name}: no run may be ready");
+            assert_eq!(indexes.due(now).count(), 0, "{name}: no run may be due");
+        }
+    }
+}
+
+#[test]
+fn restore_keeps_invariants_and_runs_nothing_overdue() {
+    for (name, script) in SCRIPTS {
+        check(&scenario_runner::log_of(script), name);
+    }
+    let mut rest = Bytes::from_static(include_bytes!("../testdata/released_1.log"));
+    let mut log = Vec::new();
+    while rest.has_remaining() {
+        let index = rest.get_u64_le();
+        let length = rest.get_u32_le() as usize;
+        log.push((index, codec::decode_entry(rest.split_to(length)).unwrap()));
+        rest.advance(8);
+        if log.len() % 25 == 0 {
+            check(&log, "random commands");
+        }
+    }
+    assert!(log.len() > 200, "the released log has only {} entries", log.len());
+}
+
+#[test]
+fn restore_leaves_future_runs_unchanged() {
+    let log = scenario_runner::log_of(
+        "at 1 submit t1 trade at=9000000 , t2 trade payload=x at=9000000 , t3 trade at=8000000",
+    );
+    let mut old = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
+    log.iter().for_each(|(index, entry)| drop(old.apply(*index, entry).unwrap()));
+    let (new, _) = restored(&log, MissedPolicy::Skip);
+    assert_eq!(inventory(&new), inventory(&old));
+    assert_eq!(inventory(&new).queues["trade"].waiting, 3);
+}
+
+/// 2027-01-01T00:00:00Z.
+const REFERENCE_TIME: Timestamp = Timestamp::from_millis(1_798_761_600_000);
+
+fn after(seconds: u64) -> Timestamp {
+    REFERENCE_TIME + Millis::from_secs(seconds)
+}
+
+/// Returns the state of a cluster that applied entry `index` at time `at`.
+fn snapshot_at(index: u64, at: Timestamp) -> StateMachine {
+    let mut machine = StateMachine::open(Arc::new(MemoryBase::default())).unwrap();
+    machine.apply(index, &LogEntry { at, commands: Vec::new() }).unwrap();
+    machine
+}
+
+#[test]
+fn a_later_restore_starts_at_higher_ids_whichever_snapshot_it_uses() {
+    let from_older = snapshot_at(10, after(0)).raise_ids(after(3600).into()).unwrap();
+    let mut restored = snapshot_at(20, after(3000));
+    let from_newer = restored.raise_ids(after(3610).into()).unwrap();
+    restored.apply(500, &LogEntry { at: after(3615), commands: Vec::new() }).unwrap();
+    let from_restored = restored.raise_ids(after(3620).into()).unwrap();
+    let from_older_again = snapshot_at(10, after(0)).raise_ids(after(3630).into()).unwrap();
+    let starts = [from_older, from_newer, from_restored, from_older_again];
+    assert!(starts.is_sorted_by(|earlier, later| earlier + 100_000 <= *later), "{starts:?}");
+}
+
+#[test]
+fn ids_rise_above_the_snapshot_when_the_clock_is_behind() {
+    let mut machine = snapshot_at(10, after(0));
+    let first = machine.raise_ids(after(3600).into()).unwrap();
+    machine.apply(500, &LogEntry { at: after(3700), commands: Vec::new() }).unwrap();
+    assert!(machine.raise_ids(after(0).into()).unwrap() > first + 3600 * 10_000);
+}
+
+#[test]
+fn a_floor_raises_the_ids_of_this_and_later_restores_within_the_signed_range() {
+    let above_token = 1 << 62;
+    let mut machine = snapshot_at(10, after(0));
+    let index = machine.raise_ids(IdFloor { now: after(1), above_token }).unwrap();
+    assert!(Position::new(index + 1, 0).as_u64() > above_token);
+    assert!(machine.raise_ids(after(2).into()).unwrap() > index);
+    assert!(machine.raise_ids(IdFloor { now: after(3), above_token: 1 << 63 }).is_err());
+    let in_26_years = after(26 * 365 * 24 * 3600);
+    assert!(snapshot_at(10, after(0)).raise_ids(in_26_years.into()).is_ok());
+}
+
+/// Returns the inventory of all tables except the cluster-wide metadata.
+fn inventory(machine: &StateMachine) -> Inventory {
+    let mut tally = InventoryBuilder::default();
+    for row in machine.tables().scan(Bound::Excluded(&Key::Meta), &Key::end()) {
+        let (key, row) = row.unwrap();
+        tally.add(&key.to_bytes(), &codec::encode_row(&row)).unwrap();
+    }
+    tally.finish()
+}

@@ -1,0 +1,82 @@
+//! The inputs and outputs of the session state machine.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::samples::ProcessUsage;
+use crate::domain::{ExecutionId, Millis};
+use crate::protocol::{Reason, pb};
+use crate::tasktracker::StopCause;
+use crate::tasktracker::pool::EndedExecution;
+use pb::session_request::Message as ToCluster;
+use pb::session_response::Message as FromCluster;
+
+/// The description of this TaskTracker that is sent in the hello.
+#[derive(Clone, Debug)]
+pub(in crate::tasktracker) struct TaskTrackerInfo {
+    pub(in crate::tasktracker) node_group: String,
+    pub(in crate::tasktracker) identity: String,
+    pub(in crate::tasktracker) start_number: u64,
+    pub(in crate::tasktracker) capacity: u32,
+    /// The job kinds that it runs. Empty means all.
+    pub(in crate::tasktracker) kinds: Vec<String>,
+    pub(in crate::tasktracker) host: String,
+    pub(in crate::tasktracker) pid: u32,
+}
+
+/// An input of the session.
+#[derive(Debug)]
+pub(in crate::tasktracker) enum Event {
+    /// A stream is being opened. Its first message must be the hello.
+    Opened,
+    /// A message arrived from the cluster.
+    Received(FromCluster),
+    /// The stream ended.
+    StreamLost,
+    /// An execution finished, with its last log lines.
+    Ended(EndedExecution, Vec<pb::BizLogLine>),
+    /// User code wrote log lines.
+    Lines(ExecutionId, Vec<pb::BizLogLine>),
+    /// User code reported its progress.
+    Progress(Vec<pb::ExecutionProgress>),
+    /// A minute has ended, with the process's resource usage.
+    Minute(ProcessUsage),
+    /// Stop accepting work, finish the running executions and exit. Executions still running after `timeout`
+    /// are interrupted.
+    Drain { timeout: Millis },
+    /// The TaskTracker's own process changed the concurrency.
+    Concurrency(u32),
+    /// The host is too busy for new work, for this reason. `None` resumes.
+    Pause(Option<String>),
+}
+
+/// An action that the event loop must perform. Effects are performed in order.
+#[derive(Debug, PartialEq)]
+pub(in crate::tasktracker) enum Effect {
+    Send(ToCluster),
+    /// Start an execution. The payload has been moved out of the push, so the runner is its only owner.
+    Start(Arc<pb::JobPush>, Bytes),
+    Stop(ExecutionId, StopCause),
+    Kill(ExecutionId),
+    /// Save a result in the FailStore.
+    SaveResult((u64, Bytes)),
+    /// Save an execution's log lines beside its result.
+    SaveLines((u64, Bytes)),
+    /// Remove the acknowledged results of these executions from the FailStore.
+    RemoveResults(Vec<u64>),
+    /// Set the maximum number of log bytes per execution.
+    LimitLines(u64),
+    /// Close the stream and open another, after a delay if one is given.
+    Reopen {
+        why: String,
+        after: Option<Millis>,
+    },
+    /// The cluster rejected this TaskTracker permanently.
+    GiveUp {
+        reason: Option<Reason>,
+        message: String,
+    },
+    /// The drain is complete: close the stream and exit.
+    Finished,
+}

@@ -1,0 +1,73 @@
+//! Handles requests from the TaskTracker's own process: change the concurrency, pause, terminate executions,
+//! and read the state.
+
+use super::events::Effect;
+use super::heartbeat::plus;
+use super::{Phase, Session, ToCluster};
+use crate::domain::{ExecutionId, Millis};
+use crate::protocol::pb;
+use crate::tasktracker::StopCause;
+use crate::tasktracker::handle::{RunningJob, TaskTrackerState};
+
+impl Session {
+    /// Sets the TaskTracker's own concurrency. The hello of the next stream also carries it.
+    pub(super) fn set_concurrency(&mut self, slots: u32, effects: &mut Vec<Effect>) {
+        self.info.capacity = slots;
+        self.must_report_slots = true;
+        if self.phase == Phase::Attached {
+            effects.push(Effect::Send(ToCluster::Resize(pb::Resize { slots })));
+        }
+    }
+
+    /// Stops accepting new work for `reason`, or resumes if it is `None`.
+    pub(super) fn pause(&mut self, reason: Option<String>) {
+        self.paused = reason;
+        self.must_report_slots = true;
+    }
+
+    /// Asks the executions that match an execution id, run id or job id to stop. Returns how many matched.
+    pub(in crate::tasktracker) fn terminate(
+        &mut self,
+        id: &str,
+        reason: &str,
+        now: Millis,
+        effects: &mut Vec<Effect>,
+    ) -> usize {
+        let is_match = |(execution, running): &(&u64, &super::Running)| {
+            running.push.run_id == id
+                || running.push.job_id == id
+                || ExecutionId::from_u64(**execution).to_string() == id
+        };
+        let matched: Vec<u64> =
+            self.running.iter().filter(is_match).map(|(execution, _)| *execution).collect();
+        for execution in &matched {
+            self.stop(*execution, StopCause::Terminated(reason.into()), plus(now, self.grace), effects);
+        }
+        matched.len()
+    }
+
+    pub(in crate::tasktracker) fn state(&self, now: Millis) -> TaskTrackerState {
+        let job = |(execution, running): (&u64, &super::Running)| RunningJob {
+            execution_id: ExecutionId::from_u64(*execution).to_string(),
+            job_id: running.push.job_id.clone(),
+            run_id: running.push.run_id.clone(),
+            task_id: running.push.task_id.clone(),
+            kind: running.push.kind.clone(),
+            attempt: running.push.attempt,
+            running_ms: now.get().saturating_sub(running.since.get()),
+            stopping: running.stopping.as_ref().map(ToString::to_string),
+        };
+        TaskTrackerState {
+            identity: self.info.identity.clone(),
+            node_group: self.info.node_group.clone(),
+            attached: self.phase == Phase::Attached,
+            slots: self.slots.unwrap_or(self.info.capacity),
+            free_slots: self.free_slots(),
+            paused: self.paused.clone(),
+            cut_off: self.cut_off,
+            draining: self.draining.is_some(),
+            results_owed: self.unacknowledged.len(),
+            running: self.running.iter().map(job).collect(),
+        }
+    }
+}
