@@ -10,12 +10,12 @@ export RAFTSMAN_TOOLS ?= $(CACHE)/tools
 
 # Links the libraries that `make setup` built, instead of compiling RocksDB and jemalloc in each target directory. The paths are
 # looked up when a command runs, because they do not exist before `setup`. ROCKSDB_LIB_DIR and JEMALLOC_OVERRIDE override them.
-ROCKS := ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR="$${ROCKSDB_LIB_DIR:-$$(scripts/rocksdb-cache.sh)}" \
-	JEMALLOC_OVERRIDE="$${JEMALLOC_OVERRIDE:-$$(scripts/jemalloc-cache.sh)}"
-FOR_TESTS := $(ROCKS) scripts/cargo-for-tests.sh
+ROCKS := ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR="$${ROCKSDB_LIB_DIR:-$$(scripts/build/rocksdb-cache.sh)}" \
+	JEMALLOC_OVERRIDE="$${JEMALLOC_OVERRIDE:-$$(scripts/build/jemalloc-cache.sh)}"
+FOR_TESTS := $(ROCKS) scripts/build/cargo-for-tests.sh
 TESTED := $(CARGO_TARGET_DIR)/tests/release
 BENCH := cargo bench --profile dist
-END_TO_END := program="$$($(ROCKS) scripts/dist.sh bench end_to_end)" && "$$program"
+END_TO_END := program="$$($(ROCKS) scripts/build/dist.sh bench end_to_end)" && "$$program"
 SEPARATE_CRATES := proto/generator benches/peers
 GENERATOR := cargo run --quiet --locked --manifest-path proto/generator/Cargo.toml --
 PREFIX ?= /usr/local
@@ -58,9 +58,9 @@ demo: build ## run three JobTrackers and two TaskTrackers, kill leaders, and ver
 
 # It does not depend on `setup`, so that a first build compiles RocksDB, jemalloc and the Rust dependencies at the same time.
 build: claim ## build the raftsman binary
-	scripts/setup.sh --no-libraries
-	scripts/with-libraries.sh cargo build --release --features server
-	scripts/write-cargo-config.sh
+	scripts/build/setup.sh --no-libraries
+	scripts/build/with-libraries.sh cargo build --release --features server
+	scripts/build/write-cargo-config.sh
 
 # One cargo command, so that all tests share one build.
 test: setup ## run the tests that need no root or other machines; 9 min after the build (ONLY=part of a test name)
@@ -74,11 +74,11 @@ lint: setup ## check formatting, lints, generated code, dependencies, the protoc
 	for crate in $(SEPARATE_CRATES); do cargo fmt --check --manifest-path $$crate/Cargo.toml || exit 1; done
 	$(GENERATOR) --check
 	$(FOR_TESTS) clippy -p raftsman -p jepsen-style-tests $(EVERYTHING) --all-targets -- -D warnings
-	scripts/lint-dependencies.sh
-	scripts/lint-protocol.sh
-	scripts/lint-scripts.sh
-	scripts/lint-console.sh
-	scripts/lint-sdk.sh
+	scripts/lint/lint-dependencies.sh
+	scripts/lint/lint-protocol.sh
+	scripts/lint/lint-scripts.sh
+	scripts/lint/lint-console.sh
+	scripts/lint/lint-sdk.sh
 
 fix: setup proto ## format, apply clippy's fixes, and update generated code and snapshots
 	$(FOR_TESTS) clippy --fix --allow-dirty --allow-staged --features server --all-targets
@@ -90,13 +90,13 @@ fix: setup proto ## format, apply clippy's fixes, and update generated code and 
 # It checks the prerequisites before it builds, and writes only to PREFIX and the cache.
 install: ## build the fully optimised binary and install it (PREFIX=/usr/local)
 	packaging/install.sh --check "$(DESTDIR)$(PREFIX)"
-	scripts/setup.sh --check
-	scripts/claim-target-dir.sh
-	program="$$(scripts/with-libraries.sh scripts/dist.sh bin raftsman)" \
+	scripts/build/setup.sh --check
+	scripts/build/claim-target-dir.sh
+	program="$$(scripts/build/with-libraries.sh scripts/build/dist.sh bin raftsman)" \
 		&& packaging/install.sh "$$program" "$(DESTDIR)$(PREFIX)"
 
 setup: claim ## install missing system packages, build RocksDB and jemalloc once, and configure plain cargo
-	scripts/setup.sh
+	scripts/build/setup.sh
 
 ##@ Code generation and packaging
 
@@ -104,20 +104,20 @@ proto: claim ## regenerate the Rust code from the protos
 	$(GENERATOR)
 
 package: $(if $(RELEASE),build,setup) ## build a Debian package and an archive (RELEASE=1: from the binary of `make build`)
-	program=$(if $(RELEASE),$(RAFTSMAN),"$$($(ROCKS) scripts/dist.sh bin raftsman)") \
+	program=$(if $(RELEASE),$(RAFTSMAN),"$$($(ROCKS) scripts/build/dist.sh bin raftsman)") \
 		&& $(if $(RELEASE),LEVEL=1) packaging/build.sh "$$program" "$(CARGO_TARGET_DIR)/package"
 
 ##@ More tests (times exclude the build)
 
 test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 8 min (BINARY=, PARTS="stories pages")
-	scripts/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
+	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
 test-sdk: $(if $(BINARY),,build) ## run the conformance tests on every packaged SDK; 5 min (BINARY=, SDK="go rust")
-	$(ROCKS) scripts/test-sdk.sh $(or $(BINARY),$(RAFTSMAN)) $(SDK)
+	$(ROCKS) scripts/test/test-sdk.sh $(or $(BINARY),$(RAFTSMAN)) $(SDK)
 
 # It selects the packages of `make test` and one test, so that cargo resolves the same features and compiles nothing twice.
 test-upgrade: build ## check data, SDKs, protocol and rolling upgrades against the releases; 4 min, needs root (PARTS="fixtures rust")
-	scripts/setup-faults.sh
+	scripts/test/setup-faults.sh
 	$(FOR_TESTS) build -p raftsman -p jepsen-style-tests --features raftsman/server --bin jst --test docs
 	tests/released/test-upgrade.sh $(RAFTSMAN) "$(TESTED)/jst" $(PARTS)
 
@@ -125,14 +125,14 @@ test-package: package ## install the package in a minimal Debian and start three
 	packaging/test.sh "$(CARGO_TARGET_DIR)"/package/*.deb
 
 test-containers: $(if $(BINARY),,build) ## check the Dockerfile, compose files and Helm chart; 2 min (BINARY=)
-	scripts/test-containers.sh $(or $(BINARY),$(RAFTSMAN))
+	scripts/test/test-containers.sh $(or $(BINARY),$(RAFTSMAN))
 
 test-monitoring: $(if $(BINARY),,build) ## check the alert rules and dashboard against Prometheus; 1 min (BINARY=)
-	scripts/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))
+	scripts/test/test-monitoring.sh $(or $(BINARY),$(RAFTSMAN))
 
 test-git: setup ## use the last commit as a git dependency and with `cargo install --git`; 5 min after `make test`
-	scripts/test-git-install.sh sdk
-	$(ROCKS) scripts/test-git-install.sh binary
+	scripts/test/test-git-install.sh sdk
+	$(ROCKS) scripts/test/test-git-install.sh binary
 
 long: setup ## run the randomized and crash tests for much longer than `make test` (SEEDS=, CYCLES=)
 	RAFTSMAN_SEEDS=$(or $(SEEDS),5000) cargo test --release --no-default-features --features machine --lib simulation -- --nocapture
@@ -146,7 +146,7 @@ long: setup ## run the randomized and crash tests for much longer than `make tes
 SIMULATION_SECONDS := 90
 CLUSTER_SECONDS := 270
 jepsen: fault-binaries simulation-binary ## run the simulation, real clusters under faults, failpoints and planted bugs; 8 min, needs root (SEED=)
-	scripts/setup-faults.sh
+	scripts/test/setup-faults.sh
 	cargo test --no-default-features --features machine,planted-bugs --lib simulation::planted
 	@echo "seed $(SEED)"
 	$(SIMULATION) --regressions jepsen-style-tests/seeds/regressions.txt --seconds $(SIMULATION_SECONDS) --at-least 40 --from 0 --minimise
@@ -165,12 +165,12 @@ test-damage: $(if $(BINARY),,build) ## combine a corrupt file, a lagging node an
 	"$(TESTED)/jst" damage --runs $(or $(RUNS),200) --jobs $(or $(JOBS),4) --seed $(or $(FROM),0) --binary $(or $(BINARY),$(RAFTSMAN))
 
 failpoints: fault-binaries ## panic at every failpoint and check that the cluster recovers; needs root
-	scripts/setup-faults.sh
+	scripts/test/setup-faults.sh
 	$(FAULT_BINARIES)/jst failpoints --binary $(FAULT_BINARIES)/raftsman
 
 planted: SIMULATION_FEATURES := simulation,planted-bugs
 planted: fault-binaries simulation-binary ## enable each planted bug and check that it is detected; needs root
-	scripts/setup-faults.sh
+	scripts/test/setup-faults.sh
 	cp $(SIMULATION) $(FAULT_BINARIES)
 	cargo test --features planted-bugs --lib fail_store::planted
 	$(FAULT_BINARIES)/jst planted --binary $(FAULT_BINARIES)/raftsman --simulation $(FAULT_BINARIES)/raftsman-simulation $(if $(SOUND),--sound)
@@ -179,10 +179,10 @@ soak: build ## run real clusters under faults repeatedly and record the result i
 	cargo run --release -p jepsen-style-tests -- soak --hours $(or $(HOURS),1) --commit $$(git rev-parse --short HEAD)
 
 fuzz: setup ## fuzz every parser of untrusted input, guided by coverage (SECONDS= per target, TARGETS=)
-	$(ROCKS) scripts/fuzz.sh $(or $(SECONDS),15) $(TARGETS)
+	$(ROCKS) scripts/test/fuzz.sh $(or $(SECONDS),15) $(TARGETS)
 
 fuzz-http: build ## fuzz the HTTP API from its OpenAPI document; 3 min (SECONDS=, SEED=)
-	scripts/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
+	scripts/test/fuzz-http.sh $(RAFTSMAN) $(SECONDS)
 
 ##@ Benchmarks (see benches/README.md)
 
@@ -206,7 +206,7 @@ bench-scale: setup ## measure a million waiting runs and cron jobs, with 100,000
 	$(ROCKS) $(BENCH) --features server --bench scale -- $(ARGS)
 
 bench-peers: setup ## run the same workload on RabbitMQ, NATS, etcd, PostgreSQL and BullMQ, interleaved (ARGS="--only raftsman,rabbitmq")
-	scripts/setup-peers.sh
+	scripts/test/setup-peers.sh
 	$(ROCKS) cargo run --release --locked --manifest-path benches/peers/Cargo.toml -- $(ARGS)
 
 bench-long: setup ## run millions of jobs, 10,000 TaskTrackers, and 30 min with a leader killed every minute
@@ -217,7 +217,7 @@ bench-long: setup ## run millions of jobs, 10,000 TaskTrackers, and 30 min with 
 # Internal targets, which `make help` does not list.
 
 claim:
-	@scripts/claim-target-dir.sh
+	@scripts/build/claim-target-dir.sh
 
 # Builds raftsman and jst with planted bugs and failpoints. Their speed does not matter, so they use the test profile.
 fault-binaries: build

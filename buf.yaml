@@ -1,4 +1,4 @@
-# Lint and compatibility of the protocol: `buf lint`, `scripts/lint-protocol.sh breaking`. Both run offline.
+# Lint and compatibility of the protocol: `buf lint`, `scripts/lint/lint-protocol.sh breaking`. Both run offline.
 version: v2
 modules:
   - path: proto

@@ -1,4 +1,4 @@
-"""A job's way by a client that was generated from the OpenAPI document: scripts/test-generated-client.sh makes it."""
+"""A job's way by a client that was generated from the OpenAPI document: scripts/test/test-generated-client.sh makes it."""
 
 import sys
 

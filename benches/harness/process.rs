@@ -98,7 +98,7 @@ fn nap() {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // Not killed at once, since a program that counts what it runs writes that down at its end (`scripts/dist.sh`).
+        // Not killed at once, since a program that counts what it runs writes that down at its end (`scripts/build/dist.sh`).
         drop(self.child.stdin.take());
         if self.by_signal && matches!(self.child.try_wait(), Ok(None)) {
             // It may end this very moment.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""All that an SDK has to pass: `everything.py RAFTSMAN FOLDER...`; `scripts/test-sdk.sh` builds them first.
+"""All that an SDK has to pass: `everything.py RAFTSMAN FOLDER...`; `scripts/test/test-sdk.sh` builds them first.
 
 The rules, rules that are broken on the way, the whole on a real cluster, and the check.sh that an SDK brings for its package.
 """

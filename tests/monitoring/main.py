@@ -1,7 +1,7 @@
 """Asks a real Prometheus, which scrapes a running cluster, for every rule and every panel: `main.py RAFTSMAN`.
 
 Each has to give data, with the labels that its legend names. That cluster speaks TLS and asks for tokens, so what `prometheus.yml` has in
-comments for such a one counts; it has to reach an open cluster as it is. `scripts/test-monitoring.sh` brings Prometheus.
+comments for such a one counts; it has to reach an open cluster as it is. `scripts/test/test-monitoring.sh` brings Prometheus.
 """
 
 import itertools

@@ -6,8 +6,8 @@
 # It is unpacked from $RAFTSMAN_RELEASES/COMMIT/raftsman.xz if that file exists, and otherwise built from the commit.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
-# shellcheck source=scripts/cached.sh
-. "$root/scripts/cached.sh"
+# shellcheck source=scripts/build/cached.sh
+. "$root/scripts/build/cached.sh"
 commit=${1:?usage: binary.sh COMMIT}
 directory=$cache/releases/$commit
 packed=${RAFTSMAN_RELEASES:+$RAFTSMAN_RELEASES/$commit/raftsman.xz}

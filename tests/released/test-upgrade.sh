@@ -103,7 +103,7 @@ rolling() {
 
 protocol() {
     heading "the protocol"
-    "$root/scripts/lint-protocol.sh" breaking
+    "$root/scripts/lint/lint-protocol.sh" breaking
 }
 
 for part in "${parts[@]}"; do

@@ -52,7 +52,7 @@ is acknowledged submits"
             Own::Calls => "calls",
             Own::Floor => "floor",
         };
-        let mut script = Command::new(root().join("scripts/dist.sh"));
+        let mut script = Command::new(root().join("scripts/build/dist.sh"));
         script.args(["bench", name]).stderr(Stdio::inherit());
         let program = first_line(&mut script)?;
         anyhow::ensure!(!program.is_empty(), "{name} cannot be built");

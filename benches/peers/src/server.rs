@@ -118,7 +118,7 @@ pub(crate) fn program(name: &str, before: &[PathBuf]) -> Option<PathBuf> {
     places.map(|place| place.join(name)).find(|file| file.is_file())
 }
 
-/// Where `scripts/setup-peers.sh` puts what is not a package of the system.
+/// Where `scripts/test/setup-peers.sh` puts what is not a package of the system.
 pub(crate) fn installed() -> PathBuf {
     let cache = || Path::new(&std::env::var_os("HOME").unwrap_or_default()).join(".cache/raftsman/peers");
     std::env::var_os("RAFTSMAN_PEERS").map_or_else(cache, PathBuf::from)

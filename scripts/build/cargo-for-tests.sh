@@ -6,7 +6,7 @@
 # what it builds apart from them, and compiles the dependencies a second time.
 set -eu
 
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 target=${CARGO_TARGET_DIR:-$HOME/.cache/raftsman/target}
 verb=${1:?say what cargo is to do, such as test or build}
 shift

@@ -5,7 +5,7 @@
 # Cargo hands the environment on to all packages, so a ROCKSDB_LIB_DIR spares RocksDB's C++ there as in the checkout. What a
 # CARGO_TARGET_DIR has of the dependencies is taken too; so the binary is built by the profile of the tests, and only started.
 set -euo pipefail
-root=$(cd "$(dirname "$0")/.." && git rev-parse --show-toplevel)
+root=$(cd "$(dirname "$0")/../.." && git rev-parse --show-toplevel)
 url=file://$root
 revision=$(git -C "$root" rev-parse HEAD)
 work=$(mktemp -d)
@@ -48,7 +48,7 @@ RUST
 }
 
 binary() {
-    env -u RAFTSMAN_COMMIT "$root/scripts/cargo-for-tests.sh" install --quiet --git "$url" --rev "$revision" raftsman --features server --locked --root "$work"
+    env -u RAFTSMAN_COMMIT "$root/scripts/build/cargo-for-tests.sh" install --quiet --git "$url" --rev "$revision" raftsman --features server --locked --root "$work"
     "$work/bin/raftsman" dev --once --port 0
     "$work/bin/raftsman" version -o json | grep -q "\"commit\": \"${revision:0:7}\"" || { echo "it does not report commit $revision" >&2; return 1; }
 }

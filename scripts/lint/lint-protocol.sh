@@ -3,7 +3,7 @@
 #
 # buf comes from npm. A machine without npx skips the lint and says so; without a comparison there is no promise, so that fails.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 VERSION=1.75.0
 

@@ -7,14 +7,14 @@
 # leaves nothing that looks complete. With --path it only prints the directory and builds nothing.
 set -eu
 
-root=$(cd "$(dirname "$0")/.." && pwd)
-. "$root/scripts/cached.sh"
+root=$(cd "$(dirname "$0")/../.." && pwd)
+. "$root/scripts/build/cached.sh"
 cache=$cache/rocksdb
 
 version=$(locked librocksdb-sys)
 [ -n "$version" ] || fail "librocksdb-sys is not in Cargo.lock"
 cxx=${CXX:-g++}
-command -v "$cxx" > /dev/null || fail "no C++ compiler ($cxx); run scripts/setup.sh"
+command -v "$cxx" > /dev/null || fail "no C++ compiler ($cxx); run scripts/build/setup.sh"
 compiler=$(compiler_name "$cxx")
 # As Cargo.toml has them.
 features=lz4
@@ -94,7 +94,7 @@ ask_package() {
     # The cache must not feed on itself, and flags of the caller must not get into the name's promise.
     # Cargo runs in /, because the checkout's .cargo/config.toml would apply to a cache inside the checkout.
     (cd / && env -u ROCKSDB_LIB_DIR -u ROCKSDB_STATIC -u RUSTFLAGS -u CARGO_ENCODED_RUSTFLAGS \
-        ROCKSDB_CXX="$cxx" ROCKSDB_NOTES="$scratch" CC="$root/scripts/rocksdb-cxx.sh" CXX="$root/scripts/rocksdb-cxx.sh" \
+        ROCKSDB_CXX="$cxx" ROCKSDB_NOTES="$scratch" CC="$root/scripts/build/rocksdb-cxx.sh" CXX="$root/scripts/build/rocksdb-cxx.sh" \
         CARGO_TARGET_DIR="$scratch/target" cargo build --quiet --release --manifest-path "$scratch/Cargo.toml" --package librocksdb-sys >&2) \
         || fail "RocksDB's package could not be asked how it is built; the reason is above"
     [ -s "$scratch/sources" ] || fail "RocksDB's package compiled nothing"
@@ -129,7 +129,7 @@ compile_checksum() (
     set -- "$cxx" $(cat "$scratch/flags") -O2 -w -c
     case $("$cxx" -dumpmachine) in
         x86_64-*)
-            "$@" "$root/scripts/rocksdb-checksum.cc" -o "$scratch/checksum-1.o" \
+            "$@" "$root/scripts/build/rocksdb-checksum.cc" -o "$scratch/checksum-1.o" \
                 && "$@" -msse4.2 -mpclmul -DROCKSDB_NAMESPACE=rocksdb_sse42 "$checksum" -o "$scratch/checksum-2.o" ;;
         *) "$@" "$checksum" -o "$scratch/checksum-1.o" ;;
     esac

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a program with the `dist` profile and prints its path: `dist.sh bin raftsman`, `dist.sh bench end_to_end`.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 say() { echo "dist: $*" >&2; }
 

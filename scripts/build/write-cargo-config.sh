@@ -4,11 +4,11 @@
 # The environment takes precedence over the file, and make always sets these variables, so a stale file cannot affect make.
 set -eu
 
-root=$(cd "$(dirname "$0")/.." && pwd)
-. "$root/scripts/cached.sh"
+root=$(cd "$(dirname "$0")/../.." && pwd)
+. "$root/scripts/build/cached.sh"
 
-rocksdb=${ROCKSDB_LIB_DIR:-$("$root/scripts/rocksdb-cache.sh")}
-jemalloc=${JEMALLOC_OVERRIDE:-$("$root/scripts/jemalloc-cache.sh")}
+rocksdb=${ROCKSDB_LIB_DIR:-$("$root/scripts/build/rocksdb-cache.sh")}
+jemalloc=${JEMALLOC_OVERRIDE:-$("$root/scripts/build/jemalloc-cache.sh")}
 
 config=$root/.cargo/config.toml
 marker='# Written by "make setup". Run it again if these paths no longer exist. Delete this line to keep your own edits.'

@@ -7,7 +7,7 @@
 set -euo pipefail
 RAFTSMAN_BINARY=$(realpath "${1:?which raftsman?}")
 export RAFTSMAN_BINARY
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 shift
 
 # Several times what it takes on two free cores: a first run downloads what Maven and npm want.
@@ -39,5 +39,5 @@ python=$(sdk/conformance/venv.sh)/python3
 
 "$python" -B sdk/conformance/run.py --build "${folders[@]}"
 say "the drivers are built"
-[ $# != 0 ] || scripts/test-generated-client.sh "$RAFTSMAN_BINARY"
+[ $# != 0 ] || scripts/test/test-generated-client.sh "$RAFTSMAN_BINARY"
 exec timeout --kill-after=5 "${MINUTES_MAX}m" "$python" -B sdk/conformance/everything.py "$RAFTSMAN_BINARY" "${folders[@]}"

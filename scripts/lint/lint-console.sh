@@ -2,7 +2,7 @@
 # Checks the console's JavaScript: its types, which stand in comments, with tsc, and its ways with biome. Nobody needs either
 # to build or to change the console.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 TYPESCRIPT=7.1.2
 BIOME=2.6.11

@@ -19,5 +19,5 @@ url=$(sed -n 's/^ *Console *\(.*\)\/$/\1/p' "$work/said")
 # It says what it leaves out, which is nothing but to format what it wrote.
 "$tools/bin/openapi-python-client" generate --url "$url/openapi.json" --meta none --output-path "$work/raftsman_client" > "$work/written" 2>&1
 if grep -qi 'unable\|cannot\|unsupported\|error' "$work/written"; then cat "$work/written" && exit 1; fi
-PYTHONPATH=$work "$tools/bin/python" -B "$(dirname "$0")/../tests/generated_client.py" "$url"
+PYTHONPATH=$work "$tools/bin/python" -B "$(dirname "$0")/../../tests/generated_client.py" "$url"
 echo "a client made from openapi.json: ok"

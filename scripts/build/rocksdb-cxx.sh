@@ -1,6 +1,6 @@
 #!/bin/sh
 # Stands in for the C++ compiler while cargo builds RocksDB's package: it notes how each source is to be compiled and compiles
-# none of them, since scripts/rocksdb-cache.sh does that in a tenth of the processor time. What the package asks about the
+# none of them, since scripts/build/rocksdb-cache.sh does that in a tenth of the processor time. What the package asks about the
 # compiler goes to the compiler.
 set -eu
 

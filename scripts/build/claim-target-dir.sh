@@ -4,7 +4,7 @@
 # there last is remembered, and to everybody else all sources are new.
 set -eu
 
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 built_by="$CARGO_TARGET_DIR/built-by"
 [ "$(cat "$built_by" 2> /dev/null)" = "$root" ] && exit 0
 if ! find "$root" \( -name .git -o -name target \) -prune -o -name '*.rs' -exec touch {} +; then

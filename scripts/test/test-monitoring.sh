@@ -4,7 +4,7 @@
 # from the machine, else from Debian's package, which is unpacked beside the other tools: installed, it would start a service.
 set -euo pipefail
 RAFTSMAN=$(realpath "${1:?which raftsman?}")
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/prometheus
 export PATH="$PATH:$TOOLS/usr/bin"

@@ -6,7 +6,7 @@
 # may run: none is started while this installs, and those that this installed are disabled.
 set -eu
 
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 # Where the benchmark looks, too.
 peers=${RAFTSMAN_PEERS:-$HOME/.cache/raftsman/peers}
 nats_version=2.15.1

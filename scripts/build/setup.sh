@@ -6,7 +6,7 @@
 # instead of installing them.
 set -eu
 
-root=$(cd "$(dirname "$0")/.." && pwd)
+root=$(cd "$(dirname "$0")/../.." && pwd)
 # The oldest Rust that builds us, as Cargo.toml says.
 rust_min=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml")
 # Older ones cannot read RocksDB's C++20 headers.
@@ -102,4 +102,4 @@ install_packages
 check_rust
 case ${1:-} in --check | --no-libraries) exit 0 ;; esac
 # This builds both libraries if they are not cached.
-"$root/scripts/write-cargo-config.sh"
+"$root/scripts/build/write-cargo-config.sh"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Lints the shell scripts with shellcheck, and what is in Python with ruff. Both are taken from the machine, else from their wheels.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 SHELLCHECK=0.11.0.1
 RUFF=0.17.8

@@ -3,7 +3,7 @@
 #
 # cargo-fuzz is taken from the machine, else compiled once into the tools. Without it nothing is run, and that is said.
 set -euo pipefail
-cd "$(dirname "$0")/../jepsen-style-tests/fuzz"
+cd "$(dirname "$0")/../../jepsen-style-tests/fuzz"
 
 SECONDS_EACH=${1:?seconds for each target}
 shift

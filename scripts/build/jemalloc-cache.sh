@@ -7,14 +7,14 @@
 # With --path it only prints the path and builds nothing.
 set -eu
 
-root=$(cd "$(dirname "$0")/.." && pwd)
-. "$root/scripts/cached.sh"
+root=$(cd "$(dirname "$0")/../.." && pwd)
+. "$root/scripts/build/cached.sh"
 
 version=$(locked tikv-jemalloc-sys)
 [ -n "$version" ] || fail "tikv-jemalloc-sys is not in Cargo.lock"
 cc=${CC:-cc}
-command -v "$cc" > /dev/null || fail "no C compiler ($cc); run scripts/setup.sh"
-make=$(command -v make) || fail "no make; run scripts/setup.sh"
+command -v "$cc" > /dev/null || fail "no C compiler ($cc); run scripts/build/setup.sh"
+make=$(command -v make) || fail "no make; run scripts/build/setup.sh"
 dir=$cache/jemalloc/$version-$(compiler_name "$cc")
 library=$dir/libjemalloc_pic.a
 

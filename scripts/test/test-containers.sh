@@ -4,7 +4,7 @@
 # said and left out.
 set -euo pipefail
 RAFTSMAN=$(realpath "${1:?which raftsman?}")
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 HADOLINT=2.15.1
 HELM=4.2.0

@@ -3,7 +3,7 @@
 # Runs the console's browser tests against clusters of that binary. tests/console/main.mjs lists the parts; the default is all.
 # Installs missing dependencies: Chromium and Node with apt, and the npm packages into the tools directory.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 PLAYWRIGHT=1.66.1
 AXE=4.14.1
