@@ -13,17 +13,11 @@ use pb::leadership_service_server::{LeadershipService, LeadershipServiceServer};
 
 /// The leadership that a fake JobTracker publishes to its subscribers, and its number of subscriptions.
 #[derive(Clone, Debug)]
-pub(crate) struct FakeLeadership(
-    pub(crate) process_watcher::Sender<pb::SubscribeResponse>,
-    process_watcher::Sender<u64>,
-);
+pub(crate) struct FakeLeadership(pub(crate) watch::Sender<pb::SubscribeResponse>, watch::Sender<u64>);
 
 impl FakeLeadership {
     pub(crate) fn new() -> FakeLeadership {
-        FakeLeadership(
-            process_watcher::Sender::new(pb::SubscribeResponse::default()),
-            process_watcher::Sender::new(0),
-        )
+        FakeLeadership(watch::Sender::new(pb::SubscribeResponse::default()), watch::Sender::new(0))
     }
 
     pub(crate) fn announce(&self, leader: SocketAddr, term: u64) {

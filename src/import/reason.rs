@@ -21,7 +21,7 @@ macro_rules! reasons {
             }
 
             /// Returns the description for the report and the documentation.
-            pub fn about(self) -> &'static str {
+            pub fn description(self) -> &'static str {
                 match self {
                     $(Reason::$name => concat!($($doc),+).trim_ascii(),)+
                 }

@@ -30,7 +30,7 @@ macro_rules! call {
     ($jobs:ident.$call:ident, $task:ident, $idempotency:ident, $target:ident in $request:ident, $word:path) => {{
         let target = match &$task.job_id {
             Some(id) => pb::$target::Target::JobId(id.clone()),
-            None => pb::$target::Target::JobHandle($task.key()),
+            None => pb::$target::Target::Task($task.key()),
         };
         let request =
             pb::$request { target: Some(target), idempotency: $idempotency, ..pb::$request::default() };

@@ -326,7 +326,7 @@ pub(super) fn evaluate_node(local: &LocalReadings, options: &AlarmOptions) -> Ve
         let percent = integer((u128::from(open) * 100 / u128::from(limit)) as u64);
         let threshold = integer(limits.open_files_percent);
         let text = format!(
-            "JobTracker {node} has {open} of {most} files and connections open \
+            "JobTracker {node} has {open} of {limit} files and connections open \
              ({percent}%, threshold: {threshold}%); raise its open file limit (`ulimit -n`)"
         );
         findings.check_threshold(AlarmRule::OpenFiles, node, (percent, threshold), text);

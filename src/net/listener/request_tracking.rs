@@ -35,7 +35,7 @@ where
         self.0.poll_ready(context)
     }
 
-    fn call(&mut self, request: http::Request<Asked>) -> Self::Future {
+    fn call(&mut self, request: http::Request<RequestBody>) -> Self::Future {
         // Any client may watch the health service forever, so that stream must not protect its connection
         // from eviction.
         let origin =

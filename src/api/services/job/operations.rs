@@ -163,7 +163,7 @@ macro_rules! on_job {
                 );
                 return Err(invalid_argument(vec![FieldError::new("expected_revision", problem)]));
             };
-            let reason = reason(&request.reason)?;
+            let reason = parse_reason(&request.reason)?;
             let key = request_key(request.idempotency.take(), $call, &request)?;
             Ok(JobOperation { request: key, job, expected_revision, reason })
         }
