@@ -11,8 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::JobTracker;
 use crate::domain::{Actor, Principal, Scope};
-use crate::state_machine::apply::scope_guard::Guard;
 use crate::state_machine::schema::audit::{Note, NoteKind};
+use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::level;
 use crate::state_machine::{Command, StateMachine};
 

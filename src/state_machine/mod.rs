@@ -5,6 +5,20 @@
 //! uses no clock, randomness, `await`, unordered iteration, leader flag, cron evaluation, time zone or local
 //! configuration. The time comes from the entry, ids are derived from the log index, and scheduled times come
 //! from the leader's calendar in `Plan` commands.
+//!
+//! Each folder imports only those listed before it, which `tests/architecture.rs` checks:
+//!
+//! 1. `schema`: keys, rows, commands, replies and their codec.
+//! 2. `collections`: ordered maps and sets for ids and keys.
+//! 3. `index`: the in-memory indexes.
+//! 4. `tables`: write buffers over the base store, and transactions.
+//! 5. `query`: read-only views.
+//! 6. `lifecycle`: the steps in the life of a run that several commands share.
+//! 7. `retention`: the cleanup of expired rows.
+//! 8. `apply`: one file per command.
+//!
+//! This file combines them into [`StateMachine`], which `invariants` checks and `restore` adapts to a new
+//! cluster.
 
 mod apply;
 pub(crate) mod collections;
@@ -24,6 +38,7 @@ mod tests;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 
 pub use index::active::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
 pub use invariants::Violation;
@@ -36,14 +51,14 @@ pub use query::listing::{
 };
 pub use query::lookup::{LogEvent, LogView, Page, RunState, RunView};
 pub use query::overdue::{Overdue, SnapshotState};
-pub use query::queue_depth::{QueueDepth, QueueHeads};
+pub use query::queue_depth::QueueHeads;
 pub use query::resolution::Resolution;
 pub use restore::{IdFloor, MissedPolicy, NoIdsLeft, Restore};
-pub use retention::purge_search::find_purge;
 pub use schema::command::{Command, LogEntry};
 pub use schema::effect::Effect;
 pub use schema::key::Key;
 pub use schema::reply::Reply;
+pub use schema::stats::QueueDepth;
 pub use tables::base_store::{BaseError, BaseStore, EmptyBaseStore, RawRow, RowVisitor};
 pub use tables::inventory::{Inventory, InventoryBuilder, QueueContent, TableContent};
 pub use tables::row_reader::Rows;
@@ -52,6 +67,7 @@ pub use tables::state::Tables;
 pub use tables::write_buffer::WriteBuffer;
 
 use crate::domain::Timestamp;
+use schema::command::Purge;
 use schema::row::{MetaRow, Row};
 use tables::digest::Digest;
 use tables::transaction::{Change, IdGenerator};
@@ -60,6 +76,9 @@ use tables::write_set::WriteSet;
 /// The upper limit of cluster time. It is below the maximum timestamp, so that the maximum is an exclusive
 /// upper bound for all events.
 const CLOCK_MAX: Timestamp = Timestamp::from_millis(Timestamp::MAX.as_millis() - 1);
+/// The number of attempts of [`find_purge`]. A flush invalidates a search, but flushes happen about once a
+/// second and a search takes milliseconds.
+const PURGE_SEARCH_ATTEMPTS: usize = 3;
 
 /// The tables, together with the only interface that changes them.
 #[derive(Debug)]
@@ -223,4 +242,20 @@ impl StateMachine {
     pub fn flushed(&mut self, buffer: &Arc<WriteBuffer>) {
         self.tables.flushed(buffer);
     }
+}
+
+/// Returns a command that purges the expired jobs, or `None` if `Expire` would be just as efficient.
+///
+/// # Errors
+/// Fails if the disk fails.
+pub fn find_purge(machine: &RwLock<StateMachine>) -> Result<Option<Purge>, BaseError> {
+    for _ in 0..PURGE_SEARCH_ATTEMPTS {
+        let expired = machine.read().tables().expired_runs()?;
+        let Some(candidates) = expired.read()? else { return Ok(None) };
+        let machine = machine.read();
+        if !candidates.is_stale(machine.tables()) {
+            return candidates.to_command(machine.tables());
+        }
+    }
+    Ok(None)
 }

@@ -22,7 +22,7 @@ use crate::domain::{Millis, Principal, Right, Role, Scope, Timestamp, TokenId};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::node::queue_of;
 use crate::state_machine::Command;
-use crate::state_machine::apply::scope_guard::Guard;
+use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::token::{SecretHash, SetToken};
 
 /// The file in the data directory that holds the node's admin secret.

@@ -1,7 +1,10 @@
 //! Routes each command to the module that is named after it.
+//!
+//! `audit_records`, `idempotency`, `job_lookup` and `scope_guard` are not commands; several commands share them.
 
 mod ack_feedback;
 mod alarms_notified;
+mod audit_records;
 mod audited;
 mod biz_log;
 mod cancel;
@@ -27,7 +30,7 @@ mod resume;
 mod resume_queue;
 mod retry;
 mod return_;
-pub mod scope_guard;
+mod scope_guard;
 mod set_alarms;
 mod set_limits;
 mod set_slots;

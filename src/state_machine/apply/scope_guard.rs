@@ -3,21 +3,12 @@
 //! A job can move to another node group, change its kind or take over a task id at any entry. So the part of the check that
 //! depends on stored jobs runs in the state machine, directly before the command that it guards.
 
-use serde::{Deserialize, Serialize};
-
-use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId};
+use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId};
 use crate::state_machine::schema::command::{JobRef, RetryTarget, RunRef, Update};
+use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::reply::Rejection;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::{Command, JobState, Rows};
-
-/// The jobs that a caller may touch.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Guard {
-    pub scope: Scope,
-    /// Kinds whose payload is a script and that the token does not name. The caller may not submit, update or replace such jobs.
-    pub script_kinds: Vec<Kind>,
-}
 
 impl Guard {
     /// Checks the node groups and kinds that the command itself names. The result does not depend on any state.

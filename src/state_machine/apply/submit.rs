@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use crate::domain::{JobId, JobSpec, OnConflict};
 use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::apply::idempotency;
+use crate::state_machine::apply::{audit_records, idempotency};
 use crate::state_machine::lifecycle::end::{self, RunEnd};
 use crate::state_machine::lifecycle::{active, occurrences, revision, start};
-use crate::state_machine::schema::audit;
 use crate::state_machine::schema::command::Submit;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::level::EXTENSIONS;
@@ -66,7 +65,7 @@ fn submit_and_log(
             Requester::of(&submit.request, "replaced by a submit"),
         )?;
         if let Some(actor) = actor {
-            audit::write_replacement(change, actor, (job, sent.as_ref()), revision);
+            audit_records::write_replacement(change, actor, (job, sent.as_ref()), revision);
         }
     }
     Ok(result)

@@ -6,6 +6,7 @@ use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
 use crate::state_machine::index::active::{ReadyGroup, ReadyRank};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::{ActiveState, Row};
+use crate::state_machine::schema::stats::QueueDepth;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::row_reader::Rows;
 use crate::state_machine::tables::state::Tables;
@@ -15,18 +16,6 @@ use crate::state_machine::tables::state::Tables;
 const SAMPLED_RUNS: usize = 16;
 /// The number of priorities examined per kind.
 const SAMPLED_PRIORITIES: usize = 64;
-
-/// The queue depths of one node group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct QueueDepth {
-    /// Runs that are not due yet or are waiting for a retry. Future occurrences of cron and repeat jobs are
-    /// not runs yet.
-    pub waiting: u64,
-    pub ready: u64,
-    pub executing: u64,
-    /// When the oldest of the runs at the head of the queue became ready.
-    pub ready_since: Option<Timestamp>,
-}
 
 /// The in-memory part of the queue depths: the queue lengths and the candidates for the oldest ready run.
 #[derive(Clone, Debug, Default)]

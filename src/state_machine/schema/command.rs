@@ -10,15 +10,14 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
+use super::guard::Guard;
 use super::limits::{Limits, PURGE_MAX};
-use super::stats::{Histogram, JobTrackerStats, TrackerStats};
+use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
 use super::token::SetToken;
 use crate::domain::{
     Actor, AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
     JobPatch, JobSpec, Kind, Millis, NodeGroup, Outcome, RequestId, RunId, SessionId, TaskId, Timestamp,
 };
-use crate::state_machine::apply::scope_guard::Guard;
-use crate::state_machine::query::queue_depth::QueueDepth;
 
 /// One log entry: the cluster time that the leader confirmed, and a batch of commands that share one fsync.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,6 +10,7 @@ pub mod command_table;
 pub(crate) mod effect;
 pub mod extension;
 pub(crate) mod finished_index;
+pub mod guard;
 pub(crate) mod key;
 pub mod level;
 pub mod limits;

@@ -23,6 +23,18 @@ const STEP_BITS: u32 = BUCKETS_PER_POWER.ilog2();
 /// The bucket of `u64::MAX`.
 const LAST_BUCKET: u16 = 495;
 
+/// The queue depths of one node group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct QueueDepth {
+    /// Runs that are not due yet or are waiting for a retry. Future occurrences of cron and repeat jobs are
+    /// not runs yet.
+    pub waiting: u64,
+    pub ready: u64,
+    pub executing: u64,
+    /// When the oldest of the runs at the head of the queue became ready.
+    pub ready_since: Option<Timestamp>,
+}
+
 /// Returns the start of the minute that contains `at`.
 pub fn minute_of(at: Timestamp) -> Timestamp {
     Timestamp::from_millis(at.as_millis() - at.as_millis() % MINUTE.get())

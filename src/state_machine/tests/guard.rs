@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::memory_base::MemoryBase;
 use crate::domain::{JobId, JobPatch, JobSpec, Kind, NodeGroup, OnConflict, Scope, TaskId, Timestamp};
-use crate::state_machine::apply::scope_guard::Guard;
 use crate::state_machine::schema::command::{Cancel, Guarded, JobRef, RequestKey, Submit, Update};
+use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::reply::{CancelReply, Rejection, SubmitReply};
 use crate::state_machine::schema::{codec, level};
 use crate::state_machine::{Command, LogEntry, Reply, StateMachine};

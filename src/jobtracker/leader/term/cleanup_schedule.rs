@@ -5,8 +5,8 @@
 //! about a thousand runs: larger ones would block all other commands for longer, and smaller ones would have
 //! fewer adjacent rows, which are cheap to delete. Cleanup is postponed while a backlog is being processed.
 //!
-//! Another thread [searches](crate::machine::search) for old runs. Only one search runs at a time, because a
-//! second one would find the same runs.
+//! Another thread [searches](crate::state_machine::find_purge) for old runs. Only one search runs at a time,
+//! because a second one would find the same runs.
 
 use std::time::{Duration, Instant};
 

@@ -5,6 +5,7 @@
 //!
 //! Each command removes a bounded number of rows, and emits `Effect::MoreToExpire` if more remain.
 
+mod audit_records;
 mod dead_runs;
 mod index_removals;
 mod planned_purge;
@@ -16,7 +17,6 @@ use crate::domain::{ClientId, JobId, Millis, NodeGroup, Position, RequestId, Run
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::lifecycle::node_history;
 use crate::state_machine::lifecycle::{active, dead_queue, end, feedback, requeue};
-use crate::state_machine::schema::audit;
 use crate::state_machine::schema::command::Purge;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
@@ -63,7 +63,7 @@ fn purge_logs(change: &mut Change<'_>) -> Result<(), BaseError> {
     let oldest = change.now() - limits.node_events_kept;
     let events = node_history::purge_old(change, oldest, limits.node_events_max, EXPIRE_MAX)?;
     let oldest = change.now() - limits.audit_kept;
-    let audit = audit::purge_old(change, oldest, limits.audit_max, EXPIRE_MAX)?;
+    let audit = audit_records::purge_old(change, oldest, limits.audit_max, EXPIRE_MAX)?;
     if !(lines && events && audit) {
         change.effect(Effect::MoreToExpire);
     }

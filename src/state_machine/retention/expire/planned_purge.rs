@@ -1,5 +1,5 @@
-//! Purges the oldest runs according to the leader's [search](crate::machine::search), normally without
-//! reading their jobs.
+//! Purges the oldest runs according to the leader's [search](crate::state_machine::find_purge), normally
+//! without reading their jobs.
 //!
 //! The tables may have changed since the search. The command is therefore treated as a claim about the
 //! current tables, and is used only if the whole claim is true. A replica trusts the claim if its write

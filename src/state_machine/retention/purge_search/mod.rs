@@ -4,7 +4,7 @@
 //! The search has three steps: get the oldest runs from the tables, read their jobs and the adjacent rows
 //! from disk, and check the tables for changes made in the meantime. Only the second step is slow, and it
 //! holds no lock. Replicas need not agree on the search: it may miss jobs or differ between releases, but its
-//! result must be correct.
+//! result must be correct. [`find_purge`](crate::state_machine::find_purge) runs the steps.
 
 mod adjacent_rows;
 mod ranges;
@@ -12,10 +12,7 @@ mod ranges;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use parking_lot::RwLock;
-
 use crate::domain::{JobId, NodeGroup, Position, RunId, Timestamp};
-use crate::state_machine::StateMachine;
 use crate::state_machine::schema::command::Purge;
 use crate::state_machine::schema::finished_index::FinishedBatch;
 use crate::state_machine::schema::key::Key;
@@ -23,26 +20,6 @@ use crate::state_machine::schema::limits::{EXPIRE_MAX, PURGE_MAX};
 use crate::state_machine::tables::base_store::{BaseError, BaseStore};
 use crate::state_machine::tables::state::Tables;
 use adjacent_rows::AdjacentRows;
-
-/// The number of attempts. A flush invalidates a search, but flushes happen about once a second and a search
-/// takes milliseconds.
-const ATTEMPTS: usize = 3;
-
-/// Returns a command that purges the expired jobs, or `None` if `Expire` would be just as efficient.
-///
-/// # Errors
-/// Fails if the disk fails.
-pub fn find_purge(machine: &RwLock<StateMachine>) -> Result<Option<Purge>, BaseError> {
-    for _ in 0..ATTEMPTS {
-        let expired = machine.read().tables().expired_runs()?;
-        let Some(candidates) = expired.read()? else { return Ok(None) };
-        let machine = machine.read();
-        if !candidates.is_stale(machine.tables()) {
-            return candidates.to_command(machine.tables());
-        }
-    }
-    Ok(None)
-}
 
 /// The runs to purge.
 #[derive(Debug)]

@@ -6,11 +6,11 @@ use super::extension_block::{frame_tag, put_extended};
 use super::frame::{Frame, Sink, put_frame, put_frame_v2};
 use super::{CodecError, decode_command, encode_command};
 use crate::domain::{Actor, RequestId, SecretParams};
-use crate::state_machine::apply::scope_guard::Guard;
 use crate::state_machine::schema::command::{
     Audited, Command, Deduplicated, Fingerprint, Guarded, SetLimits, Update,
 };
 use crate::state_machine::schema::command_table::CommandKind as Kind;
+use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::limits::AddedLimits;
 
 /// The commands that have a second frame version.

@@ -1,0 +1,186 @@
+//! Writes the audit record of an operation, in the transaction of the operation itself.
+
+use crate::domain::{Actor, JobId, JobSpec, NodeGroup};
+use crate::state_machine::schema::audit::{
+    AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent,
+    TaskTrackerAuditEvent, TokenAuditEvent,
+};
+use crate::state_machine::schema::command::{Command, JobRef, RetryTarget, RunRef};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::{FIELDS, Limits};
+use crate::state_machine::schema::reply::{CancelReply, OperationReply, Reply, UpdateReply};
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::schema::token::SetToken;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// The state that an audit record needs. It is captured before the operation, which may delete or change it.
+pub(super) struct PendingAudit {
+    job: Option<AuditedJob>,
+    limits: Limits,
+}
+
+impl PendingAudit {
+    pub(super) fn capture(change: &Change<'_>, command: &Command) -> Result<PendingAudit, BaseError> {
+        let id = match command.innermost() {
+            Command::Cancel(cancel) => resolve_job(change, &cancel.job)?,
+            Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
+                resolve_job(change, &on.job)?
+            }
+            Command::Update(update) => resolve_job(change, &update.job)?,
+            Command::Terminate(terminate) => Some(terminate.run.job),
+            Command::Retry(retry) => match &retry.target {
+                RetryTarget::Run(run) | RetryTarget::Unresolved(run) => Some(run.job),
+                RetryTarget::LastDead(job) => resolve_job(change, job)?,
+            },
+            Command::Dismiss(dismiss) => match &dismiss.run {
+                RunRef::Id(run) => Some(run.job),
+                RunRef::LastDead(job) => resolve_job(change, job)?,
+            },
+            _ => None,
+        };
+        let row = id.map(|id| change.job(id)).transpose()?.flatten();
+        let job = id.zip(row).map(|(id, row)| AuditedJob {
+            id,
+            node_group: row.spec.node_group.clone(),
+            task_id: row.spec.task_id.clone(),
+        });
+        Ok(PendingAudit { job, limits: *change.limits() })
+    }
+
+    /// Writes an audit record if the operation changed anything.
+    pub(super) fn write(self, change: &mut Change<'_>, actor: &Actor, command: &Command, reply: &Reply) {
+        let command = command.innermost();
+        let Some(event) = self.event(change, command, reply) else { return };
+        let (signed_by, reason) = signer_and_reason(command);
+        let row = AuditRow {
+            at: change.now(),
+            actor: actor.clone(),
+            event,
+            signed_by: signed_by.to_owned(),
+            reason: reason.to_owned(),
+        };
+        append(change, row);
+    }
+
+    fn event(self, change: &Change<'_>, command: &Command, reply: &Reply) -> Option<AuditEvent> {
+        let on_job = |event| Some(AuditEvent::Job(self.job.clone()?, event));
+        let on_group = |group: &NodeGroup, event| Some(AuditEvent::Group(group.clone(), event));
+        match (command, reply) {
+            (_, Reply::Cancelled(CancelReply::Cancelled(_))) => on_job(JobAuditEvent::Cancelled),
+            (_, Reply::Cancelled(CancelReply::CancelRequested(_))) => on_job(JobAuditEvent::CancelRequested),
+            (Command::Terminate(terminate), Reply::Terminating(_)) => {
+                on_job(JobAuditEvent::Terminated(terminate.run))
+            }
+            (_, Reply::Retried(run)) => on_job(JobAuditEvent::Retried(*run)),
+            (_, Reply::Updated(UpdateReply::Updated(_, revision))) => {
+                on_job(JobAuditEvent::Updated(*revision))
+            }
+            (_, Reply::Operation(OperationReply::Triggered(run))) => on_job(JobAuditEvent::Triggered(*run)),
+            (_, Reply::Operation(OperationReply::Deleted(_))) => on_job(JobAuditEvent::Deleted),
+            (_, Reply::Operation(OperationReply::Dismissed(run))) => on_job(JobAuditEvent::Dismissed(*run)),
+            // `Ended` means that the job had no runs left to start.
+            (
+                Command::Suspend(_),
+                Reply::Operation(OperationReply::Suspended(_) | OperationReply::Ended(_)),
+            ) => on_job(JobAuditEvent::Suspended),
+            (Command::Resume(_), Reply::Operation(OperationReply::Resumed(_) | OperationReply::Ended(_))) => {
+                on_job(JobAuditEvent::Resumed)
+            }
+            (Command::PauseQueue(it), Reply::Changed(true)) => {
+                on_group(&it.node_group, GroupAuditEvent::Paused)
+            }
+            (Command::ResumeQueue(it), Reply::Changed(true)) => {
+                on_group(&it.node_group, GroupAuditEvent::Resumed)
+            }
+            (Command::DeleteGroup(it), Reply::Done) => on_group(&it.node_group, GroupAuditEvent::Deleted),
+            (Command::FeedbackRetry(it), Reply::FeedbackMoved(count)) if *count > 0 => {
+                on_group(&it.client_group, GroupAuditEvent::FeedbackRetried(*count))
+            }
+            (Command::FeedbackDrop(it), Reply::FeedbackMoved(count)) if *count > 0 => {
+                on_group(&it.client_group, GroupAuditEvent::FeedbackDropped(*count))
+            }
+            (Command::Drain(it), Reply::Changed(true)) => {
+                let event = TaskTrackerAuditEvent::Drained { leave: it.leave };
+                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
+            }
+            (Command::Undrain(it), Reply::Changed(true)) => {
+                let event = TaskTrackerAuditEvent::Undrained;
+                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
+            }
+            (Command::SetSlots(it), Reply::Changed(true)) => {
+                let event = TaskTrackerAuditEvent::Slots(it.slots);
+                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
+            }
+            (Command::SetToken(SetToken::Create(id, token)), Reply::Changed(true)) => {
+                let (name, role, scope) = (token.name.clone(), token.role, token.scope.clone());
+                let event = TokenAuditEvent::Created { name, role, scope, expires: token.expires };
+                Some(AuditEvent::Token(id.clone(), event))
+            }
+            (Command::SetToken(SetToken::Revoke(id)), Reply::Changed(true)) => {
+                // The indexes still show the state before this command.
+                let name = change.indexes().token(id)?.token.name.clone();
+                Some(AuditEvent::Token(id.clone(), TokenAuditEvent::Revoked { name }))
+            }
+            (Command::SilenceAlarm(it), Reply::Done) => {
+                Some(AuditEvent::Alarm(it.rule, it.subject.clone(), it.until))
+            }
+            (Command::SetLimits(set), Reply::Done) => {
+                let changed = changed(&self.limits, &set.limits);
+                (!changed.is_empty()).then_some(AuditEvent::Limits(changed))
+            }
+            (Command::Note(note), Reply::Done) => Some(AuditEvent::Note(note.clone())),
+            _ => None,
+        }
+    }
+}
+
+/// Records that a submit replaced a job, which now has this revision.
+pub(super) fn write_replacement(
+    change: &mut Change<'_>,
+    actor: &Actor,
+    (id, spec): (JobId, &JobSpec),
+    revision: u32,
+) {
+    let job = AuditedJob { id, node_group: spec.node_group.clone(), task_id: spec.task_id.clone() };
+    let event = AuditEvent::Job(job, JobAuditEvent::Replaced(revision));
+    let (at, actor) = (change.now(), actor.clone());
+    append(change, AuditRow { at, actor, event, signed_by: String::new(), reason: String::new() });
+}
+
+fn append(change: &mut Change<'_>, row: AuditRow) {
+    let number = change.audit().next;
+    change.audit().next += 1;
+    change.put_new(Key::Audit(number), Row::Audit(Box::new(row)));
+}
+
+fn resolve_job(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
+    match job {
+        JobRef::Id(id) => Ok(Some(*id)),
+        JobRef::Key(group, task) => change.task_key(group, task),
+    }
+}
+
+/// Returns the name that the caller gave for itself, and its reason.
+fn signer_and_reason(command: &Command) -> (&str, &str) {
+    match command {
+        Command::Cancel(it) => ("", &it.reason),
+        Command::Terminate(it) => ("", &it.reason),
+        Command::Retry(it) => ("", &it.reason),
+        Command::Dismiss(it) => ("", &it.reason),
+        Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
+            ("", &it.reason)
+        }
+        Command::Update(it) => ("", &it.reason),
+        Command::PauseQueue(it) => (&it.by, &it.reason),
+        Command::Drain(it) => (&it.by, &it.reason),
+        Command::SilenceAlarm(it) => (it.by.as_str(), ""),
+        _ => ("", ""),
+    }
+}
+
+fn changed(old: &Limits, new: &Limits) -> Vec<AuditedLimitChange> {
+    let set = FIELDS.iter().filter(|field| field.get(old) != field.get(new));
+    set.map(|field| AuditedLimitChange { name: field.name.into(), from: field.get(old), to: field.get(new) })
+        .collect()
+}

@@ -1,0 +1,13 @@
+//! The scope that a `Guarded` command carries. `apply::scope_guard` checks commands against it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::domain::{Kind, Scope};
+
+/// The jobs that a caller may touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Guard {
+    pub scope: Scope,
+    /// Kinds whose payload is a script and that the token does not name. The caller may not submit, update or replace such jobs.
+    pub script_kinds: Vec<Kind>,
+}
