@@ -14,9 +14,9 @@ use std::sync::Arc;
 
 use super::alarm_model;
 use super::counters;
+use super::formats::released;
 use super::memory_base::MemoryBase;
 use super::model::{Model, State, Upcoming};
-use super::released;
 use crate::domain::{
     Action, Actor, AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, Backoff, BizLogLevel, BizLogLine,
     ClientId, CronSchedule, DstRule, ExecutionId, Identity, JobId, JobPatch, JobSpec, Kind, Millis,

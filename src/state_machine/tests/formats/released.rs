@@ -12,10 +12,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::state_machine::schema::codec;
 use crate::state_machine::{EmptyBaseStore, LogEntry, StateMachine};
 
-const RELEASED: &[(&str, &[u8])] = &[("format 1", include_bytes!("../testdata/released_1.log"))];
+const RELEASED: &[(&str, &[u8])] = &[("format 1", include_bytes!("../../testdata/released_1.log"))];
 
 /// Applies a log with this release and returns it in the recorded format.
-pub(super) fn record(log: &[(u64, LogEntry)]) -> Bytes {
+pub(crate) fn record(log: &[(u64, LogEntry)]) -> Bytes {
     let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
     let mut out = BytesMut::new();
     for (index, entry) in log {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use expect_test::expect_file;
 
-use super::scenario_runner;
-use super::scenarios::SCRIPTS;
 use crate::state_machine::schema::codec::{
     decode_command, decode_row, encode_command, encode_reply, encode_row,
 };
 use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::tests::scenario_runner;
+use crate::state_machine::tests::scenarios::SCRIPTS;
 use crate::state_machine::{EmptyBaseStore, Key, StateMachine};
 
 const SCENARIOS: [&str; 4] = ["dead_queue", "dead_run_retention", "queued_retries", "unchanged_replace"];
@@ -64,5 +64,5 @@ fn the_first_sample_of_each_shape_has_its_released_bytes() {
         bytes.iter().for_each(|byte| write!(text, "{byte:02x}").unwrap());
         text += "\n";
     }
-    expect_file!["../testdata/golden_reruns.txt"].assert_eq(&text);
+    expect_file!["../../testdata/golden_reruns.txt"].assert_eq(&text);
 }

@@ -11,7 +11,6 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-use super::arbitrary;
 use crate::domain::{
     AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, TaskId,
     Timestamp,
@@ -23,13 +22,14 @@ use crate::state_machine::schema::codec::{
 };
 use crate::state_machine::schema::command::Return;
 use crate::state_machine::schema::row::Row;
+use crate::state_machine::tests::arbitrary;
 use crate::state_machine::{Command, Key};
 
 /// The number of values from which samples are chosen. It is large enough to include every nested variant.
 const CANDIDATES: usize = 4000;
 /// The golden file has a sample for each multiple of this length, because longer samples fill more fields.
 const SIZE_CLASS_BYTES: usize = 60;
-const GOLDEN_FILE: &str = include_str!("../testdata/golden_bytes.txt");
+const GOLDEN_FILE: &str = include_str!("../../testdata/golden_bytes.txt");
 
 /// One kind of frame in the golden file.
 struct Golden<T> {
@@ -50,7 +50,7 @@ fn golden_bytes_are_unchanged() {
     text += &reply.lines(arbitrary::reply());
     text += &row.lines(arbitrary::row());
     text += &keys();
-    expect_file!["../testdata/golden_bytes.txt"].assert_eq(&text);
+    expect_file!["../../testdata/golden_bytes.txt"].assert_eq(&text);
 }
 
 impl<T: Debug + PartialEq> Golden<T> {
