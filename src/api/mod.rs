@@ -1,7 +1,20 @@
 //! The client port: one listener for the gRPC services, the HTTP API, the console, health checks and metrics.
 //!
 //! This layer has no scheduling logic. A handler converts the request to domain types, calls the JobTracker
-//! and converts the result back. The checks in `front` run before every handler.
+//! and converts the result back. The checks in `net::http_guard` run before every handler.
+//!
+//! Each folder imports only those listed before it, which `tests/architecture.rs` checks:
+//!
+//! 1. `common`: errors, limits and other helpers of all handlers.
+//! 2. `forwarding`: calls to the leader or another JobTracker.
+//! 3. `auth`: authentication and authorization.
+//! 4. `streams`: the streams of TaskTrackers and feedback listeners.
+//! 5. `long_poll`: long polling as a substitute for those streams.
+//! 6. `services`: the gRPC services.
+//! 7. `console`: the console's files.
+//! 8. `rest`: the HTTP routes.
+//!
+//! This file combines them into one server.
 
 pub(crate) mod auth;
 pub(crate) mod common;
@@ -14,8 +27,6 @@ pub(crate) mod rest;
 pub(crate) mod services;
 pub(crate) mod streams;
 
-use std::time::Duration;
-
 use axum::Router;
 use axum::middleware::{from_fn, from_fn_with_state};
 use tonic::service::Routes;
@@ -24,6 +35,7 @@ use tonic_reflection::server::Builder;
 use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
 
 use common::call_metrics::{CallMetrics, Transport};
+use common::keepalive::{KEEPALIVE, KEEPALIVE_TIMEOUT};
 
 use auth::permissions::Requirement;
 
@@ -34,8 +46,7 @@ use crate::net::listener::{self, TrackedService};
 use crate::platform;
 use crate::protocol::FRAME_BYTES;
 use crate::protocol::json::DESCRIPTORS;
-pub(crate) use crate::protocol::limits::REQUEST_BYTES_MAX;
-use crate::protocol::limits::SESSION_BYTES_MAX;
+use crate::protocol::limits::{REQUEST_BYTES_MAX, SESSION_BYTES_MAX};
 use crate::protocol::pb::access_service_server::AccessServiceServer;
 use crate::protocol::pb::alarm_service_server::AlarmServiceServer;
 use crate::protocol::pb::audit_service_server::AuditServiceServer;
@@ -52,10 +63,6 @@ use crate::protocol::pb::task_tracker_service_server::TaskTrackerServiceServer;
 const _: () =
     assert!(crate::protocol::limits::JOBS_MAX == crate::state_machine::schema::limits::SUBMIT_JOBS_MAX);
 
-/// The idle time after which an HTTP/2 ping is sent. Dead TaskTrackers are detected sooner, by their missing
-/// heartbeats.
-const KEEPALIVE: Duration = Duration::from_secs(10);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Flow control windows, large enough for batches.
 const WINDOW_BYTES: u32 = 4 << 20;
 
@@ -102,7 +109,7 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .layer(from_fn_with_state(tracker.clone(), auth::middleware::authorize))
         .layer(from_fn_with_state(tracker.clone(), services::cluster::init::guard))
         .layer(axum::middleware::map_request(common::request_limits::limit_messages))
-        .layer(from_fn(common::fallback::require_grpc));
+        .layer(from_fn(common::grpc_requests::require_grpc));
     let hosts = allowed_hosts(&tracker);
     let call_metrics = CallMetrics::new();
     let over_http = transcoding::routes(call_metrics.instrument(calls.clone(), Transport::Http));
@@ -114,7 +121,7 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .merge(rest::lts_commands::routes(tracker.clone()))
         .merge(rest::console_login::routes(tracker.clone()));
     let pages = auth::middleware::require(&tracker, Requirement::Token, transcoding::docs_routes());
-    let all = all.merge(pages).merge(console::routes()).fallback(common::fallback::not_found);
+    let all = all.merge(pages).merge(console::routes()).fallback(rest::fallback::not_found);
     let router = http_guard::guarded(
         all.layer(from_fn_with_state(tracker.clone(), auth::middleware::authenticate)),
         hosts,

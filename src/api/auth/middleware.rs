@@ -19,13 +19,13 @@ use tonic::Status;
 use super::permissions::{self, Requirement};
 use super::request_targets::{FRAME_HEADER_BYTES, RequestTargets};
 use super::token_revocation;
-use crate::api::REQUEST_BYTES_MAX;
 use crate::api::common::handler_support;
+use crate::api::common::http_errors;
 use crate::api::forwarding::peer_calls;
-use crate::api::rest::transcoding;
 use crate::domain::{Kind, NodeGroup, Principal, Right};
 use crate::jobtracker::{AuthError, Caller, CallerContext, CommandError, JobTracker};
 use crate::net::listener::ConnectionInfo;
+use crate::protocol::limits::REQUEST_BYTES_MAX;
 use crate::protocol::{Reason, RpcError};
 
 /// The name of the cookie that holds the console's token.
@@ -258,7 +258,7 @@ fn error_response(tracker: &JobTracker, request: &Request, rpc_error: &RpcError)
     if media_type.starts_with(b"application/grpc") {
         return Status::from(rpc_error.clone()).into_http::<Body>();
     }
-    transcoding::rejection_response(rpc_error).into_response()
+    http_errors::rejection_response(rpc_error).into_response()
 }
 
 /// Counts a denied request by its source address.

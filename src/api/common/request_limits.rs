@@ -11,12 +11,12 @@ use bytes::BytesMut;
 use futures_util::{StreamExt as _, stream};
 use tonic::Status;
 
-use super::fallback::is_grpc;
-use crate::api::rest::transcoding;
+use super::grpc_requests::is_grpc;
+use super::http_errors;
 use crate::jobtracker::JobTracker;
 use crate::net::http_guard;
 use crate::net::listener::{ConnectionInfo, UploadGuard, client_address};
-use crate::protocol::limits::{CallLimits, too_many_bytes};
+use crate::protocol::limits::{CallLimits, REQUEST_BYTES_MAX, too_many_bytes};
 use crate::protocol::{Reason, RpcError};
 
 /// The size of the prefix of each gRPC message: a compression flag and the length.
@@ -53,7 +53,7 @@ pub(crate) async fn receive(State(tracker): State<JobTracker>, request: Request,
     let response = http_guard::run_with_body_timeout(request, next, options.body_timeout, on_wait).await;
     response.unwrap_or_else(|timeout| {
         let rpc_error = RpcError::not_applied(Reason::DeadlineExceeded, timeout.to_string());
-        if is_grpc { Status::from(rpc_error).into_http() } else { transcoding::timed_out(&rpc_error) }
+        if is_grpc { Status::from(rpc_error).into_http() } else { http_errors::timed_out(&rpc_error) }
     })
 }
 
@@ -70,7 +70,7 @@ pub(crate) async fn limit_messages(request: Request) -> Request {
 /// "request too large".
 pub(crate) fn body_read_error(error: axum::Error) -> RpcError {
     match Status::from_error(error.into()) {
-        status if status.details().is_empty() => too_many_bytes(crate::api::REQUEST_BYTES_MAX),
+        status if status.details().is_empty() => too_many_bytes(REQUEST_BYTES_MAX),
         status => status.into(),
     }
 }

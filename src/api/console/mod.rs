@@ -2,7 +2,7 @@
 //! that matches no other route.
 //!
 //! The console has no private API. Its scripts call the HTTP API on the same port, so anything that a page
-//! does can also be scripted. Request filtering is in `front`.
+//! does can also be scripted. Request filtering is in `net::http_guard`.
 
 mod files;
 

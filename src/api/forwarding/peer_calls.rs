@@ -11,7 +11,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-use crate::api::KEEPALIVE_TIMEOUT;
+use crate::api::common::keepalive::KEEPALIVE_TIMEOUT;
 use crate::jobtracker::{Caller, CallerContext, JobTracker};
 use crate::net::tls::Connector;
 use crate::protocol::{Reason, RpcError};

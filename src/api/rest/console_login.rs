@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::api::auth::middleware::COOKIE_NAME;
-use crate::api::rest::transcoding;
+use crate::api::common::http_errors;
 use crate::jobtracker::JobTracker;
 use crate::net::http_guard;
 use crate::net::listener::ConnectionInfo;
@@ -62,7 +62,7 @@ async fn login(
         if http_guard::is_forwarded(&headers) && state.tracker.options().trusted_proxies.is_empty() {
             text += ". All clients of a proxy share this limit unless it is in listen.trusted_proxies";
         }
-        return transcoding::rejection_response(
+        return http_errors::rejection_response(
             &RpcError::not_applied(Reason::Busy, text).retry_after(FAILURE_WINDOW),
         );
     }
@@ -74,7 +74,7 @@ async fn login(
                 state.failures.lock().entry(from).or_insert((Instant::now(), 0)).1 += 1;
             }
             state.tracker.rejections().note(from, "login", &why);
-            transcoding::rejection_response(&RpcError::not_applied(Reason::Unauthenticated, why.to_string()))
+            http_errors::rejection_response(&RpcError::not_applied(Reason::Unauthenticated, why.to_string()))
         }
     }
 }

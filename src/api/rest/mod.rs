@@ -1,6 +1,8 @@
-//! The HTTP interfaces: the JSON API, the console login, health probes and the legacy LTS commands.
+//! The HTTP interfaces: the JSON API, the console login, health probes, the legacy LTS commands and the
+//! response for unknown paths.
 
 pub(crate) mod console_login;
+pub(crate) mod fallback;
 pub(crate) mod lts_commands;
 pub(crate) mod probes;
 pub(crate) mod transcoding;

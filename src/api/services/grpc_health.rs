@@ -12,7 +12,7 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use crate::api::rest::probes;
+use crate::api::common::readiness;
 use crate::jobtracker::JobTracker;
 
 /// The empty name stands for the whole node. The others are the services that need a leader.
@@ -65,7 +65,7 @@ fn to_response(status: ServingStatus) -> Result<HealthCheckResponse, Status> {
 }
 
 fn serving_status(tracker: &JobTracker) -> ServingStatus {
-    match probes::why_not_ready(tracker) {
+    match readiness::why_not_ready(tracker) {
         None => ServingStatus::Serving,
         Some(_) => ServingStatus::NotServing,
     }

@@ -13,7 +13,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::SESSION_BYTES_MAX;
 use crate::api::auth::feedback_scope;
 use crate::api::auth::middleware;
 use crate::api::common::handler_support::{
@@ -34,6 +33,7 @@ use crate::domain::NodeGroup;
 use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
 use crate::jobtracker::session::ToClient;
 use crate::jobtracker::{CallerContext, Committed, JobTracker, Subscription};
+use crate::protocol::limits::SESSION_BYTES_MAX;
 use crate::protocol::pb;
 use crate::protocol::pb::job_client_service_client::JobClientServiceClient;
 use crate::protocol::pb::job_client_service_server::JobClientService;

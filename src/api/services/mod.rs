@@ -1,4 +1,4 @@
-//! The gRPC services, one module for each.
+//! The gRPC services, one module for each. `dispatch_controls` and `log_level` hold groups of their calls.
 
 pub(crate) mod access;
 pub(crate) mod alarm;

@@ -7,7 +7,6 @@ use futures_util::StreamExt;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::SESSION_BYTES_MAX;
 use crate::api::auth::middleware;
 use crate::api::forwarding::leader_location::{LeaderLocation, locate_leader, not_leader, read_hello};
 use crate::api::forwarding::leader_router::{LeaderRouter, Route, connect};
@@ -16,6 +15,7 @@ use crate::api::long_poll::tasktracker::TaskTrackerPolls;
 use crate::api::streams::session_stream::{self, Responses};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
+use crate::protocol::limits::SESSION_BYTES_MAX;
 use crate::protocol::pb;
 use crate::protocol::pb::session_request::Message;
 use crate::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;

@@ -3,7 +3,7 @@
 //!
 //! The `google.api.http` rules in the protos map routes to calls, and `protocol::json` converts the messages, so
 //! a new call or field needs no code here. An HTTP call follows the same path as a gRPC call, with the same
-//! limits, leader and errors. The checks in `front` run first. LTS's HTTP commands are in
+//! limits, leader and errors. The checks in `net::http_guard` run first. LTS's HTTP commands are in
 //! `api::rest::lts_commands`.
 
 mod docs_page;
@@ -18,17 +18,17 @@ mod sse;
 
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::http::HeaderValue;
 use axum::http::header::{ALLOW, CACHE_CONTROL, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 
 use grpc_call::GrpcServices;
 use preconditions::Handling;
 use requests::PendingRequest;
-use responses::{ErrorResponse, error_response, error_response_with_status};
 use routes::{RULES, RouteMatch};
 
+use crate::api::common::http_errors::{ErrorResponse, error_response};
 use crate::protocol::{Reason, RpcError};
 
 /// Returns the `/v1` routes. `calls` is the router of the port's gRPC services.
@@ -39,16 +39,6 @@ pub(crate) fn routes(calls: Router) -> Router {
 /// Returns the routes of the API documentation.
 pub(crate) fn docs_routes() -> Router {
     docs_page::routes()
-}
-
-/// Builds an error response, for middleware that runs before the routes.
-pub(crate) fn rejection_response(rpc_error: &RpcError) -> Response {
-    error_response(rpc_error).into_response()
-}
-
-/// The response to a request whose body did not arrive in time.
-pub(crate) fn timed_out(rpc_error: &RpcError) -> Response {
-    error_response_with_status(StatusCode::REQUEST_TIMEOUT, rpc_error).into_response()
 }
 
 async fn handle(State(calls): State<GrpcServices>, request: Request) -> Response {

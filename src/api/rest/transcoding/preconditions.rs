@@ -8,8 +8,9 @@ use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _};
 
-use super::responses::{self, ErrorResponse, error_response_with_status};
+use super::responses;
 use super::routes::Rule;
+use crate::api::common::http_errors::{self, ErrorResponse, error_response_with_status};
 use crate::domain::FieldError;
 use crate::protocol::json::enum_name;
 use crate::protocol::{Reason, RpcError};
@@ -83,7 +84,7 @@ impl Handling {
     fn status(self, reason: Reason) -> StatusCode {
         match reason {
             Reason::RevisionConflict if self.has_if_match => StatusCode::PRECONDITION_FAILED,
-            _ => responses::status(reason),
+            _ => http_errors::status(reason),
         }
     }
 

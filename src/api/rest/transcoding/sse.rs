@@ -13,7 +13,7 @@ use futures_util::{StreamExt as _, stream};
 use prost_reflect::{DynamicMessage, Value};
 use tonic::{Status, Streaming};
 
-use super::responses::error_json;
+use crate::api::common::http_errors::error_json;
 use crate::protocol::json::{Json, write};
 
 /// The interval of keepalive comments. Proxies close connections that are idle for long.

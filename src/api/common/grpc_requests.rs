@@ -1,20 +1,10 @@
-//! Fallback responses of the client port. gRPC paths accept only gRPC calls. On an unknown path, a browser
-//! gets the console and any other client gets a short list of the available routes.
+//! Recognises gRPC requests, and rejects all other requests to gRPC paths.
 
-use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::{ALLOW, CONTENT_TYPE};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use tonic::Status;
-
-use super::decode_errors;
-use crate::api::console;
-
-const NOT_FOUND_TEXT: &str = "no route matches this path. The HTTP API is at /v1 and is documented at /docs. /livez, \
- /readyz, /metrics and /version accept GET, LTS's commands are at /-/COMMAND, and all other \
- paths are gRPC.\n";
 
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
     let media_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes());
@@ -37,14 +27,4 @@ pub(crate) async fn require_grpc(request: Request, next: Next) -> Response {
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     }
     next.run(request).await
-}
-
-pub(crate) async fn not_found(request: Request) -> Response {
-    if is_grpc(request.headers()) {
-        return decode_errors::add_error_reason(Status::unimplemented("").into_http::<Body>()).await;
-    }
-    if console::is_browser_navigation(&request) {
-        return console::page(request.uri().path(), request.headers());
-    }
-    (StatusCode::NOT_FOUND, NOT_FOUND_TEXT).into_response()
 }
