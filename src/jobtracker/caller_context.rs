@@ -5,19 +5,12 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::JobTracker;
 use crate::domain::{Actor, Principal, Scope};
-use crate::state_machine::schema::audit::{Note, NoteKind};
+use crate::state_machine::Command;
 use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::level;
-use crate::state_machine::{Command, StateMachine};
-
-/// How long a completed operation waits for its audit record to commit.
-const AUDIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 tokio::task_local! {
     static CALLER_CONTEXT: CallerContext;
@@ -82,23 +75,4 @@ pub fn with_current_caller<F: Future>(future: F) -> impl Future<Output = F::Outp
 /// Returns the caller to record for `command`, if the command is audited.
 pub(super) fn actor_of(command: &Command) -> Option<Actor> {
     if command.is_auditable() { CallerContext::current().map(CallerContext::actor) } else { None }
-}
-
-impl JobTracker {
-    /// Writes an audit record for an operation that did not change the replicated tables. An empty `node`
-    /// means all nodes.
-    pub async fn record_audit_event(
-        &self,
-        event: NoteKind,
-        node: impl Into<String>,
-        detail: impl Into<String>,
-    ) {
-        if CallerContext::current().is_none() || self.with_state(StateMachine::feature_level) < level::AUDIT {
-            return;
-        }
-        let note = Command::Note(Note { kind: event, node: node.into(), detail: detail.into() });
-        if let Err(error) = self.command(note.admission_queue(), note, AUDIT_TIMEOUT).await {
-            tracing::error!(what = event.action_name(), %error, "failed to write an audit record");
-        }
-    }
 }

@@ -4,7 +4,7 @@
 //! Nearly all values come from state that the node already has, so each scrape fills its own recorder and
 //! renders it. Cardinality is bounded: node groups beyond a limit are aggregated as `other`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
@@ -12,16 +12,14 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 use super::JobTracker;
 use super::group_status::{NodeGroupStatus, group_statuses};
 use super::leader::AdmissionQueue;
+use super::node_state::group_labels::GroupLabels;
 use crate::domain::{Millis, NodeGroup, Timestamp};
 use crate::raft::Role;
-use crate::state_machine::schema::row::GroupRow;
 use crate::state_machine::schema::stats::Histogram;
 use crate::state_machine::{LoadSnapshot, Rows, StateMachine};
 
 /// The maximum number of node groups that get their own label value.
 const GROUPS_MAX: usize = 256;
-/// The label value for all remaining groups.
-const OTHER: &str = "other";
 
 /// The description of a metric, from which `docs/reference/metrics.md` is generated.
 #[derive(Clone, Copy, Debug)]
@@ -426,59 +424,6 @@ impl ClusterMetrics {
     }
 }
 
-/// Tracks which node groups have their own label value, and the totals reported for `other`.
-///
-/// Prometheus treats a decreasing counter as a reset. A group therefore keeps its label for as long as it
-/// exists, and the counts in `other` remain after their groups are deleted.
-#[derive(Debug, Default)]
-pub struct GroupLabels {
-    names: BTreeSet<String>,
-    /// The sum over the unlabelled groups at the last scrape, and the monotonic total that was reported for
-    /// them.
-    others: GroupRow,
-    reported: GroupRow,
-}
-
-impl GroupLabels {
-    /// Returns up to `limit` groups under their own names and the rest aggregated as `other`. Free labels go
-    /// to the busiest groups.
-    fn assign(
-        &mut self,
-        groups: BTreeMap<String, NodeGroupStatus>,
-        limit: usize,
-    ) -> BTreeMap<String, NodeGroupStatus> {
-        self.names.retain(|name| groups.contains_key(name));
-        let mut unlabelled: Vec<_> = groups.iter().filter(|(name, _)| !self.names.contains(*name)).collect();
-        unlabelled
-            .sort_by_key(|(_, group)| std::cmp::Reverse(group.counts.dispatched.max(group.counts.submitted)));
-        let free = limit.saturating_sub(self.names.len());
-        let fresh: Vec<String> = unlabelled.into_iter().take(free).map(|(name, _)| name.clone()).collect();
-        self.names.extend(fresh);
-        let (mut reported, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            groups.into_iter().partition(|(name, _)| self.names.contains(name));
-        let mut other = NodeGroupStatus::default();
-        others.values().for_each(|group| add(&mut other, group));
-        self.reported = self.reported.plus(&other.counts.since(&self.others));
-        self.others = std::mem::replace(&mut other.counts, self.reported);
-        if !others.is_empty() || self.reported != GroupRow::default() {
-            reported.insert(OTHER.to_owned(), other);
-        }
-        reported
-    }
-}
-
-fn add(sum: &mut NodeGroupStatus, group: &NodeGroupStatus) {
-    sum.counts = sum.counts.plus(&group.counts);
-    sum.depth.waiting += group.depth.waiting;
-    sum.depth.ready += group.depth.ready;
-    sum.depth.executing += group.depth.executing;
-    let since = [sum.depth.ready_since, group.depth.ready_since];
-    sum.depth.ready_since = since.into_iter().flatten().min();
-    sum.last_minute.wait.merge(&group.last_minute.wait);
-    sum.last_minute.run.merge(&group.last_minute.run);
-    sum.last_minute.cron_lateness.merge(&group.last_minute.cron_lateness);
-}
-
 fn seconds(ms: u64) -> f64 {
     ms as f64 / 1000.0
 }
@@ -538,40 +483,6 @@ mod tests {
 
     use super::*;
     use crate::state_machine::query::time_series::{SERIES, SeriesSubject};
-
-    fn groups(counts: &[(&str, u64)]) -> BTreeMap<String, NodeGroupStatus> {
-        let group = |(name, n): &(&str, u64)| {
-            let mut group = NodeGroupStatus::default();
-            (group.counts.submitted, group.counts.dispatched, group.depth.ready) = (*n, *n, 1);
-            group.last_minute.wait.add(Millis::new(*n));
-            ((*name).to_owned(), group)
-        };
-        counts.iter().map(group).collect()
-    }
-
-    #[test]
-    fn groups_beyond_the_limit_are_aggregated_as_other() {
-        let all = [("a", 1), ("b", 9), ("c", 2), ("d", 8), ("e", 7), ("f", 3)];
-        let reported = GroupLabels::default().assign(groups(&all), 3);
-        assert_eq!(reported.keys().map(String::as_str).collect::<Vec<_>>(), ["b", "d", "e", OTHER]);
-        let other = &reported[OTHER];
-        assert_eq!((other.counts.dispatched, other.depth.ready, other.last_minute.wait.count()), (6, 3, 3));
-        assert_eq!(GroupLabels::default().assign(groups(&all), 6).len(), 6);
-    }
-
-    #[test]
-    fn other_counter_never_decreases() {
-        let mut memory = GroupLabels::default();
-        let mut other = |all: &[(&str, u64)]| memory.assign(groups(all), 1)[OTHER].counts.dispatched;
-        assert_eq!(other(&[("a", 5), ("b", 3), ("c", 1)]), 4);
-        assert_eq!(
-            other(&[("a", 5), ("b", 90), ("b stays in `other` after it overtakes a", 1)]),
-            91,
-            "b does not take its count away with it"
-        );
-        assert_eq!(other(&[("a", 5), ("c", 1)]), 91, "the count of a deleted group remains");
-        assert_eq!(other(&[("a", 5), ("c", 3)]), 93);
-    }
 
     #[test]
     fn names_follow_the_conventions() {

@@ -1,38 +1,47 @@
 //! The JobTracker node, which connects Raft, storage and the leader's loop. It does not depend on the
-//! client-facing gRPC or HTTP APIs; those (`rpc`) call into it.
+//! client-facing gRPC or HTTP APIs; those (`api`) call into it.
+//!
+//! From the bottom up, in the order that `tests/architecture.rs` checks:
+//!
+//! 1. `dispatch`: the pure dispatcher, which also builds without the rest of this folder.
+//! 2. `session` and `leader`: the leader's loop and the messages that it exchanges.
+//! 3. `caller_context`, `forward_tickets`, `group_status`, `log_tail`, `progress`, `tasktracker_info`,
+//!    `waiters` and `node_state`: the state and helpers of a node, which do not depend on its handle.
+//! 4. `node`: the [`JobTracker`] handle.
+//! 5. `auth`, `alarm`, `backup`, `metrics`, `traces` and `background`: the features and periodic tasks that use
+//!    the handle.
+//! 6. `config` and `startup`: load the settings, and start a node with all of its tasks.
 
 pub mod alarm;
 #[cfg(feature = "server")]
 mod auth;
+mod background;
 #[cfg(feature = "server")]
 pub mod backup;
 mod caller_context;
 #[cfg(feature = "server")]
 pub mod config;
-mod disk_guard;
 pub mod dispatch;
 mod forward_tickets;
 mod group_status;
 pub mod leader;
-mod log_compaction;
 mod log_tail;
 #[cfg(feature = "server")]
 pub mod metrics;
 mod node;
+mod node_state;
 pub mod progress;
 pub mod session;
-mod stats_reporter;
+mod startup;
 pub mod tasktracker_info;
 #[cfg(feature = "server")]
 pub mod traces;
 mod waiters;
 
 #[cfg(feature = "server")]
-pub use auth::authenticate::{ADMIN_TOKEN_FILE, AuthError, Caller};
+pub use auth::authenticate::{AuthError, Caller};
 #[cfg(feature = "server")]
 pub use auth::credential_validity::CredentialValidity;
-#[cfg(feature = "server")]
-pub use auth::token::TokenText;
 pub use caller_context::{CallerContext, with_current_caller};
 pub use forward_tickets::ForwardTickets;
 pub use group_status::{NodeGroupStatus, group_statuses};
@@ -42,6 +51,10 @@ pub use node::{
     NodeEnvironment, NodeError, NodeOptions, OpenStore, PeerPort, ResponseCache, ResponseCacheKey,
     SessionTimes, TlsOptions, queue_of,
 };
+#[cfg(feature = "server")]
+pub use node_state::auth::ADMIN_TOKEN_FILE;
+#[cfg(feature = "server")]
+pub use node_state::token::TokenText;
 pub use waiters::JobWatcher;
 
 pub use crate::jobtracker::dispatch::client_notifier::{Subscription, WINDOW_DEFAULT, WINDOW_MAX};

@@ -1,4 +1,4 @@
-//! The messages between the leader and TaskTracker sessions or listening JobClients, in domain types. `rpc`
+//! The messages between the leader and TaskTracker sessions or listening JobClients, in domain types. `api`
 //! converts them to and from protobuf.
 
 use std::collections::BTreeSet;

@@ -8,15 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use super::options::AlarmOptions;
+use super::AlarmOptions;
 use crate::domain::{AlarmRule, AlarmSubject, Millis, Timestamp};
+use crate::jobtracker::node_state::alarms::{AlarmKey, AlarmRows};
 use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
 use crate::state_machine::schema::command::{AlarmChange, AlarmState};
 use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
-
-/// Identifies an alarm by its rule and subject.
-pub(super) type AlarmKey = (AlarmRule, AlarmSubject);
-pub(super) type AlarmRows = BTreeMap<AlarmKey, AlarmRow>;
 
 /// How often the row of an alarm that stays raised is refreshed.
 const REFRESH_AFTER: Millis = Millis::from_secs(60);

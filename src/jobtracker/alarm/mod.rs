@@ -4,7 +4,7 @@
 //! its identity across leader changes. Each node evaluates its local rules (no leader, disk, open files,
 //! memory) itself and holds those alarms in memory. Each notification target has its own task, so an
 //! unresponsive target does not delay the others. `docs/operations/alarms.md` is the guide for on-call
-//! engineers.
+//! engineers. The options and the in-memory state are in `node_state`, because the node owns them.
 
 #[cfg(feature = "server")]
 mod chat;
@@ -13,7 +13,6 @@ mod evaluate;
 mod mail;
 #[cfg(feature = "server")]
 mod notification;
-mod options;
 mod readings;
 mod rules;
 #[cfg(feature = "server")]
@@ -26,24 +25,22 @@ mod window;
 
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-use tokio::sync::watch;
-
 use super::JobTracker;
 use super::leader::AdmissionQueue;
+pub use super::node_state::alarm_options::{
+    AlarmOptions, ChatRobot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
+    default_severity,
+};
+use super::node_state::alarms::AlarmRows;
 use crate::domain::{AlarmId, Timestamp};
 #[cfg(feature = "server")]
 use crate::platform::Probe;
 use crate::state_machine::schema::alarm::AlarmRow;
 use crate::state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms};
 use crate::state_machine::{BaseError, Command};
-use evaluate::{AlarmRows, EvaluationTime, Evaluator};
+use evaluate::{EvaluationTime, Evaluator};
 #[cfg(feature = "server")]
 pub(super) use mail::is_address;
-pub use options::{
-    AlarmOptions, ChatRobot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
-    default_severity,
-};
 use readings::ClusterReadings;
 use rules::{LocalReadings, RecentRuns};
 #[cfg(feature = "server")]
@@ -56,33 +53,6 @@ use window::SlidingWindow;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Beyond this number of local alarms, the oldest recovered ones are dropped.
 const LOCAL_ALARMS_MAX: usize = 64;
-
-/// A node's in-memory alarm state.
-#[derive(Debug)]
-pub(super) struct Alarms {
-    local: Mutex<AlarmRows>,
-    /// Changes whenever a target may have a notification to send.
-    changed: watch::Sender<u64>,
-    #[cfg(feature = "server")]
-    targets: Vec<std::sync::Arc<targets::Target>>,
-}
-
-impl Alarms {
-    pub(super) fn new(options: &AlarmOptions) -> Alarms {
-        #[cfg(not(feature = "server"))]
-        let _ = options;
-        Alarms {
-            local: Mutex::default(),
-            changed: watch::Sender::new(0),
-            #[cfg(feature = "server")]
-            targets: targets::from_options(options),
-        }
-    }
-
-    fn wake_targets(&self) {
-        self.changed.send_modify(|count| *count += 1);
-    }
-}
 
 /// Starts the tasks that evaluate rules and send notifications until the node stops.
 pub(super) fn start(tracker: &JobTracker) {

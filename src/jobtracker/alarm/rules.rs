@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
-use super::options::AlarmOptions;
 use super::readings::{Backlog, ClusterReadings, FinishedCounts};
 use crate::domain::{AlarmRule, AlarmSubject, Millis, NodeGroup};
 use crate::state_machine::schema::alarm::AlarmReading;

@@ -5,14 +5,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::notification::{Notification, NotificationSource};
-use super::options::{AlarmOptions, mail_target};
-use super::{MailOptions, TargetView, WebhookOptions, mail, webhook};
-use crate::domain::{AlarmTarget, Timestamp};
+use super::{TargetView, mail, webhook};
+use crate::domain::Timestamp;
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::AdmissionQueue;
+use crate::jobtracker::node_state::alarm_targets::{Target, Transport};
 use crate::state_machine::schema::command::{AlarmDelivery, AlarmsNotified};
 use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
 use crate::state_machine::{BaseError, Command};
@@ -26,27 +24,6 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 /// The timeout for recording a delivery. If it expires, the notification may be sent again.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A destination for notifications: a webhook or the email recipients.
-#[derive(Debug)]
-pub(super) struct Target {
-    name: AlarmTarget,
-    transport: Transport,
-    state: Mutex<DeliveryStats>,
-}
-
-#[derive(Debug)]
-enum Transport {
-    Webhook(WebhookOptions, Duration),
-    Mail(MailOptions),
-}
-
-#[derive(Debug, Default)]
-struct DeliveryStats {
-    sent: u64,
-    failed: u64,
-    error: Option<String>,
-}
-
 /// The reason why a test notification was not delivered.
 #[derive(Debug, thiserror::Error)]
 pub enum TestError {
@@ -54,15 +31,6 @@ pub enum TestError {
     Unknown(String),
     #[error("{0:#}")]
     Failed(anyhow::Error),
-}
-
-pub(super) fn from_options(options: &AlarmOptions) -> Vec<Arc<Target>> {
-    let target = |name, transport| Arc::new(Target { name, transport, state: Mutex::default() });
-    let webhooks = options.webhooks.iter().map(|webhook| {
-        target(webhook.name.clone(), Transport::Webhook(webhook.clone(), options.webhook_timeout))
-    });
-    let mail = options.mail.iter().map(|mail| target(mail_target(), Transport::Mail(mail.clone())));
-    webhooks.chain(mail).collect()
 }
 
 pub(super) fn start(tracker: &JobTracker) {

@@ -2,9 +2,9 @@
 
 use std::ops::Bound;
 
-use super::evaluate::AlarmRows;
 use crate::domain::{AlarmRule, AlarmSubject, AlarmTarget, Timestamp};
 use crate::jobtracker::JobTracker;
+use crate::jobtracker::node_state::alarms::AlarmRows;
 use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
 use crate::state_machine::schema::row::Row;
 use crate::state_machine::{self, BaseError, Key};

@@ -5,30 +5,21 @@
 //! because a user who can read the data directory already controls the node. `api::auth::permissions` defines which
 //! right each call needs.
 
-use std::collections::BTreeMap;
-use std::fs::OpenOptions;
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tonic::metadata::AsciiMetadataValue;
 
-use super::credential_validity::{self, Credential, CredentialValidity, UsedCredentials};
-use super::member_secrets::{self, MemberSecrets};
-use super::token::TokenText;
+use super::credential_validity::{self, CredentialValidity};
+use super::member_secrets;
 use crate::domain::{Millis, Principal, Right, Role, Scope, Timestamp, TokenId};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::node::queue_of;
+use crate::jobtracker::node_state::auth::{ADMIN_TOKEN_ID, Credential};
+use crate::jobtracker::node_state::token::TokenText;
 use crate::state_machine::Command;
 use crate::state_machine::schema::guard::Guard;
-use crate::state_machine::schema::token::{SecretHash, SetToken};
+use crate::state_machine::schema::token::SetToken;
 
-/// The file in the data directory that holds the node's admin secret.
-pub const ADMIN_TOKEN_FILE: &str = "admin-token";
-/// The token id of the admin secret. It cannot collide with generated ids, which are longer.
-pub(crate) const ADMIN_TOKEN_ID: &str = "local";
 /// The use of a token is recorded at most once per this interval.
 const USE_RECORD_INTERVAL: Millis = Millis::from_secs(3600);
 
@@ -89,43 +80,6 @@ pub enum AuthError {
     Unknown(TokenId),
     #[error("token {0} has expired")]
     Expired(TokenId),
-}
-
-/// A node's authentication state.
-#[derive(Debug, Default)]
-pub(crate) struct AuthState {
-    /// This node's admin secret, or `None` if authentication is disabled.
-    admin_secret: Option<TokenText>,
-    recorded_uses: Mutex<BTreeMap<TokenId, Timestamp>>,
-    pub(crate) used: UsedCredentials,
-    pub(crate) member_secrets: MemberSecrets,
-}
-
-impl AuthState {
-    pub(crate) fn disabled() -> AuthState {
-        AuthState::default()
-    }
-
-    /// Enables authentication and writes a new admin secret to the data directory, readable only by the
-    /// file's owner.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be written.
-    pub(crate) fn enabled(data_dir: &Path) -> io::Result<AuthState> {
-        let own =
-            TokenText::generate_with_id(TokenId::new(ADMIN_TOKEN_ID).expect("the admin token id is valid"));
-        let path = data_dir.join(ADMIN_TOKEN_FILE);
-        let temp_path = path.with_extension("new");
-        let _absent = std::fs::remove_file(&temp_path);
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp_path)?;
-        writeln!(file, "{}", own.reveal())?;
-        std::fs::rename(temp_path, path)?;
-        Ok(AuthState { admin_secret: Some(own), ..AuthState::default() })
-    }
-
-    pub(crate) fn admin_secret_hash(&self) -> Option<SecretHash> {
-        self.admin_secret.as_ref().map(TokenText::hash)
-    }
 }
 
 /// Starts the background tasks of authentication.

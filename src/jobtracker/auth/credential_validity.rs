@@ -3,27 +3,17 @@
 //! All calls with the same credential share one cancellation token. One task per node cancels it when the credential is revoked
 //! or expires, so the cost grows with the number of tokens and not with the number of streams.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::authenticate::{ADMIN_TOKEN_ID, AuthError};
+use super::authenticate::AuthError;
 use crate::domain::TokenId;
 use crate::jobtracker::JobTracker;
-use crate::state_machine::schema::token::SecretHash;
+use crate::jobtracker::node_state::auth::{ADMIN_TOKEN_ID, Credential, UsedCredentials};
 
 /// Well below the one second within which an idle stream must end.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
-
-/// A credential that can become invalid while this process runs.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Credential {
-    Token(TokenId),
-    /// The `admin-token` of another member. It ends when that member restarts or is removed.
-    MemberSecret(SecretHash),
-}
 
 /// The validity of the credential that a call was authenticated with.
 #[derive(Clone, Debug)]
@@ -78,19 +68,10 @@ impl Credential {
     }
 }
 
-/// The valid credentials that have been used on this node: at most one entry for each token and member.
-#[derive(Debug, Default)]
-pub(crate) struct UsedCredentials(Mutex<BTreeMap<Credential, CancellationToken>>);
-
 impl UsedCredentials {
     pub(crate) fn track(&self, credential: Credential) -> CredentialValidity {
         let ended = self.0.lock().entry(credential.clone()).or_default().clone();
         CredentialValidity { credential, ended }
-    }
-
-    pub(crate) fn has_member_secret(&self) -> bool {
-        // Member secrets sort last.
-        matches!(self.0.lock().last_key_value(), Some((Credential::MemberSecret(_), _)))
     }
 }
 

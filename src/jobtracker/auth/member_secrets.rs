@@ -4,16 +4,13 @@
 //! an unknown secret is presented, and periodically once one has been accepted. One task does all fetching, so unauthenticated
 //! callers cannot multiply the traffic between nodes.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::jobtracker::JobTracker;
-use crate::state_machine::schema::token::SecretHash;
-use crate::storage::NodeId;
+use crate::jobtracker::node_state::member_secrets::{Cache, MemberSecrets};
 
 /// How long a member may take to respond.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,35 +18,6 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 const FETCH_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// How soon the secret of a restarted or removed member stops working.
 const REFRESH_EVERY: Duration = Duration::from_millis(500);
-/// Enough for a fetch that is in flight and the one after it.
-const WAIT_MAX: Duration = Duration::from_secs(3);
-
-#[derive(Debug, Default)]
-pub(crate) struct MemberSecrets {
-    cache: watch::Sender<Cache>,
-    wanted: Notify,
-}
-
-#[derive(Debug, Default)]
-struct Cache {
-    /// When the last completed fetch began.
-    fetched: Option<Instant>,
-    hashes: BTreeMap<NodeId, SecretHash>,
-}
-
-impl MemberSecrets {
-    pub(crate) fn find(&self, matches: impl Fn(&SecretHash) -> bool) -> Option<SecretHash> {
-        self.cache.borrow().hashes.values().copied().find(matches)
-    }
-
-    /// Waits for a fetch that begins after this call.
-    pub(crate) async fn refresh(&self) {
-        let (asked, mut cache) = (Instant::now(), self.cache.subscribe());
-        self.wanted.notify_one();
-        // After a timeout the caller is rejected like any other with an unknown secret.
-        let _ = timeout(WAIT_MAX, cache.wait_for(|cache| cache.fetched >= Some(asked))).await;
-    }
-}
 
 /// Runs until the node stops.
 pub(crate) async fn keep_current(tracker: JobTracker) {

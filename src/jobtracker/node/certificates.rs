@@ -12,9 +12,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The listeners and the dialer that present a certificate. Clones share their state.
 #[derive(Clone, Debug)]
-pub(super) struct Certificates {
-    pub(super) client_port: Port,
-    pub(super) peer_port: Port,
+pub(crate) struct Certificates {
+    pub(crate) client_port: Port,
+    pub(crate) peer_port: Port,
     peer_dialer: Dialer,
 }
 
@@ -54,7 +54,7 @@ impl NodeOptions {
 /// # Errors
 /// Fails if the files cannot be loaded, or if the certificate cannot authenticate this node to the peers in
 /// `join`. A single node connects to no peers, so it may use a server-only certificate.
-pub(super) fn peer_dialer(options: &NodeOptions) -> Result<Dialer, TlsError> {
+pub(crate) fn peer_dialer(options: &NodeOptions) -> Result<Dialer, TlsError> {
     let dialer = Dialer::for_peers(options.tls.peers, options.peer_files())?;
     if matches!(options.tls.peers, Mode::Prefer | Mode::Require) && options.join.len() > 1 {
         tls::verify_client_auth(options.peer_files())?;
@@ -64,7 +64,7 @@ pub(super) fn peer_dialer(options: &NodeOptions) -> Result<Dialer, TlsError> {
 
 impl Certificates {
     /// Loads the certificates of a node that has just started, and checks the files until it stops.
-    pub(super) fn start(tracker: &JobTracker, peer_dialer: Dialer) -> Result<Certificates, TlsError> {
+    pub(crate) fn start(tracker: &JobTracker, peer_dialer: Dialer) -> Result<Certificates, TlsError> {
         let options = tracker.options();
         let raft = tracker.raft().clone();
         let names = options.tls.names.clone().with_member_source(move || raft.peer_addresses());

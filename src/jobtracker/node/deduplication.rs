@@ -4,7 +4,7 @@
 //! Commands on jobs contain their own request key, and the state machine stores their replies. Other commands
 //! are wrapped in [`Command::Deduplicated`], which does the same. Below the feature level that introduced it, the
 //! leader caches their results in memory instead, so a new leader does not know them. Audited commands are
-//! wrapped in [`Command::Audited`]. Request ids are created in `rpc` and forwarded by `raft::forward`.
+//! wrapped in [`Command::Audited`]. Request ids are created in `api` and forwarded by `raft::forward`.
 
 use std::time::Duration;
 

@@ -48,7 +48,7 @@ impl std::fmt::Debug for NodeEnvironment {
 impl NodeEnvironment {
     /// Uses the host's clocks and network, and RocksDB. A disk failure exits the process.
     #[cfg(feature = "server")]
-    pub(super) fn production(peers: Dialer) -> NodeEnvironment {
+    pub(crate) fn production(peers: Dialer) -> NodeEnvironment {
         NodeEnvironment {
             clock: Arc::new(SystemClock),
             dial: Arc::new(TlsDial(peers)),

@@ -1,5 +1,7 @@
-//! Starts and stops a JobTracker, and provides the interface that the API layers use.
+//! The [`JobTracker`] handle: it owns a node's state, provides the interface that the API uses, and stops the
+//! node. `jobtracker::startup` starts the node's tasks.
 
+mod audit_events;
 #[cfg(feature = "server")]
 mod certificates;
 mod commands;
@@ -19,29 +21,22 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-#[cfg(feature = "server")]
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::alarm::{self, Alarms};
-#[cfg(feature = "server")]
-use super::auth::authenticate::AuthState;
-use super::disk_guard;
 use super::forward_tickets::ForwardTickets;
-use super::leader::admission::quotas::{self, Quotas};
-use super::leader::{self, LeaderContext, LeaderHandle, SlowEntries};
-use super::log_compaction;
+use super::leader::admission::quotas::Quotas;
+use super::leader::{LeaderContext, LeaderHandle, SlowEntries};
 use super::log_tail::{LogTail, LogTailError};
+use super::node_state::alarms::Alarms;
 #[cfg(feature = "server")]
-use super::metrics::GroupLabels;
+use super::node_state::auth::AuthState;
+#[cfg(feature = "server")]
+use super::node_state::group_labels::GroupLabels;
 use super::progress::Progress;
-use super::stats_reporter;
 use super::tasktracker_info::TaskTrackerRegistry;
-#[cfg(feature = "server")]
-use super::traces;
 use super::waiters::{JobWatcher, Waiters};
 use crate::domain::{Clock, JobId, Millis, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
@@ -53,8 +48,6 @@ use crate::net::tls::Dialer;
 use crate::net::tls::TlsError;
 use crate::platform::{FileShares, Probe, ProcessInfo};
 use crate::protocol::RpcError;
-#[cfg(feature = "server")]
-use crate::raft::transport::server;
 use crate::raft::{Leadership, PeerIdentity, PendingRepair, RaftNode, RaftSetup, ReadError, StartError};
 use crate::state_machine::{BaseError, Rows, StateMachine};
 #[cfg(feature = "server")]
@@ -63,6 +56,8 @@ use crate::storage::{
     DataDir, DiskSpace, DiskUsage, LogStore, Node, OnFatal, StateOptions, StateStore, Store, StoreError,
     blocking_in_place,
 };
+#[cfg(feature = "server")]
+pub(super) use certificates::{Certificates, peer_dialer};
 pub use commands::{CommandError, Committed, queue_of};
 pub use environment::{ClientPort, ListenAddresses, NodeEnvironment, OpenStore, PeerPort};
 use leader_changes::LEADER_POLL;
@@ -129,7 +124,7 @@ struct Shared {
     auth: AuthState,
     /// Set once the ports exist.
     #[cfg(feature = "server")]
-    certificates: std::sync::OnceLock<certificates::Certificates>,
+    certificates: std::sync::OnceLock<Certificates>,
     next_stream: AtomicU64,
     /// The results of commands that this node handled as the leader, by request id.
     command_results: ResponseCache<deduplication::ProposalResult>,
@@ -158,6 +153,15 @@ impl std::fmt::Debug for JobTracker {
     }
 }
 
+/// The values that the tasks of a new node need besides its handle.
+pub(super) struct TaskInputs {
+    pub(super) log: LogStore,
+    pub(super) context: LeaderContext,
+    /// Publishes the handle of the leader's loop while this node is the leader.
+    pub(super) published: watch::Sender<Option<LeaderHandle>>,
+    pub(super) on_fatal: OnFatal,
+}
+
 /// Write counters of the Raft log and the state store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WriteCounters {
@@ -168,42 +172,15 @@ pub struct WriteCounters {
 }
 
 impl JobTracker {
-    /// Opens the data directory and starts Raft. The client port is bound, but the caller must serve it.
-    ///
-    /// # Errors
-    /// Fails if a port is in use, the data directory cannot be used, or Raft cannot start.
-    #[cfg(feature = "server")]
-    pub async fn start(mut options: NodeOptions) -> Result<(JobTracker, ClientPort), NodeError> {
-        let may_connect = usize::try_from(FileShares::now().clients).unwrap_or(usize::MAX);
-        options.connections.max = options.connections.max.min(may_connect);
-        let (client_port, client_addr) = bind(&options.listen_client).await?;
-        let (peer_port, peer_addr) = bind(&options.listen_peer).await?;
-        let addresses = ListenAddresses { client: client_addr, peer: peer_addr };
-        let peer_dialer = certificates::peer_dialer(&options)?;
-        let environment = NodeEnvironment::production(peer_dialer.clone());
-        let (tracker, port) = JobTracker::start_in(options, addresses, environment).await?;
-        let limiter = tracker.peer_connections().clone();
-        let certificates = certificates::Certificates::start(&tracker, peer_dialer)?;
-        let (client_tls, peer_tls) = (certificates.client_port, certificates.peer_port);
-        tokio::spawn(async move {
-            if let Err(error) =
-                server::serve(peer_port, peer_tls, limiter, port.raft, port.target, port.stop).await
-            {
-                tracing::error!(%error, "the peer port closed");
-            }
-        });
-        Ok((tracker, ClientPort { listener: client_port, tls: client_tls }))
-    }
-
-    /// Like [`JobTracker::start`], in the given environment. The caller must serve the peer port.
+    /// Opens the data directory, starts Raft and builds the handle. The caller must spawn the node's tasks.
     ///
     /// # Errors
     /// Fails if the data directory cannot be used or Raft cannot start.
-    pub async fn start_in(
+    pub(super) async fn assemble(
         options: NodeOptions,
         addresses: ListenAddresses,
         environment: NodeEnvironment,
-    ) -> Result<(JobTracker, PeerPort), NodeError> {
+    ) -> Result<(JobTracker, PeerPort, TaskInputs), NodeError> {
         let ListenAddresses { client: client_addr, peer: peer_addr } = addresses;
         let waiters = Arc::new(Waiters::default());
         let NodeEnvironment { clock, dial, open, on_fatal, process } = environment;
@@ -309,22 +286,12 @@ impl JobTracker {
             stopped: CancellationToken::new(),
         });
         let tracker = JobTracker { shared };
-        tokio::spawn(log_compaction::compact_log(tracker.clone(), log));
         let port = PeerPort {
             raft: context.raft.clone(),
             target: Arc::new(tracker.clone()),
             stop: tracker.shared.stopped.clone(),
         };
-        tokio::spawn(lead(tracker.clone(), context, published, on_fatal));
-        tokio::spawn(stats_reporter::report(tracker.clone()));
-        tokio::spawn(disk_guard::watch(tracker.clone()));
-        tokio::spawn(quotas::watch(tracker.clone()));
-        alarm::start(&tracker);
-        #[cfg(feature = "server")]
-        traces::start(&tracker);
-        #[cfg(feature = "server")]
-        super::auth::authenticate::start(&tracker);
-        Ok((tracker, port))
+        Ok((tracker, port, TaskInputs { log, context, published, on_fatal }))
     }
 
     pub fn name(&self) -> &str {
@@ -611,31 +578,6 @@ impl JobTracker {
         let time = self.now().max(self.with_state(StateMachine::now));
         Some(time.since(published)).filter(|ahead| *ahead >= TIME_PAUSE_MIN)
     }
-}
-
-/// Runs the leader's loop whenever this node is the leader. If Raft stops unexpectedly, the node would keep
-/// serving requests without taking part in the cluster, so it exits in order to be restarted.
-async fn lead(
-    tracker: JobTracker,
-    context: LeaderContext,
-    published: watch::Sender<Option<LeaderHandle>>,
-    on_fatal: OnFatal,
-) {
-    let led = leader::run(context, published).await;
-    if let Err(error) = led {
-        on_fatal(&error.to_string());
-    } else if !tracker.stopping().is_cancelled() {
-        let why = tracker.raft().fault().unwrap_or_else(|| "the Raft task was stopped".to_owned());
-        on_fatal(&format!("consensus ended: {why}"));
-    }
-}
-
-#[cfg(feature = "server")]
-async fn bind(address: &str) -> Result<(TcpListener, SocketAddr), NodeError> {
-    let failed = |error| NodeError::Listen { address: address.to_owned(), error };
-    let listener = TcpListener::bind(address).await.map_err(failed)?;
-    let bound = listener.local_addr().map_err(failed)?;
-    Ok((listener, bound))
 }
 
 fn pending_repair(data_dir: &Arc<Mutex<DataDir>>, timeout: Millis) -> Option<PendingRepair> {

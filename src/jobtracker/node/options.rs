@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::domain::Kind;
-use crate::jobtracker::alarm::AlarmOptions;
 use crate::jobtracker::leader::QueueCapacities;
+use crate::jobtracker::node_state::alarm_options::AlarmOptions;
 use crate::net::listener::Network;
 use crate::net::tls;
 use crate::raft::RaftConfig;

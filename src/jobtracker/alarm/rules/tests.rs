@@ -4,7 +4,8 @@ use std::time::Instant;
 
 use super::*;
 use crate::domain::{AlarmId, AlarmSeverity, Identity, RunId, Timestamp};
-use crate::jobtracker::alarm::evaluate::{AlarmRows, EvaluationTime, Evaluator};
+use crate::jobtracker::alarm::evaluate::{EvaluationTime, Evaluator};
+use crate::jobtracker::node_state::alarms::AlarmRows;
 use crate::state_machine::schema::alarm::AlarmRow;
 use crate::state_machine::schema::command::AlarmState;
 

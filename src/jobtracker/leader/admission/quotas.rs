@@ -9,10 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use crate::domain::{JobSpec, NodeGroup};
-use crate::jobtracker::JobTracker;
 use crate::state_machine::StateMachine;
 use crate::state_machine::schema::limits::Limits;
 
@@ -20,21 +19,6 @@ use crate::state_machine::schema::limits::Limits;
 const BURST: Duration = Duration::from_secs(1);
 /// The retry delay for a group that has too many waiting runs. They have been counted again by then.
 const GROUP_FULL_RETRY: Duration = Duration::from_secs(1);
-
-/// How often the limits are read and the waiting runs are counted.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Runs until the node stops.
-pub(crate) async fn watch(tracker: JobTracker) {
-    let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
-    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            _ = ticker.tick() => tracker.with_state(|machine| tracker.quotas().refresh(Instant::now(), machine)),
-            () = tracker.stopping().cancelled() => return,
-        }
-    }
-}
 
 /// The limit that a request exceeded.
 #[derive(Debug, PartialEq, Eq)]
@@ -70,7 +54,7 @@ enum QuotaKey {
 
 impl Quotas {
     /// Reloads the limits and determines which groups have too many waiting runs. Called once a second.
-    fn refresh(&self, now: Instant, machine: &StateMachine) {
+    pub(crate) fn refresh(&self, now: Instant, machine: &StateMachine) {
         let limits = &machine.tables().meta().limits;
         let any = has_any_quota(limits);
         if any || self.enabled.load(Ordering::Relaxed) {

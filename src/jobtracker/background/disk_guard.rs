@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::JobTracker;
+use crate::jobtracker::JobTracker;
 
 /// A disk fills by less than 10% in this interval.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the node stops.
-pub(super) async fn watch(tracker: JobTracker) {
+pub(crate) async fn watch(tracker: JobTracker) {
     let mut ticker = tokio::time::interval(POLL_INTERVAL);
     ticker.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut warned = false;

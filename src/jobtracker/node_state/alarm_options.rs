@@ -203,7 +203,7 @@ impl AlarmOptions {
     }
 
     /// Returns how long a rule's condition must be true before its alarm is raised.
-    pub(super) fn raise_delay(&self, rule: AlarmRule) -> Duration {
+    pub(crate) fn raise_delay(&self, rule: AlarmRule) -> Duration {
         match rule {
             AlarmRule::NoTaskTracker => self.thresholds.no_tasktracker_after,
             AlarmRule::BacklogCount => self.thresholds.backlog_count_after,
@@ -226,7 +226,7 @@ impl AlarmOptions {
 
     /// Returns the length of a rule's sliding window. A node cannot recover the alarm until it has been
     /// observing for that long.
-    pub(super) fn window(&self, rule: AlarmRule) -> Duration {
+    pub(crate) fn window(&self, rule: AlarmRule) -> Duration {
         match rule {
             AlarmRule::FailureRatio => self.thresholds.failure_window,
             AlarmRule::DeadRun => self.thresholds.dead_run_window,
@@ -248,6 +248,6 @@ impl AlarmOptions {
     }
 }
 
-pub(super) fn mail_target() -> AlarmTarget {
+pub(crate) fn mail_target() -> AlarmTarget {
     AlarmTarget::new(MAIL_TARGET).expect("the mail target name is valid")
 }

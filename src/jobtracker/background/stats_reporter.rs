@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use super::JobTracker;
-use super::leader::AdmissionQueue;
 use crate::domain::{Identity, Millis};
+use crate::jobtracker::JobTracker;
+use crate::jobtracker::leader::AdmissionQueue;
 use crate::state_machine::Command;
 use crate::state_machine::schema::command::{GroupSample, JobTrackerSample, Stats};
 use crate::state_machine::schema::stats::{JobTrackerStats, ProcessStats, SAMPLES_MAX};
@@ -30,7 +30,7 @@ impl JobTracker {
 
 /// Reports statistics until the node stops. Returns immediately if the node has no process probe, as in the
 /// simulation.
-pub(super) async fn report(tracker: JobTracker) {
+pub(crate) async fn report(tracker: JobTracker) {
     let Some(first) = tracker.process() else { return };
     let Ok(name) = Identity::new(tracker.name()) else { return };
     let mut cpu = first.cpu;

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::JobTracker;
+use crate::jobtracker::JobTracker;
 use crate::storage::LogStore;
 
 /// How often the log size is checked.
@@ -19,7 +19,7 @@ const MARK_EVERY: u64 = 16 << 20;
 /// A snapshot is triggered after this time if the log has grown at all.
 const AGE_MAX: Duration = Duration::from_secs(6 * 3600);
 
-pub(super) async fn compact_log(tracker: JobTracker, log: LogStore) {
+pub(crate) async fn compact_log(tracker: JobTracker, log: LogStore) {
     let mut ticker = tokio::time::interval(CHECK_INTERVAL);
     let (mut bytes, mut taken) = (log.appended_bytes(), tracker.clock().monotonic());
     let mut snapshot = tracker.raft().metrics().snapshot_index;

@@ -1,0 +1,6 @@
+//! The periodic tasks of every node. `startup` spawns them, and each runs until the node stops.
+
+pub(super) mod disk_guard;
+pub(super) mod log_compaction;
+pub(super) mod quota_refresh;
+pub(super) mod stats_reporter;

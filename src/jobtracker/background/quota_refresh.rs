@@ -1,0 +1,22 @@
+//! Keeps the quotas of admission control up to date with the cluster limits and the waiting runs.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::jobtracker::JobTracker;
+
+/// How often the limits are read and the waiting runs are counted.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until the node stops.
+pub(crate) async fn watch(tracker: JobTracker) {
+    let mut ticker = tokio::time::interval(REFRESH_INTERVAL);
+    ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tokio::select! {
+            _ = ticker.tick() => tracker.with_state(|machine| tracker.quotas().refresh(Instant::now(), machine)),
+            () = tracker.stopping().cancelled() => return,
+        }
+    }
+}

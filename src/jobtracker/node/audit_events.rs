@@ -1,0 +1,31 @@
+//! Writes audit records for operations that take effect outside the replicated tables.
+
+use std::time::Duration;
+
+use super::JobTracker;
+use crate::jobtracker::CallerContext;
+use crate::state_machine::schema::audit::{Note, NoteKind};
+use crate::state_machine::schema::level;
+use crate::state_machine::{Command, StateMachine};
+
+/// How long a completed operation waits for its audit record to commit.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl JobTracker {
+    /// Writes an audit record for an operation that did not change the replicated tables. An empty `node`
+    /// means all nodes.
+    pub async fn record_audit_event(
+        &self,
+        event: NoteKind,
+        node: impl Into<String>,
+        detail: impl Into<String>,
+    ) {
+        if CallerContext::current().is_none() || self.with_state(StateMachine::feature_level) < level::AUDIT {
+            return;
+        }
+        let note = Command::Note(Note { kind: event, node: node.into(), detail: detail.into() });
+        if let Err(error) = self.command(note.admission_queue(), note, AUDIT_TIMEOUT).await {
+            tracing::error!(what = event.action_name(), %error, "failed to write an audit record");
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! The alarms that exist only on this node, and the signal that wakes the notification targets.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::alarm_options::AlarmOptions;
+#[cfg(feature = "server")]
+use super::alarm_targets;
+use crate::domain::{AlarmRule, AlarmSubject};
+use crate::state_machine::schema::alarm::AlarmRow;
+
+/// Identifies an alarm by its rule and subject.
+pub(crate) type AlarmKey = (AlarmRule, AlarmSubject);
+pub(crate) type AlarmRows = BTreeMap<AlarmKey, AlarmRow>;
+
+/// A node's in-memory alarm state.
+#[derive(Debug)]
+pub(crate) struct Alarms {
+    pub(crate) local: Mutex<AlarmRows>,
+    /// Changes whenever a target may have a notification to send.
+    pub(crate) changed: watch::Sender<u64>,
+    #[cfg(feature = "server")]
+    pub(crate) targets: Vec<std::sync::Arc<alarm_targets::Target>>,
+}
+
+impl Alarms {
+    pub(crate) fn new(options: &AlarmOptions) -> Alarms {
+        #[cfg(not(feature = "server"))]
+        let _ = options;
+        Alarms {
+            local: Mutex::default(),
+            changed: watch::Sender::new(0),
+            #[cfg(feature = "server")]
+            targets: alarm_targets::from_options(options),
+        }
+    }
+
+    pub(crate) fn wake_targets(&self) {
+        self.changed.send_modify(|count| *count += 1);
+    }
+}

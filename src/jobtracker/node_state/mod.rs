@@ -1,0 +1,17 @@
+//! The options and in-memory state that a node holds for alarms, authentication and metrics.
+//!
+//! The `JobTracker` handle owns these types, so they do not depend on it. The code that needs the handle is in
+//! `jobtracker::alarm`, `jobtracker::auth` and `jobtracker::metrics`.
+
+pub(super) mod alarm_options;
+#[cfg(feature = "server")]
+pub(super) mod alarm_targets;
+pub(super) mod alarms;
+#[cfg(feature = "server")]
+pub(super) mod auth;
+#[cfg(feature = "server")]
+pub(super) mod group_labels;
+#[cfg(feature = "server")]
+pub(super) mod member_secrets;
+#[cfg(feature = "server")]
+pub(super) mod token;
