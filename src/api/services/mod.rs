@@ -1,4 +1,5 @@
-//! The gRPC services, one module for each. `dispatch_controls` and `log_level` hold groups of their calls.
+//! The gRPC services, one module for each. `dispatch_controls` and `log_level` are not services; they implement
+//! some calls on behalf of one.
 
 pub(crate) mod access;
 pub(crate) mod alarm;
