@@ -1,254 +1,598 @@
-//! Keeps the floors of `src/` apart: what may import what, and who may name which crate.
+//! Checks the structure of `src/`: which module may import which, which modules may use certain crates, and how
+//! large a folder may grow. `docs/internals/architecture.md` describes the layers.
 //!
-//! It reads the sources as text, so it needs no feature and sees what `cfg` hides. Only code counts: comments and
-//! `#[cfg(test)] mod tests` blocks at the end of a file may look at anything. `docs/internals/architecture.md` draws the floors.
+//! The sources are read as text, so the test needs no feature and also sees code that `cfg` disables. It sees
+//! paths, but not method calls. Inline `#[cfg(test)]` modules may import anything except `compat`. Files of unit
+//! tests are exempt from [`LAYERS`] only.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-/// Each module and what it may import besides itself. A module that is not here may import nothing and be imported
-/// by nothing, so a new one has to find its floor first.
-const MAY_IMPORT: &[(&str, &[&str])] = &[
+/// Each module and the modules that it may import. A nested module with its own entry is separate from its
+/// parent: it has only its own permissions, and permission to import the parent does not include it.
+#[rustfmt::skip]
+const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ("domain", &[]),
-    ("planted", &[]),
-    ("failpoint", &[]),
-    ("process", &["domain"]),
-    ("front", &[]),
-    ("refusals", &[]),
-    ("tls", &["domain", "refusals"]),
-    ("ports", &["tls"]),
-    ("console", &[]),
-    ("http_client", &["tls"]),
+    ("fault_injection", &[]),
+    ("fault_injection/failpoint", &[]),
+    ("fault_injection/planted", &[]),
+    ("platform", &["domain"]),
+    ("net", &[]),
+    ("net/http_guard", &[]),
+    ("net/rejection_log", &[]),
+    ("net/tls", &["domain", "net/rejection_log"]),
+    ("net/listener", &["net/tls"]),
+    ("net/http_client", &["net/tls"]),
     ("calendar", &["domain"]),
-    ("machine", &["domain", "planted"]),
-    ("wire", &["domain"]),
-    ("dispatch", &["domain", "machine", "calendar", "planted"]),
-    ("store", &["domain", "process", "machine", "planted", "failpoint"]),
-    ("link", &["domain", "process", "tls", "wire"]),
-    ("client", &["domain", "wire", "link", "planted"]),
-    ("import", &["domain", "calendar", "wire"]),
-    ("lts", &["domain", "calendar", "wire", "import"]),
-    ("xxl_job", &["domain", "calendar", "wire", "import"]),
-    ("dkron", &["domain", "calendar", "wire", "import"]),
-    (
-        "tasktracker",
-        &["domain", "wire", "link", "process", "front", "http_client", "tls", "planted", "failpoint"],
-    ),
-    ("raft", &["domain", "machine", "store", "wire", "ports", "tls", "planted", "failpoint"]),
-    (
-        "jobtracker",
-        &[
-            "domain",
-            "process",
-            "http_client",
-            "calendar",
-            "machine",
-            "dispatch",
-            "store",
-            "raft",
-            "wire",
-            "ports",
-            "refusals",
-            "tls",
-            "planted",
-            "failpoint",
-        ],
-    ),
-    (
-        "rpc",
-        &[
-            "domain",
-            "process",
-            "ports",
-            "calendar",
-            "machine",
-            "wire",
-            "lts",
-            "store",
-            "raft",
-            "jobtracker",
-            "front",
-            "http",
-            "console",
-            "tls",
-            "planted",
-        ],
-    ),
-    ("http", &["domain", "wire"]),
-    ("sim", &["domain", "calendar", "machine", "dispatch", "store", "raft", "jobtracker", "planted"]),
-    ("fuzz", &["calendar", "machine", "wire", "link", "store", "raft", "jobtracker", "rpc", "cli"]),
-    (
-        "cli",
-        &[
-            "domain",
-            "process",
-            "calendar",
-            "wire",
-            "import",
-            "lts",
-            "xxl_job",
-            "dkron",
-            "link",
-            "client",
-            "tasktracker",
-            "jobtracker",
-            "rpc",
-            "tls",
-            "planted",
-            "failpoint",
-        ],
-    ),
+    ("protocol", &["domain"]),
+    ("state_machine", &["domain", "fault_injection/planted"]),
+    ("storage", &["domain", "platform", "state_machine", "fault_injection/failpoint", "fault_injection/planted"]),
+    ("connection", &["domain", "platform", "net/tls", "protocol"]),
+    ("import", &["domain", "calendar", "protocol"]),
+    ("import/dkron", &["domain", "calendar", "protocol", "import"]),
+    ("import/lts", &["domain", "calendar", "protocol", "import"]),
+    ("import/xxl_job", &["domain", "calendar", "protocol", "import"]),
+    ("client", &["domain", "protocol", "connection", "fault_injection/planted"]),
+    ("tasktracker", &[
+        "domain", "platform", "protocol", "connection", "net/http_client", "net/http_guard", "net/tls",
+        "fault_injection/failpoint", "fault_injection/planted",
+    ]),
+    ("raft", &[
+        "domain", "protocol", "state_machine", "storage", "net/listener", "net/tls",
+        "fault_injection/failpoint", "fault_injection/planted",
+    ]),
+    ("jobtracker/dispatch", &["domain", "calendar", "state_machine", "fault_injection/planted"]),
+    ("jobtracker", &[
+        "domain", "platform", "calendar", "protocol", "state_machine", "storage", "raft", "jobtracker/dispatch",
+        "net/http_client", "net/listener", "net/rejection_log", "net/tls",
+        "fault_injection/failpoint", "fault_injection/planted",
+    ]),
+    ("api/console", &[]),
+    ("api/common/http_errors", &["domain", "protocol"]),
+    ("api/rest/transcoding", &["domain", "protocol", "api/common/http_errors"]),
+    ("api", &[
+        "domain", "platform", "calendar", "protocol", "state_machine", "storage", "raft", "jobtracker", "import/lts",
+        "api/common/http_errors", "api/console", "api/rest/transcoding", "net/http_guard", "net/listener", "net/tls",
+        "fault_injection/planted",
+    ]),
+    ("simulation", &[
+        "domain", "calendar", "state_machine", "storage", "raft", "jobtracker", "jobtracker/dispatch",
+        "fault_injection/planted",
+    ]),
+    ("cli", &[
+        "domain", "platform", "calendar", "protocol", "connection", "client", "tasktracker", "jobtracker", "api",
+        "import", "import/dkron", "import/lts", "import/xxl_job", "net/tls",
+        "fault_injection/failpoint", "fault_injection/planted",
+    ]),
+    ("fuzz", &["calendar", "protocol", "state_machine", "storage", "connection", "raft", "jobtracker", "api", "cli"]),
+    ("bin", &["simulation"]),
 ];
 
-/// The pure floors.
-const PURE: &[&str] = &["domain", "calendar", "machine", "dispatch", "import", "lts", "xxl_job", "dkron"];
-/// What the pure floors may not name: whatever waits, sends or stores.
+/// The parts of the large folders, from the bottom up. A part may import only the parts before it. `mod.rs`
+/// stands for the items that the folder's `mod.rs` defines; a re-export counts as the part that it comes from.
+#[rustfmt::skip]
+const LAYERS: &[(&str, &[&str])] = &[
+    ("state_machine", &[
+        "schema", "collections", "index", "tables", "query", "lifecycle", "retention", "apply", "mod.rs",
+        "invariants", "restore", "fuzz",
+    ]),
+    ("api", &[
+        "common", "forwarding", "auth", "streams", "long_poll", "services", "console", "rest", "mod.rs", "fuzz",
+    ]),
+    ("jobtracker", &[
+        "dispatch", "session", "leader", "caller_context", "forward_tickets", "group_status", "log_tail",
+        "progress", "tasktracker_info", "waiters", "node_state", "node", "auth", "alarm", "backup", "metrics",
+        "traces", "background", "config", "startup", "mod.rs",
+    ]),
+];
+
+/// The modules that do no I/O and are deterministic, including their nested modules.
+const PURE_MODULES: &[&str] = &["domain", "calendar", "state_machine", "jobtracker/dispatch", "import"];
+/// The crates that pure modules may not use.
 const IMPURE_CRATES: &[&str] =
     &["tokio", "tonic", "prost", "openraft", "rocksdb", "axum", "reqwest", "fastrand"];
 
-/// Crates that only some modules may name.
-const CRATES_AT_HOME: &[(&str, &[&str])] = &[
-    ("openraft", &["raft", "store"]),
-    ("rocksdb", &["store"]),
-    ("bincode", &["machine"]),
+/// The crates that only certain entries of [`ALLOWED_IMPORTS`] may use.
+#[rustfmt::skip]
+const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
+    ("openraft", &["raft", "storage"]),
+    ("rocksdb", &["storage"]),
+    ("bincode", &["state_machine"]),
     ("cron", &["calendar"]),
     ("croner", &["calendar"]),
     ("chrono", &["calendar"]),
     ("clap", &["cli"]),
-    ("axum", &["http", "console", "rpc", "jobtracker", "tasktracker", "front"]),
     ("csv", &["import"]),
+    ("axum", &[
+        "api", "api/common/http_errors", "api/console", "api/rest/transcoding", "jobtracker", "tasktracker",
+        "net/http_guard",
+    ]),
 ];
 
+/// The files that may import anything.
+const EXEMPT_FILES: &[&str] = &["lib.rs", "main.rs", "compat.rs"];
+
+const TOP_LEVEL_FOLDERS_MAX: usize = 19;
+/// The aim is about 20 source files directly in a folder, not counting `mod.rs`.
+const LOOSE_FILES_MAX: usize = 22;
+/// The folders with one file per command, which may exceed [`LOOSE_FILES_MAX`].
+const COMMAND_FOLDERS: &[&str] = &["cli", "state_machine/apply"];
+
 #[test]
-fn every_arrow_between_the_floors_points_down() {
-    let mut report = String::new();
-    let sources = sources();
-    for (path, code) in &sources {
-        for breach in breaches(module_of(path), code) {
-            writeln!(report, "{}: {breach}", path.display()).expect("a String takes everything");
-        }
+fn imports_follow_the_layers() {
+    let violations = Tree::read().import_violations();
+    assert!(violations.is_empty(), "see docs/internals/architecture.md:\n{}", violations.join("\n"));
+}
+
+#[test]
+fn folders_stay_within_their_limits() {
+    let violations = Tree::read().size_violations();
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+}
+
+#[test]
+fn rules_name_existing_modules() {
+    let tree = Tree::read();
+    let parts =
+        LAYERS.iter().flat_map(|(folder, parts)| parts.iter().map(move |part| format!("{folder}/{part}")));
+    let entries = ALLOWED_IMPORTS.iter().map(|(module, _)| module);
+    let named = entries.chain(PURE_MODULES).chain(COMMAND_FOLDERS).map(|module| (*module).to_owned());
+    let missing: Vec<String> = named.chain(parts).filter(|module| !tree.has_module(module)).collect();
+    assert!(missing.is_empty(), "these modules do not exist: {missing:?}");
+}
+
+#[test]
+fn forbidden_import_is_detected() {
+    for (file, code, expected) in [
+        ("client/a.rs", "use crate::state_machine::Key;", "client may not import state_machine"),
+        (
+            "cli/a.rs",
+            "use crate::{\n  domain::{A, B},\n  state_machine::Key,\n};",
+            "cli may not import state_machine",
+        ),
+        ("domain/a.rs", "let a = crate::storage::Store::new();", "domain may not import storage"),
+        ("domain/a.rs", "use super::super::raft::Role;", "domain may not import raft"),
+        ("domain/a.rs", "use crate::JobClient;", "domain may not import client"),
+        ("domain/tests.rs", "use crate::raft::Role;", "domain may not import raft"),
+        ("jobtracker/dispatch/a.rs", "use crate::raft::Role;", "jobtracker/dispatch may not import raft"),
+        ("connection/a.rs", "use crate::net::listener::A;", "connection may not import net/listener"),
+        ("gadgets/a.rs", "", "gadgets needs an entry in ALLOWED_IMPORTS"),
+    ] {
+        assert_eq!(violations_of(file, code), [expected], "{code}");
     }
-    assert!(sources.len() > 50, "only {} sources were found", sources.len());
-    assert!(report.is_empty(), "imports against the floors of docs/internals/architecture.md:\n{report}");
 }
 
 #[test]
-fn an_arrow_that_points_up_is_seen() {
-    let upward = breaches("machine", "use crate::dispatch::Dispatcher;");
-    assert_eq!(upward, ["line 1: machine imports dispatch; it may import domain, planted"]);
-    let grouped = breaches("calendar", "\nuse crate::{domain::Millis, machine::Limits};");
-    assert_eq!(grouped, ["line 2: calendar imports machine; it may import domain"]);
-    let inline = breaches("domain", "let limits = crate::machine::Limits::default();");
-    assert_eq!(inline, ["line 1: domain imports machine; it may import nothing"]);
-    let new = breaches("gadgets", "use crate::domain::JobId;");
-    assert_eq!(new, ["line 1: gadgets imports domain; it may import nothing"]);
+fn import_from_a_higher_layer_is_detected() {
+    for (code, part) in [
+        ("use crate::state_machine::apply::submit;", "apply"),
+        ("use super::super::query::Page;", "query"),
+        ("use crate::state_machine::{\n  schema::key::Key,\n  index::{active::Indexes},\n};", "index"),
+        ("use crate::state_machine::Tables;", "tables"),
+        ("fn a(tables: &super::super::Tables) {}", "tables"),
+        ("mod inner { use super::super::super::Renamed; }", "query"),
+        ("use crate::state_machine::StateMachine;", "mod.rs"),
+        ("use crate::state_machine::{self};", "mod.rs"),
+        ("use super::super::*;", "mod.rs"),
+        ("#[cfg(test)]\nmod tests { fn a() { '}'; } }\nuse crate::state_machine::Tables;", "tables"),
+    ] {
+        let expected = format!("state_machine/schema may not import {part}, which is in a higher layer");
+        assert_eq!(violations_of("state_machine/schema/a.rs", code), [expected], "{code}");
+    }
 }
 
 #[test]
-fn a_crate_away_from_home_is_seen() {
-    assert_eq!(breaches("dispatch", "use tokio::time;"), ["line 1: dispatch is pure and names tokio"]);
-    assert_eq!(
-        breaches("rpc", "fn id() -> openraft::LogId"),
-        ["line 1: rpc names openraft, at home in raft, store"]
-    );
-    assert_eq!(breaches("store", "use rocksdb::DB; // and openraft's types"), [""; 0]);
-    assert_eq!(breaches("machine", "// openraft would say tokio::spawn\n//! [`crate::raft`]"), [""; 0]);
-    assert_eq!(breaches("calendar", "let cron = \"x\"; my_tokio::x(); calendar::cron_words()"), [""; 0]);
+fn new_sub_folder_needs_a_layer() {
+    assert_eq!(violations_of("api/gadgets/mod.rs", ""), ["api/gadgets needs a position in LAYERS"]);
 }
 
-fn sources() -> BTreeMap<PathBuf, String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut found = BTreeMap::new();
-    let mut folders = vec![root.clone()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).expect("src/ can be read") {
-            let path = entry.expect("src/ can be read").path();
-            if path.is_dir() {
-                folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                let code = fs::read_to_string(&path).expect("a source is UTF-8");
-                let path = path.strip_prefix(&root).expect("it was found there").to_owned();
-                found.insert(path, without_tests(&code));
+#[test]
+fn import_from_compat_is_detected() {
+    for (code, name) in [
+        ("use crate::compat::machine;", "compat"),
+        ("use crate::machine::Key;", "machine"),
+        ("#[cfg(test)]\nmod tests { use crate::compat::machine; }", "compat"),
+    ] {
+        let expected = format!("crate::{name} is not a folder of src/; import the item from its own module");
+        assert_eq!(violations_of("raft/a.rs", code), [expected], "{code}");
+    }
+}
+
+#[test]
+fn forbidden_crate_is_detected() {
+    for (file, code, expected) in [
+        ("jobtracker/dispatch/a.rs", "use tokio::time;", "jobtracker/dispatch is pure and may not use tokio"),
+        ("import/lts/a.rs", "use {tonic as grpc};", "import/lts is pure and may not use tonic"),
+        ("api/mod.rs", "fn id() -> openraft::LogId {}", "only raft, storage may use openraft"),
+    ] {
+        assert_eq!(violations_of(file, code), [expected], "{code}");
+    }
+}
+
+#[test]
+fn permitted_code_is_accepted() {
+    for (file, code) in [
+        ("state_machine/apply/a.rs", "use crate::state_machine::{Tables, schema::key::Key};"),
+        ("state_machine/schema/a.rs", "#[cfg(test)]\npub(crate) mod tests { use crate::raft::Role; }"),
+        ("state_machine/schema/tests.rs", "use crate::state_machine::Tables;"),
+        ("state_machine/tests/a.rs", "use crate::state_machine::StateMachine;"),
+        ("state_machine/schema/a.rs", "pub(in crate::state_machine) fn a<'a>() {} pub(super) fn b() {}"),
+        ("domain/a.rs", "// tokio::spawn\n/* crate::raft */ f(\"\\\" tokio::a\", r#\"\" tokio::b\"#, '\"');"),
+        ("domain/a.rs", "let cron = my_tokio::a(); b::cron::c();"),
+        ("storage/a.rs", "use rocksdb::DB;"),
+        ("compat.rs", "pub use crate::state_machine as machine;"),
+    ] {
+        assert_eq!(violations_of(file, code), [""; 0], "{code}");
+    }
+}
+
+#[test]
+fn oversized_folders_are_detected() {
+    let violations = |count: usize, name: fn(usize) -> String| {
+        Tree::of((0..count).map(|number| (name(number), String::new()))).size_violations().len()
+    };
+    assert_eq!(violations(TOP_LEVEL_FOLDERS_MAX, |number| format!("f{number}/mod.rs")), 0);
+    assert_eq!(violations(TOP_LEVEL_FOLDERS_MAX + 1, |number| format!("f{number}/mod.rs")), 1);
+    assert_eq!(violations(LOOSE_FILES_MAX, |number| format!("raft/f{number}.rs")), 0);
+    assert_eq!(violations(LOOSE_FILES_MAX + 1, |number| format!("raft/f{number}.rs")), 1);
+    assert_eq!(violations(LOOSE_FILES_MAX + 1, |number| format!("cli/f{number}.rs")), 0);
+}
+
+/// Returns the violations of one file in a small example tree, without their locations.
+fn violations_of(file: &str, code: &str) -> Vec<String> {
+    let files = [
+        ("lib.rs", "pub use client::JobClient;"),
+        ("state_machine/mod.rs", "pub use tables::state::Tables; pub use query::{Page as Renamed};"),
+        ("state_machine/query/mod.rs", ""),
+        ("state_machine/tables/mod.rs", ""),
+        ("client/mod.rs", ""),
+        (file, code),
+    ];
+    let tree = Tree::of(files.map(|(file, code)| (file.to_owned(), code.to_owned())));
+    let message = |violation: &String| violation.split_once(": ").expect("it has a location").1.to_owned();
+    tree.import_violations().iter().map(message).collect()
+}
+
+/// The source files, by their path relative to `src/`, and the Rust paths in each.
+struct Tree(BTreeMap<String, Vec<Reference>>);
+
+/// A path in a source file. A `use` group yields one reference for each of its items.
+struct Reference {
+    line: usize,
+    /// The module that contains the reference, such as `api/auth`. It may be an inline module.
+    module: String,
+    segments: Vec<String>,
+    /// The name that a `use` declaration binds.
+    binding: Option<String>,
+    is_in_test_module: bool,
+}
+
+impl Tree {
+    fn read() -> Tree {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        let (mut files, mut folders) = (Vec::new(), vec![root.clone()]);
+        while let Some(folder) = folders.pop() {
+            for entry in fs::read_dir(&folder).expect("src/ is readable") {
+                let path = entry.expect("src/ is readable").path();
+                if path.is_dir() {
+                    folders.push(path);
+                } else if path.extension().is_some_and(|extension| extension == "rs") {
+                    let code = fs::read_to_string(&path).expect("source files are UTF-8");
+                    let file = path.strip_prefix(&root).expect("the file is in src/");
+                    files.push((file.to_string_lossy().into_owned(), code));
+                }
             }
         }
+        assert!(files.len() > 50, "only {} source files were found", files.len());
+        Tree::of(files)
+    }
+
+    fn of(files: impl IntoIterator<Item = (String, String)>) -> Tree {
+        let parse = |(file, code): (String, String)| {
+            let references = references(module_of(&file), &tokens(&code));
+            (file, references)
+        };
+        Tree(files.into_iter().map(parse).collect())
+    }
+
+    fn has_module(&self, module: &str) -> bool {
+        let folder = format!("{module}/");
+        self.0.contains_key(module)
+            || self.0.contains_key(&format!("{module}.rs"))
+            || self.0.range(folder.clone()..).next().is_some_and(|(file, _)| file.starts_with(&folder))
+    }
+
+    fn size_violations(&self) -> Vec<String> {
+        let mut violations = Vec::new();
+        let mut top_level: Vec<&str> =
+            self.0.keys().filter_map(|file| Some(file.split_once('/')?.0)).collect();
+        top_level.dedup();
+        if top_level.len() > TOP_LEVEL_FOLDERS_MAX {
+            violations
+                .push(format!("src/ has {} folders; the limit is {TOP_LEVEL_FOLDERS_MAX}", top_level.len()));
+        }
+        let mut loose_files = BTreeMap::<&str, usize>::new();
+        for file in self.0.keys().filter(|file| !file.ends_with("/mod.rs")) {
+            *loose_files.entry(parent(file)).or_default() += 1;
+        }
+        for (folder, count) in loose_files {
+            if count > LOOSE_FILES_MAX && !COMMAND_FOLDERS.contains(&folder) {
+                violations.push(format!(
+                    "src/{folder} has {count} source files; the limit is {LOOSE_FILES_MAX}, so group some in a sub-folder"
+                ));
+            }
+        }
+        violations
+    }
+
+    fn import_violations(&self) -> Vec<String> {
+        let mut violations = Vec::new();
+        for (file, references) in self.0.iter().filter(|(file, _)| !EXEMPT_FILES.contains(&file.as_str())) {
+            let module = module_of(file);
+            if let Some(problem) = missing_rule(module) {
+                violations.push(format!("{file}: {problem}"));
+                continue;
+            }
+            for reference in references {
+                let problem = match self.resolve(reference) {
+                    Some(target) => self.check_import(module, reference, &target),
+                    None if reference.is_in_test_module => None,
+                    None => check_crate(module, &reference.segments[0]),
+                };
+                violations.extend(problem.map(|problem| format!("{file}:{}: {problem}", reference.line)));
+            }
+        }
+        violations
+    }
+
+    fn check_import(&self, module: &str, reference: &Reference, target: &str) -> Option<String> {
+        // Another folder's re-exports are its interface, so only those of the own folder are followed.
+        let target = self.follow_reexport("", target);
+        let target = self.follow_reexport(first_segment(module), &target);
+        let Some((imported, _)) = entry_of(&target) else {
+            let name = first_segment(&target);
+            return Some(format!(
+                "crate::{name} is not a folder of src/; import the item from its own module"
+            ));
+        };
+        if reference.is_in_test_module {
+            return None;
+        }
+        let (importer, allowed) = entry_of(module)?;
+        if imported != importer && !allowed.contains(&imported) {
+            return Some(format!("{importer} may not import {imported}"));
+        }
+        check_layers(module, &target)
+    }
+
+    /// Returns the path from the crate root, such as `api/auth/Caller`, or `None` if the reference does not
+    /// start at a module of this crate.
+    fn resolve(&self, reference: &Reference) -> Option<String> {
+        let first = reference.segments[0].as_str();
+        let is_relative =
+            ["self", "super"].contains(&first) || self.has_module(&join(&reference.module, first));
+        if !is_relative && !["crate", "raftsman"].contains(&first) {
+            return None;
+        }
+        let mut path = reference.module.clone();
+        for (position, segment) in reference.segments.iter().enumerate() {
+            path = match segment.as_str() {
+                "crate" | "raftsman" if position == 0 => String::new(),
+                "self" => path,
+                "super" => parent(&path).to_owned(),
+                name => join(&path, name),
+            };
+        }
+        Some(path)
+    }
+
+    /// If `target` names an item that the `mod.rs` of `folder` imports, returns the item's original path. The
+    /// empty folder stands for `lib.rs`.
+    fn follow_reexport(&self, folder: &str, target: &str) -> String {
+        let original = || {
+            let name = first_segment(target.strip_prefix(&join(folder, ""))?);
+            let file = if folder.is_empty() { "lib.rs".to_owned() } else { join(folder, "mod.rs") };
+            let binds = |it: &&Reference| it.module == folder && it.binding.as_deref() == Some(name);
+            self.resolve(self.0.get(&file)?.iter().find(binds)?)
+        };
+        original().unwrap_or_else(|| target.to_owned())
+    }
+}
+
+fn missing_rule(module: &str) -> Option<String> {
+    if entry_of(module).is_none() {
+        return Some(format!("{} needs an entry in ALLOWED_IMPORTS", first_segment(module)));
+    }
+    let (folder, parts) = layers_of(module)?;
+    let part = module.split('/').nth(1)?;
+    (part != "tests" && !parts.contains(&part)).then(|| format!("{folder}/{part} needs a position in LAYERS"))
+}
+
+fn check_layers(module: &str, target: &str) -> Option<String> {
+    let (folder, parts) = layers_of(module)?;
+    if first_segment(target) != folder || module.split('/').any(|segment| segment == "tests") {
+        return None;
+    }
+    // The folder's own `mod.rs` has no second segment and may import every part.
+    let importer = module.split('/').nth(1)?;
+    let imported = target.split('/').nth(1).filter(|part| parts.contains(part)).unwrap_or("mod.rs");
+    let layer = |part: &str| parts.iter().position(|listed| *listed == part);
+    (layer(imported) > layer(importer))
+        .then(|| format!("{folder}/{importer} may not import {imported}, which is in a higher layer"))
+}
+
+fn check_crate(module: &str, name: &str) -> Option<String> {
+    let (user, _) = entry_of(module)?;
+    if IMPURE_CRATES.contains(&name) && PURE_MODULES.iter().any(|pure| is_within(module, pure)) {
+        return Some(format!("{user} is pure and may not use {name}"));
+    }
+    let (_, users) = RESTRICTED_CRATES.iter().find(|(restricted, _)| *restricted == name)?;
+    (!users.contains(&user)).then(|| format!("only {} may use {name}", users.join(", ")))
+}
+
+/// Returns the most specific entry of [`ALLOWED_IMPORTS`] that contains `path`.
+fn entry_of(path: &str) -> Option<(&'static str, &'static [&'static str])> {
+    let containing = ALLOWED_IMPORTS.iter().filter(|(module, _)| is_within(path, module));
+    containing.max_by_key(|(module, _)| module.len()).copied()
+}
+
+fn layers_of(module: &str) -> Option<(&'static str, &'static [&'static str])> {
+    LAYERS.iter().find(|(folder, _)| is_within(module, folder)).copied()
+}
+
+/// Returns `api/auth` for both `api/auth.rs` and `api/auth/mod.rs`, and the empty path for `lib.rs`.
+fn module_of(file: &str) -> &str {
+    if file == "lib.rs" { "" } else { file.trim_end_matches("/mod.rs").trim_end_matches(".rs") }
+}
+
+fn is_within(path: &str, module: &str) -> bool {
+    path.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn first_segment(path: &str) -> &str {
+    path.split_once('/').map_or(path, |(first, _)| first)
+}
+
+fn parent(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(parent, _)| parent)
+}
+
+fn join(module: &str, name: &str) -> String {
+    if module.is_empty() { name.to_owned() } else { format!("{module}/{name}") }
+}
+
+/// A word, `::` or another punctuation character, and its line number.
+type Token<'a> = (&'a str, usize);
+
+/// Finds the paths in the tokens of a file: the items of `use` declarations, and other paths with at least two
+/// segments.
+fn references(file_module: &str, tokens: &[Token<'_>]) -> Vec<Reference> {
+    let text = |at: usize| tokens.get(at).map_or("", |token| token.0);
+    let mut found = Vec::new();
+    // The module of each open brace, and whether that module is compiled only for tests.
+    let mut scopes = vec![(file_module.to_owned(), false)];
+    let (mut at, mut follows_cfg_test) = (0, false);
+    while at < tokens.len() {
+        let (module, is_in_test_module) = scopes.last().expect("the braces are balanced").clone();
+        let starts_with = |words: &[&str]| words.iter().enumerate().all(|(n, word)| text(at + n) == *word);
+        follows_cfg_test |= starts_with(&["#", "[", "cfg", "(", "test", ")", "]"]);
+        let is_use = text(at) == "use";
+        if starts_with(&["pub", "(", "in"]) {
+            at += tokens[at..].iter().take_while(|token| token.0 != ")").count();
+        } else if is_use || (text(at).starts_with(is_word_character) && text(at + 1) == "::") {
+            let (line, mut paths) = (tokens[at].1, Vec::new());
+            at = parse_paths(tokens, at + usize::from(is_use), Vec::new(), is_use, &mut paths);
+            let reference = |(segments, binding)| Reference {
+                line,
+                module: module.clone(),
+                segments,
+                binding,
+                is_in_test_module,
+            };
+            found.extend(paths.into_iter().map(reference));
+        } else {
+            match text(at) {
+                "{" if at >= 2 && text(at - 2) == "mod" => {
+                    scopes.push((join(&module, text(at - 1)), is_in_test_module || follows_cfg_test));
+                }
+                "{" => scopes.push((module, is_in_test_module)),
+                "}" => drop(scopes.pop()),
+                _ => {}
+            }
+            follows_cfg_test &= !["{", "}", ";"].contains(&text(at));
+            at += 1;
+        }
     }
     found
 }
 
-/// The file up to its `mod tests`. Files that are tests as a whole are not told apart: they keep the arrows too.
-fn without_tests(code: &str) -> String {
-    let tests =
-        code.find("#[cfg(test)]\nmod tests {").or_else(|| code.find("#[cfg(test)]\npub(crate) mod tests {"));
-    code[..tests.unwrap_or(code.len())].to_owned()
-}
-
-/// `state_machine/apply/tick.rs` is of `machine`; `lib.rs` and `main.rs` are of no floor.
-fn module_of(path: &Path) -> &str {
-    let first = path.components().next().and_then(|first| first.as_os_str().to_str()).unwrap_or_default();
-    first.trim_end_matches(".rs")
-}
-
-fn breaches(module: &str, code: &str) -> Vec<String> {
-    if ["lib", "main"].contains(&module) {
-        return Vec::new();
-    }
-    let mut breaches = Vec::new();
-    for (number, line) in code.lines().enumerate() {
-        let line = line.split("//").next().unwrap_or_default();
-        let told = imports(line).into_iter().filter_map(|imported| upward(module, imported));
-        let told = told.chain(strangers(module, line));
-        breaches.extend(told.map(|breach| format!("line {}: {breach}", number + 1)));
-    }
-    breaches
-}
-
-/// The modules that a line takes from `crate::`.
-fn imports(line: &str) -> Vec<&str> {
-    let mut found = Vec::new();
-    for (at, _) in line.match_indices("crate::") {
-        let rest = &line[at + "crate::".len()..];
-        match rest.strip_prefix('{') {
-            Some(group) => found.extend(group.split(',').map(|item| first_word(item.trim()))),
-            None => found.push(first_word(rest)),
+/// Parses one path or `use` tree that continues `segments`. Adds each complete path and its binding to `paths`,
+/// and returns the position of the next token.
+fn parse_paths(
+    tokens: &[Token<'_>],
+    mut at: usize,
+    mut segments: Vec<String>,
+    is_use: bool,
+    paths: &mut Vec<(Vec<String>, Option<String>)>,
+) -> usize {
+    let text = |at: usize| tokens.get(at).map_or("", |token| token.0);
+    at += usize::from(text(at) == "::");
+    while text(at) == "*" || text(at).starts_with(is_word_character) {
+        segments.push(text(at).to_owned());
+        at += 1;
+        if text(at) != "::" {
+            break;
         }
+        at += 1;
     }
-    let modules = |name: &&str| MAY_IMPORT.iter().any(|(module, _)| module == name);
-    found.into_iter().filter(modules).collect()
-}
-
-fn first_word(text: &str) -> &str {
-    text.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()
-}
-
-fn upward(module: &str, imported: &str) -> Option<String> {
-    let allowed = MAY_IMPORT.iter().find(|(name, _)| *name == module).map_or(&[][..], |(_, allowed)| allowed);
-    let list = if allowed.is_empty() { "nothing".to_owned() } else { allowed.join(", ") };
-    (imported != module && !allowed.contains(&imported))
-        .then(|| format!("{module} imports {imported}; it may import {list}"))
-}
-
-fn strangers(module: &str, line: &str) -> Vec<String> {
-    let pure = PURE.contains(&module);
-    let mut found = Vec::new();
-    for stranger in IMPURE_CRATES.iter().filter(|name| pure && names(line, name)) {
-        found.push(format!("{module} is pure and names {stranger}"));
-    }
-    for (stranger, homes) in CRATES_AT_HOME.iter().filter(|(name, _)| !pure || !IMPURE_CRATES.contains(name))
-    {
-        if !homes.contains(&module) && names(line, stranger) {
-            found.push(format!("{module} names {stranger}, at home in {}", homes.join(", ")));
+    if is_use && text(at) == "{" {
+        while !["}", ""].contains(&text(at)) {
+            at += 1;
+            if text(at) != "}" {
+                at = parse_paths(tokens, at, segments.clone(), is_use, paths);
+            }
         }
+        return at + 1;
+    }
+    let mut binding = segments.iter().rfind(|segment| *segment != "self").filter(|_| is_use).cloned();
+    if is_use && text(at) == "as" {
+        binding = Some(text(at + 1).to_owned());
+        at += 2;
+    }
+    if !segments.is_empty() {
+        paths.push((segments, binding));
+    }
+    at
+}
+
+/// Splits source code into tokens, and omits comments and string and character literals.
+fn tokens(code: &str) -> Vec<Token<'_>> {
+    let (mut found, mut rest, mut line) = (Vec::new(), code, 1);
+    while let Some(first) = rest.chars().next() {
+        let skipped = comment_or_literal_length(rest);
+        let length = skipped.unwrap_or_else(|| match first {
+            ':' if rest.starts_with("::") => 2,
+            _ if is_word_character(first) => rest.find(|c| !is_word_character(c)).unwrap_or(rest.len()),
+            _ => first.len_utf8(),
+        });
+        let (token, remainder) = rest.split_at(length);
+        if skipped.is_none() && !first.is_whitespace() {
+            found.push((token, line));
+        }
+        line += token.matches('\n').count();
+        rest = remainder;
     }
     found
 }
 
-/// Whether a line has `name::` as a path of its own, not as the end of another word or of a path.
-fn names(line: &str, name: &str) -> bool {
-    let path = format!("{name}::");
-    line.match_indices(&path).any(|(at, _)| {
-        let before = line[..at].chars().next_back();
-        !before.is_some_and(|c| c.is_alphanumeric() || c == '_' || c == ':' || c == '.')
-    })
+/// Returns the length in bytes of the comment or literal at the start of `code`, if there is one.
+fn comment_or_literal_length(code: &str) -> Option<usize> {
+    let through =
+        |from: usize, end: &str| code[from..].find(end).map_or(code.len(), |at| from + at + end.len());
+    if let Some(raw) = code.strip_prefix("br").or_else(|| code.strip_prefix('r')) {
+        let hashes = raw.len() - raw.trim_start_matches('#').len();
+        let content = code.len() - raw.len() + hashes + 1;
+        return raw[hashes..].starts_with('"').then(|| through(content, &format!("\"{}", &raw[..hashes])));
+    }
+    let mut characters = code.char_indices();
+    match (characters.next()?.1, characters.clone().next()?.1) {
+        ('/', '/') => Some(through(2, "\n")),
+        ('/', '*') => Some(through(2, "*/")),
+        ('\'', '\\') => Some(through(3, "'")),
+        // A lifetime has no closing quote.
+        ('\'', _) => characters.nth(1).filter(|(_, c)| *c == '\'').map(|(at, _)| at + 1),
+        ('"', _) => loop {
+            match characters.next()? {
+                (_, '\\') => _ = characters.next(),
+                (at, '"') => return Some(at + 1),
+                _ => {}
+            }
+        },
+        _ => None,
+    }
+}
+
+fn is_word_character(c: char) -> bool {
+    c.is_alphanumeric() || c == '_'
 }
