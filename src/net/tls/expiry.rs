@@ -1,5 +1,4 @@
-//! Computes how long a certificate stays valid, by a binary search over future dates with the verifier that
-//! handshakes use.
+//! Computes how long a certificate stays valid, and whether a trusted CA issued it.
 
 use std::time::Duration;
 
@@ -11,9 +10,9 @@ use super::ActiveCertificate;
 use super::{TlsError, Trust, provider, roots};
 use crate::domain::{Clock as _, SystemClock};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
-/// The upper bound of the search. Longer lifetimes need no monitoring.
-const DAYS_MAX: u32 = 20_000;
+const SECONDS_PER_DAY: u64 = 24 * 3600;
+/// The longest lifetime that is reported. Longer lifetimes need no monitoring.
+const DAYS_MAX: u32 = 19_999;
 
 #[cfg(feature = "server")]
 impl ActiveCertificate {
@@ -39,7 +38,8 @@ impl ActiveCertificate {
     }
 }
 
-/// Returns for how many whole days `leaf` stays valid under `trust`, or `None` if it is not valid now.
+/// Returns for how many whole days `leaf` stays valid under `trust`, or `None` if it is not valid now. The
+/// earliest expiry in the verified chain counts. As in a handshake, the root CA's own dates are ignored.
 ///
 /// # Errors
 /// Fails if the trusted CAs cannot be read or the certificate cannot be parsed.
@@ -52,18 +52,21 @@ pub(super) fn days_valid(
     let certificate = EndEntityCert::try_from(leaf).map_err(|error| TlsError::Unfit(error.to_string()))?;
     let now = Duration::from_millis(SystemClock.wall().as_millis());
     let algorithms = provider().signature_verification_algorithms.all;
-    let is_valid_in = |days: u32| {
-        let then = UnixTime::since_unix_epoch(now + DAY * days);
-        let usage = KeyUsage::server_auth();
-        certificate.verify_for_usage(algorithms, &roots.roots, intermediates, then, usage, None, None).is_ok()
-    };
-    if !is_valid_in(0) {
-        return Ok(None);
+    let (time, usage) = (UnixTime::since_unix_epoch(now), KeyUsage::server_auth());
+    let verified =
+        certificate.verify_for_usage(algorithms, &roots.roots, intermediates, time, usage, None, None);
+    let Ok(path) = verified else { return Ok(None) };
+    let mut expiry = not_after(leaf)?;
+    for issuer in path.intermediate_certificates() {
+        expiry = expiry.min(not_after(&issuer.der())?);
     }
-    let (mut valid, mut invalid) = (0, DAYS_MAX);
-    while invalid - valid > 1 {
-        let middle = valid.midpoint(invalid);
-        if is_valid_in(middle) { valid = middle } else { invalid = middle }
-    }
-    Ok(Some(valid))
+    let days = expiry.saturating_sub(now.as_secs()) / SECONDS_PER_DAY;
+    Ok(Some(u32::try_from(days).unwrap_or(u32::MAX).min(DAYS_MAX)))
+}
+
+/// Returns the end of a certificate's validity, in seconds since the Unix epoch.
+fn not_after(certificate: &CertificateDer<'_>) -> Result<u64, TlsError> {
+    let (_rest, parsed) = x509_parser::parse_x509_certificate(certificate)
+        .map_err(|error| TlsError::Unfit(format!("cannot read the certificate's expiry date: {error}")))?;
+    Ok(u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0))
 }

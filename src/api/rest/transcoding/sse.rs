@@ -6,8 +6,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::body::Body;
-use axum::http::header::CONTENT_TYPE;
+use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{StreamExt as _, stream};
 use prost_reflect::{DynamicMessage, Value};
@@ -18,8 +17,8 @@ use crate::protocol::json::{Json, write};
 
 /// The interval of keepalive comments. Proxies close connections that are idle for long.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
-/// Sets the browser's reconnection delay, in milliseconds.
-const RETRY: &str = "retry: 1000\n\n";
+/// How long a browser waits before it reconnects.
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// The response field that holds a stream's position, and the request field that resumes the stream from it.
 #[derive(Debug)]
@@ -37,26 +36,27 @@ pub(super) const RESUME_FIELDS: [ResumeFields; 2] = [
 pub(super) fn response(replies: Streaming<DynamicMessage>) -> Response {
     let events = stream::unfold(Some(replies), async |replies| {
         let mut replies = replies?;
-        let Ok(next) = tokio::time::timeout(KEEPALIVE_INTERVAL, replies.message()).await else {
-            return Some((":\n\n".to_owned(), Some(replies)));
-        };
+        let next = replies.message().await;
         let is_open = matches!(next, Ok(Some(_)));
         Some((event(next), is_open.then_some(replies)))
     });
-    let events = stream::iter([RETRY.to_owned()]).chain(events).map(Ok::<_, Infallible>);
+    let retry = Event::default().retry(RECONNECT_DELAY);
+    let events = stream::iter([retry]).chain(events).map(Ok::<_, Infallible>);
+    let sse = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEPALIVE_INTERVAL));
     // `x-accel-buffering: no` makes nginx pass events on without buffering.
-    let headers = [(CONTENT_TYPE.as_str(), "text/event-stream"), ("x-accel-buffering", "no")];
-    (headers, Body::from_stream(events)).into_response()
+    ([("x-accel-buffering", "no")], sse).into_response()
 }
 
-fn event(next: Result<Option<DynamicMessage>, Status>) -> String {
+fn event(next: Result<Option<DynamicMessage>, Status>) -> Event {
     match next {
         Ok(Some(reply)) => {
-            let id = id(&reply).map(|id| format!("id: {id}\n")).unwrap_or_default();
-            format!("{id}data: {}\n\n", Json::from(write(&reply)))
+            // `Event::id` panics on characters that the format cannot represent.
+            let id = id(&reply).filter(|id| !id.contains(['\0', '\r', '\n']));
+            let event = id.map_or_else(Event::default, |id| Event::default().id(id));
+            event.data(Json::from(write(&reply)).to_string())
         }
-        Ok(None) => "event: end\ndata: {}\n\n".into(),
-        Err(status) => format!("event: failure\ndata: {}\n\n", error_json(&status.into())),
+        Ok(None) => Event::default().event("end").data("{}"),
+        Err(status) => Event::default().event("failure").data(error_json(&status.into()).to_string()),
     }
 }
 
