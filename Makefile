@@ -53,7 +53,7 @@ help:
 dev: build ## run a cluster in one process with a sample job, until Ctrl-C (ONCE=1: exit after the job)
 	$(RAFTSMAN) dev $(if $(ONCE),--once,--demo)
 
-demo: build ## run three JobTrackers and two TaskTrackers, kill leaders, and verify every run
+demo: build ## run three JobTrackers and two TaskTrackers, kill the leader, and check every job
 	$(ROCKS) cargo run --release --features server --example demo
 
 # It does not depend on `setup`, so that a first build compiles RocksDB, jemalloc and the Rust dependencies at the same time.

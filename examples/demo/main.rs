@@ -1,90 +1,144 @@
-//! `make demo`: real jobs on a real cluster whose leader is killed while they run; then the ledger is checked.
+//! `make demo`: runs jobs on a cluster, kills its leader meanwhile, and checks that every job finished once.
 //!
-//! Three JobTrackers and two TaskTracker agents, each a process of its own, run one shell job for each of a few thousand
-//! files, a cron, a repeat and some awkward jobs. Two leaders are killed, one is frozen, one agent is killed. Then every
-//! fate in the ledger is compared with what was submitted and with what the jobs themselves wrote down as they ran.
-//! Exits with 0 only if all of it is as promised. It is a client like any other: it knows the `raftsman` binary and the
-//! SDK, and nothing of the inside.
+//! The three JobTrackers are separate processes. The client and the two TaskTrackers use the SDK in this
+//! process. For thorough fault injection, see `jepsen-style-tests`.
 
-mod check;
 mod cluster;
-mod effects;
-mod faults;
-mod files;
-mod ledger;
-mod process;
-mod progress;
-mod report;
-mod story;
-mod workload;
 
-use std::path::PathBuf;
-use std::process::ExitCode;
+use std::ops::Range;
+use std::path::Path;
+use std::time::Duration;
 
-use anyhow::Context as _;
-use clap::Parser;
-use raftsman::tasktracker::shutdown_signal;
+use anyhow::{Context as _, bail, ensure};
+use raftsman::protocol::pb;
+use raftsman::{JobClient, JobContext, JobHandle, JobResult, Payload, TaskTracker, shutdown_signal};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
+use tokio_util::sync::CancellationToken;
 
-/// Ctrl-C, as shells count it.
-const INTERRUPTED: u8 = 130;
+use crate::cluster::Cluster;
 
-/// Runs real jobs on a three-node cluster, kills its leaders meanwhile, and checks every run.
-#[derive(Debug, Parser)]
-struct Options {
-    /// How many files become jobs, at most
-    #[arg(long, default_value_t = 2500)]
-    files: usize,
-    /// The binary that is demonstrated; else the one that was built beside this
-    #[arg(long, value_name = "PATH")]
-    raftsman: Option<PathBuf>,
-    /// Keep the data and the logs, even if all went well
-    #[arg(long)]
-    keep: bool,
+const NODE_GROUP: &str = "demo";
+const JOBS: usize = 500;
+/// Each job takes at least this long, so that some are running when the leader is killed.
+const JOB_DURATION: Duration = Duration::from_millis(50);
+/// Far longer than the demo takes, even on a small and busy host.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A job that computes the SHA-256 checksum of a text.
+#[derive(Serialize, Deserialize)]
+struct Checksum {
+    text: String,
 }
 
-/// How the demonstration ended.
-enum Ending {
-    AsPromised,
-    Off,
-    Interrupted,
+impl Payload for Checksum {
+    const KIND: &'static str = "checksum";
 }
 
-fn main() -> ExitCode {
-    if let Some(failed) = process::become_child() {
-        eprintln!("demo: {failed}");
-        return ExitCode::FAILURE;
-    }
-    match demonstrate(&Options::parse()) {
-        Ok(Ending::AsPromised) => ExitCode::SUCCESS,
-        Ok(Ending::Off) => ExitCode::FAILURE,
-        Ok(Ending::Interrupted) => ExitCode::from(INTERRUPTED),
-        Err(error) => {
-            eprintln!("demo: {error:#}");
-            ExitCode::FAILURE
+#[tokio::main]
+async fn main() -> anyhow::Result<()> {
+    let directory = TempDir::with_prefix("raftsman-demo-").context("cannot create a temporary directory")?;
+    let mut cluster = Cluster::start(directory.path())?;
+    let result = tokio::select! {
+        result = tokio::time::timeout(TIMEOUT, run(&mut cluster, directory.path())) => {
+            result.unwrap_or_else(|_| Err(anyhow::anyhow!("the demo did not finish within {TIMEOUT:?}")))
         }
-    }
+        () = shutdown_signal() => {
+            cluster.stop().await;
+            bail!("the demo was interrupted");
+        }
+    };
+    cluster.stop().await;
+    result
+        .with_context(|| format!("the demo failed; its data and logs are in {}", directory.keep().display()))
 }
 
-/// Plays the story in a directory that stays behind only if something was off.
-fn demonstrate(options: &Options) -> anyhow::Result<Ending> {
-    let binary = options.raftsman.clone().map_or_else(process::raftsman_beside, Ok)?;
-    let directory = TempDir::with_prefix("raftsman-demo-").context("cannot make a temporary directory")?;
-    // One thread, the main one: children are bound to the life of the thread that started them.
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let ending = runtime.block_on(async {
-        let stopped = shutdown_signal();
-        tokio::select! {
-            played = story::play(&binary, directory.path(), options.files) => played.map(|problems| match problems.is_empty() {
-                true => Ending::AsPromised,
-                false => Ending::Off,
-            }),
-            () = stopped => Ok(Ending::Interrupted),
-        }
-    });
-    let went_wrong = matches!(ending, Ok(Ending::Off) | Err(_));
-    if options.keep || went_wrong {
-        eprintln!("demo: data, logs and effects are in {}", directory.keep().display());
+/// Initializes the cluster, and runs two TaskTrackers for as long as the scenario takes.
+async fn run(cluster: &mut Cluster, directory: &Path) -> anyhow::Result<()> {
+    let addresses = cluster.addresses.clone();
+    let client = JobClient::builder().addresses(&addresses).node_group(NODE_GROUP).connect().await?;
+    cluster::initialize(&client).await?;
+    println!("Started three JobTrackers at {addresses}.");
+
+    let done = CancellationToken::new();
+    let scenario = async {
+        survive_leader_failure(cluster, &client).await?;
+        done.cancel();
+        anyhow::Ok(())
+    };
+    tokio::try_join!(
+        run_tasktracker("worker-1", &addresses, directory, &done),
+        run_tasktracker("worker-2", &addresses, directory, &done),
+        scenario,
+    )?;
+    Ok(())
+}
+
+async fn run_tasktracker(
+    identity: &str,
+    addresses: &str,
+    directory: &Path,
+    done: &CancellationToken,
+) -> anyhow::Result<()> {
+    TaskTracker::builder(NODE_GROUP)
+        .addresses(addresses)
+        .identity(identity)
+        .data_dir(directory.join(identity))
+        .concurrency(4)
+        .register(checksum)
+        .run_until(done.cancelled())
+        .await
+        .with_context(|| format!("TaskTracker {identity} failed"))
+}
+
+async fn checksum(_context: JobContext, job: Checksum) -> JobResult<String> {
+    tokio::time::sleep(JOB_DURATION).await;
+    Ok(sha256(&job.text))
+}
+
+async fn survive_leader_failure(cluster: &mut Cluster, client: &JobClient) -> anyhow::Result<()> {
+    let mut jobs = submit(client, 0..JOBS / 2).await?;
+    println!("Submitted {} jobs to two TaskTrackers.", jobs.len());
+
+    jobs[JOBS / 10].wait(None).await?;
+    let old_leader = cluster::leader(client).await?;
+    cluster.kill(&old_leader).await?;
+    println!("Killed the leader, {old_leader}, while jobs were running.");
+
+    // The client finds the new leader and retries by itself.
+    jobs.extend(submit(client, JOBS / 2..JOBS).await?);
+    println!("Submitted the other jobs. The new leader is {}.", cluster::leader(client).await?);
+
+    for (number, job) in jobs.iter().enumerate() {
+        check(client, number, job).await?;
     }
-    ending
+    println!("All {JOBS} jobs finished exactly once, with the correct result.");
+    Ok(())
+}
+
+async fn submit(client: &JobClient, numbers: Range<usize>) -> anyhow::Result<Vec<JobHandle>> {
+    let submits = numbers
+        .map(|number| client.submit(Checksum { text: text(number) }).task_id(format!("text-{number}")));
+    let jobs: Result<Vec<_>, _> = client.submit_all(submits).await.into_iter().collect();
+    jobs.context("cannot submit the jobs")
+}
+
+/// Checks that a job succeeded with the correct result, and that its history has exactly one run.
+async fn check(client: &JobClient, number: usize, job: &JobHandle) -> anyhow::Result<()> {
+    let result: String = job.result().await?;
+    ensure!(result == sha256(&text(number)), "job {} returned the wrong checksum {result}", job.id());
+
+    let target = Some(pb::list_runs_request::Target::JobId(job.id().into()));
+    let runs = client.list_runs(pb::ListRunsRequest { target, ..Default::default() }).await?.runs;
+    ensure!(runs.len() == 1, "job {} has {} runs instead of one", job.id(), runs.len());
+    Ok(())
+}
+
+fn text(number: usize) -> String {
+    format!("This is text number {number}.")
+}
+
+fn sha256(text: &str) -> String {
+    Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
 }
