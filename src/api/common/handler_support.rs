@@ -41,7 +41,7 @@ pub(crate) fn command_error(error: CommandError) -> RpcError {
         CommandError::Busy { retry_after, .. } => {
             RpcError::not_applied(Reason::Busy, text).retry_after(retry_after)
         }
-        CommandError::DiskLow => {
+        CommandError::DiskLow { .. } => {
             RpcError::not_applied(Reason::DiskLow, text).retry_after(Duration::from_secs(5))
         }
         CommandError::NoLeader => {

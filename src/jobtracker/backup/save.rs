@@ -29,7 +29,7 @@ const END: &[u8] = &[u8::MAX];
 /// The reason why a snapshot could not be saved.
 #[derive(Debug, thiserror::Error)]
 pub enum SaveError {
-    #[error("another snapshot is being saved from this JobTracker")]
+    #[error("this JobTracker saves only one snapshot at a time; retry when the current one is finished")]
     Busy,
     #[error("this JobTracker does not belong to a cluster")]
     NoCluster,

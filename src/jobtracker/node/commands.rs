@@ -11,6 +11,7 @@ use super::JobTracker;
 use super::deduplication::Proposal;
 use super::leader_changes::{LEADER_POLL, LeaderChanges};
 use crate::domain::{Actor, JobSpec};
+use crate::jobtracker::leader::admission::messages;
 use crate::jobtracker::leader::admission::queues::{group_of, weight};
 use crate::jobtracker::leader::admission::quotas::QuotaExceeded;
 use crate::jobtracker::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
@@ -28,11 +29,8 @@ pub enum CommandError {
     #[error("{message}")]
     Busy { retry_after: Duration, message: String },
     /// Disk space is low. The command was not applied.
-    #[error(
-        "the leader or a majority of the JobTrackers have less free disk space than `limits.disk_free_min_percent`; \
-         `raftsman doctor` names them"
-    )]
-    DiskLow,
+    #[error("{message}")]
+    DiskLow { message: String },
     /// No leader was reachable. The command was not applied.
     #[error("no leader was found in time")]
     NoLeader,
@@ -170,7 +168,8 @@ impl JobTracker {
         command: &Command,
     ) -> Result<AdmissionPermit, CommandError> {
         if self.lacks_disk_space() && matches!(command.innermost(), Command::Submit(_) | Command::BizLog(_)) {
-            return Err(CommandError::DiskLow);
+            let message = messages::disk_low(self.shared.options.disk_free_min_percent);
+            return Err(CommandError::DiskLow { message });
         }
         if let Command::Submit(submit) = command.innermost() {
             let jobs = submit.jobs.iter().map(|job| &**job);
@@ -186,16 +185,7 @@ impl JobTracker {
             AdmissionQueue::Completion | AdmissionQueue::Log => leader.admission.try_acquire(queue, weight),
         };
         permit.map_err(|_| {
-            let setting = match queue {
-                AdmissionQueue::Completion => "limits.queue_completion_bytes",
-                AdmissionQueue::Request => "limits.queue_request_bytes",
-                AdmissionQueue::Log => "limits.queue_log_bytes",
-            };
-            let of_group = group.map(|group| format!(" for node group \"{group}\"")).unwrap_or_default();
-            let message = format!(
-                "the leader's admission queue{of_group} is full (`{setting}`); retry after {} ms",
-                BUSY_RETRY.as_millis()
-            );
+            let message = messages::queue_full(queue, leader.admission.capacity(queue), group, BUSY_RETRY);
             CommandError::Busy { retry_after: BUSY_RETRY, message }
         })
     }
@@ -223,7 +213,7 @@ impl JobTracker {
         match self.shared.raft.forward(request, actor.as_ref(), command, timeout).await {
             Ok(Forwarded { index, term, reply }) => Ok(Committed::of(index, term, reply)),
             Err(ForwardError::NotApplied { cause, reason }) => Err(match cause {
-                NotApplied::DiskLow => CommandError::DiskLow,
+                NotApplied::DiskLow => CommandError::DiskLow { message: reason },
                 NotApplied::Busy { retry_after } => CommandError::Busy { retry_after, message: reason },
                 NotApplied::LeaderUnavailable => CommandError::NoLeader,
             }),
@@ -255,7 +245,7 @@ impl ForwardTarget for JobTracker {
                     CommandError::Busy { retry_after, .. } => {
                         not_applied(NotApplied::Busy { retry_after }, &error)
                     }
-                    CommandError::DiskLow => not_applied(NotApplied::DiskLow, &error),
+                    CommandError::DiskLow { .. } => not_applied(NotApplied::DiskLow, &error),
                     CommandError::NoLeader | CommandError::NotInitialized | CommandError::Removed => {
                         not_applied(NotApplied::LeaderUnavailable, &error)
                     }

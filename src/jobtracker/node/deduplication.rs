@@ -98,7 +98,7 @@ fn was_not_done(result: &ProposalResult) -> bool {
         Ok(_) | Err(CommandError::Unknown(_)) => false,
         Err(
             CommandError::Busy { .. }
-            | CommandError::DiskLow
+            | CommandError::DiskLow { .. }
             | CommandError::NoLeader
             | CommandError::NotInitialized
             | CommandError::Removed,

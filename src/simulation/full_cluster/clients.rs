@@ -106,7 +106,7 @@ impl World {
                 Err(CommandError::Unknown(_)) => self.unknown(number),
                 Err(
                     CommandError::Busy { .. }
-                    | CommandError::DiskLow
+                    | CommandError::DiskLow { .. }
                     | CommandError::NoLeader
                     | CommandError::NotInitialized
                     | CommandError::Removed,

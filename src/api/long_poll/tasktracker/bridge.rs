@@ -100,7 +100,10 @@ impl SessionBridge {
         let Ok(permits) = self.send.try_reserve_many(MESSAGES_PER_POLL_MAX) else {
             let busy = RpcError::not_applied(
                 Reason::Busy,
-                "too many messages of this TaskTracker are queued; retry with fewer concurrent requests",
+                format!(
+                    "this TaskTracker's queue on the leader is full (at most {QUEUED_MESSAGES_MAX} messages); \
+                     retry when its other requests have returned"
+                ),
             );
             return Err(if self.send.is_closed() {
                 SessionEnd::Ended

@@ -158,6 +158,11 @@ impl AdmissionControl {
         }
     }
 
+    /// Returns the capacity of a queue, in bytes.
+    pub(crate) fn capacity(&self, queue: AdmissionQueue) -> usize {
+        self.capacities.of(queue)
+    }
+
     /// Returns the bytes that are reserved in a queue.
     pub fn used(&self, queue: AdmissionQueue) -> usize {
         self.used.bytes[queue as usize].load(Ordering::Relaxed)

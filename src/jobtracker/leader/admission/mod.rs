@@ -2,6 +2,7 @@
 
 pub(crate) mod controller;
 pub(crate) mod fair_queue;
+pub(crate) mod messages;
 pub mod queues;
 pub(crate) mod quotas;
 pub(crate) mod submit_throttle;

@@ -111,9 +111,10 @@ impl Quotas {
         };
         if let Some(job) = jobs.clone().find(|job| full.contains(&job.node_group) && !is_active(job)) {
             let message = format!(
-                "node group \"{}\" is full (`group_waiting_max` = {waiting_max} runs); retry when some have started, or \
+                "node group \"{}\" is full (`group_waiting_max` = {waiting_max} runs); retry after {} ms, or \
                  raise the limit with `raftsman cluster limits`",
-                job.node_group
+                job.node_group,
+                GROUP_FULL_RETRY.as_millis()
             );
             return Err(QuotaExceeded { retry_after: GROUP_FULL_RETRY, message });
         }
@@ -209,6 +210,30 @@ mod tests {
             quotas.charge(now, jobs("shop", "", 1).iter(), |_| false),
             Ok(()),
             "other groups are not limited"
+        );
+    }
+
+    #[test]
+    fn each_limit_has_its_own_message() {
+        let message = |quotas: Quotas| {
+            let now = Instant::now();
+            let charge = || quotas.charge(now, jobs("trade", "ann", 200).iter(), |_| false);
+            charge().and_then(|()| charge()).unwrap_err().message
+        };
+        assert_eq!(
+            message(quotas(100, 0, &[])),
+            "node group \"trade\" exceeded its rate limit (`group_submits_max` = 100 jobs/s); retry after 1001 ms"
+        );
+        assert_eq!(
+            message(quotas(0, 100, &[])),
+            "token \"ann\" exceeded its rate limit (`token_submits_max` = 100 jobs/s); retry after 1001 ms"
+        );
+        let full = quotas(0, 0, &["trade"]);
+        full.state.lock().waiting_max = 30;
+        assert_eq!(
+            message(full),
+            "node group \"trade\" is full (`group_waiting_max` = 30 runs); retry after 1000 ms, or raise the \
+             limit with `raftsman cluster limits`"
         );
     }
 
