@@ -308,7 +308,7 @@ pub(super) fn frames(live: &BTreeMap<u64, Bytes>) -> Vec<u8> {
 }
 
 fn frame(into: &mut Vec<u8>, tag: u8, number: u64, record: &[u8]) {
-    let length = u32::try_from(record.len()).expect("a record is at most 2 MiB");
+    let length = u32::try_from(record.len()).expect("a record is at most 5 MiB");
     let mut checksum = crc32fast::Hasher::new();
     checksum.update(&[tag]);
     checksum.update(&number.to_le_bytes());

@@ -118,7 +118,7 @@ impl Hierarchy<'_> {
             }
             Version::Two => Duration::from_micros(field(group, "cpu.stat", "usage_usec")?),
         };
-        Some(CpuLimit { count, used, runnable: runnable(groups.all.first()?) })
+        Some(CpuLimit { count, used, runnable: runnable(groups.all.first()?, Path::new("/proc")) })
     }
 }
 
@@ -148,10 +148,10 @@ fn field(group: &Path, file: &str, name: &str) -> Option<u64> {
 
 /// Counts the cgroup's runnable threads, excluding the calling one. The kernel provides a load average only
 /// for the whole host.
-fn runnable(group: &Path) -> u64 {
+fn runnable(group: &Path, procfs: &Path) -> u64 {
     let processes = fs::read_to_string(group.join("cgroup.procs")).unwrap_or_default();
     let threads =
-        processes.lines().filter_map(|pid| fs::read_dir(format!("/proc/{pid}/task")).ok()).flatten();
+        processes.lines().filter_map(|pid| fs::read_dir(procfs.join(pid).join("task")).ok()).flatten();
     let runs = threads.flatten().filter(|thread| {
         let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
         // Search from the end, because the thread name before the state can contain any characters.
@@ -233,11 +233,21 @@ mod tests {
     }
 
     #[test]
-    fn runnable_count_tolerates_own_and_exited_processes() {
-        let group = tempfile::tempdir().unwrap();
-        fs::write(group.path().join("cgroup.procs"), format!("{}\n", std::process::id())).unwrap();
-        let _others = runnable(group.path());
-        fs::write(group.path().join("cgroup.procs"), "4194999\n").unwrap();
-        assert_eq!(runnable(group.path()), 0, "a process that has exited is not counted");
+    fn runnable_count_excludes_the_calling_thread() {
+        let (group, procfs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let threads =
+            [("7/task/7", "7 (caller) R 1"), ("7/task/8", "8 (a) R (b) S 1"), ("9/task/9", "9 (other) R 1")];
+        for (thread, stat) in threads {
+            let thread = procfs.path().join(thread);
+            fs::create_dir_all(&thread).unwrap();
+            fs::write(thread.join("stat"), stat).unwrap();
+        }
+        let count = |processes: &str| {
+            fs::write(group.path().join("cgroup.procs"), processes).unwrap();
+            runnable(group.path(), procfs.path())
+        };
+        assert_eq!(count("7\n"), 0, "neither the caller nor a sleeping thread is counted");
+        assert_eq!(count("7\n9\n"), 1, "a running thread of another process is counted");
+        assert_eq!(count("7\n10\n"), 0, "a process that has exited is not counted");
     }
 }

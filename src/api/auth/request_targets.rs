@@ -10,6 +10,7 @@ use crate::domain::{JobId, JobSpec, Kind, NodeGroup, RunId, Scope, TaskId};
 use crate::jobtracker::JobTracker;
 use crate::protocol::json::PROTOCOL;
 use crate::protocol::{Reason, RpcError};
+use crate::state_machine::schema::reply::NO_JOB_IN_SCOPE;
 
 /// The size of the prefix of each gRPC message: a compression flag and the length.
 pub(crate) const FRAME_HEADER_BYTES: usize = 5;
@@ -117,10 +118,7 @@ impl RequestTargets {
         match outside() {
             None => Ok(()),
             Some(job) => {
-                let text = format!(
-                    "job {job} does not exist or is outside this token's scope; check the id and \
-                 the token"
-                );
+                let text = format!("job {job} {NO_JOB_IN_SCOPE}");
                 Err(RpcError::not_applied(Reason::JobNotFound, text))
             }
         }

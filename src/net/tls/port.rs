@@ -31,10 +31,8 @@ const HTTP_2: &[u8] = b"PRI";
 /// The response to plain-text HTTP/1 on a port that requires TLS.
 const USE_HTTPS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     this port speaks TLS only; use https\n";
-/// The response to plain-text HTTP/2 on such a port: an empty SETTINGS frame, then GOAWAY with
-/// INADEQUATE_SECURITY and a message.
-const USE_TLS: &[u8] =
-    b"\0\0\0\x04\0\0\0\0\0\0\0\x20\x07\0\0\0\0\0\0\0\0\0\0\0\0\x0cthis port speaks TLS only";
+/// The message for a client that uses plain-text HTTP/2 on such a port.
+const USE_TLS: &[u8] = b"this port speaks TLS only";
 
 /// The TLS configuration of a listener. Clones share their state.
 #[derive(Clone, Debug)]
@@ -213,7 +211,9 @@ impl Incoming {
                         [] => Stage::Open(Either::Left(tcp)),
                         _ if !tls.is_required => Stage::Open(Either::Left(tcp)),
                         first => {
-                            send_rejection(&tcp, if first == HTTP_2 { USE_TLS } else { USE_HTTPS });
+                            let response =
+                                if first == HTTP_2 { use_tls_frames() } else { USE_HTTPS.to_vec() };
+                            send_rejection(&tcp, &response);
                             tls.rejections.note(Some(from.ip()), "plain_text", "this port speaks TLS only");
                             Stage::Rejected
                         }
@@ -240,6 +240,25 @@ impl Incoming {
         let Stage::Open(open) = &mut self.0 else { unreachable!("`poll_open` succeeded") };
         Poll::Ready(Ok(Pin::new(open)))
     }
+}
+
+/// Returns the response to plain-text HTTP/2 on a port that requires TLS: an empty SETTINGS frame, then GOAWAY
+/// with INADEQUATE_SECURITY and a message.
+fn use_tls_frames() -> Vec<u8> {
+    const SETTINGS: u8 = 0x04;
+    const GOAWAY: u8 = 0x07;
+    const LAST_STREAM_ID: [u8; 4] = [0; 4];
+    const INADEQUATE_SECURITY: [u8; 4] = [0, 0, 0, 0x0c];
+    let payload = [LAST_STREAM_ID.as_slice(), INADEQUATE_SECURITY.as_slice(), USE_TLS].concat();
+    [http_2_frame(SETTINGS, &[]), http_2_frame(GOAWAY, &payload)].concat()
+}
+
+/// Encodes a frame without flags on stream 0 (RFC 9113, section 4.1).
+fn http_2_frame(frame_type: u8, payload: &[u8]) -> Vec<u8> {
+    let [.., high, middle, low] = payload.len().to_be_bytes();
+    let mut frame = vec![high, middle, low, frame_type, 0, 0, 0, 0, 0];
+    frame.extend_from_slice(payload);
+    frame
 }
 
 /// Sends a final response, which fits into the socket buffer. Pending input is read first, because closing
@@ -290,5 +309,21 @@ impl AsyncWrite for Incoming {
     /// Both plain-text and TLS streams support vectored writes.
     fn is_write_vectored(&self) -> bool {
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn goaway_frame_declares_the_length_of_its_payload() {
+        let frames = use_tls_frames();
+        let (settings, goaway) = frames.split_at(9);
+        let (header, payload) = goaway.split_at(9);
+        assert_eq!(settings, b"\0\0\0\x04\0\0\0\0\0");
+        assert_eq!(header, b"\0\0\x21\x07\0\0\0\0\0");
+        assert_eq!(payload, b"\0\0\0\0\0\0\0\x0cthis port speaks TLS only");
+        assert_eq!(usize::from(header[2]), payload.len());
     }
 }

@@ -162,6 +162,11 @@ pub struct Push {
     pub reclaims: u32,
 }
 
+/// The error text that follows the id of a job that is missing or outside a token's scope. The API and the state
+/// machine both use it, so that a caller cannot distinguish the two cases. It is never stored.
+pub(crate) const NO_JOB_IN_SCOPE: &str =
+    "does not exist or is outside this token's scope; check the id and the token";
+
 /// The reason why a command changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Rejection {
@@ -266,7 +271,7 @@ impl fmt::Display for Rejection {
             }
             Rejection::OutOfScope(problem) => f.write_str(problem),
             Rejection::NoJobInScope(job) => {
-                write!(f, "job {job} is not known, or not in a node group of this token")
+                write!(f, "job {job} {NO_JOB_IN_SCOPE}")
             }
             Rejection::UnknownJob => f.write_str("job not found"),
             Rejection::TooManyActive(job) => {
