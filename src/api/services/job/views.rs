@@ -252,7 +252,7 @@ pub(crate) fn log_entry(line: &LogView) -> pb::JobLogEntry {
             (pb::JobLogType::FixedDead, pb::LogLevel::Warn, reclaim_text(*reason).to_owned())
         }
         LogEvent::Ended(AttemptEnd::Interrupted, _) => {
-            let text = "its TaskTracker interrupted it and gave it back".to_owned();
+            let text = "the TaskTracker interrupted the execution and returned the run".to_owned();
             (pb::JobLogType::Returned, pb::LogLevel::Warn, text)
         }
         LogEvent::StopRequested(StopReason::Cancel) => {
@@ -267,10 +267,10 @@ pub(crate) fn log_entry(line: &LogView) -> pb::JobLogEntry {
             (pb::JobLogType::Biz, pb::LogLevel::Warn, format!("{lines} lines were dropped"))
         }
         LogEvent::Resent => {
-            (pb::JobLogType::Resend, pb::LogLevel::Info, "its TaskTracker sent the result again".to_owned())
+            (pb::JobLogType::Resend, pb::LogLevel::Info, "the TaskTracker resent the result".to_owned())
         }
         LogEvent::Stale => {
-            let text = "a result of an older execution came late and changed nothing".to_owned();
+            let text = "a late result from an earlier execution was ignored".to_owned();
             (pb::JobLogType::Resend, pb::LogLevel::Warn, text)
         }
         LogEvent::Operation(operation, why) => {
@@ -356,10 +356,10 @@ fn skip_text(reason: SkipReason) -> &'static str {
 fn reclaim_text(reason: ReclaimReason) -> &'static str {
     match reason {
         ReclaimReason::TrackerSilent => "the TaskTracker was silent for too long",
-        ReclaimReason::TrackerLeft => "the TaskTracker left without a result",
-        ReclaimReason::TrackerRestarted => "the TaskTracker's process started anew",
-        ReclaimReason::Unknown => "the TaskTracker does not know the execution",
-        ReclaimReason::TimedOut => "it did not stop after its run timeout",
+        ReclaimReason::TrackerLeft => "the TaskTracker disconnected without reporting a result",
+        ReclaimReason::TrackerRestarted => "the TaskTracker process restarted",
+        ReclaimReason::Unknown => "the TaskTracker has no record of the execution",
+        ReclaimReason::TimedOut => "the execution did not stop after its run timeout",
     }
 }
 
