@@ -107,7 +107,7 @@ def busy() -> float:
 
 def done(client: JobClient) -> int:
     """Jobs that have succeeded."""
-    total: dict[str, Any] = client._link.call("GET", f"/v1/jobs/counts?node_group={GROUP}", patience=30).value["total"]
+    total: dict[str, Any] = client._transport.call("GET", f"/v1/jobs/counts?node_group={GROUP}", timeout=30).value["total"]
     return int(total.get("succeeded", 0))
 
 

@@ -2,7 +2,7 @@
 //! handle is dropped, or when the parent's exit closes its stdin. A JobTracker can instead be another
 //! `raftsman` build, which is controlled by signals and exits only when its handle is dropped.
 
-#![expect(clippy::disallowed_methods, reason = "std cannot wait for a child with a time-out, nor for a port")]
+#![expect(clippy::disallowed_methods, reason = "std cannot wait for a port to open")]
 
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::net::TcpStream;
@@ -12,8 +12,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use rustix::process::{Pid, Signal, kill_process};
 
-/// How long a process may take to end by itself.
-const ENDS_WITHIN: Duration = Duration::from_secs(5);
 /// How long another build may take until it listens.
 const LISTENS_WITHIN: Duration = Duration::from_secs(30);
 
@@ -49,7 +47,7 @@ impl Process {
         while TcpStream::connect(address).is_err() {
             anyhow::ensure!(started.elapsed() < LISTENS_WITHIN, "{name} does not listen at {address}");
             anyhow::ensure!(process.child.try_wait()?.is_none(), "{name} ended before it listened");
-            nap();
+            std::thread::sleep(Duration::from_millis(5));
         }
         Ok(process)
     }
@@ -92,23 +90,9 @@ impl Process {
     }
 }
 
-fn nap() {
-    std::thread::sleep(Duration::from_millis(5));
-}
-
 impl Drop for Process {
     fn drop(&mut self) {
-        // Not killed at once, since a program that counts what it runs writes that down at its end (`scripts/build/dist.sh`).
-        drop(self.child.stdin.take());
-        if self.by_signal && matches!(self.child.try_wait(), Ok(None)) {
-            // It may end this very moment.
-            let _ = self.signal(Signal::TERM);
-        }
-        let told = Instant::now();
-        while matches!(self.child.try_wait(), Ok(None)) && told.elapsed() < ENDS_WITHIN {
-            nap();
-        }
-        // It may have ended by itself.
+        // The process may already have exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -2,7 +2,7 @@
 """Judges SDKs by the stories; README.md has what drivers are told and say.
 
     sdk/conformance/run.py sdk/python                       every rule: a file of stories/, whose name says it
-    sdk/conformance/run.py -k lost --patience 5 sdk/python  those with this word, without much waiting
+    sdk/conformance/run.py -k lost --timeout 5 sdk/python   those with this word, without much waiting
     sdk/conformance/run.py --mutants sdk/python             rules that are broken on the way, which must be seen
     sdk/conformance/run.py --whole RAFTSMAN sdk/*/          real work on a real cluster, whose leaders are killed
 """
@@ -54,7 +54,8 @@ def main() -> int:
     reader.add_argument("--build", action="store_true", help="no more than build the drivers")
     reader.add_argument("--mutants", action="store_true", help="break rules on the way, and see whether that is seen")
     reader.add_argument("--whole", type=Path, metavar="RAFTSMAN", help="let them all work on a real cluster of this binary")
-    reader.add_argument("--patience", type=float, default=0.0, help="seconds in which each step must come")
+    reader.add_argument("--timeout", type=float, default=0.0, metavar="SECONDS", help="how long to wait for each step")
+    reader.add_argument("--patience", dest="timeout", type=float, default=0.0, help=argparse.SUPPRESS)
     reader.add_argument("-k", dest="words", action="append", default=[], help="only stories with this in their rule")
     reader.add_argument("sdk", type=Path, nargs="+", help="a folder with a conformance.json")
     asked = reader.parse_args()
@@ -67,13 +68,13 @@ def main() -> int:
     if asked.whole:
         with TemporaryDirectory(prefix="raftsman-whole-") as folder:
             return 1 if whole.judged(sdks, asked.whole.resolve(), Path(folder)) else 0
-    return min(1, sum(rules(sdk, asked.mutants, asked.words, asked.patience) for sdk in sdks))
+    return min(1, sum(rules(sdk, asked.mutants, asked.words, asked.timeout) for sdk in sdks))
 
 
-def rules(sdk: Sdk, broken: bool, words: Sequence[str] = (), patience: float = 0.0) -> bool:
+def rules(sdk: Sdk, broken: bool, words: Sequence[str] = (), timeout: float = 0.0) -> bool:
     """Whether something was not as it should be."""
     known = {story.name: story for story in stories() if story.fits(sdk) and all(word in story.name for word in words)}
-    wanted = [(story, Mutant(patience=patience)) for story in known.values()]
+    wanted = [(story, Mutant(patience=timeout)) for story in known.values()]
     if broken:
         wanted = [(known[mutant.story], mutant) for mutant in MUTANTS if mutant.story in known]
     began = time.monotonic()

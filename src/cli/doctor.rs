@@ -175,8 +175,7 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
             Finding::passed("leader", "", format!("{} is the leader in term {}", leader.name, status.term))
         }
         None => {
-            let fix =
-                "restart the unreachable nodes; if their disks are lost, see `raftsman help operations`";
+            let fix = "restart the unreachable nodes; if their disks are lost, see `raftsman help backup`";
             Finding::failed("leader", "", "no leader is known", fix)
         }
     }];

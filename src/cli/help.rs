@@ -26,21 +26,25 @@ macro_rules! pages {
 
 const PAGES: &[Page] = pages! {
     "alarms" "operations/alarms" "alarm rules, how to respond to them, and notifications"
+    "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
     "configuration" "reference/configuration" "JobTracker settings and cluster limits"
     "cron" "guides/cron" "expressions, time zones and daylight saving"
     "errors" "reference/errors" "error reasons, their meanings and fixes"
     "feedback" "guides/feedback" "delivering run results to JobClients"
     "guarantees" "reference/guarantees" "delivery and durability guarantees, and their limits"
     "jobs" "guides/jobs" "submitting, scheduling and stopping jobs; missed runs; exit codes"
+    "limits" "operations/limits" "retention, rate limits and backpressure"
     "log-export" "operations/log-export" "the output format of `raftsman log export`"
     "metrics" "reference/metrics" "metrics and time series"
     "migrating-from-lts" "guides/migrating-from-lts" "migrating from LTS, with the export queries for `raftsman import lts`"
     "migrating-from-others" "guides/migrating-from-others" "importing jobs from XXL-JOB and Dkron"
     "monitoring" "operations/monitoring" "Prometheus, alert runbooks, Grafana and logs"
-    "operations" "operations/cluster" "starting, monitoring, resizing, upgrading and repairing a cluster"
+    "operations" "operations/cluster" "starting a cluster, checking its health and replacing nodes"
     "performance" "reference/performance" "benchmarks and capacity planning"
     "security" "operations/security" "TLS, API tokens and roles"
     "tasktracker" "guides/tasktracker" "running jobs as scripts or HTTP requests; fencing tokens"
+    "troubleshooting" "operations/troubleshooting" "causes and fixes, by symptom"
+    "upgrades" "operations/upgrades" "rolling upgrades and rollbacks"
 };
 
 /// Show help for a command, a manual page or an error reason

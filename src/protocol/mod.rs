@@ -1,7 +1,8 @@
 //! The wire protocol: the generated protobuf types and their conversions to and from domain types.
 //!
 //! `pb` is the public protocol, `raftsman.v1`. A request is validated once, here, and lower layers trust the
-//! result. The generated Rust is checked in; `generate.rs` detects when it is stale and regenerates it.
+//! result. The generated Rust is checked in; `make proto` regenerates it with the crate in
+//! `proto/generator`.
 //! Sockets and streams are in `link` and `rpc`.
 
 mod convert;

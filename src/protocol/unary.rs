@@ -1,6 +1,7 @@
 //! Type erasure for unary RPCs, so that tonic's generic code is compiled once instead of once per call. Those
-//! copies would be an eighth of the crate's code before optimisation. `generate.rs` rewrites the generated
-//! clients and servers to use this module. Streaming calls keep their types, because there are few of them.
+//! copies would be an eighth of the crate's code before optimisation. The generator (`proto/generator`)
+//! rewrites the generated clients and servers to use this module. Streaming calls keep their types, because
+//! there are few of them.
 
 use bytes::{Buf, Bytes};
 use prost::Message;

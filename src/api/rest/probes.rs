@@ -61,7 +61,7 @@ fn warnings(tracker: &JobTracker) -> String {
     tracker.time_paused_for().map_or_else(String::new, |ahead| {
         format!(
             "cluster time is {ahead} ahead of the clocks, so scheduled runs and retries are \
-         delayed; see `raftsman help operations`\n"
+         delayed; see `raftsman help guarantees`\n"
         )
     })
 }

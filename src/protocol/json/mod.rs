@@ -30,7 +30,7 @@ pub use tree::{Json, Object};
 pub use write::write;
 
 /// The encoded descriptors of the public protocol, with comments, as served by gRPC reflection.
-/// `protocol::generate` generates them.
+/// `make proto` generates them.
 pub const DESCRIPTORS: &[u8] = include_bytes!("../generated/descriptors.bin");
 
 /// [`DESCRIPTORS`], decoded for lookups.

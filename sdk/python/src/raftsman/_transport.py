@@ -15,7 +15,6 @@ import urllib.parse
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from . import _aliases
 from ._access import Access, ConnectionSetupError, Dialer
 from .errors import NotApplied, OutcomeUnknown, RaftsmanError, rejection
 
@@ -97,7 +96,6 @@ class Transport:
         """The configured JobTracker addresses."""
         return self._dialer.addresses
 
-    @_aliases.keyword_aliases(patience="timeout")  # Used by benches/sdk_python.py.
     def call(
         self,
         method: str,

@@ -165,8 +165,6 @@ class JobClient:
             return self._own_transport
         return test_cluster
 
-    _link = _transport  # Used by benches/sdk_python.py.
-
     def _handle_for(self, result: dict[str, Any]) -> JobHandle:
         return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False))
 
