@@ -20,6 +20,7 @@ pub mod calendar;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;
+mod compat;
 #[cfg(feature = "sdk")]
 #[doc(hidden)]
 pub mod connection;
@@ -63,10 +64,17 @@ pub mod storage;
 
 #[cfg(feature = "sdk")]
 pub use client::{ClientError, JobClient, JobHandle, Retry};
+#[doc(hidden)]
+pub use compat::*;
+// The SDK's signatures use these types of hidden modules, so they are documented here.
 #[cfg(feature = "sdk")]
-pub use connection::Access;
+#[doc(inline)]
+pub use connection::{Access, Address, Bearer, ClusterView, FailStoreError, GrpcChannel, Leader, Target};
 #[cfg(feature = "sdk")]
 pub use domain::BizLogLevel;
+#[cfg(feature = "sdk")]
+#[doc(inline)]
+pub use net::tls::Mode as TlsMode;
 #[cfg(feature = "sdk")]
 pub use protocol::Payload;
 #[cfg(feature = "sdk")]

@@ -191,7 +191,7 @@ fn module_of(path: &Path) -> &str {
 }
 
 fn breaches(module: &str, code: &str) -> Vec<String> {
-    if ["lib", "main"].contains(&module) {
+    if ["lib", "main", "compat"].contains(&module) {
         return Vec::new();
     }
     let mut breaches = Vec::new();

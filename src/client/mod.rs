@@ -52,6 +52,13 @@ pub use log_tail::LogTail;
 pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
 
+// Names from earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use self::{
+    actions::JobAction as Act, caller::CallChannel as Via, caller::DeadlineInterceptor as UntilDeadline,
+    handle::CancelResult as CancelAnswer, update::UpdateResult as UpdateAnswer,
+};
+
 use crate::connection::{ClusterView, MESSAGE_BYTES_MAX};
 use crate::protocol::{Payload, Reason, RpcError, duration, pb};
 use batches::{BatchSender, split_into_batches};

@@ -42,3 +42,7 @@ pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedul
 pub use secret_params::SecretParams;
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
+
+// The name in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use actor::Principal as Who;

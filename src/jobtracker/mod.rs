@@ -44,4 +44,8 @@ pub use node::{
 };
 pub use waiters::JobWatcher;
 
+// The name in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use tasktracker_info as introductions;
+
 pub use crate::jobtracker::dispatch::client_notifier::{Subscription, WINDOW_DEFAULT, WINDOW_MAX};

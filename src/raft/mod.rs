@@ -51,6 +51,10 @@ pub mod transport;
 )]
 mod pb;
 
+// The path in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use transport::server;
+
 pub use clock::{LocalTime, MajorityClock, Skew};
 pub use config::RaftConfig;
 pub use error::{ForwardError, Member, MembershipError, NotApplied, ProposeError, ReadError, StartError};

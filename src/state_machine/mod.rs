@@ -6,7 +6,7 @@
 //! configuration. The time comes from the entry, ids are derived from the log index, and scheduled times come
 //! from the leader's calendar in `Plan` commands.
 
-mod apply;
+pub(crate) mod apply;
 pub(crate) mod collections;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;

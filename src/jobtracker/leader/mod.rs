@@ -25,6 +25,10 @@ pub use admission::queues::weight_of;
 pub use slow_entries::{LatencyBreakdown, SlowEntries, SlowEntry};
 pub use term::{ProposalOutcome, ToLeader};
 
+// The name in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use admission::queues as lanes;
+
 use crate::domain::{Clock, Millis, Timestamp};
 use crate::fault_injection::failpoint::failpoint;
 use crate::fault_injection::planted::{self, Bug};
