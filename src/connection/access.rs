@@ -31,8 +31,8 @@ impl Access {
     /// Sets the TLS mode. By default, TLS is required if an address starts with `https://` or a TLS file is
     /// set, and off otherwise.
     #[must_use]
-    pub fn tls(mut self, parse_tls_mode: Mode) -> Access {
-        self.tls = Some(parse_tls_mode);
+    pub fn tls(mut self, mode: Mode) -> Access {
+        self.tls = Some(mode);
         self
     }
 
@@ -94,12 +94,12 @@ impl Access {
     pub(crate) fn resolve(self, https: bool) -> Result<(Dialer, Token), FieldError> {
         let Access { tls, files, token } = self.or_environment()?;
         let wanted = https || files != Files::default();
-        let parse_tls_mode = tls.unwrap_or(if wanted { Mode::Require } else { Mode::Off });
-        if https && matches!(parse_tls_mode, Mode::Off | Mode::Allow) {
+        let mode = tls.unwrap_or(if wanted { Mode::Require } else { Mode::Off });
+        if https && matches!(mode, Mode::Off | Mode::Allow) {
             return Err(FieldError::new("tls", "is off although an address begins with https://"));
         }
         let is_secret = !matches!(token, Token::None);
-        let dialer = Dialer::of(parse_tls_mode, &files, is_secret);
+        let dialer = Dialer::of(mode, &files, is_secret);
         dialer.map(|dialer| (dialer, token)).map_err(|error| FieldError::new("tls", error.to_string()))
     }
 }
