@@ -17,6 +17,8 @@ mod json;
 mod linux;
 #[cfg(feature = "cli")]
 mod log_filter;
+#[cfg(feature = "cli")]
+mod old_log_targets;
 pub(crate) mod permissions;
 mod runtime;
 #[cfg(not(target_os = "linux"))]
@@ -32,6 +34,8 @@ pub use file_shares::FileShares;
 use linux as system;
 #[cfg(feature = "cli")]
 pub use log_filter::{LogFilter, LogFilterStatus};
+#[cfg(feature = "cli")]
+pub(crate) use old_log_targets::translate_log_filter;
 use parking_lot::Mutex;
 pub use runtime::runtime;
 #[cfg(not(target_os = "linux"))]

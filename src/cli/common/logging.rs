@@ -9,7 +9,7 @@ use clap::ValueEnum;
 use tracing_subscriber::{EnvFilter, reload};
 
 use crate::domain::redact_tokens;
-use crate::platform::LogFilter;
+use crate::platform::{LogFilter, translate_log_filter};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -27,7 +27,7 @@ pub(crate) enum LogStyle {
 /// Fails if the filter is invalid.
 pub(crate) fn start(style: LogStyle, filter: &str) -> anyhow::Result<()> {
     let configured = std::env::var("RAFTSMAN_LOG").unwrap_or_else(|_| filter.to_owned());
-    let filter = EnvFilter::try_new(&configured).map_err(|error| {
+    let filter = EnvFilter::try_new(translate_log_filter(&configured)).map_err(|error| {
         anyhow::anyhow!(
             "invalid log filter {configured:?}: {error}; expected a filter such as \
              info,raftsman=debug"
