@@ -403,6 +403,18 @@ fn a_cron_is_explained_without_a_cluster() {
 }
 
 #[test]
+fn renamed_setting_keeps_its_old_key_in_json() {
+    let show = |format: &str| {
+        let arguments = ["config", "show", "--set", "storage.write_buffer_age=1s", "-o", format];
+        String::from_utf8(raftsman(&arguments).output().expect("the binary is built").stdout)
+            .expect("it is UTF-8")
+    };
+    let (table, json) = (show("table"), show("json"));
+    assert!(table.contains("storage.write_buffer_age"), "{table}");
+    assert!(json.contains("\"storage.layer_age\""), "{json}");
+}
+
+#[test]
 fn a_configuration_is_explained_and_checked() {
     let shown = raftsman(&["config", "show"])
         .env("RAFTSMAN_RAFT__HEARTBEAT", "50ms")

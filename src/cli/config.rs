@@ -91,8 +91,8 @@ fn show(global: &GlobalOptions, settings: Settings, all: bool) -> CommandResult 
         .map(|setting| {
             let value = redact_tokens(&setting.value).into_owned();
             Row {
-                id: setting.key.into(),
-                json: json!({ "key": setting.key, "value": value, "origin": setting.origin }),
+                id: setting.stable_key().into(),
+                json: json!({ "key": setting.stable_key(), "value": value, "origin": setting.origin }),
                 cells: vec![setting.key.into(), value, setting.origin],
             }
         })

@@ -168,12 +168,12 @@ fn raft(config: &Config) -> Vec<Constraint> {
             format!("is {}; must be at most {ELECTION_TIMEOUT_MAX}", raft.election_timeout_max),
         ),
         (
-            !raft.hand_over_step.is_zero() && raft.hand_over_step < raft.election_timeout_min,
-            "raft.hand_over_step",
+            !raft.fast_failover_step.is_zero() && raft.fast_failover_step < raft.election_timeout_min,
+            "raft.fast_failover_step",
             format!(
                 "is {}; must be at least 1ms and less than raft.election_timeout_min, {}, or a \
                  normal election would be faster",
-                raft.hand_over_step, raft.election_timeout_min
+                raft.fast_failover_step, raft.election_timeout_min
             ),
         ),
         (
@@ -195,16 +195,24 @@ fn raft(config: &Config) -> Vec<Constraint> {
 
 fn storage(config: &Config) -> Vec<Constraint> {
     let storage = &config.storage;
-    let layer = (Size::mib(1)..=Size::mib(32)).contains(&storage.layer_bytes);
+    let is_buffer_in_range = (Size::mib(1)..=Size::mib(32)).contains(&storage.write_buffer_bytes);
     vec![
-        (layer, "storage.layer_bytes", format!("is {}; must be 1MiB to 32MiB", storage.layer_bytes)),
-        (!storage.layer_age.is_zero(), "storage.layer_age", "is 0; must be at least 1ms".into()),
         (
-            storage.flush_bytes >= storage.layer_bytes,
+            is_buffer_in_range,
+            "storage.write_buffer_bytes",
+            format!("is {}; must be 1MiB to 32MiB", storage.write_buffer_bytes),
+        ),
+        (
+            !storage.write_buffer_age.is_zero(),
+            "storage.write_buffer_age",
+            "is 0; must be at least 1ms".into(),
+        ),
+        (
+            storage.flush_bytes >= storage.write_buffer_bytes,
             "storage.flush_bytes",
             format!(
                 "is {}; must be at least storage.write_buffer_bytes, {}",
-                storage.flush_bytes, storage.layer_bytes
+                storage.flush_bytes, storage.write_buffer_bytes
             ),
         ),
     ]
@@ -244,9 +252,9 @@ fn scheduler(config: &Config) -> Vec<Constraint> {
 fn limits(config: &Config) -> Vec<Constraint> {
     let settings = &config.limits;
     let queues = [
-        ("limits.lane_drain_bytes", settings.lane_drain_bytes),
-        ("limits.lane_request_bytes", settings.lane_request_bytes),
-        ("limits.lane_log_bytes", settings.lane_log_bytes),
+        ("limits.queue_completion_bytes", settings.queue_completion_bytes),
+        ("limits.queue_request_bytes", settings.queue_request_bytes),
+        ("limits.queue_log_bytes", settings.queue_log_bytes),
     ];
     let check_size = |(key, size)| {
         let problem =

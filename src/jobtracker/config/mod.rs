@@ -10,6 +10,7 @@ mod alarms;
 mod constraints;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
+mod old_keys;
 mod reference;
 mod setting;
 mod sources;
@@ -165,10 +166,10 @@ settings! {
         election_timeout_max: Millis = Millis::new(1_000),
         /// Enables fast failover: when the leader's process has exited, another JobTracker takes over without
         /// waiting for the election timeout.
-        hand_over: bool = true,
+        fast_failover: bool = true,
         /// The delay between successive candidates in a fast failover. Each surviving JobTracker waits this
         /// long for the previous one to take over.
-        hand_over_step: Millis = Millis::new(50),
+        fast_failover_step: Millis = Millis::new(50),
         /// The number of log entries between Raft snapshots.
         snapshot_entries: u64 = 200_000,
         /// A snapshot transfer restarts if it makes no progress for this long, or if installing the snapshot
@@ -188,10 +189,10 @@ settings! {
     /// change is in the synced Raft log.
     [storage] StorageSettings {
         /// The size at which the in-memory write buffer is sealed and a new one is started.
-        layer_bytes: Size = Size::mib(16),
+        write_buffer_bytes: Size = Size::mib(16),
         /// The age at which the in-memory write buffer is sealed, even if it has not reached
         /// `storage.write_buffer_bytes`.
-        layer_age: Millis = Millis::from_secs(2),
+        write_buffer_age: Millis = Millis::from_secs(2),
         /// The total size of small sealed write buffers that triggers a flush to disk. Changes that are not
         /// flushed yet are replayed from the Raft log after a restart.
         flush_bytes: Size = Size::mib(64),
@@ -218,13 +219,13 @@ settings! {
     [limits] LimitSettings {
         /// The capacity of the admission queue for completions, heartbeats and time updates. While it is
         /// full, the leader applies backpressure by not reading from TaskTracker streams.
-        lane_drain_bytes: Size = Size::mib(256),
+        queue_completion_bytes: Size = Size::mib(256),
         /// The capacity of the admission queue for requests such as submissions and cancellations. While it
         /// is full, requests are rejected with `BUSY`.
-        lane_request_bytes: Size = Size::mib(64),
+        queue_request_bytes: Size = Size::mib(64),
         /// The capacity of the admission queue for log lines from job code. While it is full, lines are
         /// dropped, and the job log records how many.
-        lane_log_bytes: Size = Size::mib(8),
+        queue_log_bytes: Size = Size::mib(8),
         /// The minimum free disk space, in percent. Below it, submissions are rejected, while completions and
         /// cancellations are still accepted. 0 disables the check.
         disk_free_min_percent: u64 = 10,
@@ -395,10 +396,14 @@ impl Config {
     /// Returns a hash of the settings that should be the same on all JobTrackers, which is all except
     /// `[node]` and `[listen]`.
     pub fn hash(&self) -> String {
+        format!("{:016x}", xxh3_64(self.hashed_text().as_bytes()))
+    }
+
+    /// Renamed settings appear under their old keys, so that the hash can be compared across releases.
+    fn hashed_text(&self) -> String {
         let is_shared = |key: &str| !key.starts_with("node.") && !key.starts_with("listen.");
         let shared = self.values().into_iter().filter(|(key, _)| is_shared(key));
-        let text: String = shared.map(|(key, value)| format!("{key} = {value}\n")).collect();
-        format!("{:016x}", xxh3_64(text.as_bytes()))
+        shared.map(|(key, value)| format!("{} = {value}\n", old_keys::stable_key(key))).collect()
     }
 
     fn tls_options(&self) -> TlsOptions {
@@ -439,21 +444,21 @@ impl Config {
                 snapshot_timeout: raft.snapshot_timeout,
                 snapshot_entries: raft.snapshot_entries,
                 keep_entries: raft.keep_entries,
-                fast_failover: raft.hand_over,
-                fast_failover_step: raft.hand_over_step,
+                fast_failover: raft.fast_failover,
+                fast_failover_step: raft.fast_failover_step,
                 promote_lag_max: raft.promote_lag_max,
                 repair_timeout: raft.repair_timeout,
             },
             flush: FlushPolicy {
-                seal_bytes: self.storage.layer_bytes.as_usize(),
-                seal_age: self.storage.layer_age.into(),
+                seal_bytes: self.storage.write_buffer_bytes.as_usize(),
+                seal_age: self.storage.write_buffer_age.into(),
                 flush_bytes: self.storage.flush_bytes.as_usize(),
             },
             stats_every: MINUTE.into(),
             queue_capacities: QueueCapacities {
-                completion: self.limits.lane_drain_bytes.as_usize(),
-                request: self.limits.lane_request_bytes.as_usize(),
-                log: self.limits.lane_log_bytes.as_usize(),
+                completion: self.limits.queue_completion_bytes.as_usize(),
+                request: self.limits.queue_request_bytes.as_usize(),
+                log: self.limits.queue_log_bytes.as_usize(),
             },
             sessions: SessionTimes {
                 heartbeat: scheduler.session_heartbeat.into(),
@@ -546,6 +551,13 @@ pub struct EffectiveSetting {
     pub origin: String,
 }
 
+impl EffectiveSetting {
+    /// Returns the key for output that programs read. A renamed setting keeps its old key there.
+    pub fn stable_key(&self) -> &'static str {
+        old_keys::stable_key(self.key)
+    }
+}
+
 const DEFAULT: &str = "default";
 
 impl LoadedConfig {
@@ -565,8 +577,11 @@ pub fn load(sources: &ConfigSources) -> Result<LoadedConfig, ConfigError> {
     resolve(sources.read()?)
 }
 
-fn resolve(given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError> {
+fn resolve(mut given: Vec<Vec<SourceValue>>) -> Result<LoadedConfig, ConfigError> {
     let mut invalid = Vec::new();
+    for source in &mut given {
+        old_keys::rename(source, &mut invalid);
+    }
     for unknown in given.iter().flatten().filter(|given| !is_known(&given.key)) {
         let problem = describe_unknown_key(&unknown.key);
         invalid.push(Violation { key: unknown.key.clone(), problem, origin: origin(&unknown.value) });

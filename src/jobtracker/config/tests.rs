@@ -56,6 +56,41 @@ fn later_source_overrides_earlier_and_origin_is_shown() {
 }
 
 #[test]
+fn old_keys_are_accepted_from_every_source_with_normal_precedence() {
+    let file = "[raft]\nhand_over = false\nfast_failover_step = \"10ms\"\n[storage]\nlayer_age = \"1s\"\n";
+    let environment = [
+        ("RAFTSMAN_RAFT__HAND_OVER_STEP", "20ms"),
+        ("RAFTSMAN_STORAGE__WRITE_BUFFER_AGE", "3s"),
+        ("RAFTSMAN_LIMITS__QUEUE_LOG_BYTES", "9MiB"),
+    ];
+    let flags = [("--set", "limits.lane_log_bytes", "10MiB")];
+    expect_test::expect![[r#"
+        raft.fast_failover = false (raftsman.toml:2)
+        raft.fast_failover_step = "20ms" (environment RAFTSMAN_RAFT__HAND_OVER_STEP)
+        storage.write_buffer_age = "3s" (environment RAFTSMAN_STORAGE__WRITE_BUFFER_AGE)
+        limits.queue_log_bytes = "10MiB" (flag --set)"#]]
+    .assert_eq(&load_and_describe(file, &environment, &flags));
+}
+
+#[test]
+fn both_names_in_one_source_are_an_error() {
+    assert_eq!(
+        errors_of("[raft]\nhand_over = true\nfast_failover = true\n"),
+        "raft.fast_failover: is also set under its old name, raft.hand_over (raftsman.toml:2); remove one of \
+         them (raftsman.toml:3)"
+    );
+}
+
+#[test]
+fn hash_covers_renamed_settings_under_their_old_keys() {
+    let text = Config::default().hashed_text();
+    for (old, new) in old_keys::RENAMED {
+        assert!(is_known(new) && !is_known(old), "{new}");
+        assert!(text.contains(&format!("{old} = ")) && !text.contains(new), "{old}: {text}");
+    }
+}
+
+#[test]
 fn names_that_kubernetes_injects_are_not_settings() {
     let injected = [
         ("RAFTSMAN_PORT", "tcp://10.0.0.1:5870"),
@@ -71,7 +106,7 @@ fn all_errors_are_reported_with_their_origin() {
     let file = "[raft]\nheartbaet = \"50ms\"\nheartbeat = 50\n[rafft]\nx = 1\n[limits]\ndisk_free_min_percent = -1\n";
     expect_test::expect![[r#"
         rafft.x: is not a setting; the sections are [node] [listen] [raft] [storage] [scheduler] [limits] [alarms] [smtp] [tls] [auth] [telemetry] (raftsman.toml:5)
-        raft.heartbaet: is not a setting; [raft] has heartbeat, election_timeout_min, election_timeout_max, hand_over, hand_over_step, snapshot_entries, snapshot_timeout, keep_entries, promote_lag_max, repair_timeout (raftsman.toml:2)
+        raft.heartbaet: is not a setting; [raft] has heartbeat, election_timeout_min, election_timeout_max, fast_failover, fast_failover_step, snapshot_entries, snapshot_timeout, keep_entries, promote_lag_max, repair_timeout (raftsman.toml:2)
         node.nmae: is not a setting; [node] has name, data_dir, advertise, advertise_client, join (environment RAFTSMAN_NODE__NMAE)
         raft.heartbeat: is 50; expected a duration such as "250ms", "10s", "5m", "2h" or "7d" (raftsman.toml:3)
         limits.disk_free_min_percent: is -1; expected a non-negative integer (raftsman.toml:7)"#]]
@@ -80,12 +115,12 @@ fn all_errors_are_reported_with_their_origin() {
 
 #[test]
 fn timer_constraints_are_enforced() {
-    let file = "[raft]\nheartbeat = \"200ms\"\nelection_timeout_max = \"400ms\"\nhand_over_step = \"600ms\"\n\
+    let file = "[raft]\nheartbeat = \"200ms\"\nelection_timeout_max = \"400ms\"\nfast_failover_step = \"600ms\"\n\
                 [scheduler]\nsession_heartbeat = \"3s\"\nreclaim_after = \"7s\"\n";
     expect_test::expect![[r#"
         raft.election_timeout_min: is 500ms; must be at least 3 x raft.heartbeat, 600ms (default)
         raft.election_timeout_max: is 400ms; must be more than raft.election_timeout_min, 500ms (raftsman.toml:3)
-        raft.hand_over_step: is 600ms; must be at least 1ms and less than raft.election_timeout_min, 500ms, or a normal election would be faster (raftsman.toml:4)
+        raft.fast_failover_step: is 600ms; must be at least 1ms and less than raft.election_timeout_min, 500ms, or a normal election would be faster (raftsman.toml:4)
         scheduler.stop_working_after: is 7s; must be at least 3 x scheduler.session_heartbeat, 9s (default)
         scheduler.reclaim_after: is 7s; must be at least 1s more than scheduler.stop_working_after, 8s, or a run could execute twice concurrently (raftsman.toml:7)"#]]
     .assert_eq(&errors_of(file));
@@ -93,12 +128,12 @@ fn timer_constraints_are_enforced() {
 
 #[test]
 fn size_constraints_are_enforced() {
-    let file = "[limits]\nlane_log_bytes = \"1MiB\"\ndisk_free_min_percent = 91\n\
-                [storage]\nlayer_bytes = \"64MiB\"\nflush_bytes = \"1MiB\"\n";
+    let file = "[limits]\nqueue_log_bytes = \"1MiB\"\ndisk_free_min_percent = 91\n\
+                [storage]\nwrite_buffer_bytes = \"64MiB\"\nflush_bytes = \"1MiB\"\n";
     expect_test::expect![[r#"
-        storage.layer_bytes: is 64MiB; must be 1MiB to 32MiB (raftsman.toml:5)
+        storage.write_buffer_bytes: is 64MiB; must be 1MiB to 32MiB (raftsman.toml:5)
         storage.flush_bytes: is 1MiB; must be at least storage.write_buffer_bytes, 64MiB (raftsman.toml:6)
-        limits.lane_log_bytes: is 1MiB; must be at least 8MiB, or the largest request would not fit (raftsman.toml:2)
+        limits.queue_log_bytes: is 1MiB; must be at least 8MiB, or the largest request would not fit (raftsman.toml:2)
         limits.disk_free_min_percent: is 91; must be 0 to 90 (raftsman.toml:3)"#]].assert_eq(&errors_of(file));
 }
 
