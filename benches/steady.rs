@@ -127,7 +127,7 @@ async fn bench() -> anyhow::Result<()> {
 }
 
 async fn keep_shortly(client: &JobClient) -> anyhow::Result<()> {
-    let changes = vec![pb::LimitChange { name: "finished_kept".into(), value: KEPT_MS }];
+    let changes = vec![pb::LimitChange { name: "finished_retention".into(), value: KEPT_MS }];
     let call = async |via, request| ClusterServiceClient::new(via).set_limits(request).await;
     client.call(pb::SetLimitsRequest { changes, ..Default::default() }, call).await?;
     Ok(())

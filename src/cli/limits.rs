@@ -6,7 +6,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, wide};
 use crate::domain::Millis;
-use crate::protocol::pb;
+use crate::protocol::{is_limit_name, limit_display_name, pb};
 
 /// The size suffixes. A number without a suffix is in bytes.
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
@@ -43,7 +43,7 @@ fn row(limit: &pb::Limit) -> Row<JsonObject> {
     Row {
         id: limit.name.clone(),
         json: to_json(limit).with("value", value.as_str()).with("default", default.as_str()),
-        cells: vec![limit.name.clone(), value, default, limit.meaning.clone()],
+        cells: vec![limit_display_name(&limit.name), value, default, limit.meaning.clone()],
     }
 }
 
@@ -60,13 +60,14 @@ fn show(unit: pb::LimitUnit, value: u64) -> String {
     }
 }
 
-/// Parses `NAME=VALUE`, reading the value in the unit of the named limit.
+/// Parses `NAME=VALUE`, reading the value in the unit of the named limit. The result has the limit's
+/// protocol name, which older servers also accept.
 fn parse(change: &str, limits: &[pb::Limit]) -> Result<pb::LimitChange, String> {
     let (name, value) = change
         .split_once('=')
         .ok_or_else(|| format!("expected NAME=VALUE, such as finished_retention=3d, but got {change:?}"))?;
-    let unit =
-        limits.iter().find(|limit| limit.name == name).map_or(pb::LimitUnit::Unspecified, pb::Limit::unit);
+    let limit = limits.iter().find(|limit| is_limit_name(name, &limit.name));
+    let unit = limit.map_or(pb::LimitUnit::Unspecified, pb::Limit::unit);
     let count = || value.parse().map_err(|_| format!("{name} must be a whole number, but got {value:?}"));
     let value = match unit {
         pb::LimitUnit::Milliseconds => value.parse::<Millis>().map(Millis::get)?,
@@ -77,7 +78,7 @@ fn parse(change: &str, limits: &[pb::Limit]) -> Result<pb::LimitChange, String> 
         // The cluster rejects the unknown name and lists the valid ones.
         pb::LimitUnit::Unspecified => 0,
     };
-    Ok(pb::LimitChange { name: name.into(), value })
+    Ok(pb::LimitChange { name: limit.map_or(name, |limit| limit.name.as_str()).into(), value })
 }
 
 fn bytes(text: &str) -> Option<u64> {
@@ -89,6 +90,20 @@ fn bytes(text: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn retention_limit_is_shown_by_its_new_name_and_sent_by_its_old_one() {
+        let unit = pb::LimitUnit::Milliseconds.into();
+        let limits = [pb::Limit { name: "finished_kept".into(), unit, ..pb::Limit::default() }];
+        for change in ["finished_retention=1s", "finished_kept=1s"] {
+            assert_eq!(
+                parse(change, &limits),
+                Ok(pb::LimitChange { name: "finished_kept".into(), value: 1000 })
+            );
+        }
+        let shown = row(&limits[0]);
+        assert_eq!((shown.id.as_str(), shown.cells[0].as_str()), ("finished_kept", "finished_retention"));
+    }
 
     #[test]
     fn a_value_is_read_and_shown_in_its_limits_unit() {

@@ -11,6 +11,8 @@ mod job;
 #[cfg(feature = "cli")]
 pub mod json;
 #[cfg(feature = "cli")]
+mod limit_names;
+#[cfg(feature = "cli")]
 #[cfg_attr(not(feature = "server"), expect(dead_code, reason = "only a server reads requests"))]
 pub(crate) mod limits;
 mod lts_command;
@@ -22,6 +24,8 @@ pub(crate) mod unary;
 
 pub use convert::{line_to_wire, parse_id, parse_result, result_to_wire, truncate_utf8};
 pub use job::parse_job;
+#[cfg(feature = "cli")]
+pub(crate) use limit_names::{is_limit_name, limit_display_name};
 pub use lts_command::{ANY_IDENTITY, LtsResponse, lts_parameters};
 pub use payload::{JSON, Payload};
 pub use reason::Reason;

@@ -120,7 +120,7 @@ async fn limits_change_by_name_on_all_nodes_and_a_wrong_one_changes_nothing() {
     let follower = (cluster.leader().await + 1) % 3;
     let mut client = ClusterServiceClient::new(cluster.channel(follower).await);
     let change = |name: &str, value| pb::LimitChange { name: name.into(), value };
-    let changes = vec![change("finished_kept", 60_000), change("reclaims_max", 2)];
+    let changes = vec![change("finished_retention", 60_000), change("reclaims_max", 2)];
     let set = client
         .set_limits(pb::SetLimitsRequest { changes, ..Default::default() })
         .await

@@ -5,7 +5,7 @@ use std::io;
 
 use crate::client::ClientError;
 use crate::domain::FieldError;
-use crate::protocol::Reason;
+use crate::protocol::{Reason, limit_display_name};
 
 /// The conventional shell exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
@@ -87,7 +87,9 @@ impl Failure {
 fn format_field_errors(title: &str, invalid: &[FieldError]) -> String {
     let mut text = format!("{title}\n");
     for violation in invalid {
-        writeln!(text, "  {violation}").expect("writing to a String cannot fail");
+        // The field may be a cluster limit, which has another name in text for people.
+        let field = limit_display_name(&violation.field);
+        writeln!(text, "  {field}: {}", violation.problem).expect("writing to a String cannot fail");
     }
     text
 }

@@ -72,6 +72,7 @@ mod tests {
     use crate::domain::{FieldError, Millis};
     use crate::jobtracker::config::setting::{Setting, Size};
     use crate::jobtracker::config::{ConfigError, ConfigSources, Flag, load};
+    use crate::protocol::limit_display_name;
     use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
 
     #[test]
@@ -133,8 +134,13 @@ mod tests {
             };
             let allowed =
                 valid_values([0, u64::MAX].into_iter().flat_map(|value| limit_errors(field, value)));
-            writeln!(page, "| `{}` | `{default}` | {allowed} | {} |", field.name, field.description)
-                .expect("writing to a String cannot fail");
+            writeln!(
+                page,
+                "| `{}` | `{default}` | {allowed} | {} |",
+                limit_display_name(field.name),
+                field.description
+            )
+            .expect("writing to a String cannot fail");
         }
         page
     }

@@ -74,7 +74,7 @@ async fn cluster_limits_replaces_only_the_named_limits() {
     let (objects, before) = (scene.snapshot().await, limits());
     let mut results = Vec::new();
     for _ in 0..2 {
-        cli.succeed(&format!("{command} --set finished_kept=3d"));
+        cli.succeed(&format!("{command} --set finished_retention=3d"));
         results.push(limits());
     }
     assert_eq!(changed(&before, &results[0]), names(&["finished_kept"]));

@@ -224,7 +224,10 @@ async fn only_a_replacement_that_changes_the_job_is_audited() {
 async fn retention_spares_a_dead_run_and_names_the_limit_that_removed_a_job() {
     let mut scene = Fixture::on(Cluster::of(1).await).await;
     let missing = scene.keyed("GET /v1/jobs/1.7", &Value::Null, "").await["error"]["message"].to_string();
-    assert!(missing.contains("`finished_kept` = 7d") && !missing.contains("finished_runs_max"), "{missing}");
+    assert!(
+        missing.contains("`finished_retention` = 7d") && !missing.contains("finished_runs_max"),
+        "{missing}"
+    );
     let dead = scene.dead_job("dead").await;
     let mut succeeded = Vec::new();
     for task in ["a", "b", "c"] {

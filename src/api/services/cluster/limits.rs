@@ -2,13 +2,11 @@
 
 use tonic::Status;
 
-use crate::api::common::handler_support::{
-    commit_info, invalid_argument, read, rejection_status, require_level,
-};
+use crate::api::common::handler_support::{commit_info, read, rejection_status, require_level};
 use crate::api::common::idempotency::IdempotencyKey;
 use crate::domain::FieldError;
 use crate::jobtracker::JobTracker;
-use crate::protocol::pb;
+use crate::protocol::{RpcError, is_limit_name, limit_display_name, pb};
 use crate::state_machine::schema::command::SetLimits;
 use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
 use crate::state_machine::schema::reply::Rejection;
@@ -38,7 +36,7 @@ pub(crate) async fn set(
         attempts += 1;
         let query = |machine: &StateMachine| Ok(machine.tables().meta().limits);
         let (old, _) = read(tracker, pb::Consistency::Linearizable.into(), query).await?;
-        let limits = apply_changes(old, &request.changes).map_err(invalid_argument)?;
+        let limits = apply_changes(old, &request.changes).map_err(invalid_changes)?;
         require_level(tracker, limits.level(), "this limit")?;
         let set = Command::SetLimits(SetLimits { limits, expected: Some(Box::new(old)) });
         let done = key.step(attempts - 1).propose(tracker, set).await?;
@@ -57,12 +55,12 @@ fn apply_changes(old: Limits, changes: &[pb::LimitChange]) -> Result<Limits, Vec
     let mut limits = old;
     let mut unknown = Vec::new();
     for change in changes {
-        match FIELDS.iter().find(|field| field.name == change.name) {
+        match FIELDS.iter().find(|field| is_limit_name(&change.name, field.name)) {
             Some(field) => field.set(&mut limits, change.value),
             // Each violation lists all limits, so a few are enough.
             None if unknown.len() >= 5 => break,
             None => {
-                let names: Vec<&str> = FIELDS.iter().map(|field| field.name).collect();
+                let names: Vec<String> = FIELDS.iter().map(|field| limit_display_name(field.name)).collect();
                 let problem =
                     format!("{:?} is not a known limit; expected one of {}", change.name, names.join(", "));
                 unknown.push(FieldError::new("changes.name", problem));
@@ -73,6 +71,15 @@ fn apply_changes(old: Limits, changes: &[pb::LimitChange]) -> Result<Limits, Vec
         unknown.push(FieldError::new("changes", "is empty; name at least one limit"));
     }
     if unknown.is_empty() { limits.check().map(|()| limits) } else { Err(unknown) }
+}
+
+/// The message uses the limits' display names. The violations keep the protocol names, which programs match.
+fn invalid_changes(violations: Vec<FieldError>) -> RpcError {
+    let error = RpcError::invalid_fields(violations);
+    let describe =
+        |invalid: &FieldError| format!("{}: {}", limit_display_name(&invalid.field), invalid.problem);
+    let message = error.violations.iter().map(describe).collect::<Vec<_>>().join("; ");
+    RpcError { message, ..error }
 }
 
 fn limits_to_wire(limits: &Limits) -> Vec<pb::Limit> {
@@ -91,5 +98,32 @@ fn unit(unit: LimitUnit) -> pb::LimitUnit {
         LimitUnit::Count => pb::LimitUnit::Count,
         LimitUnit::Bytes => pb::LimitUnit::Bytes,
         LimitUnit::Millis => pb::LimitUnit::Milliseconds,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(name: &str, value: u64) -> Result<Limits, Vec<FieldError>> {
+        apply_changes(Limits::default(), &[pb::LimitChange { name: name.into(), value }])
+    }
+
+    #[test]
+    fn every_limit_is_accepted_under_both_names() {
+        for field in FIELDS {
+            let value = field.get(&Limits::default()) + 1;
+            assert_eq!(change(&limit_display_name(field.name), value), change(field.name, value));
+        }
+        assert_eq!(change("finished_retention", 5).unwrap().finished_kept.get(), 5);
+    }
+
+    #[test]
+    fn error_messages_use_the_new_names() {
+        let unknown = invalid_changes(change("nonsense", 1).unwrap_err()).message;
+        assert!(unknown.contains("finished_retention") && !unknown.contains("_kept"), "{unknown}");
+        let too_short = invalid_changes(change("client_retention", 1).unwrap_err());
+        assert!(too_short.message.starts_with("client_retention: "), "{too_short}");
+        assert_eq!(too_short.violations[0].field, "client_kept");
     }
 }
