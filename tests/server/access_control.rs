@@ -143,8 +143,11 @@ fn routes() -> Vec<(Method, String, String)> {
         for (method, route) in methods.as_object().expect("a path has methods") {
             let (service, name) = (route["tags"][0].as_str(), route["operationId"].as_str());
             let (service, name) = service.zip(name).expect("a route names its call");
-            let call =
-                name.split("Of").next().and_then(|name| name.split("By").next()).expect("it has a name");
+            let call = match name {
+                "PollFeedback" => "Hear",
+                "BulkJobAction" => "ActOnJobs",
+                _ => name.split("Of").next().and_then(|name| name.split("By").next()).expect("it has a name"),
+            };
             let method = method.to_uppercase().parse().expect("it is a method");
             let path: Vec<&str> = path.split('/').map(part).collect();
             routes.push((method, path.join("/"), format!("/raftsman.v1.{service}/{call}")));
@@ -372,7 +375,7 @@ async fn a_token_for_a_node_group_reaches_that_one_alone() {
         let hear = json!({
             "node_group": group, "identity": "c1", "start_number": "7", "failed": failed, "leave": true
         });
-        ask(&cluster, Method::POST, "/v1/hear", Some(&submitter), hear).await.status().as_u16()
+        ask(&cluster, Method::POST, "/v1/poll-feedback", Some(&submitter), hear).await.status().as_u16()
     };
     assert_eq!((hear("trade").await, hear("stock").await), (200, 403));
     agent.stop().await;

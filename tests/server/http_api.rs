@@ -242,10 +242,11 @@ async fn a_tasktracker_and_a_jobclient_need_nothing_but_json() {
     let ended = get(address, "/v1/groups/trade/tasks/t1").await.json();
     assert_eq!((&ended["job"]["state"], &ended["job"]["run"]["result"]), (&json!("SUCCEEDED"), &result));
     let mut hear = json!({ "node_group": "shop", "identity": "c1", "start_number": "8" });
-    let told = post(address, "/v1/hear", &hear).await.json()["feedback"][0].clone();
+    let told = post(address, "/v1/poll-feedback", &hear).await.json()["feedback"][0].clone();
     let expected = (&pushed["run_id"], &json!(true), &result, &json!(1));
     assert_eq!((&told["run_id"], &told["success"], &told["result"], &told["attempt"]), expected);
     hear["heard"] = json!([told["run_id"]]);
+    // The old path reaches the same call.
     assert_eq!(post(address, "/v1/hear", &hear).await.json()["feedback"], json!([]));
     cluster.stop().await;
 }

@@ -62,7 +62,7 @@ fn case(route: impl Into<String>, body: Value, touches: &'static [&'static str])
 }
 
 fn bulk(act: &str, ids: &[String], touches: &'static [&'static str]) -> Case {
-    case("POST /v1/jobs/act", json!({ "act": act, "ids": ids }), touches)
+    case("POST /v1/jobs/bulk", json!({ "act": act, "ids": ids }), touches)
 }
 
 async fn job_cases(scene: &mut Fixture) -> Vec<Case> {
@@ -164,7 +164,7 @@ async fn bulk_actions_spare_live_jobs_and_retried_runs_before_the_upgrade_is_fin
     scene.freeze().await;
     let runs = [format!("{schedule}/0"), format!("{once}/0")];
     let act = async |act: &str, key: &str| {
-        let response = scene.keyed("POST /v1/jobs/act", &json!({ "act": act, "ids": runs }), key).await;
+        let response = scene.keyed("POST /v1/jobs/bulk", &json!({ "act": act, "ids": runs }), key).await;
         let refused = response["refused"].as_array().into_iter().flatten();
         let outcomes: Vec<&Value> = refused.map(|one| &one["outcome"]).collect();
         json!([response["done"], outcomes, response["error"]["details"][0]["reason"]])

@@ -18,6 +18,19 @@ const JOB_ID: &str = "^[0-9]+\\.[0-9]+$";
 /// These parameters are mutually exclusive.
 const EXCLUSIVE_PARAMETERS: [&str; 2] = ["filter.job_id", "filter.run_id"];
 
+/// A route that has a new path. The old path is deprecated and keeps its operation id, because generated
+/// clients name their methods after it.
+struct RenamedRoute {
+    old_path: &'static str,
+    path: &'static str,
+    operation_id: &'static str,
+}
+
+const RENAMED_ROUTES: [RenamedRoute; 2] = [
+    RenamedRoute { old_path: "/v1/hear", path: "/v1/poll-feedback", operation_id: "PollFeedback" },
+    RenamedRoute { old_path: "/v1/jobs/act", path: "/v1/jobs/bulk", operation_id: "BulkJobAction" },
+];
+
 /// Returns the leading comment of an element of a proto file.
 fn comment(file: &FileDescriptor, path: &[i32]) -> String {
     let locations = file
@@ -37,10 +50,16 @@ fn document() -> Value {
     let mut types = Schemas::default();
     for rule in &RULES.0 {
         let (path, in_path) = template(rule);
-        let id = operation_id(rule);
+        let renamed = RENAMED_ROUTES.iter().find(|route| route.path == path);
+        let id = renamed.map_or_else(|| operation_id(rule), |route| route.operation_id.to_owned());
         assert!(named.insert(id.clone()), "duplicate operation id {id}");
         let method = rule.method.as_str().to_lowercase();
-        paths.entry(path).or_default().insert(method, operation(rule, &id, &in_path, &mut types));
+        let mut described = operation(rule, &id, &in_path, &mut types);
+        if let Some(route) = RENAMED_ROUTES.iter().find(|route| route.old_path == path) {
+            described["deprecated"] = true.into();
+            described["summary"] = format!("Deprecated: use `{}`", route.path).into();
+        }
+        paths.entry(path).or_default().insert(method, described);
     }
     let tags =
         PROTOCOL.services().filter(|service| service.methods().any(|call| !rules_of(&call).is_empty()));
@@ -414,4 +433,19 @@ fn error_schema() -> Value {
 fn the_openapi_document_is_fresh() {
     let text = serde_json::to_string_pretty(&document()).expect("all keys are strings") + "\n";
     expect_test::expect_file!["../../../../docs/openapi.json"].assert_eq(&text);
+}
+
+#[test]
+fn old_routes_are_deprecated_and_keep_their_operation_ids() {
+    let document = document();
+    for (path, id, is_deprecated) in [
+        ("/v1/hear", "Hear", true),
+        ("/v1/poll-feedback", "PollFeedback", false),
+        ("/v1/jobs/act", "ActOnJobs", true),
+        ("/v1/jobs/bulk", "BulkJobAction", false),
+    ] {
+        let route = &document["paths"][path]["post"];
+        assert_eq!(route["operationId"], id, "{path}");
+        assert_eq!(route["deprecated"].as_bool().unwrap_or(false), is_deprecated, "{path}");
+    }
 }

@@ -187,6 +187,16 @@ mod tests {
     }
 
     #[test]
+    fn old_and_new_paths_map_to_the_same_call() {
+        for (old, new, call) in
+            [("/v1/hear", "/v1/poll-feedback", "Hear"), ("/v1/jobs/act", "/v1/jobs/bulk", "ActOnJobs")]
+        {
+            assert_eq!(found(Method::POST, old), call);
+            assert_eq!(found(Method::POST, new), call);
+        }
+    }
+
+    #[test]
     fn path_maps_to_call_and_field_values() {
         assert_eq!(found(Method::GET, "/v1/jobs"), "ListJobs");
         assert_eq!(found(Method::GET, "/v1/jobs/42.0"), "GetJob job_id=42.0");
