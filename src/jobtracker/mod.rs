@@ -57,4 +57,8 @@ pub use node_state::auth::ADMIN_TOKEN_FILE;
 pub use node_state::token::TokenText;
 pub use waiters::JobWatcher;
 
+// The name in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use tasktracker_info as introductions;
+
 pub use crate::jobtracker::dispatch::client_notifier::{Subscription, WINDOW_DEFAULT, WINDOW_MAX};

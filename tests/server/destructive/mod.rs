@@ -62,7 +62,7 @@ fn case(route: impl Into<String>, body: Value, touches: &'static [&'static str])
 }
 
 fn bulk(act: &str, ids: &[String], touches: &'static [&'static str]) -> Case {
-    case("POST /v1/jobs/act", json!({ "act": act, "ids": ids }), touches)
+    case("POST /v1/jobs/bulk", json!({ "act": act, "ids": ids }), touches)
 }
 
 async fn job_cases(scene: &mut Fixture) -> Vec<Case> {
@@ -164,7 +164,7 @@ async fn bulk_actions_spare_live_jobs_and_retried_runs_before_the_upgrade_is_fin
     scene.freeze().await;
     let runs = [format!("{schedule}/0"), format!("{once}/0")];
     let act = async |act: &str, key: &str| {
-        let response = scene.keyed("POST /v1/jobs/act", &json!({ "act": act, "ids": runs }), key).await;
+        let response = scene.keyed("POST /v1/jobs/bulk", &json!({ "act": act, "ids": runs }), key).await;
         let refused = response["refused"].as_array().into_iter().flatten();
         let outcomes: Vec<&Value> = refused.map(|one| &one["outcome"]).collect();
         json!([response["done"], outcomes, response["error"]["details"][0]["reason"]])
@@ -224,7 +224,10 @@ async fn only_a_replacement_that_changes_the_job_is_audited() {
 async fn retention_spares_a_dead_run_and_names_the_limit_that_removed_a_job() {
     let mut scene = Fixture::on(Cluster::of(1).await).await;
     let missing = scene.keyed("GET /v1/jobs/1.7", &Value::Null, "").await["error"]["message"].to_string();
-    assert!(missing.contains("`finished_kept` = 7d") && !missing.contains("finished_runs_max"), "{missing}");
+    assert!(
+        missing.contains("`finished_retention` = 7d") && !missing.contains("finished_runs_max"),
+        "{missing}"
+    );
     let dead = scene.dead_job("dead").await;
     let mut succeeded = Vec::new();
     for task in ["a", "b", "c"] {
