@@ -7,7 +7,7 @@
   <version>0.1.0</version>
   <packaging>pom</packaging>
   <name>Raftsman for Java</name>
-  <description>Submit jobs to a Raftsman cluster, and execute them.</description>
+  <description>Submit jobs to a Raftsman cluster and execute them.</description>
   <url>https://github.com/raftsman/raftsman</url>
   <licenses>
     <license>
@@ -21,9 +21,9 @@
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <maven.compiler.release>8</maven.compiler.release>
     <junit.version>5.14.4</junit.version>
-    <!-- Spring Boot 3, the last one that runs on Java 17 without a change of its packages. -->
+    <!-- The starter compiles against Spring Boot 3, because Spring Boot 4 moved the health packages. -->
     <spring-boot.version>3.5.16</spring-boot.version>
-    <!-- The last ones that run on Java 17. -->
+    <!-- The latest versions that run on Java 17. -->
     <error-prone.version>2.42.0</error-prone.version>
     <palantir.version>2.90.0</palantir.version>
   </properties>
@@ -89,7 +89,7 @@
     </pluginManagement>
   </build>
 
-  <!-- A module is built if it is there. -->
+  <!-- Each module is built only if its directory exists. -->
   <profiles>
     <profile>
       <id>sdk</id>
@@ -106,7 +106,7 @@
       <activation><file><exists>${basedir}/raftsman-lts/pom.xml</exists></file></activation>
       <modules><module>raftsman-lts</module></modules>
     </profile>
-    <!-- What lint.sh checks. -->
+    <!-- The compiler checks that lint.sh runs. -->
     <profile>
       <id>lint</id>
       <build>
@@ -122,7 +122,7 @@
                 <arg>-XDcompilePolicy=simple</arg>
                 <arg>--should-stop=ifError=FLOW</arg>
                 <arg>-Xplugin:ErrorProne</arg>
-                <!-- Error Prone looks into the compiler. -->
+                <!-- Error Prone needs access to the compiler's internal packages. -->
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.api=ALL-UNNAMED</arg>
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.file=ALL-UNNAMED</arg>
                 <arg>-J--add-exports=jdk.compiler/com.sun.tools.javac.main=ALL-UNNAMED</arg>

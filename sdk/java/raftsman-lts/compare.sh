@@ -11,5 +11,5 @@ cd "$(dirname "$0")/.."
 [[ -n "$lts" ]] || exit 0
 
 maven -Draftsman.binary="$binary" -Dlts.itself="$lts" -pl raftsman,raftsman-lts test \
-    -Dtest=LtsItselfTest -Dsurefire.failIfNoSpecifiedTests=false
+    -Dtest=OriginalLtsComparisonTest -Dsurefire.failIfNoSpecifiedTests=false
 echo "LTS itself and Raftsman: an application hears the same"

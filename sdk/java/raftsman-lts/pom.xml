@@ -9,15 +9,15 @@
   </parent>
   <artifactId>raftsman-lts</artifactId>
   <name>Raftsman for applications of LTS</name>
-  <description>The classes of LTS that applications import, on Raftsman.</description>
+  <description>LTS's application API, implemented on Raftsman.</description>
 
   <properties>
-    <!-- The last ones that run on Java 8. The classes work with today's Spring Boot too. -->
+    <!-- The latest versions that run on Java 8. The classes also work with current Spring Boot. -->
     <spring-boot-of-java-8.version>2.7.18</spring-boot-of-java-8.version>
     <lts.version>1.7.0</lts.version>
-    <!-- The program whose JobTrackers the tests start. -->
+    <!-- The binary with which the tests start JobTrackers. -->
     <raftsman.binary>raftsman</raftsman.binary>
-    <!-- Where compare.sh has installed LTS with all that it needs. -->
+    <!-- The directory in which compare.sh installed the original LTS and its dependencies. -->
     <lts.itself/>
     <lts.published>${project.build.directory}/lts-published</lts.published>
   </properties>
@@ -27,7 +27,7 @@
       <groupId>io.github.raftsman</groupId>
       <artifactId>raftsman</artifactId>
     </dependency>
-    <!-- Used where an application has them. -->
+    <!-- Used only if the application has them on its class path. -->
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-api</artifactId>
@@ -45,7 +45,7 @@
       <artifactId>junit-jupiter</artifactId>
       <scope>test</scope>
     </dependency>
-    <!-- Reads the published classes of LTS without loading them: most of what they need is not there. -->
+    <!-- Reads LTS's published classes without loading them, because most of their dependencies are absent. -->
     <dependency>
       <groupId>org.ow2.asm</groupId>
       <artifactId>asm</artifactId>
@@ -62,7 +62,7 @@
           <archive><manifestEntries><Automatic-Module-Name>io.github.raftsman.lts</Automatic-Module-Name></manifestEntries></archive>
         </configuration>
       </plugin>
-      <!-- LTS itself, to compare with: never on a class path of this module. -->
+      <!-- The original LTS, for comparison. It is never on this module's class path. -->
       <plugin>
         <artifactId>maven-dependency-plugin</artifactId>
         <version>3.8.1</version>

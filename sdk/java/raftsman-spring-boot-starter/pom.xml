@@ -9,10 +9,12 @@
   </parent>
   <artifactId>raftsman-spring-boot-starter</artifactId>
   <name>Raftsman for Spring Boot</name>
-  <description>A JobClient and a TaskTracker as beans, by properties.</description>
+  <description>JobClient and TaskTracker beans, configured by properties.</description>
 
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
+    <!-- Spring binds properties by the parameter names of the constructors in RaftsmanProperties. -->
+    <maven.compiler.parameters>true</maven.compiler.parameters>
   </properties>
 
   <dependencyManagement>
@@ -36,13 +38,13 @@
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter</artifactId>
     </dependency>
-    <!-- For applications that tell their health. -->
+    <!-- Used only if the application reports its health through the actuator. -->
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-actuator</artifactId>
       <optional>true</optional>
     </dependency>
-    <!-- Lets editors complete the properties. -->
+    <!-- Generates the metadata with which IDEs complete property names. -->
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-configuration-processor</artifactId>

@@ -9,7 +9,7 @@
   </parent>
   <artifactId>raftsman</artifactId>
   <name>Raftsman SDK</name>
-  <description>JobClient and TaskTracker, on nothing but Java 8.</description>
+  <description>JobClient and TaskTracker for Java 8 and later, with no dependencies.</description>
 
   <dependencies>
     <dependency>

@@ -17,13 +17,14 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
 
 /**
- * What the suite of all SDKs talks to: it does what lines on stdin say, and tells on stdout what the SDK did.
+ * The Java driver of the SDK conformance suite. It executes JSON commands from stdin and writes the SDK's responses and
+ * events to stdout.
  *
- * <p>It stands on the public API, but for reading and writing its own lines.
+ * <p>It uses only the SDK's public API, except for parsing and writing JSON.
  */
 final class Driver {
     private final PrintStream out;
-    private final Map<String, BlockingQueue<Map<String, Object>>> orders = new ConcurrentHashMap<>();
+    private final Map<String, BlockingQueue<Map<String, Object>>> commands = new ConcurrentHashMap<>();
     private final Map<String, JobContext> running = new ConcurrentHashMap<>();
     private JobClient client;
     private volatile TaskTracker tracker;
@@ -34,31 +35,31 @@ final class Driver {
 
     public static void main(String[] args) throws Exception {
         Driver driver = new Driver();
-        Runtime.getRuntime().addShutdownHook(new Thread(driver::terminated));
+        Runtime.getRuntime().addShutdownHook(new Thread(driver::onSigterm));
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line = in.readLine(); line != null; line = in.readLine()) {
-            driver.obey(Json.read(line));
+            driver.handleCommand(Json.read(line));
         }
-        // The end of stdin is the end, whatever runs.
+        // Exit at the end of stdin, even if jobs are still running.
         Runtime.getRuntime().halt(0);
     }
 
-    /** SIGTERM. Lines are still obeyed meanwhile. */
-    private void terminated() {
+    /** Handles SIGTERM. Commands are still processed during the drain. */
+    private void onSigterm() {
         if (tracker != null) {
             tracker.close();
-            left();
+            emitLeft();
         }
         Runtime.getRuntime().halt(0);
     }
 
-    private synchronized void left() {
+    private synchronized void emitLeft() {
         if (tracker != null) {
             Map<String, Object> event = event("left");
             if (tracker.failure() != null) {
                 event.put("error", error(tracker.failure()));
             }
-            say(event);
+            emit(event);
             tracker = null;
         }
     }
@@ -69,21 +70,21 @@ final class Driver {
         return event;
     }
 
-    private void say(Map<String, Object> line) {
+    private void emit(Map<String, Object> line) {
         synchronized (out) {
             out.println(Json.write(line));
         }
     }
 
-    private static void start(Runnable work) {
-        Thread thread = new Thread(work);
+    private static void start(Runnable task) {
+        Thread thread = new Thread(task);
         thread.setDaemon(true);
         thread.start();
     }
 
-    private void obey(Map<String, Object> line) {
-        String what = Json.text(line, "do", "");
-        switch (what) {
+    private void handleCommand(Map<String, Object> line) {
+        String name = Json.text(line, "do", "");
+        switch (name) {
             case "client":
                 JobClient.Builder builder = JobClient.builder();
                 client = builder.nodeGroup(Json.text(line, "group", null)).identity(Json.text(line, "identity", null)).build();
@@ -96,92 +97,92 @@ final class Driver {
                 if (client == null) {
                     client = JobClient.connect();
                 }
-                start(() -> answer(line, what));
+                start(() -> respond(line, name));
                 break;
             case "listen":
                 if (client == null) {
                     client = JobClient.connect();
                 }
-                client.listen(Json.text(line, "group", ""), this::hear);
+                client.listen(Json.text(line, "group", ""), this::handleFeedback);
                 break;
             case "heard":
             case "handler_fails":
-                order("feedback " + line.get("run_id"), line);
+                enqueueCommand("feedback " + line.get("run_id"), line);
                 break;
             case "tasktracker":
-                track(line);
+                startTaskTracker(line);
                 break;
             case "log":
-                running.get(Json.text(line, "execution", "")).bizLogger().log(Json.word(LogLevel.class, line, "level", LogLevel.INFO), Json.text(line, "text", ""));
+                running.get(Json.text(line, "execution", "")).bizLogger().log(Json.enumValue(LogLevel.class, line, "level", LogLevel.INFO), Json.text(line, "text", ""));
                 break;
             case "progress":
                 running.get(Json.text(line, "execution", "")).progress(Json.number(line, "percent", 0), 100);
                 break;
             case "end":
             case "throw":
-                order(Json.text(line, "execution", ""), line);
+                enqueueCommand(Json.text(line, "execution", ""), line);
                 break;
             default:
-                throw new IllegalArgumentException("no order: " + line);
+                throw new IllegalArgumentException("unknown command: " + line);
         }
     }
 
-    private BlockingQueue<Map<String, Object>> orders(String of) {
-        return orders.computeIfAbsent(of, any -> new LinkedBlockingQueue<>());
+    private BlockingQueue<Map<String, Object>> commandQueue(String key) {
+        return commands.computeIfAbsent(key, any -> new LinkedBlockingQueue<>());
     }
 
-    private void order(String of, Map<String, Object> line) {
-        orders(of).add(line);
+    private void enqueueCommand(String key, Map<String, Object> line) {
+        commandQueue(key).add(line);
     }
 
-    /** Waits for an order, however often the thread is interrupted; tells the first interrupt. */
-    private Map<String, Object> awaitOrder(String of, Runnable interrupted) {
+    /** Waits for a command. Each interrupt runs the callback and does not end the wait. */
+    private Map<String, Object> awaitCommand(String key, Runnable interrupted) {
         while (true) {
             try {
-                return orders(of).take();
+                return commandQueue(key).take();
             } catch (InterruptedException e) {
                 interrupted.run();
             }
         }
     }
 
-    private void answer(Map<String, Object> line, String what) {
-        Map<String, Object> answer = new LinkedHashMap<>();
-        answer.put("answer", line.get("call"));
+    private void respond(Map<String, Object> line, String name) {
+        Map<String, Object> response = new LinkedHashMap<>();
+        response.put("answer", line.get("call"));
         try {
-            switch (what) {
+            switch (name) {
                 case "submit":
-                    answer.putAll(submit(line));
+                    response.putAll(submit(line));
                     break;
                 case "submit_many":
                     List<Job> jobs = new ArrayList<>();
                     Json.objects(line, "jobs").forEach(job -> jobs.add(job(job)));
                     List<Map<String, Object>> all = new ArrayList<>();
                     client.submitAll(jobs).forEach(job -> all.add(submitted(job)));
-                    answer.put("jobs", all);
+                    response.put("jobs", all);
                     break;
                 case "result":
                     JobHandle job = client.job(Json.text(line, "job_id", ""));
-                    JobResult result = line.containsKey("timeout") ? job.result(Json.span(line, "timeout")) : job.result();
-                    answer.put("state", result.state());
-                    answer.put("result_base64", Json.base64(result.bytes()));
+                    JobResult result = line.containsKey("timeout") ? job.result(Json.duration(line, "timeout")) : job.result();
+                    response.put("state", result.state());
+                    response.put("result_base64", Json.base64(result.bytes()));
                     if (!result.error().isEmpty()) {
-                        answer.put("failure", result.error());
+                        response.put("failure", result.error());
                     }
                     break;
                 case "cancel":
-                    answer.put("outcome", client.job(Json.text(line, "job_id", "")).cancel(Json.text(line, "reason", null)));
+                    response.put("outcome", client.job(Json.text(line, "job_id", "")).cancel(Json.text(line, "reason", null)));
                     break;
                 default:
                     String reason = Json.text(line, "reason", null);
                     boolean hasRun = line.containsKey("run_id");
-                    answer.put("outcome", hasRun ? client.terminate(Json.text(line, "run_id", ""), reason) : client.job(Json.text(line, "job_id", "")).terminate(reason));
+                    response.put("outcome", hasRun ? client.terminate(Json.text(line, "run_id", ""), reason) : client.job(Json.text(line, "job_id", "")).terminate(reason));
                     break;
             }
         } catch (RaftsmanException e) {
-            answer.put("error", error(e));
+            response.put("error", error(e));
         }
-        say(answer);
+        emit(response);
     }
 
     private Map<String, Object> submit(Map<String, Object> line) {
@@ -189,19 +190,19 @@ final class Driver {
         if (!line.containsKey("timeout")) {
             return submitted(client.submit(job));
         }
-        try (JobClient hasty = JobClient.builder().patience(Json.span(line, "timeout")).build()) {
-            return submitted(hasty.submit(job));
+        try (JobClient shortTimeoutClient = JobClient.builder().requestTimeout(Json.duration(line, "timeout")).build()) {
+            return submitted(shortTimeoutClient.submit(job));
         }
     }
 
     private static Map<String, Object> submitted(SubmittedJob job) {
-        if (job.refusal() != null) {
-            return Collections.singletonMap("error", error(job.refusal()));
+        if (job.rejection() != null) {
+            return Collections.singletonMap("error", error(job.rejection()));
         }
-        Map<String, Object> answer = new LinkedHashMap<>();
-        answer.put("job_id", job.jobId());
-        answer.put("outcome", job.outcome());
-        return answer;
+        Map<String, Object> response = new LinkedHashMap<>();
+        response.put("job_id", job.jobId());
+        response.put("outcome", job.outcome());
+        return response;
     }
 
     private static Map<String, Object> error(RaftsmanException e) {
@@ -214,15 +215,15 @@ final class Driver {
         return error;
     }
 
-    private static Job job(Map<String, Object> told) {
-        Job job = Job.of(Json.text(told, "kind", ""));
-        for (Map.Entry<String, Object> field : told.entrySet()) {
-            job = with(job, told, field.getKey(), String.valueOf(field.getValue()));
+    private static Job job(Map<String, Object> spec) {
+        Job job = Job.of(Json.text(spec, "kind", ""));
+        for (Map.Entry<String, Object> field : spec.entrySet()) {
+            job = with(job, spec, field.getKey(), String.valueOf(field.getValue()));
         }
         return job;
     }
 
-    private static Job with(Job job, Map<String, Object> told, String field, String value) {
+    private static Job with(Job job, Map<String, Object> spec, String field, String value) {
         switch (field) {
             case "kind":
                 return job;
@@ -233,47 +234,47 @@ final class Driver {
             case "payload_base64":
                 return job.payload(Base64.getDecoder().decode(value));
             case "params":
-                return job.params(Json.texts(told, field));
+                return job.params(Json.stringMap(spec, field));
             case "priority":
                 return job.priority(Integer.parseInt(value));
             case "delay":
-                return job.triggerDelay(Json.span(told, field));
+                return job.triggerDelay(Json.duration(spec, field));
             case "cron":
                 return job.cron(value);
             case "max_retries":
                 return job.retries(Integer.parseInt(value));
             case "retry_delay":
-                return job.retryDelay(Json.span(told, field));
+                return job.retryDelay(Json.duration(spec, field));
             case "feedback_group":
                 return job.feedbackTo(value);
             case "on_conflict":
                 return job.onConflict(OnConflict.valueOf(value));
             default:
-                throw new IllegalArgumentException("no field of a job: " + field);
+                throw new IllegalArgumentException("unknown job field: " + field);
         }
     }
 
-    private void hear(Feedback feedback) throws Exception {
+    private void handleFeedback(Feedback feedback) throws Exception {
         Map<String, Object> event = event("feedback");
         event.put("run_id", feedback.runId());
         event.put("success", feedback.isSuccess());
         event.put("attempt", feedback.attempt());
         event.put("result_base64", Json.base64(feedback.result()));
-        say(event);
-        Map<String, Object> order = awaitOrder("feedback " + feedback.runId(), () -> {});
-        if (order.get("do").equals("handler_fails")) {
-            throw new Exception(Json.text(order, "error", ""));
+        emit(event);
+        Map<String, Object> command = awaitCommand("feedback " + feedback.runId(), () -> {});
+        if (command.get("do").equals("handler_fails")) {
+            throw new Exception(Json.text(command, "error", ""));
         }
     }
 
-    private void track(Map<String, Object> line) {
+    private void startTaskTracker(Map<String, Object> line) {
         TaskTracker.Builder builder = TaskTracker.builder(Json.text(line, "node_group", "default")).stopsWithProcess(false);
-        builder.identity(Json.text(line, "identity", null)).slots((int) Json.number(line, "slots", 4));
+        builder.identity(Json.text(line, "identity", null)).concurrency((int) Json.number(line, "slots", 4));
         if (line.containsKey("results_dir")) {
             builder.resultsDir(Paths.get(Json.text(line, "results_dir", "")));
         }
         if (line.containsKey("drain_timeout")) {
-            builder.drainTimeout(Json.span(line, "drain_timeout"));
+            builder.drainTimeout(Json.duration(line, "drain_timeout"));
         }
         if (line.get("kinds") instanceof List) {
             ((List<?>) line.get("kinds")).forEach(kind -> builder.runner(kind.toString(), this::execute));
@@ -286,13 +287,13 @@ final class Driver {
                 () -> {
                     try {
                         if (started.awaitSession(Duration.ofDays(1))) {
-                            say(event("ready"));
+                            emit(event("ready"));
                         }
                         started.join();
                     } catch (InterruptedException | RaftsmanException e) {
-                        // `left` tells it.
+                        // The "left" event reports the failure.
                     }
-                    left();
+                    emitLeft();
                 });
     }
 
@@ -308,23 +309,23 @@ final class Driver {
         began.put("params", job.params());
         began.put("payload_base64", Json.base64(job.payload()));
         began.put("attempt", job.attempt());
-        say(began);
-        Map<String, Object> order =
-                awaitOrder(
+        emit(began);
+        Map<String, Object> command =
+                awaitCommand(
                         execution,
                         () -> {
-                            Map<String, Object> asked = event("asked_to_stop");
-                            asked.put("execution", execution);
-                            asked.put("reason", job.cancelReason());
-                            say(asked);
+                            Map<String, Object> stopRequested = event("asked_to_stop");
+                            stopRequested.put("execution", execution);
+                            stopRequested.put("reason", job.cancelReason());
+                            emit(stopRequested);
                         });
         Map<String, Object> returned = event("returned");
         returned.put("execution", execution);
-        say(returned);
-        String error = Json.text(order, "error", "");
-        if (order.get("do").equals("throw")) {
+        emit(returned);
+        String error = Json.text(command, "error", "");
+        if (command.get("do").equals("throw")) {
             throw new Exception(error);
         }
-        return Result.of(Json.word(Action.class, order, "action", Action.EXECUTE_SUCCESS), Json.bytes(order, "result"), error, Json.span(order, "retry_after"));
+        return Result.of(Json.enumValue(Action.class, command, "action", Action.EXECUTE_SUCCESS), Json.bytes(command, "result"), error, Json.duration(command, "retry_after"));
     }
 }

@@ -1,6 +1,6 @@
 import com.github.ltsopensource.jobtracker.JobTracker;
 
-/** LTS's JobTracker: {@code LtsJobTracker REDIS_PORT MYSQL_PORT PORT DIRECTORY}. */
+/** Starts the original LTS JobTracker. Usage: {@code LtsJobTracker REDIS_PORT MYSQL_PORT PORT DIRECTORY}. */
 public class LtsJobTracker {
     public static void main(String[] args) throws Exception {
         JobTracker jobTracker = new JobTracker();

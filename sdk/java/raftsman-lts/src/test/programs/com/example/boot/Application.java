@@ -23,7 +23,7 @@ import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.ConfigurableApplicationContext;
 
-/** An application of LTS's starter for Spring Boot. */
+/** An application that uses LTS's Spring Boot starter. */
 @SpringBootApplication
 @EnableJobClient
 @EnableJobTracker
@@ -42,7 +42,7 @@ public class Application {
         System.out.println("CLOSED");
     }
 
-    /** Needs the client that calls it. */
+    /** A handler that depends on the client that calls it, to test the circular dependency. */
     @JobCompletedHandler4JobClient
     public static class Completed implements JobCompletedHandler {
         @Autowired private JobClient jobClient;
@@ -55,7 +55,7 @@ public class Application {
         }
     }
 
-    /** Greets. */
+    /** Returns a greeting. */
     @JobRunner4TaskTracker
     public static class Greeter implements JobRunner {
         @Override
@@ -65,7 +65,7 @@ public class Application {
         }
     }
 
-    /** Hears of masters. */
+    /** Prints master changes. */
     @MasterNodeListener(nodeTypes = NodeType.TASK_TRACKER)
     public static class Masters implements MasterChangeListener {
         @Override

@@ -5,15 +5,15 @@ import com.github.ltsopensource.core.domain.JobResult;
 import com.github.ltsopensource.jobclient.support.JobCompletedHandler;
 import java.util.List;
 
-/** Says what the shop hears of its jobs. */
+/** Prints the feedback that the shop receives. */
 public class OrderCompleted implements JobCompletedHandler {
     @Override
     public void onComplete(List<JobResult> jobResults) {
         if (CollectionUtils.isNotEmpty(jobResults)) {
             for (JobResult result : jobResults) {
-                String said = String.valueOf(result.getMsg()).replace("\r", "").replace("\n", "|").replace("\t", "");
-                Shop.say("HEARD " + result.getJob().getTaskId() + " seq=" + result.getExeSeqId() + " " + result.isSuccess()
-                        + " timed=" + (result.getTime() != null) + " job=" + result.getJob() + " msg=" + said);
+                String message = String.valueOf(result.getMsg()).replace("\r", "").replace("\n", "|").replace("\t", "");
+                Shop.print("HEARD " + result.getJob().getTaskId() + " seq=" + result.getExeSeqId() + " " + result.isSuccess()
+                        + " timed=" + (result.getTime() != null) + " job=" + result.getJob() + " msg=" + message);
             }
         }
     }

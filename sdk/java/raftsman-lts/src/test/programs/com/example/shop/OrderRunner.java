@@ -9,14 +9,14 @@ import com.github.ltsopensource.tasktracker.runner.JobExtInfo;
 import com.github.ltsopensource.tasktracker.runner.JobRunner;
 import com.github.ltsopensource.tasktracker.runner.LtsLoggerFactory;
 
-/** Does what the parameter {@code does} says. */
+/** A runner whose behavior is selected by the job parameter {@code does}. */
 public class OrderRunner implements JobRunner {
     @Override
     public Result run(JobContext jobContext) throws Throwable {
         BizLogger bizLogger = LtsLoggerFactory.getBizLogger();
         Job job = jobContext.getJob();
         JobExtInfo info = jobContext.getJobExtInfo();
-        Shop.say("RAN " + job.getTaskId() + " seq=" + info.getSeqId() + " " + info.getJobType() + " retry=" + info.isRetry()
+        Shop.print("RAN " + job.getTaskId() + " seq=" + info.getSeqId() + " " + info.getJobType() + " retry=" + info.isRetry()
                 + " retries=" + info.getRetryTimes() + " repeated=" + info.getRepeatedCount() + " job=" + job);
         bizLogger.info("order " + job.getTaskId());
         String does = job.getParam("does");

@@ -14,9 +14,9 @@ import java.io.InputStreamReader;
 import java.util.Date;
 
 /**
- * A shop, written as applications of LTS are: one process that submits jobs, executes them, and hears how they ended.
+ * A typical LTS application: one process that submits jobs, executes them and receives their feedback.
  *
- * <p>It is told what to do by lines on its input, and says what it sees in lines on its output, so that two schedulers can be compared.
+ * <p>It reads commands from stdin and prints events to stdout, so that two schedulers can be compared.
  */
 public class Shop {
     public static void main(String[] args) throws Exception {
@@ -34,7 +34,7 @@ public class Shop {
         taskTracker.addMasterChangeListener(new MasterChangeListener() {
             @Override
             public void change(Node master, boolean isMaster) {
-                say("MASTER " + master.getGroup() + " " + isMaster);
+                print("MASTER " + master.getGroup() + " " + isMaster);
             }
         });
         taskTracker.start();
@@ -47,25 +47,25 @@ public class Shop {
         jobClient.setJobCompletedHandler(new OrderCompleted());
         jobClient.addConfig("jobtracker.job.retry.interval.millis", "1000");
         jobClient.start();
-        say("STARTED");
+        print("STARTED");
 
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, "UTF-8"));
         for (String line = in.readLine(); line != null; line = in.readLine()) {
             String[] words = line.split(" ");
             if (words[0].equals("cancel")) {
                 Response response = jobClient.cancelJob(words[1], "trade");
-                say("CANCELLED " + words[1] + " " + response.isSuccess() + " " + response.getMsg());
+                print("CANCELLED " + words[1] + " " + response.isSuccess() + " " + response.getMsg());
             } else {
                 submit(jobClient, words);
             }
         }
         jobClient.stop();
         taskTracker.stop();
-        say("STOPPED");
+        print("STOPPED");
         System.exit(0);
     }
 
-    /** {@code submit TASK_ID KEY=VALUE...}: fields of the job by their names, everything else is a parameter. */
+    /** Handles {@code submit TASK_ID KEY=VALUE...}. Known keys set job fields, and all others become parameters. */
     private static void submit(JobClient jobClient, String[] words) {
         Job job = new Job();
         job.setTaskId(words[1]);
@@ -96,13 +96,13 @@ public class Shop {
         }
         try {
             Response response = jobClient.submitJob(job);
-            say("SUBMITTED " + words[1] + " " + response.isSuccess() + " " + response.getCode());
+            print("SUBMITTED " + words[1] + " " + response.isSuccess() + " " + response.getCode());
         } catch (JobSubmitException e) {
-            say("REFUSED " + words[1] + " " + e.getMessage());
+            print("REFUSED " + words[1] + " " + e.getMessage());
         }
     }
 
-    static synchronized void say(String line) {
+    static synchronized void print(String line) {
         System.out.println(line);
         System.out.flush();
     }

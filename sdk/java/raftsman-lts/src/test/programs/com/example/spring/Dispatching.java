@@ -17,7 +17,7 @@ import org.springframework.context.annotation.AnnotationConfigApplicationContext
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 
-/** One TaskTracker for many types of jobs, by LTS's annotations in Spring. */
+/** Runs several job types on one TaskTracker with LTS's Spring annotations. */
 public class Dispatching {
     private static String address;
 
@@ -37,7 +37,7 @@ public class Dispatching {
         System.out.println("CLOSED");
     }
 
-    /** The beans. */
+    /** The Spring configuration. */
     @Configuration
     public static class Settings {
         @Bean
@@ -76,7 +76,7 @@ public class Dispatching {
         }
     }
 
-    /** The methods. */
+    /** The runner methods. */
     @LTS
     public static class Senders {
         @JobRunnerItem(shardValue = "mail")

@@ -10,12 +10,12 @@ import org.springframework.context.annotation.Bean;
 @SpringBootApplication
 class ShopApplication {
     @Bean
-    BlockingQueue<Feedback> heard() {
+    BlockingQueue<Feedback> received() {
         return new LinkedBlockingQueue<>();
     }
 
     @Bean
-    FeedbackHandler book(BlockingQueue<Feedback> heard) {
-        return heard::add;
+    FeedbackHandler feedbackHandler(BlockingQueue<Feedback> received) {
+        return received::add;
     }
 }

@@ -14,7 +14,10 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.actuate.health.HealthIndicator;
 import org.springframework.boot.test.context.SpringBootTest;
 
-/** An application as its users write it, on a real cluster: that of -Dtest.cluster, never the developer's RAFTSMAN_ADDR. */
+/**
+ * Tests a typical application against the real cluster given by -Dtest.cluster. It never uses the developer's
+ * RAFTSMAN_ADDR.
+ */
 @EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
 @SpringBootTest(
         properties = {
@@ -30,10 +33,10 @@ class ShopApplicationTest {
     private HealthIndicator raftsmanHealthIndicator;
 
     @Autowired
-    private BlockingQueue<Feedback> heard;
+    private BlockingQueue<Feedback> received;
 
     @Test
-    void aMethodOfABeanExecutesAJob() {
+    void beanMethodExecutesJob() {
         Job job = Job.of("greet").nodeGroup("spring").param("who", "安娜");
         assertThat(client.submit(job).result(Duration.ofSeconds(30)).orThrow().text())
                 .isEqualTo("hello 安娜");
@@ -41,8 +44,8 @@ class ShopApplicationTest {
     }
 
     @Test
-    void aHandlerHearsHowAJobEnded() throws InterruptedException {
+    void handlerBeanReceivesFeedback() throws InterruptedException {
         client.submit(Job.of("greet").nodeGroup("spring").feedbackTo("shop"));
-        assertThat(heard.poll(30, TimeUnit.SECONDS).isSuccess()).isTrue();
+        assertThat(received.poll(30, TimeUnit.SECONDS).isSuccess()).isTrue();
     }
 }

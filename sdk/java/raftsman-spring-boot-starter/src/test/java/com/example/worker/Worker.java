@@ -8,7 +8,10 @@ import org.springframework.boot.SpringApplication;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.context.ConfigurableApplicationContext;
 
-/** A worker without a web server. After its main method has returned, a daemon thread uses it and prints what happens. */
+/**
+ * A worker without a web server. After its main method has returned, a daemon thread submits jobs and prints the
+ * results.
+ */
 @SpringBootApplication
 public class Worker {
     @JobRunnerItem("ping")

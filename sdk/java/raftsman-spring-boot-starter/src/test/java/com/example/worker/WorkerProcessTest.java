@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Runs a worker in a JVM of its own, where nothing else keeps the process alive. */
+/** Runs a worker in its own JVM, where nothing else keeps the process alive. */
 @EnabledIfSystemProperty(named = "test.cluster", matches = ".+")
 class WorkerProcessTest {
     private static final String BOOT_3 =
@@ -46,7 +46,7 @@ class WorkerProcessTest {
     @Test
     void exitsWithAnErrorWhenItsTaskTrackerFails() throws Exception {
         assertThat(run(BOOT_3, 1, "--raftsman.tasktracker.node-group=" + "x".repeat(5_000), "--idle=true"))
-                .contains("the cluster refuses it");
+                .contains("the cluster rejected it");
     }
 
     private String run(String classPath, int status, String... arguments) throws Exception {

@@ -5,18 +5,20 @@ import java.nio.file.Paths;
 import java.util.Objects;
 
 /**
- * Where the JobTrackers are and how to speak to them. What is not told is read from the environment:
+ * Connection settings: JobTracker addresses, TLS and the API token.
+ *
+ * <p>Settings that are not set here are read from the environment:
  *
  * <table>
- * <caption>Variables</caption>
- * <tr><td>{@code RAFTSMAN_ADDR}</td><td>the JobTrackers, with commas between; {@code 127.0.0.1:5870} unless set</td></tr>
+ * <caption>Environment variables</caption>
+ * <tr><td>{@code RAFTSMAN_ADDR}</td><td>comma-separated JobTrackers; default: {@code 127.0.0.1:5870}</td></tr>
  * <tr><td>{@code RAFTSMAN_TLS}</td><td>{@code off}, {@code prefer} or {@code require}</td></tr>
- * <tr><td>{@code RAFTSMAN_CA_FILE}</td><td>the authorities that are trusted, in PEM; else those of Java</td></tr>
- * <tr><td>{@code RAFTSMAN_CERT_FILE}, {@code RAFTSMAN_KEY_FILE}</td><td>what this program shows of itself, in PEM</td></tr>
- * <tr><td>{@code RAFTSMAN_TOKEN_FILE}, {@code RAFTSMAN_TOKEN}</td><td>its token</td></tr>
+ * <tr><td>{@code RAFTSMAN_CA_FILE}</td><td>trusted CA certificates in PEM; default: the JVM's trust store</td></tr>
+ * <tr><td>{@code RAFTSMAN_CERT_FILE}, {@code RAFTSMAN_KEY_FILE}</td><td>client certificate and key in PEM</td></tr>
+ * <tr><td>{@code RAFTSMAN_TOKEN_FILE}, {@code RAFTSMAN_TOKEN}</td><td>the API token; the file takes precedence</td></tr>
  * </table>
  *
- * <p>An access never changes: each method gives a changed copy.
+ * <p>Instances are immutable: each setter returns a modified copy.
  */
 public final class Access {
     final String addresses;
@@ -38,30 +40,33 @@ public final class Access {
         this.tokenFile = tokenFile;
     }
 
-    /** Whether the JobTrackers are called in TLS. */
+    /** Whether connections to the JobTrackers use TLS. */
     public enum TlsMode {
-        /** In plain text. */
+        /** Always use plaintext. */
         OFF,
-        /** In TLS, or in plain text where the other side speaks no TLS: for the time in which a cluster changes over. */
+        /**
+         * Use TLS, but fall back to plaintext if the server does not support it. Useful while a cluster migrates to
+         * TLS.
+         */
         PREFER,
-        /** In TLS. */
+        /** Always use TLS. */
         REQUIRE
     }
 
     /**
-     * As the environment says.
+     * Returns settings that take every value from the environment.
      *
-     * @return an access
+     * @return settings without overrides
      */
     public static Access fromEnvironment() {
         return new Access(null, null, null, null, null, null, null);
     }
 
     /**
-     * Names the JobTrackers.
+     * Sets the JobTracker addresses. Default: {@code RAFTSMAN_ADDR}, or {@code 127.0.0.1:5870} if that is not set.
      *
-     * @param addresses such as {@code n1:5870,n2:5870}; {@code https://n1:5870} means TLS
-     * @return the changed copy
+     * @param addresses a comma-separated list such as {@code n1:5870,n2:5870}; an {@code https://} prefix enables TLS
+     * @return a modified copy
      */
     public Access addresses(String addresses) {
         return new Access(
@@ -69,68 +74,69 @@ public final class Access {
     }
 
     /**
-     * Says whether to speak TLS.
+     * Sets the TLS mode. Default: {@code RAFTSMAN_TLS}. If that is not set either, TLS is required when an address
+     * starts with {@code https://} or a CA, certificate or key file is set, and is off otherwise.
      *
-     * @param mode unless told it is TLS if an address begins with {@code https://} or a file is given
-     * @return the changed copy
+     * @param mode the TLS mode, or null for the default
+     * @return a modified copy
      */
     public Access tls(TlsMode mode) {
         return new Access(addresses, mode, caFile, certFile, keyFile, token, tokenFile);
     }
 
     /**
-     * Says whom to trust.
+     * Sets the certificate authorities (CAs) to trust. Default: {@code RAFTSMAN_CA_FILE}, or the JVM's trust store.
      *
-     * @param file certificates of authorities, in PEM
-     * @return the changed copy
+     * @param file a PEM file with CA certificates
+     * @return a modified copy
      */
     public Access caFile(Path file) {
         return new Access(addresses, tls, file, certFile, keyFile, token, tokenFile);
     }
 
     /**
-     * Says what this program shows of itself, if JobTrackers want to see it.
+     * Sets the client certificate for mutual TLS. Default: {@code RAFTSMAN_CERT_FILE} and {@code RAFTSMAN_KEY_FILE}.
      *
-     * @param certificate in PEM
-     * @param key in PEM
-     * @return the changed copy
+     * @param certificate a PEM file with the certificate chain
+     * @param key a PEM file with the private key in PKCS#8 format
+     * @return a modified copy
      */
     public Access certificate(Path certificate, Path key) {
         return new Access(addresses, tls, caFile, certificate, key, token, tokenFile);
     }
 
     /**
-     * Gives this program's token.
+     * Sets the API token and clears any token file. Default: {@code RAFTSMAN_TOKEN}.
      *
-     * @param token never sent in plain text beyond this machine
-     * @return the changed copy
+     * @param token the token; it is sent over plaintext only to loopback addresses
+     * @return a modified copy
      */
     public Access token(String token) {
         return new Access(addresses, tls, caFile, certFile, keyFile, token, null);
     }
 
     /**
-     * Names the file with this program's token.
+     * Sets the file that contains the API token and clears any token. Default: {@code RAFTSMAN_TOKEN_FILE}.
      *
-     * @param file read again for each connection, so a new token needs no restart
-     * @return the changed copy
+     * @param file the token file; it is read for each new connection, so token rotation needs no restart
+     * @return a modified copy
      */
     public Access tokenFile(Path file) {
         return new Access(addresses, tls, caFile, certFile, keyFile, null, file);
     }
 
-    /** With what the environment says where nothing was told. */
-    Access complete(Environment environment) {
+    /** Returns a copy in which unset values are filled in from the environment. */
+    Access withDefaultsFrom(Environment environment) {
         String addresses = this.addresses != null ? this.addresses : environment.get("RAFTSMAN_ADDR");
-        boolean shows = certFile != null || keyFile != null;
+        boolean hasCertificate = certFile != null || keyFile != null;
         boolean hasToken = token != null || tokenFile != null;
         Path tokenFile = hasToken ? this.tokenFile : path(environment, "RAFTSMAN_TOKEN_FILE");
         return new Access(
                 addresses != null ? addresses : "127.0.0.1:5870",
                 tls != null ? tls : mode(environment.get("RAFTSMAN_TLS")),
                 caFile != null ? caFile : path(environment, "RAFTSMAN_CA_FILE"),
-                shows ? certFile : path(environment, "RAFTSMAN_CERT_FILE"),
-                shows ? keyFile : path(environment, "RAFTSMAN_KEY_FILE"),
+                hasCertificate ? certFile : path(environment, "RAFTSMAN_CERT_FILE"),
+                hasCertificate ? keyFile : path(environment, "RAFTSMAN_KEY_FILE"),
                 hasToken || tokenFile != null ? token : environment.get("RAFTSMAN_TOKEN"),
                 tokenFile);
     }
@@ -140,21 +146,21 @@ public final class Access {
         return value == null ? null : Paths.get(value);
     }
 
-    private static TlsMode mode(String word) {
-        if (word == null) {
+    private static TlsMode mode(String name) {
+        if (name == null) {
             return null;
         }
         for (TlsMode mode : TlsMode.values()) {
-            if (mode.name().toLowerCase(java.util.Locale.ROOT).equals(word)) {
+            if (mode.name().toLowerCase(java.util.Locale.ROOT).equals(name)) {
                 return mode;
             }
         }
-        throw new SettingException("RAFTSMAN_TLS is \"" + word + "\"; give off, prefer or require");
+        throw new SettingException("invalid RAFTSMAN_TLS \"" + name + "\"; use off, prefer or require");
     }
 
-    /** What the process was told from outside; an empty value is none. */
+    /** A source of environment variables. An empty value counts as unset. */
     interface Environment {
-        /** The process's own. */
+        /** The environment of this process. */
         Environment OF_PROCESS = name -> {
             String value = System.getenv(name);
             return value == null || value.isEmpty() ? null : value;

@@ -1,6 +1,9 @@
 package io.github.raftsman;
 
-/** The cluster wants a token, or the token may not do this: the message names the variable or the right that is missing. */
+/**
+ * Authentication or authorization failed: the token is missing, invalid or lacks a permission. The message names the
+ * missing variable or permission.
+ */
 public final class AccessException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 

@@ -1,13 +1,13 @@
 package io.github.raftsman;
 
-/** What a runner says when it is done. */
+/** The outcome that a runner reports for one execution. */
 public enum Action {
-    /** The run is done. */
+    /** The run succeeded. */
     EXECUTE_SUCCESS,
-    /** The run has failed for good: no retry. */
+    /** The run failed permanently and is not retried. */
     EXECUTE_FAILED,
-    /** Not now: again after the delay that the runner names, else by the job's policy. */
+    /** Retry the run later: after the runner's delay if it gave one, otherwise according to the job's retry policy. */
     EXECUTE_LATER,
-    /** Something broke: again by the job's policy. */
+    /** An unexpected error occurred. The run is retried according to the job's retry policy. */
     EXECUTE_EXCEPTION
 }

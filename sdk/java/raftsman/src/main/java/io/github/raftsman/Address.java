@@ -3,14 +3,14 @@ package io.github.raftsman;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Where a JobTracker listens. */
+/** The host and port of a JobTracker. */
 final class Address {
     private static final int PORT_DEFAULT = 5870;
     private static final int PORT_MAX = 65_535;
 
     final String host;
     final int port;
-    /** Whether it was written with {@code https://}. */
+    /** Whether the address had an {@code https://} prefix. */
     final boolean isHttps;
 
     private Address(String host, int port, boolean isHttps) {
@@ -19,17 +19,17 @@ final class Address {
         this.isHttps = isHttps;
     }
 
-    /** Reads a list with commas between. */
+    /** Parses a comma-separated list of addresses. */
     static List<Address> list(String text) {
         List<Address> addresses = new ArrayList<>();
-        for (String one : text.split(",", -1)) {
-            if (!one.trim().isEmpty()) {
-                addresses.add(of(one.trim()));
+        for (String item : text.split(",", -1)) {
+            if (!item.trim().isEmpty()) {
+                addresses.add(of(item.trim()));
             }
         }
         if (addresses.isEmpty()) {
             throw new SettingException(
-                    "no JobTracker is named; give RAFTSMAN_ADDR or addresses such as n1:5870,n2:5870");
+                    "no JobTracker address is set; set RAFTSMAN_ADDR or pass addresses such as n1:5870,n2:5870");
         }
         return addresses;
     }
@@ -41,7 +41,7 @@ final class Address {
             rest = rest.substring(0, rest.length() - 1);
         }
         int colon = rest.lastIndexOf(':');
-        // An IPv6 address without brackets has more than one colon, and no port.
+        // An IPv6 address without brackets has more than one colon and no port.
         boolean hasPort = colon > rest.lastIndexOf(']') && (rest.indexOf(':') == colon || rest.startsWith("["));
         String host = hasPort ? rest.substring(0, colon) : rest;
         if (host.startsWith("[") && host.endsWith("]")) {
@@ -51,12 +51,12 @@ final class Address {
         boolean isToken = !Secrets.redact(host).equals(host);
         if (port == 0 || isToken || !host.matches("[^:/\\s]+|[0-9a-fA-F:.%]*:[0-9a-zA-Z:.%]*")) {
             throw new SettingException(
-                    "\"" + text + "\" is no address of a JobTracker; give one such as n1:5870 or https://n1:5870");
+                    "invalid JobTracker address \"" + text + "\"; use a form such as n1:5870 or https://n1:5870");
         }
         return new Address(host, port, isHttps);
     }
 
-    /** 0 if it is none. */
+    /** Parses a port number. Returns 0 if it is invalid. */
     private static int port(String digits) {
         try {
             int port = Integer.parseInt(digits);

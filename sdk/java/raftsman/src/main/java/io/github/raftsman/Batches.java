@@ -6,10 +6,13 @@ import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 
-/** Cuts many jobs into calls that the cluster takes. */
+/** Splits a collection of jobs into batches that fit the cluster's request limits. */
 final class Batches {
     private static final int JOBS_MAX = 1_000;
-    /** Of JSON, in which a job is never shorter than as the cluster counts it: at most 4 MiB a call. */
+    /**
+     * The maximum size of a batch as JSON. The cluster accepts 4 MiB per request, and by its count a job is never
+     * larger than its JSON.
+     */
     private static final long BYTES_MAX = 3 << 20;
 
     private Batches() {}
@@ -19,15 +22,15 @@ final class Batches {
         List<Map<String, Object>> batch = new ArrayList<>();
         long bytes = 0;
         for (Job job : jobs) {
-            Map<String, Object> json = job.complete(submitNodeGroup).json();
-            long more = Json.write(json).getBytes(StandardCharsets.UTF_8).length;
-            if (!batch.isEmpty() && (batch.size() == JOBS_MAX || bytes + more > BYTES_MAX)) {
+            Map<String, Object> json = job.withDefaults(submitNodeGroup).json();
+            long jobBytes = Json.write(json).getBytes(StandardCharsets.UTF_8).length;
+            if (!batch.isEmpty() && (batch.size() == JOBS_MAX || bytes + jobBytes > BYTES_MAX)) {
                 batches.add(batch);
                 batch = new ArrayList<>();
                 bytes = 0;
             }
             batch.add(json);
-            bytes += more;
+            bytes += jobBytes;
         }
         if (!batch.isEmpty()) {
             batches.add(batch);

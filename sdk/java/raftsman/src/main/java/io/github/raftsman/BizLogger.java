@@ -1,50 +1,51 @@
 package io.github.raftsman;
 
 /**
- * Writes lines into the job log, where {@code raftsman job logs} and the console show them.
+ * Writes lines to the job log, which {@code raftsman job logs} and the console display.
  *
- * <p>Each execution has its own. A line is at most 8 KiB, of one execution 64 KiB are kept: the first and the last lines.
+ * <p>Each execution has its own logger. A line holds at most 8 KiB. Up to 64 KiB are retained per execution; beyond
+ * that, only the first and last lines are retained.
  */
 public interface BizLogger {
     /**
-     * Writes a line, or several if the text has line breaks.
+     * Writes a message. A message with line breaks becomes several lines.
      *
-     * @param level how serious; lines below the TaskTracker's level are not written
-     * @param text the line
+     * @param level the severity; messages below the TaskTracker's {@code bizLogLevel} are discarded
+     * @param text the message
      */
     void log(LogLevel level, String text);
 
     /**
-     * Writes a line for whoever debugs the job.
+     * Writes a message at {@link LogLevel#DEBUG}.
      *
-     * @param text the line
+     * @param text the message
      */
     default void debug(String text) {
         log(LogLevel.DEBUG, text);
     }
 
     /**
-     * Writes a line about normal progress.
+     * Writes a message at {@link LogLevel#INFO}.
      *
-     * @param text the line
+     * @param text the message
      */
     default void info(String text) {
         log(LogLevel.INFO, text);
     }
 
     /**
-     * Writes a line about something unexpected that was handled.
+     * Writes a message at {@link LogLevel#WARN}.
      *
-     * @param text the line
+     * @param text the message
      */
     default void warn(String text) {
         log(LogLevel.WARN, text);
     }
 
     /**
-     * Writes a line about something wrong.
+     * Writes a message at {@link LogLevel#ERROR}.
      *
-     * @param text the line
+     * @param text the message
      */
     default void error(String text) {
         log(LogLevel.ERROR, text);

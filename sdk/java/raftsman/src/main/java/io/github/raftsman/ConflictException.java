@@ -1,6 +1,6 @@
 package io.github.raftsman;
 
-/** What is there stands in the way, such as a live job with the same task id. Nothing changed. */
+/** The request conflicts with existing state, such as an active job with the same task id. Nothing was changed. */
 public final class ConflictException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 

@@ -20,7 +20,7 @@ import javax.net.ssl.SSLSocket;
 import javax.net.ssl.SSLSocketFactory;
 import javax.net.ssl.TrustManagerFactory;
 
-/** Makes connections to JobTrackers: in plain text or in TLS, with whom to trust and what to show from PEM files. */
+/** Opens plaintext or TLS connections to JobTrackers. CA and client certificates are loaded from PEM files. */
 final class Dialer {
     private static final int CONNECT_TIMEOUT_MS = 1_000;
     private static final int HANDSHAKE_TIMEOUT_MS = 3_000;
@@ -28,14 +28,16 @@ final class Dialer {
 
     private final Access access;
     private final Access.TlsMode mode;
-    /** Made anew when a file has changed. */
+    /** Rebuilt when one of the PEM files changes. */
     private SSLSocketFactory factory;
 
-    private long madeOf;
+    private long loadedVersion;
 
     /**
-     * @param access with all that the environment says
-     * @throws SettingException if its files are of no use
+     * Validates the settings and loads the TLS files.
+     *
+     * @param access settings with the environment's defaults already filled in
+     * @throws SettingException if the settings conflict or a file is unusable
      */
     Dialer(Access access, List<Address> addresses) {
         this.access = access;
@@ -43,15 +45,15 @@ final class Dialer {
         for (Address address : addresses) {
             isHttps |= address.isHttps;
         }
-        boolean isWanted = isHttps || access.caFile != null || access.certFile != null || access.keyFile != null;
-        this.mode = access.tls != null ? access.tls : isWanted ? Access.TlsMode.REQUIRE : Access.TlsMode.OFF;
+        boolean impliesTls = isHttps || access.caFile != null || access.certFile != null || access.keyFile != null;
+        this.mode = access.tls != null ? access.tls : impliesTls ? Access.TlsMode.REQUIRE : Access.TlsMode.OFF;
         if (isHttps && mode == Access.TlsMode.OFF) {
             throw new SettingException(
-                    "TLS is off although an address begins with https://; set RAFTSMAN_TLS=require, or write http://");
+                    "TLS is off, but an address starts with https://; set RAFTSMAN_TLS=require or use http://");
         }
         if ((access.certFile == null) != (access.keyFile == null)) {
             throw new SettingException(
-                    "a certificate needs its key; give RAFTSMAN_CERT_FILE and RAFTSMAN_KEY_FILE, or neither");
+                    "a client certificate requires its key; set both RAFTSMAN_CERT_FILE and RAFTSMAN_KEY_FILE, or neither");
         }
         try {
             if (mode != Access.TlsMode.OFF) {
@@ -63,36 +65,36 @@ final class Dialer {
         }
     }
 
-    /** The token that is shown on a new connection; null if there is none. */
+    /** Returns the token to send on a new connection, or null if none is configured. */
     String token() throws IOException {
         String token = access.token;
         if (access.tokenFile != null) {
             try {
                 token = new String(Files.readAllBytes(access.tokenFile), StandardCharsets.UTF_8);
             } catch (IOException e) {
-                throw new IOException("the token in " + access.tokenFile + " cannot be read: " + e, e);
+                throw new IOException("cannot read the token file " + access.tokenFile + ": " + e, e);
             }
         }
         if (token != null && !token.trim().matches("[!-~]+")) {
-            throw new IOException("the token is empty, or has characters that no token has");
+            throw new IOException("the token is empty or contains invalid characters");
         }
         return token == null ? null : token.trim();
     }
 
     /**
-     * Connects to the first address of the host that answers.
+     * Connects to the first IP address of the host that accepts the connection.
      *
-     * @throws SettingException if it must not be spoken to: trying again changes nothing
+     * @throws SettingException if the token would be sent in plaintext to another host; retrying cannot help
      */
     Socket connect(Address address) throws IOException {
         Socket plain = open(address);
         if (mode != Access.TlsMode.OFF) {
             try {
-                return secure(plain, address);
+                return handshake(plain, address);
             } catch (SSLException e) {
                 plain.close();
-                if (mode == Access.TlsMode.REQUIRE || !isNoTls(e)) {
-                    throw new SSLException("no TLS with " + address + ": " + why(e), e);
+                if (mode == Access.TlsMode.REQUIRE || !isPlaintextPeer(e)) {
+                    throw new SSLException("TLS handshake with " + address + " failed: " + describe(e), e);
                 }
                 plain = open(address);
             } catch (IOException e) {
@@ -100,11 +102,11 @@ final class Dialer {
                 throw e;
             }
         }
-        boolean isSecret = access.token != null || access.tokenFile != null;
-        if (isSecret && !plain.getInetAddress().isLoopbackAddress()) {
+        boolean hasToken = access.token != null || access.tokenFile != null;
+        if (hasToken && !plain.getInetAddress().isLoopbackAddress()) {
             plain.close();
-            throw new SettingException("the token is not sent to " + address + " in plain text; write https://"
-                    + address + ", or name the authority in RAFTSMAN_CA_FILE");
+            throw new SettingException("cannot send the token to " + address + " in plaintext; use https://" + address
+                    + " or set RAFTSMAN_CA_FILE");
         }
         return plain;
     }
@@ -125,7 +127,7 @@ final class Dialer {
         throw failure;
     }
 
-    private SSLSocket secure(Socket plain, Address address) throws IOException {
+    private SSLSocket handshake(Socket plain, Address address) throws IOException {
         SSLSocket socket = (SSLSocket) factory().createSocket(plain, address.host, address.port, true);
         SSLParameters parameters = socket.getSSLParameters();
         parameters.setEndpointIdentificationAlgorithm("HTTPS");
@@ -135,70 +137,71 @@ final class Dialer {
         return socket;
     }
 
-    /** Whether the other side answered in something else than TLS. */
-    private static boolean isNoTls(SSLException e) {
+    /** Returns whether the handshake failed because the server does not use TLS. */
+    private static boolean isPlaintextPeer(SSLException e) {
         String message = String.valueOf(e.getMessage());
         return message.contains("nrecognized SSL message");
     }
 
-    private static String why(SSLException e) {
-        if (isNoTls(e)) {
-            return "it speaks none; write http:// if that is meant";
+    private static String describe(SSLException e) {
+        if (isPlaintextPeer(e)) {
+            return "the server does not use TLS; use http:// if that is intended";
         }
         String message = String.valueOf(e.getMessage());
         if (message.contains("PKIX") || message.contains("trustAnchors")) {
-            return "its certificate is of an authority that is not trusted here; name that one's file in RAFTSMAN_CA_FILE ("
+            return "the server's certificate is not signed by a trusted CA; set RAFTSMAN_CA_FILE to that CA's certificate ("
                     + message + ")";
         }
         return message;
     }
 
     private synchronized SSLSocketFactory factory() throws IOException {
-        long now = changed(access.caFile) * 31 + changed(access.certFile) * 17 + changed(access.keyFile);
-        if (factory == null || now != madeOf) {
+        long version =
+                modifiedTime(access.caFile) * 31 + modifiedTime(access.certFile) * 17 + modifiedTime(access.keyFile);
+        if (factory == null || version != loadedVersion) {
             try {
-                factory = made();
-                madeOf = now;
+                factory = createFactory();
+                loadedVersion = version;
             } catch (IOException | GeneralSecurityException e) {
-                // Files that do not fit together are being replaced: the old ones go on.
+                // The files can be inconsistent during a rotation. Keep using the previous ones until they load.
                 if (factory == null) {
-                    throw new IOException("TLS cannot be set up: " + e.getMessage(), e);
+                    throw new IOException("cannot set up TLS: " + e.getMessage(), e);
                 }
             }
         }
         return factory;
     }
 
-    private static long changed(Path file) throws IOException {
+    private static long modifiedTime(Path file) throws IOException {
         return file == null ? 0 : Files.getLastModifiedTime(file).toMillis();
     }
 
-    private SSLSocketFactory made() throws IOException, GeneralSecurityException {
+    private SSLSocketFactory createFactory() throws IOException, GeneralSecurityException {
         SSLContext context = SSLContext.getInstance("TLS");
         TrustManagerFactory trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-        trust.init(access.caFile == null ? null : trusted());
-        KeyManagerFactory shown = KeyManagerFactory.getInstance(KeyManagerFactory.getDefaultAlgorithm());
-        shown.init(own(), NO_PASSWORD);
-        context.init(shown.getKeyManagers(), trust.getTrustManagers(), null);
+        trust.init(access.caFile == null ? null : trustStore());
+        KeyManagerFactory keys = KeyManagerFactory.getInstance(KeyManagerFactory.getDefaultAlgorithm());
+        keys.init(clientKeyStore(), NO_PASSWORD);
+        context.init(keys.getKeyManagers(), trust.getTrustManagers(), null);
         return context.getSocketFactory();
     }
 
-    private static KeyStore empty() throws IOException, GeneralSecurityException {
+    private static KeyStore emptyKeyStore() throws IOException, GeneralSecurityException {
         KeyStore store = KeyStore.getInstance("PKCS12");
         store.load(null, null);
         return store;
     }
 
-    private KeyStore trusted() throws IOException, GeneralSecurityException {
-        KeyStore store = empty();
-        for (Certificate authority : Pem.certificates(access.caFile)) {
-            store.setCertificateEntry("authority-" + store.size(), authority);
+    private KeyStore trustStore() throws IOException, GeneralSecurityException {
+        KeyStore store = emptyKeyStore();
+        for (Certificate ca : Pem.certificates(access.caFile)) {
+            store.setCertificateEntry("authority-" + store.size(), ca);
         }
         return store;
     }
 
-    private KeyStore own() throws IOException, GeneralSecurityException {
-        KeyStore store = empty();
+    private KeyStore clientKeyStore() throws IOException, GeneralSecurityException {
+        KeyStore store = emptyKeyStore();
         if (access.certFile != null) {
             List<Certificate> chain = new ArrayList<>(Pem.certificates(access.certFile));
             store.setKeyEntry("own", Pem.key(access.keyFile), NO_PASSWORD, chain.toArray(new Certificate[0]));

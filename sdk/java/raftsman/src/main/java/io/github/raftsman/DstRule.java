@@ -1,15 +1,21 @@
 package io.github.raftsman;
 
-/** What happens to instants of a cron expression that a change of the clocks skips or repeats. */
+/**
+ * How a cron schedule treats local times that a daylight saving time (DST) change skips (the gap) or repeats (the
+ * overlap).
+ */
 public enum DstRule {
-    /** A daily time runs once every day; a pattern through the hour ticks through both. */
+    /**
+     * A fixed daily time runs once every day. A pattern that fires throughout the hour fires in both passes of the
+     * overlap.
+     */
     AUTO,
-    /** As LTS and Quartz do: a time in the gap is skipped, in the overlap the second one counts. */
+    /** Skips times in the gap and uses the second occurrence in the overlap, as LTS and Quartz do. */
     SKIP_SECOND,
-    /** A time in the gap is skipped, in the overlap the first one counts. */
+    /** Skips times in the gap and uses the first occurrence in the overlap. */
     SKIP_FIRST,
-    /** A time in the gap moves by its width, in the overlap the first one counts. */
+    /** Shifts times in the gap by the gap's length and uses the first occurrence in the overlap. */
     SHIFT_FIRST,
-    /** A time in the gap moves by its width, in the overlap both count. */
+    /** Shifts times in the gap by the gap's length and uses both occurrences in the overlap. */
     SHIFT_BOTH
 }

@@ -3,14 +3,17 @@ package io.github.raftsman;
 import java.io.ByteArrayOutputStream;
 import java.nio.charset.StandardCharsets;
 
-/** What is kept of something too long: its beginning, its end, and between them how much was cut. Nothing is cut inside a character. */
+/**
+ * Truncates oversized data to its beginning and end, with a marker between them that gives the number of omitted bytes.
+ * UTF-8 characters are never split.
+ */
 final class Excerpt {
     private static final int MARK_BYTES_MAX = "[... 2147483647 bytes cut ...]".length();
 
     private Excerpt() {}
 
     static String of(String text, int bytesMax) {
-        // No character has more than three bytes for each char.
+        // UTF-8 needs at most three bytes per Java char.
         if (text.length() <= bytesMax / 3) {
             return text;
         }
@@ -22,25 +25,25 @@ final class Excerpt {
         if (bytes.length <= bytesMax) {
             return bytes;
         }
-        int room = Math.max(0, bytesMax - MARK_BYTES_MAX);
-        int begin = room / 2;
-        while (begin > 0 && isInside(bytes[begin])) {
+        int budget = Math.max(0, bytesMax - MARK_BYTES_MAX);
+        int begin = budget / 2;
+        while (begin > 0 && isContinuation(bytes[begin])) {
             begin--;
         }
-        int end = bytes.length - (room - room / 2);
-        while (end < bytes.length && isInside(bytes[end])) {
+        int end = bytes.length - (budget - budget / 2);
+        while (end < bytes.length && isContinuation(bytes[end])) {
             end++;
         }
         byte[] mark = ("[... " + (end - begin) + " bytes cut ...]").getBytes(StandardCharsets.US_ASCII);
-        ByteArrayOutputStream kept = new ByteArrayOutputStream(bytesMax);
-        kept.write(bytes, 0, begin);
-        kept.write(mark, 0, mark.length);
-        kept.write(bytes, end, bytes.length - end);
-        return kept.toByteArray();
+        ByteArrayOutputStream excerpt = new ByteArrayOutputStream(bytesMax);
+        excerpt.write(bytes, 0, begin);
+        excerpt.write(mark, 0, mark.length);
+        excerpt.write(bytes, end, bytes.length - end);
+        return excerpt.toByteArray();
     }
 
-    /** Whether a character of UTF-8 goes on with this byte. */
-    private static boolean isInside(byte b) {
+    /** Returns whether this is a UTF-8 continuation byte. */
+    private static boolean isContinuation(byte b) {
         return (b & 0xc0) == 0x80;
     }
 }

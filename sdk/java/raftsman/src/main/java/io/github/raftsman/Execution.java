@@ -7,58 +7,58 @@ import java.time.Instant;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** One execution: what user code sees of it, and how it is stopped. */
+/** One execution of a job. Provides the runner's {@link JobContext} and handles cancellation. */
 final class Execution implements JobContext, BizLogger {
-    private static final byte[] NOTHING = {};
+    private static final byte[] EMPTY = {};
     private static final int TRACE_CHARS_MAX = 4_000;
 
     final String token;
-    final Lines lines;
+    final LogBuffer lines;
 
     private final Map<String, Object> push;
     private final Map<String, String> params;
     private final byte[] payload;
     private final JobRunner runner;
-    private final Tracking tracking;
-    private final Instant began = Instant.now();
-    /** By the clock that nobody sets; null if it may run for ever. */
-    private final Long timeIsUp;
+    private final Owner owner;
+    private final Instant startTime = Instant.now();
+    /** The run timeout's deadline on the monotonic clock, or null if the job has no timeout. */
+    private final Long timeoutDeadline;
 
     private Thread thread;
     private volatile String cancelReason;
-    private boolean givesBack;
+    private boolean shouldReturn;
     private boolean isAbandoned;
-    private long graceIsOver;
+    private long graceDeadline;
     private long done;
     private long total;
     private boolean hasProgress;
 
-    /** What an execution asks of its TaskTracker. */
-    interface Tracking {
+    /** The parts of the TaskTracker that an execution depends on. */
+    interface Owner {
         LogLevel bizLogLevel();
 
-        /** Whether nobody has answered for so long that others may run what runs here. */
+        /** Returns whether the cluster has been unreachable for so long that it may have reclaimed the executions. */
         boolean isCutOff();
 
-        /** There are lines or progress to tell. */
-        void hasNews();
+        /** Signals that new log lines or progress are ready to send. */
+        void signalUpdate();
     }
 
-    Execution(Map<String, Object> push, JobRunner runner, int logBytesMax, Tracking tracking) {
+    Execution(Map<String, Object> push, JobRunner runner, int logBytesMax, Owner owner) {
         this.push = push;
         this.token = Json.text(push, "execution", "0");
-        this.params = Json.texts(push, "params");
+        this.params = Json.stringMap(push, "params");
         byte[] payload = Json.bytes(push, "payload");
-        this.payload = payload == null ? NOTHING : payload;
+        this.payload = payload == null ? EMPTY : payload;
         this.runner = runner;
-        this.lines = new Lines(logBytesMax);
-        this.tracking = tracking;
-        Duration timeout = Json.span(push, "run_timeout");
-        this.timeIsUp = timeout == null ? null : Clock.in(timeout);
+        this.lines = new LogBuffer(logBytesMax);
+        this.owner = owner;
+        Duration timeout = Json.duration(push, "run_timeout");
+        this.timeoutDeadline = timeout == null ? null : MonotonicClock.deadlineAfter(timeout);
     }
 
-    /** Runs the user's code; what it came to, as the API wants to hear it. */
-    Ended run() {
+    /** Runs the job's code on the current thread and returns the completion to report. */
+    Completion run() {
         Result result;
         synchronized (this) {
             thread = Thread.currentThread();
@@ -69,35 +69,38 @@ final class Execution implements JobContext, BizLogger {
         try {
             result = runner.run(this);
         } catch (Throwable failure) {
-            result = Result.exception(cancelReason != null ? cancelReason + " (" + failure + ")" : told(failure));
+            result = Result.exception(cancelReason != null ? cancelReason + " (" + failure + ")" : describe(failure));
         }
-        boolean isGivenBack;
+        boolean isReturned;
         synchronized (this) {
             thread = null;
-            isGivenBack = givesBack;
+            isReturned = shouldReturn;
         }
-        // An interrupt was for the user's code.
+        // Clear the interrupt flag, which was meant only for the job's code.
         Thread.interrupted();
         lines.end();
-        Result said = result == null ? Result.success() : result;
-        return new Ended(this, said, isGivenBack && said.action() == Action.EXECUTE_EXCEPTION);
+        Result reported = result == null ? Result.success() : result;
+        return new Completion(this, reported, isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
     }
 
-    /** The exception with the places that it came from; what is below the user's code says nothing. */
-    private static String told(Throwable failure) {
-        StringWriter all = new StringWriter();
-        failure.printStackTrace(new PrintWriter(all, true));
-        String trace = all.toString();
-        int own = trace.indexOf("\tat " + Execution.class.getName() + ".run(");
-        String told = own > 0 ? trace.substring(0, own) : trace;
-        return (told.length() > TRACE_CHARS_MAX ? told.substring(0, TRACE_CHARS_MAX) + "..." : told).trim();
+    /** Formats an exception with its stack trace, omitting the SDK's frames below the job's code. */
+    private static String describe(Throwable failure) {
+        StringWriter output = new StringWriter();
+        failure.printStackTrace(new PrintWriter(output, true));
+        String trace = output.toString();
+        int sdkFrame = trace.indexOf("\tat " + Execution.class.getName() + ".run(");
+        String trimmed = sdkFrame > 0 ? trace.substring(0, sdkFrame) : trace;
+        return (trimmed.length() > TRACE_CHARS_MAX ? trimmed.substring(0, TRACE_CHARS_MAX) + "..." : trimmed).trim();
     }
 
-    /** Asks user code to stop; the first reason counts. What {@code givesBack} runs again elsewhere, without a retry being used. */
-    synchronized void cancel(String reason, boolean givesBack, Duration grace) {
+    /**
+     * Asks the job's code to stop. Only the first call has an effect. With {@code shouldReturn}, the interrupted
+     * execution runs again elsewhere without using up a retry.
+     */
+    synchronized void cancel(String reason, boolean shouldReturn, Duration grace) {
         if (cancelReason == null) {
-            this.givesBack = givesBack;
-            this.graceIsOver = Clock.in(grace);
+            this.shouldReturn = shouldReturn;
+            this.graceDeadline = MonotonicClock.deadlineAfter(grace);
             this.cancelReason = reason;
             if (thread != null) {
                 thread.interrupt();
@@ -105,18 +108,21 @@ final class Execution implements JobContext, BizLogger {
         }
     }
 
-    /** Where user code is, if it was asked to stop and had the time to do so. Told once. */
-    synchronized String stuckAt() {
-        if (cancelReason == null || thread == null || graceIsOver == 0 || !Clock.isOver(graceIsOver)) {
+    /**
+     * Returns the top stack frame if the job's code is still running after its grace period, and otherwise null. The
+     * frame is returned only once.
+     */
+    synchronized String stuckFrame() {
+        if (cancelReason == null || thread == null || graceDeadline == 0 || !MonotonicClock.hasPassed(graceDeadline)) {
             return null;
         }
-        graceIsOver = 0;
+        graceDeadline = 0;
         StackTraceElement[] stack = thread.getStackTrace();
         return stack.length == 0 ? "?" : stack[0].toString();
     }
 
     boolean isOverdue() {
-        return timeIsUp != null && Clock.isOver(timeIsUp);
+        return timeoutDeadline != null && MonotonicClock.hasPassed(timeoutDeadline);
     }
 
     /** Discards whatever the job's code returns later. Returns false if that code is not running. */
@@ -136,17 +142,17 @@ final class Execution implements JobContext, BizLogger {
         return thread != null;
     }
 
-    /** Whether its timeout passed at least this long ago. */
+    /** Returns whether the run timeout expired at least {@code duration} ago. */
     boolean isOverdueBy(Duration duration) {
-        return timeIsUp != null && Clock.isOver(timeIsUp + duration.toNanos());
+        return timeoutDeadline != null && MonotonicClock.hasPassed(timeoutDeadline + duration.toNanos());
     }
 
     Duration timeout() {
-        return Json.span(push, "run_timeout");
+        return Json.duration(push, "run_timeout");
     }
 
-    Instant began() {
-        return began;
+    Instant startTime() {
+        return startTime;
     }
 
     @Override
@@ -222,7 +228,7 @@ final class Execution implements JobContext, BizLogger {
     @Override
     public Instant deadline() {
         Duration timeout = timeout();
-        return timeout == null ? null : began.plus(timeout);
+        return timeout == null ? null : startTime.plus(timeout);
     }
 
     @Override
@@ -232,8 +238,8 @@ final class Execution implements JobContext, BizLogger {
 
     @Override
     public String cancelReason() {
-        // The process may have stood still, and this asks before anybody could say so.
-        if (cancelReason == null && tracking.isCutOff()) {
+        // After a process pause, the job's code can get here before the watchdog thread has cancelled the execution.
+        if (cancelReason == null && owner.isCutOff()) {
             return "cut off from the cluster";
         }
         return cancelReason;
@@ -246,11 +252,11 @@ final class Execution implements JobContext, BizLogger {
             this.total = total;
             hasProgress = true;
         }
-        tracking.hasNews();
+        owner.signalUpdate();
     }
 
-    /** How far it is, if that changed since it was asked last. */
-    synchronized Map<String, Object> newProgress() {
+    /** Returns the progress if it changed since the last call, and otherwise an empty map. */
+    synchronized Map<String, Object> takeProgress() {
         Map<String, Object> progress = new LinkedHashMap<>();
         if (hasProgress) {
             hasProgress = false;
@@ -268,9 +274,9 @@ final class Execution implements JobContext, BizLogger {
 
     @Override
     public void log(LogLevel level, String text) {
-        if (level.compareTo(tracking.bizLogLevel()) >= 0) {
+        if (level.compareTo(owner.bizLogLevel()) >= 0) {
             lines.add(level, String.valueOf(text));
-            tracking.hasNews();
+            owner.signalUpdate();
         }
     }
 

@@ -4,159 +4,159 @@ import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.Map;
 
-/** How one run ended, told to a {@link FeedbackHandler}. */
+/** The final state of one run, as delivered to a {@link FeedbackHandler}. */
 public final class Feedback {
-    private static final byte[] NOTHING = {};
+    private static final byte[] EMPTY = {};
 
-    private final Map<String, Object> told;
+    private final Map<String, Object> json;
 
-    Feedback(Map<String, Object> told) {
-        this.told = told;
+    Feedback(Map<String, Object> json) {
+        this.json = json;
     }
 
     /**
-     * The run: what comes twice has the same.
+     * Returns the run id. Redelivered feedback has the same id, so use it to detect duplicates.
      *
-     * @return such as {@code 42.0/3}
+     * @return an id such as {@code 42.0/3}
      */
     public String runId() {
-        return Json.text(told, "run_id", "");
+        return Json.text(json, "run_id", "");
     }
 
     /**
-     * The job.
+     * Returns the job id.
      *
-     * @return such as {@code 42.0}
+     * @return an id such as {@code 42.0}
      */
     public String jobId() {
-        return Json.text(told, "job_id", "");
+        return Json.text(json, "job_id", "");
     }
 
     /**
-     * The submitter's name of the job.
+     * Returns the task id, which is the submitter's name for the job.
      *
-     * @return as it was submitted
+     * @return the task id as submitted
      */
     public String taskId() {
-        return Json.text(told, "task_id", "");
+        return Json.text(json, "task_id", "");
     }
 
     /**
-     * The node group of the TaskTrackers that executed it.
+     * Returns the node group of the TaskTrackers that executed the job.
      *
-     * @return its name
+     * @return the group's name
      */
     public String nodeGroup() {
-        return Json.text(told, "node_group", "");
+        return Json.text(json, "node_group", "");
     }
 
     /**
-     * The payload's type.
+     * Returns the job's kind, which selects its runner.
      *
-     * @return as it was submitted
+     * @return the kind as submitted
      */
     public String kind() {
-        return Json.text(told, "kind", "");
+        return Json.text(json, "kind", "");
     }
 
     /**
-     * The job's parameters.
+     * Returns the job's parameters.
      *
-     * @return as they were submitted
+     * @return an unmodifiable map
      */
     public Map<String, String> params() {
-        return Json.texts(told, "params");
+        return Json.stringMap(json, "params");
     }
 
     /**
-     * How it ended.
+     * Returns the final state of the run.
      *
      * @return SUCCEEDED, FAILED, DEAD or CANCELLED
      */
     public JobState state() {
-        return Json.word(JobState.class, told, "state", JobState.UNKNOWN);
+        return Json.enumValue(JobState.class, json, "state", JobState.UNKNOWN);
     }
 
     /**
-     * Whether it succeeded.
+     * Returns whether the run succeeded.
      *
      * @return true only for SUCCEEDED
      */
     public boolean isSuccess() {
-        return Boolean.TRUE.equals(told.get("success"));
+        return Boolean.TRUE.equals(json.get("success"));
     }
 
     /**
-     * What the runner returned.
+     * Returns the runner's result.
      *
-     * @return bytes, none if it returned nothing
+     * @return the result bytes, or an empty array if there is no result
      */
     public byte[] result() {
-        byte[] bytes = Json.bytes(told, "result");
-        return bytes == null ? NOTHING : bytes;
+        byte[] bytes = Json.bytes(json, "result");
+        return bytes == null ? EMPTY : bytes;
     }
 
     /**
-     * What the runner returned, read as UTF-8.
+     * Returns the runner's result, decoded as UTF-8.
      *
-     * @return a text, empty if it returned nothing
+     * @return the result text, or an empty string if there is no result
      */
     public String resultText() {
         return new String(result(), StandardCharsets.UTF_8);
     }
 
     /**
-     * Why it did not succeed.
+     * Returns the run's error message.
      *
-     * @return empty if it did
+     * @return the message, or an empty string if the run succeeded
      */
     public String error() {
-        return Json.text(told, "error", "");
+        return Json.text(json, "error", "");
     }
 
     /**
-     * When the run was due.
+     * Returns the time at which the run was due.
      *
-     * @return the planned instant
+     * @return the scheduled time
      */
     public Instant plannedTime() {
-        return Json.instant(told, "planned_time");
+        return Json.instant(json, "planned_time");
     }
 
     /**
-     * When the run ended.
+     * Returns the time at which the run finished.
      *
-     * @return by the cluster's time
+     * @return the time on the cluster's clock
      */
     public Instant endTime() {
-        return Json.instant(told, "end_time");
+        return Json.instant(json, "end_time");
     }
 
     /**
-     * How often the run was executed.
+     * Returns how many times the run was executed.
      *
-     * @return from 0
+     * @return 0 or more
      */
     public int executions() {
-        return (int) Json.number(told, "executions", 0);
+        return (int) Json.number(json, "executions", 0);
     }
 
     /**
-     * The fencing token of the last execution.
+     * Returns the fencing token of the run's last execution.
      *
-     * @return 0 if there was none
+     * @return the token, or 0 if the run was never executed
      */
     public long fencingToken() {
-        return Json.number(told, "execution", 0);
+        return Json.number(json, "execution", 0);
     }
 
     /**
-     * Which try to tell it this is. It grows with each handler that failed.
+     * Returns the number of this delivery attempt. It increases each time a handler fails.
      *
-     * @return from 1
+     * @return 1 for the first attempt
      */
     public int attempt() {
-        return (int) Json.number(told, "attempt", 1);
+        return (int) Json.number(json, "attempt", 1);
     }
 
     @Override

@@ -1,13 +1,14 @@
 package io.github.raftsman;
 
-/** Hears how runs ended. */
+/** Receives the final states of runs whose jobs requested feedback. */
 @FunctionalInterface
 public interface FeedbackHandler {
     /**
-     * Hears how one run ended. It may come twice when a connection or a leader is lost: {@link Feedback#runId} is the same.
+     * Handles the feedback of one run. Delivery is at least once: after a connection loss or leader change, feedback
+     * with the same {@link Feedback#runId} can arrive again.
      *
-     * @param feedback how the run ended
-     * @throws Exception to be told again, later, at any member of the group
+     * @param feedback the run's final state and result
+     * @throws Exception to have the feedback redelivered later, to any member of the group
      */
     void handle(Feedback feedback) throws Exception;
 }

@@ -14,87 +14,89 @@ import java.util.Locale;
 import java.util.Map;
 
 /**
- * One connection to a JobTracker, on which one call goes after the other in HTTP/1.1.
+ * One HTTP/1.1 connection to a JobTracker. It carries one request at a time.
  *
- * <p>Java's own client repeats some calls by itself, keeps threads and connections for the whole JVM, and asks its authenticator and its proxies:
- * none of that belongs into a library that shares its process.
+ * <p>The JDK's HTTP client is not used because it retries some requests by itself, shares threads and connections
+ * across the JVM, and uses the JVM's authenticator and proxy settings. A library must not depend on such process-wide
+ * state.
  */
 final class HttpConnection implements Closeable {
     private static final int HEADER_BYTES_MAX = 64 << 10;
-    /** More than any answer: of a list, a page. */
+    /** Larger than any valid response, because lists are paginated. */
     private static final int BODY_BYTES_MAX = 256 << 20;
 
     private final Socket socket;
     private final InputStream in;
-    private final String always;
+    private final String commonHeaders;
     private boolean isUsed;
-    private boolean isOver;
+    private boolean isUnusable;
 
     HttpConnection(Socket socket, Address address, String token) throws IOException {
         this.socket = socket;
         this.in = new BufferedInputStream(socket.getInputStream(), 16 << 10);
         String authorization = token == null ? "" : "authorization: Bearer " + token + "\r\n";
-        this.always = " HTTP/1.1\r\nhost: " + address + "\r\nuser-agent: raftsman-java\r\n" + authorization;
+        this.commonHeaders = " HTTP/1.1\r\nhost: " + address + "\r\nuser-agent: raftsman-java\r\n" + authorization;
     }
 
-    /** What came back. */
-    static final class Answer {
+    /** An HTTP response. */
+    static final class Response {
         final int status;
         final Map<String, String> headers;
         final String body;
 
-        Answer(int status, Map<String, String> headers, String body) {
+        Response(int status, Map<String, String> headers, String body) {
             this.status = status;
             this.headers = headers;
             this.body = body;
         }
     }
 
-    /** Whether a call went over it before: then the other side may have closed it meanwhile. */
+    /** Returns whether the connection has carried a request. If so, the server may have closed it since. */
     boolean isUsed() {
         return isUsed;
     }
 
-    /** Whether another call can go over it. */
+    /** Returns whether the connection can carry another request. */
     boolean isOpen() {
-        return !isOver;
+        return !isUnusable;
     }
 
     /**
-     * Makes a call.
+     * Sends a request and reads the whole response.
      *
      * @param key the Idempotency-Key, or null
-     * @param body JSON, or null
-     * @param patience how long nothing may come
+     * @param body the JSON body, or null
+     * @param readTimeout the longest time to wait for data
      */
-    Answer call(String method, String path, String key, String body, Duration patience) throws IOException {
-        isOver = true;
-        send(method, path, key, body, patience);
+    Response send(String method, String path, String key, String body, Duration readTimeout) throws IOException {
+        isUnusable = true;
+        writeRequest(method, path, key, body, readTimeout);
         Map<String, String> headers = new HashMap<>();
-        int status = head(headers);
-        byte[] content = content(status, headers);
+        int status = readHead(headers);
+        byte[] content = readBody(status, headers);
         isUsed = true;
-        isOver = "close".equalsIgnoreCase(headers.get("connection"));
-        return new Answer(status, headers, new String(content, StandardCharsets.UTF_8));
+        isUnusable = "close".equalsIgnoreCase(headers.get("connection"));
+        return new Response(status, headers, new String(content, StandardCharsets.UTF_8));
     }
 
-    /** Makes a call whose answer is read as it comes. No other call can follow. */
-    InputStream stream(String path, Duration patience) throws IOException {
-        isOver = true;
-        send("GET", path, null, null, patience);
+    /** Sends a GET request and returns its response body as a stream. The connection cannot be reused afterwards. */
+    InputStream stream(String path, Duration readTimeout) throws IOException {
+        isUnusable = true;
+        writeRequest("GET", path, null, null, readTimeout);
         Map<String, String> headers = new HashMap<>();
-        int status = head(headers);
+        int status = readHead(headers);
         if (status != 200) {
-            throw new IOException("it answered " + status);
+            throw new IOException("unexpected HTTP status " + status);
         }
-        return "chunked".equalsIgnoreCase(headers.get("transfer-encoding")) ? new Chunks() : in;
+        return "chunked".equalsIgnoreCase(headers.get("transfer-encoding")) ? new ChunkedInputStream() : in;
     }
 
-    private void send(String method, String path, String key, String body, Duration patience) throws IOException {
-        socket.setSoTimeout((int) Math.min(Integer.MAX_VALUE, Math.max(1, patience.toMillis())));
+    private void writeRequest(String method, String path, String key, String body, Duration readTimeout)
+            throws IOException {
+        socket.setSoTimeout((int) Math.min(Integer.MAX_VALUE, Math.max(1, readTimeout.toMillis())));
         byte[] content = body == null ? new byte[0] : body.getBytes(StandardCharsets.UTF_8);
         StringBuilder head =
-                new StringBuilder(256).append(method).append(' ').append(path).append(always);
+                new StringBuilder(256).append(method).append(' ').append(path).append(commonHeaders);
         if (key != null) {
             head.append("idempotency-key: ").append(key).append("\r\n");
         }
@@ -105,66 +107,66 @@ final class HttpConnection implements Closeable {
         } else if (!method.equals("GET")) {
             head.append("content-length: 0\r\n");
         }
-        byte[] begin = head.append("\r\n").toString().getBytes(StandardCharsets.ISO_8859_1);
-        // In one piece, so that a small call is one packet.
-        byte[] all = new byte[begin.length + content.length];
-        System.arraycopy(begin, 0, all, 0, begin.length);
-        System.arraycopy(content, 0, all, begin.length, content.length);
+        byte[] headBytes = head.append("\r\n").toString().getBytes(StandardCharsets.ISO_8859_1);
+        // Write the head and body together, so that a small request fits in one packet.
+        byte[] all = new byte[headBytes.length + content.length];
+        System.arraycopy(headBytes, 0, all, 0, headBytes.length);
+        System.arraycopy(content, 0, all, headBytes.length, content.length);
         socket.getOutputStream().write(all);
     }
 
-    private int head(Map<String, String> headers) throws IOException {
-        String[] first = line().split(" ", 3);
+    private int readHead(Map<String, String> headers) throws IOException {
+        String[] first = readLine().split(" ", 3);
         if (first.length < 2 || !first[0].startsWith("HTTP/1.") || !first[1].matches("[1-5][0-9][0-9]")) {
-            throw new IOException("it speaks no HTTP/1.1");
+            throw new IOException("the response is not HTTP/1.1");
         }
         int bytes = 0;
-        for (String line = line(); !line.isEmpty(); line = line()) {
+        for (String line = readLine(); !line.isEmpty(); line = readLine()) {
             bytes += line.length();
             int colon = line.indexOf(':');
             if (colon < 0 || bytes > HEADER_BYTES_MAX) {
-                throw new IOException("its headers cannot be read");
+                throw new IOException("the response headers are malformed or too large");
             }
             headers.put(
                     line.substring(0, colon).toLowerCase(Locale.ROOT),
                     line.substring(colon + 1).trim());
         }
         int status = Integer.parseInt(first[1]);
-        // What is only said on the way to an answer.
-        return status == 100 ? head(headers) : status;
+        // Skip an interim 100 Continue response.
+        return status == 100 ? readHead(headers) : status;
     }
 
-    private String line() throws IOException {
+    private String readLine() throws IOException {
         StringBuilder line = new StringBuilder(64);
         while (true) {
             int b = in.read();
             if (b < 0) {
-                throw new EOFException("the connection was closed before the answer");
+                throw new EOFException("the connection was closed before the response arrived");
             }
             if (b == '\n') {
                 int end = line.length();
                 return line.substring(0, end > 0 && line.charAt(end - 1) == '\r' ? end - 1 : end);
             }
             if (line.length() > HEADER_BYTES_MAX) {
-                throw new IOException("its headers cannot be read");
+                throw new IOException("a response header line exceeds " + HEADER_BYTES_MAX + " bytes");
             }
             line.append((char) b);
         }
     }
 
-    private byte[] content(int status, Map<String, String> headers) throws IOException {
+    private byte[] readBody(int status, Map<String, String> headers) throws IOException {
         if (status == 204 || status == 304) {
             return new byte[0];
         }
         if ("chunked".equalsIgnoreCase(headers.get("transfer-encoding"))) {
-            return rest(new Chunks());
+            return readToEnd(new ChunkedInputStream());
         }
         String length = headers.get("content-length");
         if (length == null) {
             headers.put("connection", "close");
-            return rest(in);
+            return readToEnd(in);
         }
-        return exactly(length(length, 10));
+        return readExactly(length(length, 10));
     }
 
     private static int length(String digits, int radix) throws IOException {
@@ -174,38 +176,38 @@ final class HttpConnection implements Closeable {
                 return length;
             }
         } catch (NumberFormatException e) {
-            throw new IOException("its answer has no length", e);
+            throw new IOException("invalid length in the response: " + digits, e);
         }
-        throw new IOException("its answer is too long");
+        throw new IOException("the response length is not between 0 and " + BODY_BYTES_MAX + " bytes");
     }
 
-    private byte[] exactly(int length) throws IOException {
+    private byte[] readExactly(int length) throws IOException {
         byte[] content = new byte[length];
-        for (int at = 0; at < length; ) {
-            int read = in.read(content, at, length - at);
+        for (int offset = 0; offset < length; ) {
+            int read = in.read(content, offset, length - offset);
             if (read < 0) {
-                throw new EOFException("the connection was closed in the middle of the answer");
+                throw new EOFException("the connection was closed in the middle of the response");
             }
-            at += read;
+            offset += read;
         }
         return content;
     }
 
-    private static byte[] rest(InputStream in) throws IOException {
+    private static byte[] readToEnd(InputStream in) throws IOException {
         ByteArrayOutputStream all = new ByteArrayOutputStream();
-        byte[] some = new byte[8 << 10];
-        for (int read = in.read(some); read >= 0; read = in.read(some)) {
-            all.write(some, 0, read);
+        byte[] buffer = new byte[8 << 10];
+        for (int read = in.read(buffer); read >= 0; read = in.read(buffer)) {
+            all.write(buffer, 0, read);
             if (all.size() > BODY_BYTES_MAX) {
-                throw new IOException("its answer is too long");
+                throw new IOException("the response exceeds " + BODY_BYTES_MAX + " bytes");
             }
         }
         return all.toByteArray();
     }
 
-    /** A body whose length nobody knew when it began. */
-    private final class Chunks extends InputStream {
-        private int left;
+    /** Decodes a body with chunked transfer encoding. */
+    private final class ChunkedInputStream extends InputStream {
+        private int remaining;
         private boolean isFirst = true;
         private boolean isAtEnd;
 
@@ -217,32 +219,32 @@ final class HttpConnection implements Closeable {
 
         @Override
         public int read(byte[] into, int offset, int length) throws IOException {
-            if (left == 0 && !isAtEnd) {
-                next();
+            if (remaining == 0 && !isAtEnd) {
+                nextChunk();
             }
             if (isAtEnd) {
                 return -1;
             }
-            int read = in.read(into, offset, Math.min(length, left));
+            int read = in.read(into, offset, Math.min(length, remaining));
             if (read < 0) {
-                throw new EOFException("the connection was closed in the middle of the answer");
+                throw new EOFException("the connection was closed in the middle of the response");
             }
-            left -= read;
+            remaining -= read;
             return read;
         }
 
-        private void next() throws IOException {
+        private void nextChunk() throws IOException {
             if (!isFirst) {
-                line();
+                readLine();
             }
             isFirst = false;
-            left = length(line().split(";", 2)[0], 16);
-            if (left == 0) {
+            remaining = length(readLine().split(";", 2)[0], 16);
+            if (remaining == 0) {
                 isAtEnd = true;
-                // What follows the last piece says nothing that anybody here reads.
-                String trailer = line();
+                // Discard the trailers that follow the last chunk.
+                String trailer = readLine();
                 while (!trailer.isEmpty()) {
-                    trailer = line();
+                    trailer = readLine();
                 }
             }
         }
@@ -250,11 +252,11 @@ final class HttpConnection implements Closeable {
 
     @Override
     public void close() {
-        isOver = true;
+        isUnusable = true;
         try {
             socket.close();
         } catch (IOException e) {
-            // It is gone either way.
+            // The socket is unusable whether or not closing succeeded.
             return;
         }
     }

@@ -8,24 +8,27 @@ import java.net.UnknownHostException;
 import java.security.SecureRandom;
 import java.util.UUID;
 
-/** Names and numbers that the cluster knows things by. */
+/** Generates and encodes identifiers. */
 final class Ids {
     private static final int NAME_MAX = 64;
 
     private Ids() {}
 
-    /** A name that nobody else has. */
+    /** Returns a random unique id. */
     static String random() {
         return UUID.randomUUID().toString();
     }
 
-    /** Says which start of a process somebody is: not 0, and exact in every language's numbers. */
-    static long startNumber() {
+    /**
+     * Returns a random incarnation id, which distinguishes restarts with the same identity. It is never 0 and is small
+     * enough to be exact as a JSON number in any language.
+     */
+    static long randomStartNumber() {
         return 1 + (new SecureRandom().nextLong() >>> 12);
     }
 
-    /** The host's name and the process's id. */
-    static String ofProcess() {
+    /** Returns the default identity: the host name and process id. */
+    static String processIdentity() {
         String process = ManagementFactory.getRuntimeMXBean().getName().split("@", 2)[0];
         String host;
         try {
@@ -37,12 +40,12 @@ final class Ids {
         return host.substring(0, Math.min(host.length(), NAME_MAX - tail.length())) + tail;
     }
 
-    /** A name as it stands in a path. */
-    static String inPath(String name) {
+    /** Percent-encodes a name for use as a URL path segment. */
+    static String encodePathSegment(String name) {
         try {
             return URLEncoder.encode(name, "UTF-8").replace("+", "%20");
         } catch (UnsupportedEncodingException e) {
-            throw new AssertionError("every Java has UTF-8", e);
+            throw new AssertionError("every JVM supports UTF-8", e);
         }
     }
 }

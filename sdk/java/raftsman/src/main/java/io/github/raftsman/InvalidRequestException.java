@@ -4,11 +4,11 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** Something in the request is wrong: correct the fields that {@link #fieldViolations} names. */
+/** The request is invalid. {@link #fieldViolations} lists the fields to correct. */
 public final class InvalidRequestException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 
-    /** What is wrong, by field. */
+    /** The problem with each invalid field, by field path. */
     private final LinkedHashMap<String, String> fields;
 
     InvalidRequestException(String reason, String message, Map<String, String> fields) {

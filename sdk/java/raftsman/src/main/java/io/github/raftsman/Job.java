@@ -10,151 +10,152 @@ import java.util.Map;
 import java.util.Objects;
 
 /**
- * A job as it is submitted: what is to run, when, and what happens when it goes wrong.
+ * A job specification: its kind and payload, its schedule and its retry policy.
  *
- * <p>A job never changes. Each method gives a changed copy, so one job may be the template of many:
+ * <p>Jobs are immutable. Each setter returns a modified copy, so one job can serve as a template:
  *
  * <pre>{@code
  * Job ship = Job.of("order.ship").nodeGroup("trade").retries(5);
  * client.submit(ship.taskId("ship-1").param("order", "1"));
  * }</pre>
  *
- * <p>The cluster checks every field, and {@link InvalidRequestException} names all that are wrong.
+ * <p>The cluster validates the fields on submission. An {@link InvalidRequestException} lists all invalid ones.
  */
 public final class Job {
-    /** The node group of jobs and TaskTrackers that name none. */
+    /** The node group of jobs and TaskTrackers that do not specify one. */
     static final String DEFAULT_GROUP = "default";
 
-    private static final byte[] NOTHING = {};
+    private static final byte[] EMPTY = {};
 
-    /** What was said, by the names of the HTTP API. */
-    private final Map<String, Object> said;
+    /** The fields that were set, under their HTTP API names. */
+    private final Map<String, Object> spec;
 
-    private Job(Map<String, Object> said) {
-        this.said = Collections.unmodifiableMap(said);
+    private Job(Map<String, Object> spec) {
+        this.spec = Collections.unmodifiableMap(spec);
     }
 
-    /** A job as the cluster shows it. */
+    /** Wraps a job specification that the cluster returned. */
     static Job ofJson(Map<String, Object> json) {
         return new Job(new LinkedHashMap<>(json));
     }
 
     /**
-     * A job of a kind.
+     * Creates a job of the given kind.
      *
-     * @param kind the payload's type, for which a {@link JobRunner} is registered: 1 to 64 printable characters
-     * @return a job that runs as soon as a TaskTracker is free
+     * @param kind the name under which the job's {@link JobRunner} is registered; 1 to 64 printable characters
+     * @return a job that runs once, as soon as a TaskTracker has a free slot
      */
     public static Job of(String kind) {
         return new Job(Collections.<String, Object>emptyMap()).with("kind", Objects.requireNonNull(kind, "kind"));
     }
 
     /**
-     * Changes to a job that lives, for {@link JobHandle#update}: only what is said after this changes.
+     * Creates an empty set of changes for {@link JobHandle#update}. Only the fields that you set on it are updated.
      *
-     * @return no change yet
+     * @return a job with no fields set
      */
     public static Job changes() {
         return new Job(Collections.<String, Object>emptyMap());
     }
 
     private Job with(String field, Object value) {
-        Map<String, Object> copy = new LinkedHashMap<>(said);
+        Map<String, Object> copy = new LinkedHashMap<>(spec);
         copy.put(field, value);
         return new Job(copy);
     }
 
     private Job without(String... fields) {
-        Map<String, Object> copy = new LinkedHashMap<>(said);
+        Map<String, Object> copy = new LinkedHashMap<>(spec);
         for (String field : fields) {
             copy.remove(field);
         }
         return new Job(copy);
     }
 
-    /** Changes one field of a field. */
-    private Job within(String outer, String inner, Object value) {
-        Map<String, Object> copy = new LinkedHashMap<>(Json.object(said, outer));
+    /** Returns a copy with one nested field set. */
+    private Job withNested(String outer, String inner, Object value) {
+        Map<String, Object> copy = new LinkedHashMap<>(Json.object(spec, outer));
         copy.put(inner, value);
         return with(outer, copy);
     }
 
     /**
-     * Names the job. One live job of a node group can have a name: {@link #onConflict}.
+     * Sets the task id, your own name for the job. It is unique among the active jobs of a node group; see
+     * {@link #onConflict}. Default: a random id.
      *
-     * @param taskId 1 to 64 printable characters; a job without one gets a random one
-     * @return the changed copy
+     * @param taskId 1 to 64 printable characters, or null for the default
+     * @return a modified copy
      */
     public Job taskId(String taskId) {
         return taskId == null ? without("task_id") : with("task_id", taskId);
     }
 
     /**
-     * Names the TaskTrackers that may execute it.
+     * Sets the node group whose TaskTrackers may execute the job. Default: {@code "default"}.
      *
-     * @param nodeGroup 1 to 64 printable characters; "default" unless told
-     * @return the changed copy
+     * @param nodeGroup 1 to 64 printable characters
+     * @return a modified copy
      */
     public Job nodeGroup(String nodeGroup) {
         return with("node_group", Objects.requireNonNull(nodeGroup, "nodeGroup"));
     }
 
     /**
-     * Changes the kind.
+     * Sets the job's kind.
      *
-     * @param kind the payload's type
-     * @return the changed copy
+     * @param kind the name under which the job's runner is registered
+     * @return a modified copy
      */
     public Job kind(String kind) {
         return with("kind", Objects.requireNonNull(kind, "kind"));
     }
 
     /**
-     * Gives the runner a text.
+     * Sets a text payload for the runner, replacing any earlier payload.
      *
      * @param text at most 1 MiB in UTF-8
-     * @return the changed copy
+     * @return a modified copy
      */
     public Job payload(String text) {
         return without("payload_base64").with("payload", text);
     }
 
     /**
-     * Gives the runner bytes.
+     * Sets a binary payload for the runner, replacing any earlier payload.
      *
      * @param bytes at most 1 MiB
-     * @return the changed copy
+     * @return a modified copy
      */
     public Job payload(byte[] bytes) {
         return without("payload").with("payload_base64", Json.base64(bytes));
     }
 
     /**
-     * Says what the payload is.
+     * Sets the media type of the payload. Default: none.
      *
-     * @param mediaType such as {@code application/json}
-     * @return the changed copy
+     * @param mediaType a type such as {@code application/json}
+     * @return a modified copy
      */
     public Job contentType(String mediaType) {
         return with("content_type", mediaType);
     }
 
     /**
-     * Adds a parameter.
+     * Adds or replaces one parameter.
      *
-     * @param name which
-     * @param value its value; a null is an empty text
-     * @return the changed copy
+     * @param name the parameter's name
+     * @param value the parameter's value; null becomes an empty string
+     * @return a modified copy
      */
     public Job param(String name, String value) {
-        return within("params", Objects.requireNonNull(name, "name"), value == null ? "" : value);
+        return withNested("params", Objects.requireNonNull(name, "name"), value == null ? "" : value);
     }
 
     /**
-     * Gives it these parameters and no others.
+     * Replaces all parameters.
      *
-     * @param params at most 128, at most 64 KiB of names and values
-     * @return the changed copy
+     * @param params at most 128 parameters, with at most 64 KiB of names and values in total
+     * @return a modified copy
      */
     public Job params(Map<String, String> params) {
         Job changed = with("params", Collections.emptyMap());
@@ -165,10 +166,10 @@ public final class Job {
     }
 
     /**
-     * Lets it go before others, or after them.
+     * Sets the job's priority. Default: 100.
      *
-     * @param priority the smallest runs first; 100 unless told
-     * @return the changed copy
+     * @param priority the priority; jobs with lower values run first
+     * @return a modified copy
      */
     public Job priority(int priority) {
         return with("priority", priority);
@@ -179,127 +180,129 @@ public final class Job {
     }
 
     /**
-     * Runs it once, not before an instant.
+     * Schedules the job to run once, no earlier than the given time. Replaces any earlier schedule.
      *
-     * @param at one in the past means at once
-     * @return the changed copy
+     * @param at the scheduled time; a time in the past means immediately
+     * @return a modified copy
      */
     public Job triggerTime(Instant at) {
         return unscheduled().with("trigger_time", Json.time(at));
     }
 
     /**
-     * Runs it once, not before some time has passed, by the cluster's clock.
+     * Schedules the job to run once after a delay. Replaces any earlier schedule.
      *
-     * @param delay from the moment in which the cluster receives it
-     * @return the changed copy
+     * @param delay the delay, measured on the cluster's clock from when it receives the job
+     * @return a modified copy
      */
     public Job triggerDelay(Duration delay) {
-        return unscheduled().with("trigger_delay", Json.span(delay));
+        return unscheduled().with("trigger_delay", Json.duration(delay));
     }
 
     /**
-     * Runs it at each instant of a cron expression, in UTC.
+     * Schedules the job with a cron expression in UTC. Replaces any earlier schedule.
      *
-     * @param expression Quartz's, with 6 or 7 fields, or one of 5 fields
-     * @return the changed copy
+     * @param expression a Quartz expression with 6 or 7 fields, or a Unix expression with 5
+     * @return a modified copy
      */
     public Job cron(String expression) {
-        return unscheduled().within("cron", "expression", Objects.requireNonNull(expression, "expression"));
+        return unscheduled().withNested("cron", "expression", Objects.requireNonNull(expression, "expression"));
     }
 
     /**
-     * Runs it at each instant of a cron expression.
+     * Schedules the job with a cron expression in a time zone. Replaces any earlier schedule.
      *
-     * @param expression Quartz's, with 6 or 7 fields, or one of 5 fields
-     * @param zone whose clocks count
-     * @return the changed copy
+     * @param expression a Quartz expression with 6 or 7 fields, or a Unix expression with 5
+     * @param zone the time zone in which the expression is evaluated
+     * @return a modified copy
      */
     public Job cron(String expression, ZoneId zone) {
-        return cron(expression).within("cron", "time_zone", zone.getId());
+        return cron(expression).withNested("cron", "time_zone", zone.getId());
     }
 
     /**
-     * Runs it at each instant of a cron expression.
+     * Schedules the job with a cron expression, a time zone and a daylight saving time rule. Replaces any earlier
+     * schedule.
      *
-     * @param expression Quartz's, with 6 or 7 fields, or one of 5 fields
-     * @param zone whose clocks count
-     * @param rule what happens when the clocks change
-     * @return the changed copy
+     * @param expression a Quartz expression with 6 or 7 fields, or a Unix expression with 5
+     * @param zone the time zone in which the expression is evaluated
+     * @param rule how to treat skipped and repeated local times; the other overloads use {@link DstRule#AUTO}
+     * @return a modified copy
      */
     public Job cron(String expression, ZoneId zone, DstRule rule) {
-        return cron(expression, zone).within("cron", "dst", rule.name());
+        return cron(expression, zone).withNested("cron", "dst", rule.name());
     }
 
     /**
-     * Runs it again and again.
+     * Schedules the job to repeat indefinitely. Replaces any earlier schedule.
      *
-     * @param interval from one instant to the next, at least a millisecond
-     * @return the changed copy
+     * @param interval the time between occurrences; at least 1 ms
+     * @return a modified copy
      */
     public Job repeat(Duration interval) {
-        return unscheduled().within("repeat", "interval", Json.span(interval));
+        return unscheduled().withNested("repeat", "interval", Json.duration(interval));
     }
 
     /**
-     * Runs it some times.
+     * Schedules the job to repeat a number of times. Replaces any earlier schedule.
      *
-     * @param interval from one instant to the next, at least a millisecond
-     * @param count how often in all; -1 for ever
-     * @return the changed copy
+     * @param interval the time between occurrences; at least 1 ms
+     * @param count the total number of occurrences, or -1 for no limit
+     * @return a modified copy
      */
     public Job repeat(Duration interval, long count) {
-        return repeat(interval).within("repeat", "count", count);
+        return repeat(interval).withNested("repeat", "count", count);
     }
 
     /**
-     * Runs it some times, first at an instant.
+     * Schedules the job to repeat a number of times from a start time. Replaces any earlier schedule.
      *
-     * @param interval from one instant to the next, at least a millisecond
-     * @param count how often in all; -1 for ever
-     * @param first the first instant
-     * @return the changed copy
+     * @param interval the time between occurrences; at least 1 ms
+     * @param count the total number of occurrences, or -1 for no limit
+     * @param first the time of the first occurrence
+     * @return a modified copy
      */
     public Job repeat(Duration interval, long count, Instant first) {
-        return repeat(interval, count).within("repeat", "first_time", Json.time(first));
+        return repeat(interval, count).withNested("repeat", "first_time", Json.time(first));
     }
 
     /**
-     * Lets a run be tried again after {@link Action#EXECUTE_LATER} and {@link Action#EXECUTE_EXCEPTION}.
+     * Sets how many times a run is retried after {@link Action#EXECUTE_LATER} or {@link Action#EXECUTE_EXCEPTION}.
+     * Default: 0.
      *
-     * @param retries how often, at most 10,000; never unless told
-     * @return the changed copy
+     * @param retries 0 to 10,000
+     * @return a modified copy
      */
     public Job retries(int retries) {
-        return within("retry", "retries_max", retries);
+        return withNested("retry", "retries_max", retries);
     }
 
     /**
-     * Waits before each retry.
+     * Sets a fixed delay before each retry, replacing any backoff. Default: 30 s.
      *
-     * @param delay 30 s unless told, at most 30 days
-     * @return the changed copy
+     * @param delay at most 30 days
+     * @return a modified copy
      */
     public Job retryDelay(Duration delay) {
-        return retryPolicy("fixed", Json.span(delay));
+        return retryPolicy("fixed", Json.duration(delay));
     }
 
     /**
-     * Waits before each retry, twice as long as before the last one.
+     * Sets exponential backoff, which doubles the delay for each retry. Replaces any fixed delay.
      *
-     * @param first before the first retry
-     * @param max at most, up to 30 days
-     * @return the changed copy
+     * @param first the delay before the first retry
+     * @param max the longest delay; at most 30 days
+     * @return a modified copy
      */
     public Job retryBackoff(Duration first, Duration max) {
-        Map<String, Object> growing = new LinkedHashMap<>();
-        growing.put("initial", Json.span(first));
-        growing.put("max", Json.span(max));
-        return retryPolicy("exponential", growing);
+        Map<String, Object> exponential = new LinkedHashMap<>();
+        exponential.put("initial", Json.duration(first));
+        exponential.put("max", Json.duration(max));
+        return retryPolicy("exponential", exponential);
     }
 
     private Job retryPolicy(String name, Object value) {
-        Map<String, Object> retry = new LinkedHashMap<>(Json.object(said, "retry"));
+        Map<String, Object> retry = new LinkedHashMap<>(Json.object(spec, "retry"));
         retry.remove("fixed");
         retry.remove("exponential");
         retry.put(name, value);
@@ -307,40 +310,42 @@ public final class Job {
     }
 
     /**
-     * Stops each execution after some time; that counts as {@link Action#EXECUTE_EXCEPTION}.
+     * Sets the run timeout. An execution that exceeds it is stopped and counts as {@link Action#EXECUTE_EXCEPTION}.
+     * Default: no timeout.
      *
      * @param timeout at most 10 years
-     * @return the changed copy
+     * @return a modified copy
      */
     public Job timeout(Duration timeout) {
-        return with("run_timeout", Json.span(timeout));
+        return with("run_timeout", Json.duration(timeout));
     }
 
     /**
-     * Skips a run that has not started so long after it was due.
+     * Sets the start deadline. A run that has not started this long after its scheduled time is skipped. Default: no
+     * deadline.
      *
      * @param deadline at most 10 years
-     * @return the changed copy
+     * @return a modified copy
      */
     public Job startDeadline(Duration deadline) {
-        return with("start_deadline", Json.span(deadline));
+        return with("start_deadline", Json.duration(deadline));
     }
 
     /**
-     * Decides whether runs of the job may overlap.
+     * Sets whether the job's runs are prevented from overlapping. Default: true.
      *
-     * @param rely true, unless told: an instant is skipped while an earlier run is not over; false: they run side by side
-     * @return the changed copy
+     * @param rely true to skip an occurrence while an earlier run is unfinished; false to allow concurrent runs
+     * @return a modified copy
      */
     public Job relyOnPrevCycle(boolean rely) {
         return with("rely_on_previous_cycle", rely);
     }
 
     /**
-     * Decides how many of the instants run that were missed while the cluster was down.
+     * Sets the misfire policy: how many missed occurrences still run, for example after a cluster outage. Default: 1.
      *
-     * @param runs 0 for none, 1 for the last one, which it is unless told, or the last so many, up to 1,000
-     * @return the changed copy
+     * @param runs the number of most recent missed occurrences to run, up to 1,000; 0 skips all of them
+     * @return a modified copy
      */
     public Job misfire(int runs) {
         Map<String, Object> policy = new LinkedHashMap<>();
@@ -353,163 +358,166 @@ public final class Job {
     }
 
     /**
-     * Decides how late a run may be before it counts as missed.
+     * Sets how late an occurrence can be before it counts as a misfire. Default: 60 s.
      *
-     * @param late 60 s unless told
-     * @return the changed copy
+     * @param late the tolerated delay
+     * @return a modified copy
      */
     public Job misfireAfter(Duration late) {
-        return with("misfire_after", Json.span(late));
+        return with("misfire_after", Json.duration(late));
     }
 
     /**
-     * Decides what happens when a live job has the same task id in the same node group.
+     * Sets the behavior when the node group already has an active job with the same task id. Default:
+     * {@link OnConflict#IGNORE}.
      *
-     * @param rule {@link OnConflict#IGNORE} unless told
-     * @return the changed copy
+     * @param rule the conflict policy
+     * @return a modified copy
      */
     public Job onConflict(OnConflict rule) {
         return with("on_conflict", rule.name());
     }
 
     /**
-     * Asks for feedback: somebody who calls {@link JobClient#listen} for the group hears how each run ended.
+     * Requests feedback. The final state of each run is delivered to one client that calls {@link JobClient#listen} for
+     * the group. Default: no feedback.
      *
-     * @param group the group of JobClients
-     * @return the changed copy
+     * @param group the node group of the JobClients that receive the feedback
+     * @return a modified copy
      */
     public Job feedbackTo(String group) {
         return submitNodeGroup(group).with("need_feedback", true);
     }
 
     /**
-     * Asks for no feedback.
+     * Turns feedback off.
      *
-     * @return the changed copy
+     * @return a modified copy
      */
     public Job noFeedback() {
         return with("need_feedback", false);
     }
 
     /**
-     * Says which group of JobClients the job comes from.
+     * Sets the node group of JobClients that is recorded as the job's submitter. Default: the node group of the
+     * {@link JobClient}.
      *
-     * @param group the group's name; that of the {@link JobClient} unless told
-     * @return the changed copy
+     * @param group the group's name
+     * @return a modified copy
      */
     public Job submitNodeGroup(String group) {
         return with("submit_node_group", Objects.requireNonNull(group, "group"));
     }
 
     /**
-     * Carries a W3C trace context to the runner.
+     * Attaches a W3C trace context, which is passed to the runner.
      *
-     * @param traceparent the header of that name
-     * @param tracestate the header of that name, or null
-     * @return the changed copy
+     * @param traceparent the value of the {@code traceparent} header
+     * @param tracestate the value of the {@code tracestate} header, or null
+     * @return a modified copy
      */
     public Job trace(String traceparent, String tracestate) {
-        Job traced = without("trace").within("trace", "traceparent", traceparent);
-        return tracestate == null ? traced : traced.within("trace", "tracestate", tracestate);
+        Job traced = without("trace").withNested("trace", "traceparent", traceparent);
+        return tracestate == null ? traced : traced.withNested("trace", "tracestate", tracestate);
     }
 
     /**
-     * The submitter's name of the job.
+     * Returns the task id, which is the submitter's name for the job.
      *
-     * @return null if none was given
+     * @return the task id, or null if none was set
      */
     public String taskId() {
-        return Json.text(said, "task_id", null);
+        return Json.text(spec, "task_id", null);
     }
 
     /**
-     * The TaskTrackers that may execute it.
+     * Returns the node group whose TaskTrackers may execute the job.
      *
-     * @return "default" if none was named
+     * @return the group's name, or {@code "default"} if none was set
      */
     public String nodeGroup() {
-        return Json.text(said, "node_group", DEFAULT_GROUP);
+        return Json.text(spec, "node_group", DEFAULT_GROUP);
     }
 
     /**
-     * The payload's type.
+     * Returns the job's kind, which selects its runner.
      *
-     * @return null in {@link #changes} that name none
+     * @return the kind, or null for {@link #changes} that do not set it
      */
     public String kind() {
-        return Json.text(said, "kind", null);
+        return Json.text(spec, "kind", null);
     }
 
     /**
-     * The payload.
+     * Returns the payload.
      *
-     * @return bytes, none if it has no payload
+     * @return the payload bytes, or an empty array if there is no payload
      */
     public byte[] payload() {
-        byte[] bytes = Json.bytes(said, "payload");
-        return bytes == null ? NOTHING : bytes;
+        byte[] bytes = Json.bytes(spec, "payload");
+        return bytes == null ? EMPTY : bytes;
     }
 
     /**
-     * The payload, read as UTF-8.
+     * Returns the payload, decoded as UTF-8.
      *
-     * @return a text, empty if it has no payload
+     * @return the payload text, or an empty string if there is no payload
      */
     public String payloadText() {
         return new String(payload(), StandardCharsets.UTF_8);
     }
 
     /**
-     * The media type of the payload.
+     * Returns the media type of the payload.
      *
-     * @return empty if none was given
+     * @return the media type, or an empty string if none was set
      */
     public String contentType() {
-        return Json.text(said, "content_type", "");
+        return Json.text(spec, "content_type", "");
     }
 
     /**
-     * The parameters.
+     * Returns the job's parameters.
      *
-     * @return cannot be changed
+     * @return an unmodifiable map
      */
     public Map<String, String> params() {
-        return Json.texts(said, "params");
+        return Json.stringMap(spec, "params");
     }
 
     /**
-     * The job as the HTTP API takes it.
+     * Returns the job in the format of the HTTP API.
      *
      * @return a JSON object
      */
     public String toJson() {
-        return Json.write(said);
+        return Json.write(spec);
     }
 
-    /** What was said, by the names of the HTTP API. */
+    /** Returns the fields that were set, under their HTTP API names. */
     Map<String, Object> json() {
-        return said;
+        return spec;
     }
 
-    /** A copy with the fields that the cluster needs and nobody gave. */
-    Job complete(String submitNodeGroup) {
-        Job complete = said.containsKey("task_id") ? this : taskId(Ids.random());
-        if (!said.containsKey("node_group")) {
-            complete = complete.nodeGroup(DEFAULT_GROUP);
+    /** Returns a copy with defaults for the task id, node group and submit node group where they are unset. */
+    Job withDefaults(String submitNodeGroup) {
+        Job filled = spec.containsKey("task_id") ? this : taskId(Ids.random());
+        if (!spec.containsKey("node_group")) {
+            filled = filled.nodeGroup(DEFAULT_GROUP);
         }
-        return submitNodeGroup == null || said.containsKey("submit_node_group")
-                ? complete
-                : complete.submitNodeGroup(submitNodeGroup);
+        return submitNodeGroup == null || spec.containsKey("submit_node_group")
+                ? filled
+                : filled.submitNodeGroup(submitNodeGroup);
     }
 
     @Override
     public boolean equals(Object other) {
-        return other instanceof Job && said.equals(((Job) other).said);
+        return other instanceof Job && spec.equals(((Job) other).spec);
     }
 
     @Override
     public int hashCode() {
-        return said.hashCode();
+        return spec.hashCode();
     }
 
     @Override

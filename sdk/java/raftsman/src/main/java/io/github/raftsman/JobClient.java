@@ -11,14 +11,15 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Submits jobs, waits for them, steers them, and hears how they ended.
+ * Submits and manages jobs, waits for their results and receives feedback.
  *
- * <p>A call that is not answered is repeated, at another JobTracker too, until the client's patience is over; the cluster does it once. Threads
- * may share a client, and a program needs one.
+ * <p>A request that gets no response is retried, also on other JobTrackers, until the
+ * {@linkplain Builder#requestTimeout request timeout} expires. The cluster deduplicates the retries. The client is
+ * thread-safe, and one instance is enough for an application.
  */
 public final class JobClient implements AutoCloseable {
     private final Access access;
-    private final Caller caller;
+    private final ApiClient api;
     private final String nodeGroup;
     private final String identity;
     private final Set<Subscription> subscriptions =
@@ -26,34 +27,34 @@ public final class JobClient implements AutoCloseable {
 
     private JobClient(Builder builder) {
         this.access = builder.access;
-        this.caller = new Caller(access, builder.patience);
+        this.api = new ApiClient(access, builder.requestTimeout);
         this.nodeGroup = builder.nodeGroup;
-        this.identity = builder.identity == null ? Ids.ofProcess() : builder.identity;
+        this.identity = builder.identity == null ? Ids.processIdentity() : builder.identity;
     }
 
     /**
-     * A client of the cluster that the environment names: {@link Access}. It calls nobody yet.
+     * Creates a client that is configured by the environment; see {@link Access}. It connects on the first request.
      *
-     * @return to be closed
+     * @return a client, which the caller must close
      */
     public static JobClient connect() {
         return builder().build();
     }
 
     /**
-     * A client of a cluster. It calls nobody yet.
+     * Creates a client for the given JobTrackers. It connects on the first request.
      *
-     * @param addresses JobTrackers, such as {@code n1:5870,n2:5870}
-     * @return to be closed
+     * @param addresses a comma-separated list such as {@code n1:5870,n2:5870}
+     * @return a client, which the caller must close
      */
     public static JobClient connect(String addresses) {
         return builder().addresses(addresses).build();
     }
 
     /**
-     * A client with settings of its own.
+     * Returns a builder for a client with custom settings.
      *
-     * @return its settings
+     * @return a builder with default settings
      */
     public static Builder builder() {
         return new Builder();
@@ -62,92 +63,98 @@ public final class JobClient implements AutoCloseable {
     /**
      * Submits a job.
      *
-     * @param job what, when and how
-     * @return ACCEPTED, EXISTS or REPLACED
-     * @throws InvalidRequestException if a field is wrong
-     * @throws ConflictException if a live job has its task id and it says {@link OnConflict#REJECT}
+     * @param job the job to submit
+     * @return a handle whose outcome is ACCEPTED, EXISTS or REPLACED
+     * @throws InvalidRequestException if a field is invalid
+     * @throws ConflictException if an active job has the same task id and the conflict policy is
+     *     {@link OnConflict#REJECT}
      */
     public SubmittedJob submit(Job job) {
-        Map<String, Object> answer =
-                caller.post("/v1/jobs", job.complete(nodeGroup).json());
-        return submitted(answer, null);
+        Map<String, Object> response =
+                api.post("/v1/jobs", job.withDefaults(nodeGroup).json());
+        return toSubmittedJob(response, null);
     }
 
-    private SubmittedJob submitted(Map<String, Object> answer, RaftsmanException refusal) {
-        Outcome outcome =
-                refusal != null ? Outcome.REFUSED : Json.word(Outcome.class, answer, "outcome", Outcome.UNKNOWN);
+    private SubmittedJob toSubmittedJob(Map<String, Object> response, RaftsmanException rejection) {
+        Outcome outcome = rejection != null
+                ? Outcome.REFUSED
+                : Json.enumValue(Outcome.class, response, "outcome", Outcome.UNKNOWN);
         return new SubmittedJob(
                 this,
-                Json.text(answer, "job_id", ""),
+                Json.text(response, "job_id", ""),
                 outcome,
-                Json.number(answer, "revision", 0),
-                Boolean.TRUE.equals(answer.get("unchanged")),
-                refusal);
+                Json.number(response, "revision", 0),
+                Boolean.TRUE.equals(response.get("unchanged")),
+                rejection);
     }
 
     /**
-     * Submits many jobs at once: much faster than one by one.
+     * Submits jobs in batches, which is much faster than submitting them one at a time.
      *
-     * @param jobs any number; more than 1,000 go in several calls
-     * @return one for each job, in the same order. Those that were refused say so: {@link SubmittedJob#refusal}
-     * @throws RaftsmanException if none could be submitted
+     * @param jobs any number of jobs; more than 1,000 are split into several requests
+     * @return one handle per job, in the same order; check {@link SubmittedJob#rejection} for rejected jobs
+     * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs) {
         return submitAll(jobs, Ids.random());
     }
 
     /**
-     * Submits many jobs under a name for the request, for who keeps what was not answered and submits it again later, also in another process.
+     * Submits jobs in batches under an idempotency key. Use this to store an unconfirmed request and retry it later,
+     * even from another process.
      *
-     * @param jobs the same ones in the same order each time, with their task ids
-     * @param requestId 1 to 50 printable characters; within 24 hours the same one is done once and gets the first answer
-     * @return one for each job, in the same order
-     * @throws RaftsmanException if none could be submitted
+     * @param jobs the jobs, with task ids; every retry must pass the same jobs in the same order
+     * @param requestId 1 to 50 printable characters; a retry within 24 hours returns the first response and has no
+     *     other effect
+     * @return one handle per job, in the same order
+     * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs, String requestId) {
         List<SubmittedJob> submitted = new ArrayList<>();
-        for (List<Map<String, Object>> part : Batches.of(jobs, nodeGroup)) {
+        for (List<Map<String, Object>> batch : Batches.of(jobs, nodeGroup)) {
             String key = submitted.isEmpty() ? requestId : requestId + '-' + submitted.size();
-            submitted.addAll(submitPart(part, key, submitted.isEmpty()));
+            submitted.addAll(submitBatch(batch, key, submitted.isEmpty()));
         }
         return submitted;
     }
 
-    private List<SubmittedJob> submitPart(List<Map<String, Object>> jobs, String key, boolean isFirst) {
+    private List<SubmittedJob> submitBatch(List<Map<String, Object>> jobs, String key, boolean isFirst) {
         List<SubmittedJob> submitted = new ArrayList<>();
         try {
-            Map<String, Object> answer = caller.post("/v1/jobs/batch", Collections.singletonMap("jobs", jobs), key);
-            for (Map<String, Object> one : Json.objects(answer, "results")) {
-                Map<String, Object> refusal = Json.object(one, "refusal");
-                submitted.add(submitted(one, refusal.isEmpty() ? null : Failures.ofRefusal(refusal)));
+            Map<String, Object> response = api.post("/v1/jobs/batch", Collections.singletonMap("jobs", jobs), key);
+            for (Map<String, Object> result : Json.objects(response, "results")) {
+                Map<String, Object> rejection = Json.object(result, "refusal");
+                submitted.add(
+                        toSubmittedJob(result, rejection.isEmpty() ? null : ErrorMapper.fromRejection(rejection)));
             }
         } catch (RaftsmanException failure) {
             if (isFirst) {
                 throw failure;
             }
             for (int i = 0; i < jobs.size(); i++) {
-                submitted.add(submitted(Collections.<String, Object>emptyMap(), failure));
+                submitted.add(toSubmittedJob(Collections.<String, Object>emptyMap(), failure));
             }
         }
         return submitted;
     }
 
     /**
-     * A job by its id. Nobody is asked yet.
+     * Returns a handle for a job id. No request is sent.
      *
-     * @param jobId such as {@code 42.0}
-     * @return its handle
+     * @param jobId an id such as {@code 42.0}
+     * @return the job's handle
      */
     public JobHandle job(String jobId) {
         return JobHandle.ofId(this, Objects.requireNonNull(jobId, "jobId"));
     }
 
     /**
-     * A job by its submitter's name: the live job that has it, else the last one that had it. Nobody is asked yet.
+     * Returns a handle for a task id. It refers to the active job with that task id or, if there is none, to the most
+     * recent one. No request is sent.
      *
-     * @param nodeGroup of the job
-     * @param taskId of the job
-     * @return its handle
+     * @param nodeGroup the job's node group
+     * @param taskId the job's task id
+     * @return the job's handle
      */
     public JobHandle task(String nodeGroup, String taskId) {
         return JobHandle.ofTask(
@@ -155,10 +162,10 @@ public final class JobClient implements AutoCloseable {
     }
 
     /**
-     * Stops a run.
+     * Stops an executing run.
      *
-     * @param runId such as {@code 42.0/3}
-     * @param reason for people; may be null
+     * @param runId an id such as {@code 42.0/3}
+     * @param reason a note for the job log, or null
      * @return REQUESTED, NOT_EXECUTING, ALREADY_FINISHED or NOT_FOUND
      */
     public Outcome terminate(String runId, String reason) {
@@ -166,104 +173,104 @@ public final class JobClient implements AutoCloseable {
         if (slash < 0) {
             throw new InvalidRequestException(
                     "INVALID_ARGUMENT",
-                    "\"" + runId + "\" is no run; runs look like 42.0/3",
-                    Collections.singletonMap("run_id", "is no run"));
+                    "invalid run id \"" + runId + "\"; use the form 42.0/3",
+                    Collections.singletonMap("run_id", "is not a valid run id"));
         }
-        String path =
-                "/v1/jobs/" + Ids.inPath(runId.substring(0, slash)) + "/runs/" + Ids.inPath(runId.substring(slash + 1));
-        return caller.act("POST", path + "/terminate", JobHandle.reasoned(reason));
+        String path = "/v1/jobs/" + Ids.encodePathSegment(runId.substring(0, slash)) + "/runs/"
+                + Ids.encodePathSegment(runId.substring(slash + 1));
+        return api.operation("POST", path + "/terminate", JobHandle.reasonBody(reason));
     }
 
     /**
-     * Hears how runs ended whose jobs asked for it by {@link Job#feedbackTo}. Each is told to one member of the group, and told again until a
-     * handler succeeds.
+     * Subscribes to the feedback of jobs that requested it with {@link Job#feedbackTo}. Each item is delivered to one
+     * member of the group, and is redelivered if the handler fails.
      *
-     * @param group the group of JobClients
-     * @param handler called on threads of this client, up to 16 at a time
-     * @return listens until it, or the client, is closed
+     * @param group the node group of JobClients to join
+     * @param handler called on this client's threads, up to 16 at a time
+     * @return a subscription that lasts until it or the client is closed
      */
     public Subscription listen(String group, FeedbackHandler handler) {
         return listen(group, 16, handler);
     }
 
     /**
-     * Hears how runs ended, with a number of threads.
+     * Subscribes to feedback with a custom number of handler threads.
      *
-     * @param group the group of JobClients
-     * @param threads how many handlers run at a time, up to 1,024
-     * @param handler called on threads of this client
-     * @return listens until it, or the client, is closed
+     * @param group the node group of JobClients to join
+     * @param threads the maximum number of concurrent handler calls, up to 1,024
+     * @param handler called on this client's threads
+     * @return a subscription that lasts until it or the client is closed
      */
     public Subscription listen(String group, int threads, FeedbackHandler handler) {
         Objects.requireNonNull(handler, "handler");
-        return kept(new Listening(
+        return register(new FeedbackSubscription(
                 this, access, Objects.requireNonNull(group, "group"), threads, handler, subscriptions::remove));
     }
 
-    private Subscription kept(Subscription subscription) {
+    private Subscription register(Subscription subscription) {
         subscriptions.add(subscription);
         return subscription;
     }
 
     /**
-     * Hears when the cluster can be worked with and when it cannot.
+     * Subscribes to changes of the cluster's leader and availability.
      *
-     * @param listener called on a thread of this client
-     * @return listens until it, or the client, is closed
+     * @param listener called on one of this client's threads
+     * @return a subscription that lasts until it or the client is closed
      */
     public Subscription watch(LeaderListener listener) {
-        return kept(
-                new LeaderWatch(caller.jobTrackers(), Objects.requireNonNull(listener, "listener"), "raftsman-leader"));
+        return register(new LeaderWatch(api.pool(), Objects.requireNonNull(listener, "listener"), "raftsman-leader"));
     }
 
     /**
-     * Makes any call of the HTTP API, for what this class has no method for. It is repeated like every other call.
+     * Sends an arbitrary HTTP API request, for endpoints that have no method in this class. It is retried like any
+     * other request.
      *
-     * @param method such as {@code GET}
-     * @param path such as {@code /v1/jobs?node_group=trade&states=DEAD}; names in it are to be percent-encoded
-     * @param json the body, or null
-     * @return the answer, a JSON object
+     * @param method the HTTP method, such as {@code GET}
+     * @param path a path such as {@code /v1/jobs?node_group=trade&states=DEAD}, with names percent-encoded
+     * @param json the request body, or null
+     * @return the response body, a JSON object
      */
     public String call(String method, String path, String json) {
-        return caller.any(method, path, json);
+        return api.raw(method, path, json);
     }
 
     /**
-     * The name of this client, for people.
+     * Returns the human-readable name of this client.
      *
-     * @return the host's name and the process's id unless told
+     * @return the configured identity, or by default the host name and process id
      */
     public String identity() {
         return identity;
     }
 
-    Caller caller() {
-        return caller;
+    ApiClient api() {
+        return api;
     }
 
-    /** Ends what listens, and closes the connections. Calls that are under way fail. */
+    /** Closes all subscriptions and connections. Requests in flight fail. */
     @Override
     public void close() {
         for (Subscription subscription : new ArrayList<>(subscriptions)) {
             subscription.close();
         }
-        caller.close();
+        api.close();
     }
 
-    /** The settings of a {@link JobClient}. */
+    /** Configures and creates a {@link JobClient}. */
     public static final class Builder {
         private Access access = Access.fromEnvironment();
-        private Duration patience = Duration.ofSeconds(30);
+        private Duration requestTimeout = Duration.ofSeconds(30);
         private String nodeGroup;
         private String identity;
 
         private Builder() {}
 
         /**
-         * Names the JobTrackers.
+         * Sets the JobTracker addresses. Default: {@code RAFTSMAN_ADDR}, or {@code 127.0.0.1:5870} if that is not set.
          *
-         * @param addresses such as {@code n1:5870,n2:5870}
-         * @return this
+         * @param addresses a comma-separated list such as {@code n1:5870,n2:5870}
+         * @return this builder
          */
         public Builder addresses(String addresses) {
             access = access.addresses(addresses);
@@ -271,10 +278,10 @@ public final class JobClient implements AutoCloseable {
         }
 
         /**
-         * Says where the JobTrackers are and how to speak to them.
+         * Replaces all connection settings. Default: {@link Access#fromEnvironment}.
          *
-         * @param access addresses, TLS and token
-         * @return this
+         * @param access the addresses, TLS settings and token
+         * @return this builder
          */
         public Builder access(Access access) {
             this.access = Objects.requireNonNull(access, "access");
@@ -282,21 +289,33 @@ public final class JobClient implements AutoCloseable {
         }
 
         /**
-         * Decides how long a call is repeated before it fails.
+         * Sets how long a request is retried before it fails with {@link UnavailableException}. Default: 30 s.
          *
-         * @param patience 30 s unless told
-         * @return this
+         * @param requestTimeout the time after which no further attempt starts; zero allows a single attempt
+         * @return this builder
          */
-        public Builder patience(Duration patience) {
-            this.patience = Objects.requireNonNull(patience, "patience");
+        public Builder requestTimeout(Duration requestTimeout) {
+            this.requestTimeout = Objects.requireNonNull(requestTimeout, "requestTimeout");
             return this;
         }
 
         /**
-         * Names the group of JobClients that this one belongs to: its jobs say that they come from it.
+         * Alias of {@link #requestTimeout}, for compatibility.
          *
-         * @param nodeGroup none unless told
-         * @return this
+         * @param patience the request timeout
+         * @return this builder
+         * @hidden
+         */
+        @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
+        public Builder patience(Duration patience) {
+            return requestTimeout(patience);
+        }
+
+        /**
+         * Sets the node group of this client, which is recorded as the submitter of its jobs. Default: none.
+         *
+         * @param nodeGroup the group's name, or null for none
+         * @return this builder
          */
         public Builder nodeGroup(String nodeGroup) {
             this.nodeGroup = nodeGroup;
@@ -304,10 +323,10 @@ public final class JobClient implements AutoCloseable {
         }
 
         /**
-         * Names the client, for people.
+         * Sets the human-readable name of this client. Default: the host name and process id.
          *
-         * @param identity the host's name and the process's id unless told
-         * @return this
+         * @param identity the name, or null for the default
+         * @return this builder
          */
         public Builder identity(String identity) {
             this.identity = identity;
@@ -315,10 +334,10 @@ public final class JobClient implements AutoCloseable {
         }
 
         /**
-         * Makes the client. It calls nobody yet.
+         * Creates the client. It connects on the first request.
          *
-         * @return to be closed
-         * @throws SettingException if a setting is wrong
+         * @return a client, which the caller must close
+         * @throws SettingException if a setting is invalid
          */
         public JobClient build() {
             return new JobClient(this);

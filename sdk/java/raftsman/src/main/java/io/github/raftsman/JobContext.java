@@ -4,175 +4,181 @@ import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.Map;
 
-/** One execution of a job, as its {@link JobRunner} sees it. */
+/** The job data and execution state that a {@link JobRunner} receives. */
 public interface JobContext {
     /**
-     * The submitter's name of the job.
+     * Returns the task id, which is the submitter's name for the job.
      *
-     * @return such as {@code ship-1}
+     * @return an id such as {@code ship-1}
      */
     String taskId();
 
     /**
-     * The job.
+     * Returns the job id.
      *
-     * @return such as {@code 42.0}
+     * @return an id such as {@code 42.0}
      */
     String jobId();
 
     /**
-     * The run: the same for each retry, so a good key against doing a thing twice.
+     * Returns the run id. It is the same for every retry, which makes it a good idempotency key.
      *
-     * @return such as {@code 42.0/3}
+     * @return an id such as {@code 42.0/3}
      */
     String runId();
 
     /**
-     * The node group whose TaskTrackers execute the job.
+     * Returns the node group whose TaskTrackers execute the job.
      *
-     * @return its name
+     * @return the group's name
      */
     String nodeGroup();
 
     /**
-     * The payload's type, by which the runner was chosen.
+     * Returns the job's kind, which selected the runner.
      *
-     * @return such as {@code order.ship}
+     * @return a name such as {@code order.ship}
      */
     String kind();
 
     /**
-     * The payload, byte for byte as it was submitted.
+     * Returns the payload exactly as it was submitted.
      *
-     * @return bytes, none if there is no payload
+     * @return the payload bytes, or an empty array if there is no payload
      */
     byte[] payload();
 
     /**
-     * The payload, read as UTF-8.
+     * Returns the payload, decoded as UTF-8.
      *
-     * @return a text, empty if there is no payload
+     * @return the payload text, or an empty string if there is no payload
      */
     default String payloadText() {
         return new String(payload(), StandardCharsets.UTF_8);
     }
 
     /**
-     * The media type of the payload.
+     * Returns the media type of the payload.
      *
-     * @return empty if the submitter gave none
+     * @return the media type, or an empty string if none was set
      */
     String contentType();
 
     /**
-     * The job's parameters.
+     * Returns the job's parameters.
      *
-     * @return cannot be changed
+     * @return an unmodifiable map
      */
     Map<String, String> params();
 
     /**
-     * One of the job's parameters.
+     * Returns one of the job's parameters.
      *
-     * @param name which
-     * @return null if the job has none of this name
+     * @param name the parameter's name
+     * @return its value, or null if the job has no such parameter
      */
     default String param(String name) {
         return params().get(name);
     }
 
     /**
-     * Which attempt at the run this is: retries and what was lost with a TaskTracker count.
+     * Returns the number of this attempt at the run. Both retries and reclaims increase it.
      *
-     * @return from 1
+     * @return 1 for the first attempt
      */
     int attempt();
 
     /**
-     * How many earlier attempts asked for a retry.
+     * Returns how many earlier attempts ended with a request for a retry.
      *
-     * @return from 0
+     * @return 0 or more
      */
     int retries();
 
     /**
-     * How many earlier attempts were lost with their TaskTracker: nobody knows how far they came.
+     * Returns how many earlier attempts were reclaimed from a lost TaskTracker. Those attempts may have done part or
+     * all of the work.
      *
-     * @return from 0
+     * @return 0 or more
      */
     int reclaims();
 
     /**
-     * When the run was due: the same for each retry.
+     * Returns the time at which the run was due. It is the same for every retry.
      *
-     * @return in whole milliseconds
+     * @return the scheduled time, with millisecond precision
      */
     Instant plannedTime();
 
     /**
-     * This execution as a number that only grows. Give it to what the job writes to, and let that refuse a smaller one than it has seen: then
-     * an execution that was given up and goes on anyway changes nothing.
+     * Returns this execution's fencing token, a number that increases with each execution. Pass it to the systems that
+     * the job writes to, and have them reject tokens lower than the highest they have seen. A reclaimed execution that
+     * is still running then cannot change anything.
      *
-     * @return the execution's id as a number
+     * @return the execution id as a number
      */
     long fencingToken();
 
     /**
-     * This execution, as the job log and the command line name it.
+     * Returns the execution id as the job log and the command line show it.
      *
-     * @return such as {@code 57.0}
+     * @return an id such as {@code 57.0}
      */
     String executionId();
 
     /**
-     * When the job's timeout will stop this execution.
+     * Returns the time at which the run timeout stops this execution.
      *
-     * @return null if it may run for ever
+     * @return the deadline, or null if the job has no timeout
      */
     Instant deadline();
 
     /**
-     * Whether the execution is to stop: it was cancelled or terminated, its time is up, the TaskTracker has to end, or the cluster could not be
-     * reached for so long that others may run the job. Code that never sleeps should ask now and then. It stays so when the interrupt is
-     * swallowed.
+     * Returns whether the execution should stop. That is the case when the job was cancelled or terminated, its timeout
+     * expired, the TaskTracker's drain timeout expired, or the cluster has been unreachable for so long that the job
+     * may be running elsewhere.
      *
-     * @return whether to stop
+     * <p>Code that never blocks should check this regularly. It stays true even if the thread's interrupt flag is
+     * cleared.
+     *
+     * @return true if the job's code should stop
      */
     boolean isCancelled();
 
     /**
-     * Why the execution is to stop, for people.
+     * Returns a human-readable reason why the execution should stop.
      *
-     * @return null while it is not
+     * @return the reason, or null if the execution is not cancelled
      */
     String cancelReason();
 
     /**
-     * Tells people how far the execution is. It may be called often: only the last one of a second is sent.
+     * Reports the execution's progress for display. Frequent calls are cheap, because updates are coalesced and only
+     * the latest is sent.
      *
-     * @param done units done
-     * @param total units in all; 0 when unknown
+     * @param done the number of completed units
+     * @param total the total number of units, or 0 if unknown
      */
     void progress(long done, long total);
 
     /**
-     * Writes into the job log.
+     * Returns the logger that writes to the job log.
      *
      * @return this execution's logger
      */
     BizLogger bizLogger();
 
     /**
-     * The W3C trace context of the submit.
+     * Returns the W3C {@code traceparent} that was submitted with the job.
      *
-     * @return null if there was none
+     * @return the header value, or null if there was none
      */
     String traceparent();
 
     /**
-     * The second part of the trace context.
+     * Returns the W3C {@code tracestate} that was submitted with the job.
      *
-     * @return null if there was none
+     * @return the header value, or null if there was none
      */
     String tracestate();
 }

@@ -1,10 +1,10 @@
 package io.github.raftsman;
 
-/** A job that was waited for did not succeed: see {@link JobResult#orThrow}. */
+/** Thrown by {@link JobResult#orThrow} when the job did not succeed. */
 public final class JobFailedException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 
-    /** How it ended. */
+    /** The job's final state. */
     private final JobState state;
 
     JobFailedException(JobState state, String message) {
@@ -13,9 +13,9 @@ public final class JobFailedException extends RaftsmanException {
     }
 
     /**
-     * How the job ended.
+     * Returns the job's final state.
      *
-     * @return any final state but {@link JobState#SUCCEEDED}
+     * @return any final state except {@link JobState#SUCCEEDED}
      */
     public JobState state() {
         return state;

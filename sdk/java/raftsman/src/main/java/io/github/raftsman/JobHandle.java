@@ -8,19 +8,19 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * A job in the cluster: wait for it, steer it, read it.
+ * A reference to a job in the cluster, used to wait for, inspect and manage the job.
  *
- * <p>Acts answer with an {@link Outcome}: that there was nothing to do is no error. The reason that some take is for people: the job log shows
- * it. It may be null.
+ * <p>Operations return an {@link Outcome}; having nothing to do is not an error. Some take a human-readable reason,
+ * which appears in the job log and may be null.
  */
 public class JobHandle {
-    /** The longest that one call waits at the cluster: a JobTracker that is gone without a word is noticed soon after. */
+    /** The longest wait of one long poll. It is short so that an unresponsive JobTracker is detected quickly. */
     private static final Duration WAIT_MAX = Duration.ofSeconds(4);
-    /** What an answer may take beside the waiting. */
-    private static final Duration ANSWER_WITHIN = Duration.ofSeconds(1);
+    /** Extra time for the response, beyond the caller's timeout. */
+    private static final Duration RESPONSE_MARGIN = Duration.ofSeconds(1);
 
     private final JobClient client;
-    /** Where the HTTP API has it. */
+    /** The job's path in the HTTP API. */
     private final String path;
 
     private volatile String jobId;
@@ -32,18 +32,21 @@ public class JobHandle {
     }
 
     static JobHandle ofId(JobClient client, String jobId) {
-        return new JobHandle(client, "/v1/jobs/" + Ids.inPath(jobId), jobId);
+        return new JobHandle(client, "/v1/jobs/" + Ids.encodePathSegment(jobId), jobId);
     }
 
     static JobHandle ofTask(JobClient client, String nodeGroup, String taskId) {
-        return new JobHandle(client, "/v1/groups/" + Ids.inPath(nodeGroup) + "/tasks/" + Ids.inPath(taskId), null);
+        return new JobHandle(
+                client,
+                "/v1/groups/" + Ids.encodePathSegment(nodeGroup) + "/tasks/" + Ids.encodePathSegment(taskId),
+                null);
     }
 
     /**
-     * The job's id. Of a handle by task id it is asked for once.
+     * Returns the job id. A handle that was created from a task id looks it up on the first call.
      *
-     * @return such as {@code 42.0}
-     * @throws NotFoundException if there is no such job
+     * @return an id such as {@code 42.0}
+     * @throws NotFoundException if the job does not exist
      */
     public String jobId() {
         if (jobId == null) {
@@ -53,59 +56,60 @@ public class JobHandle {
     }
 
     /**
-     * Waits until the job has ended, however long that takes.
+     * Waits without a time limit until the job has finished.
      *
-     * @return how it ended, well or not: {@link JobResult#orThrow}
+     * @return the result, whether or not the job succeeded; see {@link JobResult#orThrow}
      */
     public JobResult result() {
         return result(Duration.ofDays(36_500));
     }
 
     /**
-     * Waits until the job has ended.
+     * Waits until the job has finished.
      *
-     * @param timeout how long
-     * @return how it ended, well or not: {@link JobResult#orThrow}
-     * @throws JobTimeoutException if it did not end in this time; it goes on
+     * @param timeout the longest time to wait
+     * @return the result, whether or not the job succeeded; see {@link JobResult#orThrow}
+     * @throws JobTimeoutException if the job does not finish in time; the job itself is not affected
      */
     public JobResult result(Duration timeout) {
         String job = jobId();
-        long until = Clock.in(timeout);
+        long deadline = MonotonicClock.deadlineAfter(timeout);
         while (true) {
-            Duration left = Clock.until(until);
-            Duration wait = left.compareTo(WAIT_MAX) < 0 ? left : WAIT_MAX;
-            String asked = "/v1/jobs/" + Ids.inPath(job) + "/result?timeout=" + Json.span(wait);
-            Map<String, Object> answer = client.caller().get(asked, wait, left.plus(ANSWER_WITHIN));
-            if (Boolean.TRUE.equals(answer.get("done"))) {
-                return new JobResult(job, answer);
+            Duration remaining = MonotonicClock.remaining(deadline);
+            Duration wait = remaining.compareTo(WAIT_MAX) < 0 ? remaining : WAIT_MAX;
+            String resultPath = "/v1/jobs/" + Ids.encodePathSegment(job) + "/result?timeout=" + Json.duration(wait);
+            Map<String, Object> response = client.api().get(resultPath, wait, remaining.plus(RESPONSE_MARGIN));
+            if (Boolean.TRUE.equals(response.get("done"))) {
+                return new JobResult(job, response);
             }
-            if (Clock.isOver(until)) {
-                String where = Json.text(answer, "state", "UNKNOWN");
-                throw new JobTimeoutException("job " + job + " is " + where + " after " + Json.span(timeout)
-                        + " and goes on; wait again, or cancel it");
+            if (MonotonicClock.hasPassed(deadline)) {
+                String state = Json.text(response, "state", "UNKNOWN");
+                throw new JobTimeoutException("job " + job + " is still " + state + " after " + Json.duration(timeout)
+                        + "; wait again or cancel it");
             }
         }
     }
 
     /**
-     * Reads the job.
+     * Fetches the job's current status.
      *
-     * @return as it is now
-     * @throws NotFoundException if there is no such job
+     * @return a snapshot of the job
+     * @throws NotFoundException if the job does not exist
      */
     public JobStatus status() {
-        return new JobStatus(Json.object(client.caller().get(path), "job"));
+        return new JobStatus(Json.object(client.api().get(path), "job"));
     }
 
     /**
-     * Reads the job log: run after run, the oldest line first.
+     * Fetches the job log, ordered by run and oldest line first.
      *
-     * @return at most 1,000 lines
+     * @return the first 1,000 lines at most
      */
     public List<JobLogLine> logs() {
-        Map<String, Object> answer = client.caller().get("/v1/jobs/" + Ids.inPath(jobId()) + "/logs?page_size=1000");
+        Map<String, Object> response =
+                client.api().get("/v1/jobs/" + Ids.encodePathSegment(jobId()) + "/logs?page_size=1000");
         List<JobLogLine> lines = new ArrayList<>();
-        for (Map<String, Object> line : Json.objects(answer, "entries")) {
+        for (Map<String, Object> line : Json.objects(response, "entries")) {
             lines.add(new JobLogLine(line));
         }
         return lines;
@@ -121,93 +125,93 @@ public class JobHandle {
     }
 
     /**
-     * Cancels the job.
+     * Cancels the job and records a reason.
      *
-     * @param reason for people
+     * @param reason a note for the job log, or null
      * @return CANCELLED, CANCEL_REQUESTED, ALREADY_FINISHED or NOT_FOUND
      */
     public Outcome cancel(String reason) {
-        return act("/cancel", reason);
+        return operation("/cancel", reason);
     }
 
     /**
-     * Stops the run that executes now. Later runs of the job come.
+     * Stops the run that is currently executing. Later runs of the job are not affected.
      *
-     * @param reason for people
+     * @param reason a note for the job log, or null
      * @return REQUESTED, NOT_EXECUTING, ALREADY_FINISHED or NOT_FOUND
      */
     public Outcome terminate(String reason) {
-        JobStatus now = status();
-        return now.runId().isEmpty() ? Outcome.NOT_EXECUTING : client.terminate(now.runId(), reason);
+        JobStatus current = status();
+        return current.runId().isEmpty() ? Outcome.NOT_EXECUTING : client.terminate(current.runId(), reason);
     }
 
     /**
-     * Holds the job: what executes finishes, nothing else of it starts until it is resumed.
+     * Suspends the job. Running executions finish, but no new ones start until the job is resumed.
      *
-     * @param reason for people
+     * @param reason a note for the job log, or null
      * @return SUSPENDED, ALREADY_SUSPENDED, ENDED, CANCEL_REQUESTED, ALREADY_FINISHED or NOT_FOUND
      */
     public Outcome suspend(String reason) {
-        return act("/suspend", reason);
+        return operation("/suspend", reason);
     }
 
     /**
-     * Lets a suspended job go on from now.
+     * Resumes a suspended job. Its schedule continues from the current time.
      *
-     * @param reason for people
+     * @param reason a note for the job log, or null
      * @return RESUMED, NOT_SUSPENDED, ENDED, CANCEL_REQUESTED, ALREADY_FINISHED or NOT_FOUND
      */
     public Outcome resume(String reason) {
-        return act("/resume", reason);
+        return operation("/resume", reason);
     }
 
     /**
-     * Runs the job now; its schedule stays as it is.
+     * Runs the job now, without changing its schedule.
      *
-     * @param reason for people
+     * @param reason a note for the job log, or null
      * @return TRIGGERED, ALREADY_READY, ALREADY_RUNNING or NOT_FOUND
      */
     public Outcome trigger(String reason) {
-        return act("/trigger", reason);
+        return operation("/trigger", reason);
     }
 
     /**
-     * Runs the last dead run of the job again, as a new run.
+     * Retries the job's most recent dead run as a new run.
      *
-     * @param reason for people
+     * @param reason a note for the job log, or null
      * @return ACCEPTED, NOT_DEAD or NOT_FOUND
      */
     public Outcome retry(String reason) {
-        return act("/retry", reason);
+        return operation("/retry", reason);
     }
 
     /**
-     * Forgets the job with its history, and what waits of it.
+     * Deletes the job together with its history and its waiting runs.
      *
      * @return DELETED, EXECUTING or NOT_FOUND
      */
     public Outcome delete() {
-        return client.caller().act("DELETE", path, null);
+        return client.api().operation("DELETE", path, null);
     }
 
     /**
-     * Changes the job: what was not started takes the change at once.
+     * Updates the job. The changes apply immediately to runs that have not started.
      *
-     * @param changes what {@link Job#changes} and its methods said
-     * @param reason for people
+     * @param changes the fields to change, set on {@link Job#changes}
+     * @param reason a note for the job log, or null
      * @return UPDATED, ALREADY_FINISHED, KEY_TAKEN or NOT_FOUND
      */
     public Outcome update(Job changes, String reason) {
-        Map<String, Object> body = reasoned(reason);
+        Map<String, Object> body = reasonBody(reason);
         body.put("job", changes.json());
-        return client.caller().act("POST", path + "/update", body);
+        return client.api().operation("POST", path + "/update", body);
     }
 
-    private Outcome act(String what, String reason) {
-        return client.caller().act("POST", path + what, reasoned(reason));
+    private Outcome operation(String suffix, String reason) {
+        return client.api().operation("POST", path + suffix, reasonBody(reason));
     }
 
-    static Map<String, Object> reasoned(String reason) {
+    static Map<String, Object> reasonBody(String reason) {
         return new LinkedHashMap<>(
                 reason == null ? Collections.<String, Object>emptyMap() : Collections.singletonMap("reason", reason));
     }

@@ -3,7 +3,7 @@ package io.github.raftsman;
 import java.time.Instant;
 import java.util.Map;
 
-/** A line of the job log: what happened to a job, or what its code wrote. */
+/** One entry of the job log: a lifecycle event, or a line that the job's code wrote. */
 public final class JobLogLine {
     private final Map<String, Object> line;
 
@@ -12,45 +12,45 @@ public final class JobLogLine {
     }
 
     /**
-     * What happened.
+     * Returns the entry type.
      *
-     * @return such as {@code SENT}; {@code BIZ} for a line of user code
+     * @return a type such as {@code SENT}, or {@code BIZ} for a line from the job's code
      */
     public String type() {
         return Json.text(line, "type", "");
     }
 
     /**
-     * How serious it is.
+     * Returns the severity.
      *
-     * @return never null
+     * @return the level; never null
      */
     public LogLevel level() {
-        return Json.word(LogLevel.class, line, "level", LogLevel.INFO);
+        return Json.enumValue(LogLevel.class, line, "level", LogLevel.INFO);
     }
 
     /**
-     * When it happened.
+     * Returns the entry's timestamp.
      *
-     * @return of a {@code BIZ} line by the TaskTracker's clock
+     * @return the time; for a {@code BIZ} line it comes from the TaskTracker's clock
      */
     public Instant time() {
         return Json.instant(line, "time");
     }
 
     /**
-     * Of which run it tells.
+     * Returns the run that the entry belongs to.
      *
-     * @return such as {@code 42.0/3}; empty if it is about the job
+     * @return an id such as {@code 42.0/3}, or an empty string if the entry concerns the whole job
      */
     public String runId() {
         return Json.text(line, "run_id", "");
     }
 
     /**
-     * The text.
+     * Returns the entry's message.
      *
-     * @return may be empty
+     * @return the text, which may be empty
      */
     public String text() {
         return Json.text(line, "text", "");

@@ -3,9 +3,9 @@ package io.github.raftsman;
 import java.nio.charset.StandardCharsets;
 import java.util.Map;
 
-/** How a job, or one run of it, ended. */
+/** The final state and result of a job or one of its runs. */
 public final class JobResult {
-    private static final byte[] NOTHING = {};
+    private static final byte[] EMPTY = {};
 
     private final String jobId;
     private final String runId;
@@ -14,38 +14,38 @@ public final class JobResult {
     private final byte[] value;
     private final String error;
 
-    /** Of the answer of a wait that is done. */
-    JobResult(String jobId, Map<String, Object> answer) {
-        Map<String, Object> run = Json.object(answer, "run");
+    /** Parses the response of the result endpoint for a finished job. */
+    JobResult(String jobId, Map<String, Object> response) {
+        Map<String, Object> run = Json.object(response, "run");
         this.jobId = jobId;
         this.runId = Json.text(run, "run_id", "");
-        this.state = Json.word(JobState.class, answer, "state", JobState.UNKNOWN);
-        this.contentType = Json.text(answer, "content_type", "");
+        this.state = Json.enumValue(JobState.class, response, "state", JobState.UNKNOWN);
+        this.contentType = Json.text(response, "content_type", "");
         byte[] result = Json.bytes(run, "result");
-        this.value = result == null ? NOTHING : result;
+        this.value = result == null ? EMPTY : result;
         this.error = Json.text(run, "error", "");
     }
 
     /**
-     * The job.
+     * Returns the job id.
      *
-     * @return such as {@code 42.0}
+     * @return an id such as {@code 42.0}
      */
     public String jobId() {
         return jobId;
     }
 
     /**
-     * The run that ended last.
+     * Returns the id of the run that finished last.
      *
-     * @return such as {@code 42.0/3}; empty if there was none
+     * @return an id such as {@code 42.0/3}, or an empty string if the job had no runs
      */
     public String runId() {
         return runId;
     }
 
     /**
-     * How it ended.
+     * Returns the state in which the job finished.
      *
      * @return a final state
      */
@@ -54,7 +54,7 @@ public final class JobResult {
     }
 
     /**
-     * Whether it succeeded.
+     * Returns whether the job succeeded.
      *
      * @return true only for {@link JobState#SUCCEEDED}
      */
@@ -63,51 +63,52 @@ public final class JobResult {
     }
 
     /**
-     * This, if the job succeeded.
+     * Returns this result if the job succeeded, and throws otherwise.
      *
-     * @return this
-     * @throws JobFailedException if it did not
+     * @return this result
+     * @throws JobFailedException if the job did not succeed
      */
     public JobResult orThrow() {
         if (isSuccess()) {
             return this;
         }
-        String why = error.isEmpty() ? "" : ": " + error;
+        String detail = error.isEmpty() ? "" : ": " + error;
         throw new JobFailedException(
-                state, "job " + jobId + " ended as " + state + why + "; `raftsman job logs " + jobId + "` has more");
+                state,
+                "job " + jobId + " ended as " + state + detail + "; run `raftsman job logs " + jobId + "` for details");
     }
 
     /**
-     * What the runner returned.
+     * Returns the runner's result.
      *
-     * @return bytes, none if it returned nothing
+     * @return the result bytes, or an empty array if there is no result
      */
     public byte[] bytes() {
         return value.clone();
     }
 
     /**
-     * What the runner returned, read as UTF-8.
+     * Returns the runner's result, decoded as UTF-8.
      *
-     * @return a text, empty if it returned nothing
+     * @return the result text, or an empty string if there is no result
      */
     public String text() {
         return new String(value, StandardCharsets.UTF_8);
     }
 
     /**
-     * The media type of the result.
+     * Returns the media type of the result.
      *
-     * @return empty if it has none
+     * @return the media type, or an empty string if there is none
      */
     public String contentType() {
         return contentType;
     }
 
     /**
-     * What went wrong last.
+     * Returns the most recent error message.
      *
-     * @return empty if nothing did
+     * @return the message, or an empty string if there was no error
      */
     public String error() {
         return error;
@@ -115,7 +116,7 @@ public final class JobResult {
 
     @Override
     public String toString() {
-        String said = error.isEmpty() ? text() : error;
-        return said.isEmpty() ? state.toString() : state + ": " + said;
+        String detail = error.isEmpty() ? text() : error;
+        return detail.isEmpty() ? state.toString() : state + ": " + detail;
     }
 }

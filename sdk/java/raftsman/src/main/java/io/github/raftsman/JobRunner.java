@@ -1,16 +1,17 @@
 package io.github.raftsman;
 
-/** Executes jobs of a kind. One runner serves all of them, several at a time. */
+/** Executes jobs of one kind. A single instance is called concurrently, so it must be thread-safe. */
 @FunctionalInterface
 public interface JobRunner {
     /**
      * Executes a job once.
      *
-     * <p>The thread is interrupted when the execution is to stop; {@link JobContext#isCancelled} says the same.
+     * <p>When the execution should stop, the thread is interrupted and {@link JobContext#isCancelled} returns true.
      *
-     * @param job what is to be done
-     * @return how it went; null is a success without a result
-     * @throws Exception when something breaks: an {@link Action#EXECUTE_EXCEPTION}, retried by the job's policy
+     * @param job the job's data and execution state
+     * @return the outcome; null means success without a result
+     * @throws Exception on an unexpected error, which counts as {@link Action#EXECUTE_EXCEPTION} and is retried
+     *     according to the job's retry policy
      */
     Result run(JobContext job) throws Exception;
 }

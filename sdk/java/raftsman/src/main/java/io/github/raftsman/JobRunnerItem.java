@@ -7,9 +7,10 @@ import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
 /**
- * Makes a method the runner of a kind.
+ * Marks a method as the runner for one or more job kinds.
  *
- * <p>It takes a {@link JobContext}, a {@link BizLogger}, both or nothing, and returns a {@link Result}, a text, bytes or nothing.
+ * <p>The method takes a {@link JobContext}, a {@link BizLogger}, both or no parameters. It returns a {@link Result}, a
+ * {@code String}, a {@code byte[]} or {@code void}.
  *
  * @see TaskTracker.Builder#runners(Object)
  */
@@ -18,9 +19,9 @@ import java.lang.annotation.Target;
 @Retention(RetentionPolicy.RUNTIME)
 public @interface JobRunnerItem {
     /**
-     * The kinds of jobs that it executes.
+     * Returns the job kinds that the method executes.
      *
-     * @return at least one
+     * @return at least one kind
      */
     String[] value();
 }

@@ -1,30 +1,30 @@
 package io.github.raftsman;
 
-/** Where a job is: the state of its live run, or how it ended. */
+/** The state of a job: the state of its active run, or its final state. */
 public enum JobState {
-    /** Its next run, or its retry, is not due yet. */
+    /** The next run or retry is not due yet. */
     WAITING,
-    /** A run waits for a TaskTracker with a free slot. */
+    /** A run is due and waits for a TaskTracker with a free slot. */
     READY,
-    /** A TaskTracker has it. */
+    /** A TaskTracker is executing a run. */
     EXECUTING,
-    /** What executes runs out, nothing else of it starts until it is resumed. */
+    /** Running executions finish, but no new ones start until the job is resumed. */
     SUSPENDED,
-    /** It ended well. */
+    /** Final: the job succeeded. */
     SUCCEEDED,
-    /** It ended: the runner said that a retry is no use, or it was stopped by hand. */
+    /** Final: the runner reported a permanent failure, or the run was terminated manually. */
     FAILED,
-    /** It ended: its retries are used up. */
+    /** Final: all retries are used up. */
     DEAD,
-    /** It ended: its last run was not started. */
+    /** Final: the last run was skipped without being started. */
     SKIPPED,
-    /** It was cancelled. */
+    /** Final: the job was cancelled. */
     CANCELLED,
-    /** A state that this version of the SDK does not know. */
+    /** A state that this version of the SDK does not recognize. */
     UNKNOWN;
 
     /**
-     * Whether the job has ended.
+     * Returns whether the job has finished.
      *
      * @return true for SUCCEEDED, FAILED, DEAD, SKIPPED and CANCELLED
      */

@@ -3,7 +3,7 @@ package io.github.raftsman;
 import java.time.Instant;
 import java.util.Map;
 
-/** A job as the cluster has it at a moment. */
+/** A snapshot of a job's state in the cluster. */
 public final class JobStatus {
     private final Map<String, Object> stored;
     private final Map<String, Object> run;
@@ -14,79 +14,80 @@ public final class JobStatus {
     }
 
     /**
-     * The job.
+     * Returns the job id.
      *
-     * @return such as {@code 42.0}
+     * @return an id such as {@code 42.0}
      */
     public String jobId() {
         return Json.text(stored, "job_id", "");
     }
 
     /**
-     * Where it is.
+     * Returns the job's state.
      *
-     * @return never null
+     * @return the state; never null
      */
     public JobState state() {
-        return Json.word(JobState.class, stored, "state", JobState.UNKNOWN);
+        return Json.enumValue(JobState.class, stored, "state", JobState.UNKNOWN);
     }
 
     /**
-     * What was submitted, in its current revision.
+     * Returns the job specification.
      *
-     * @return the job
+     * @return the current revision of the job
      */
     public Job job() {
         return Job.ofJson(Json.object(stored, "spec"));
     }
 
     /**
-     * Counts its changes.
+     * Returns the revision number, which increases with each change to the job.
      *
-     * @return from 1
+     * @return 1 for a job that was never changed
      */
     public long revision() {
         return Json.number(stored, "revision", 0);
     }
 
     /**
-     * When it is due next.
+     * Returns the next scheduled time.
      *
-     * @return null if it is due no more, or already
+     * @return the time, or null if the job is already due or has no further occurrence
      */
     public Instant nextTime() {
         return Json.instant(stored, "next_time");
     }
 
     /**
-     * Why it waits, for people.
+     * Returns a human-readable reason why the job is waiting, for example that its node group has no TaskTracker
+     * online.
      *
-     * @return such as "no TaskTracker of node group trade is online"; empty if it does not wait
+     * @return the reason, or an empty string if the job is not waiting
      */
     public String whyWaiting() {
         return Json.text(stored, "why_waiting", "");
     }
 
     /**
-     * Its live run, else the last one.
+     * Returns the id of the active run or, if there is none, of the most recent run.
      *
-     * @return such as {@code 42.0/3}; empty before the first
+     * @return an id such as {@code 42.0/3}, or an empty string before the first run
      */
     public String runId() {
         return Json.text(run, "run_id", "");
     }
 
     /**
-     * What went wrong last.
+     * Returns the most recent error message.
      *
-     * @return empty if nothing did
+     * @return the message, or an empty string if there was no error
      */
     public String error() {
         return Json.text(run, "error", "");
     }
 
     /**
-     * All that the cluster says of it, in the words of the HTTP API.
+     * Returns the complete status in the format of the HTTP API.
      *
      * @return a JSON object
      */

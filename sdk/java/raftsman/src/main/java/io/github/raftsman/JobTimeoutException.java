@@ -1,6 +1,6 @@
 package io.github.raftsman;
 
-/** A job did not end in the time that its caller waits. It goes on: wait again, or cancel it. */
+/** The job did not finish within the caller's timeout. The job is not affected: wait again or cancel it. */
 public final class JobTimeoutException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 

@@ -17,18 +17,20 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Values as the HTTP API has them: objects are maps, lists are lists, numbers are {@link Long} or {@link Double}.
+ * Accessors and formats for the HTTP API's JSON. Objects are maps, arrays are lists, and numbers are {@link Long} or
+ * {@link Double}.
  *
- * <p>Payloads and results are bytes there: a text is its UTF-8, anything else is its JSON as it was written, which is {@link Verbatim}.
+ * <p>Payloads and results are bytes. A JSON string represents its UTF-8 encoding. Any other value represents its own
+ * source text, which is preserved as {@link Verbatim}.
  */
 final class Json {
     private static final List<String> UNITS = Arrays.asList("ms", "s", "m", "h", "d");
     private static final long[] UNITS_MS = {1, 1_000, 60_000, 3_600_000, 86_400_000};
-    private static final Pattern SPAN_PART = Pattern.compile("([0-9]+(?:\\.[0-9]+)?)(ms|s|m|h|d)");
+    private static final Pattern DURATION_PART = Pattern.compile("([0-9]+(?:\\.[0-9]+)?)(ms|s|m|h|d)");
 
     private Json() {}
 
-    /** JSON that is kept as it was written. */
+    /** A JSON value that is preserved as source text. */
     static final class Verbatim {
         final String json;
 
@@ -52,12 +54,12 @@ final class Json {
     }
 
     /**
-     * Reads an object.
+     * Parses a JSON object.
      *
-     * @throws IllegalArgumentException if it is none
+     * @throws IllegalArgumentException if the text is not a valid JSON object
      */
     static Map<String, Object> read(String json) {
-        return asObject(new JsonReader(json).all());
+        return asObject(new JsonReader(json).readDocument());
     }
 
     @SuppressWarnings("unchecked")
@@ -65,72 +67,74 @@ final class Json {
         if (value instanceof Map) {
             return (Map<String, Object>) value;
         }
-        throw new IllegalArgumentException("no JSON object");
+        throw new IllegalArgumentException("expected a JSON object");
     }
 
-    /** A field that is an object; an empty one if it is absent. */
-    static Map<String, Object> object(Map<String, Object> of, String field) {
-        Object value = of.get(field);
+    /** Returns an object field, or an empty map if it is absent. */
+    static Map<String, Object> object(Map<String, Object> json, String field) {
+        Object value = json.get(field);
         return value instanceof Map ? asObject(value) : Collections.<String, Object>emptyMap();
     }
 
-    /** A field that is a list of objects; an empty one if it is absent. */
-    static List<Map<String, Object>> objects(Map<String, Object> of, String field) {
-        Object value = of.get(field);
+    /** Returns a field that is an array of objects, or an empty list if it is absent. */
+    static List<Map<String, Object>> objects(Map<String, Object> json, String field) {
+        Object value = json.get(field);
         List<Map<String, Object>> objects = new ArrayList<>();
         if (value instanceof List) {
-            for (Object one : (List<?>) value) {
-                objects.add(asObject(one));
+            for (Object item : (List<?>) value) {
+                objects.add(asObject(item));
             }
         }
         return objects;
     }
 
-    static String text(Map<String, Object> of, String field, String otherwise) {
-        Object value = of.get(field);
-        return value == null ? otherwise : value.toString();
+    static String text(Map<String, Object> json, String field, String defaultValue) {
+        Object value = json.get(field);
+        return value == null ? defaultValue : value.toString();
     }
 
-    /** A field that is an object of texts; cannot be changed. */
-    static Map<String, String> texts(Map<String, Object> of, String field) {
-        Map<String, String> texts = new LinkedHashMap<>();
-        for (Map.Entry<String, Object> entry : object(of, field).entrySet()) {
-            texts.put(entry.getKey(), String.valueOf(entry.getValue()));
+    /** Returns an object field as an unmodifiable map of strings. */
+    static Map<String, String> stringMap(Map<String, Object> json, String field) {
+        Map<String, String> strings = new LinkedHashMap<>();
+        for (Map.Entry<String, Object> entry : object(json, field).entrySet()) {
+            strings.put(entry.getKey(), String.valueOf(entry.getValue()));
         }
-        return Collections.unmodifiableMap(texts);
+        return Collections.unmodifiableMap(strings);
     }
 
-    /** A number, which may stand there as a text. */
-    static long number(Map<String, Object> of, String field, long otherwise) {
-        Object value = of.get(field);
+    /** Returns an integer field, which may be encoded as a number or a string. */
+    static long number(Map<String, Object> json, String field, long defaultValue) {
+        Object value = json.get(field);
         if (value instanceof Number) {
             return ((Number) value).longValue();
         }
-        return value == null ? otherwise : Long.parseUnsignedLong(value.toString());
+        return value == null ? defaultValue : Long.parseUnsignedLong(value.toString());
     }
 
-    /** A word of an enum; another one if this version does not know it. */
-    static <E extends Enum<E>> E word(Class<E> words, Map<String, Object> of, String field, E unknown) {
-        String word = text(of, field, "");
-        for (E known : words.getEnumConstants()) {
-            if (known.name().equals(word)) {
+    /** Returns an enum field, or {@code unknown} if this version does not recognize the name. */
+    static <E extends Enum<E>> E enumValue(Class<E> type, Map<String, Object> json, String field, E unknown) {
+        String name = text(json, field, "");
+        for (E known : type.getEnumConstants()) {
+            if (known.name().equals(name)) {
                 return known;
             }
         }
         return unknown;
     }
 
-    /** Bytes, shown as the HTTP API shows payloads and results; null if there are none. */
-    static byte[] bytes(Map<String, Object> of, String field) {
-        Object exact = of.get(field + "_base64");
+    /**
+     * Returns a payload or result field as bytes, preferring its {@code _base64} form. Returns null if it is absent.
+     */
+    static byte[] bytes(Map<String, Object> json, String field) {
+        Object exact = json.get(field + "_base64");
         if (exact != null) {
             return Base64.getDecoder().decode(exact.toString());
         }
-        Object shown = of.get(field);
-        if (shown == null) {
+        Object readable = json.get(field);
+        if (readable == null) {
             return null;
         }
-        String text = shown instanceof Verbatim ? ((Verbatim) shown).json : shown.toString();
+        String text = readable instanceof Verbatim ? ((Verbatim) readable).json : readable.toString();
         return text.getBytes(StandardCharsets.UTF_8);
     }
 
@@ -142,30 +146,30 @@ final class Json {
         return at.truncatedTo(ChronoUnit.MILLIS).toString();
     }
 
-    /** A field that is a time; null if it is absent. */
-    static Instant instant(Map<String, Object> of, String field) {
-        Object value = of.get(field);
+    /** Returns a timestamp field, or null if it is absent. */
+    static Instant instant(Map<String, Object> json, String field) {
+        Object value = json.get(field);
         try {
             return value == null ? null : OffsetDateTime.parse(value.toString()).toInstant();
         } catch (DateTimeException e) {
-            throw new IllegalArgumentException(field + " is no time: " + value, e);
+            throw new IllegalArgumentException("invalid timestamp in " + field + ": " + value, e);
         }
     }
 
-    /** A span in whole milliseconds; one that is shorter is one. */
-    static String span(Duration span) {
-        boolean isShort = span.toMillis() == 0 && !span.isZero();
-        return (isShort ? 1 : span.toMillis()) + "ms";
+    /** Formats a duration in whole milliseconds. A nonzero duration below 1 ms is rounded up to 1 ms. */
+    static String duration(Duration duration) {
+        boolean isShort = duration.toMillis() == 0 && !duration.isZero();
+        return (isShort ? 1 : duration.toMillis()) + "ms";
     }
 
-    /** A field that is a span, such as {@code 250ms}, {@code 1.5s} or {@code 1h30m}; null if it is absent. */
-    static Duration span(Map<String, Object> of, String field) {
-        Object value = of.get(field);
-        return value == null ? null : readSpan(value.toString());
+    /** Returns a duration field such as {@code 250ms}, {@code 1.5s} or {@code 1h30m}, or null if it is absent. */
+    static Duration duration(Map<String, Object> json, String field) {
+        Object value = json.get(field);
+        return value == null ? null : parseDuration(value.toString());
     }
 
-    private static Duration readSpan(String text) {
-        Matcher parts = SPAN_PART.matcher(text);
+    private static Duration parseDuration(String text) {
+        Matcher parts = DURATION_PART.matcher(text);
         long ms = 0;
         int at = 0;
         while (at < text.length() && parts.find(at) && parts.start() == at) {
@@ -173,7 +177,7 @@ final class Json {
             at = parts.end();
         }
         if (at == 0 || at < text.length()) {
-            throw new IllegalArgumentException("no span of time: " + text);
+            throw new IllegalArgumentException("invalid duration: " + text);
         }
         return Duration.ofMillis(ms);
     }

@@ -5,53 +5,56 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** Reads JSON. A {@code payload} and a {@code result} that are no text stay as they are written, since they are somebody's bytes. */
+/**
+ * Parses JSON. Non-string values of {@code payload} and {@code result} fields are preserved verbatim, because they are
+ * user data whose bytes must not change.
+ */
 final class JsonReader {
-    /** Deeper than any answer of a JobTracker. */
+    /** Deeper than any response from a JobTracker. */
     private static final int DEPTH_MAX = 64;
 
     private final String json;
-    private int at;
+    private int position;
     private int depth;
 
     JsonReader(String json) {
         this.json = json;
     }
 
-    /** The only value. */
-    Object all() {
+    /** Parses the input, which must consist of exactly one value. */
+    Object readDocument() {
         Object value = value();
         if (peek() != 0) {
-            throw wrong();
+            throw syntaxError();
         }
         return value;
     }
 
-    private IllegalArgumentException wrong() {
-        return new IllegalArgumentException("no JSON at character " + at);
+    private IllegalArgumentException syntaxError() {
+        return new IllegalArgumentException("invalid JSON at character " + position);
     }
 
-    /** The next character that is no blank; 0 at the end. */
+    /** Skips whitespace and returns the next character, or 0 at the end of the input. */
     private char peek() {
-        while (at < json.length()) {
-            char c = json.charAt(at);
+        while (position < json.length()) {
+            char c = json.charAt(position);
             if (c != ' ' && c != '\n' && c != '\r' && c != '\t') {
                 return c;
             }
-            at++;
+            position++;
         }
         return 0;
     }
 
-    private boolean skip(char wanted) {
-        boolean there = peek() == wanted;
-        at += there ? 1 : 0;
-        return there;
+    private boolean skip(char expected) {
+        boolean isPresent = peek() == expected;
+        position += isPresent ? 1 : 0;
+        return isPresent;
     }
 
-    private void expect(char wanted) {
-        if (!skip(wanted)) {
-            throw wrong();
+    private void expect(char expected) {
+        if (!skip(expected)) {
+            throw syntaxError();
         }
     }
 
@@ -64,29 +67,29 @@ final class JsonReader {
             case '"':
                 return text();
             case 't':
-                return word("true", true);
+                return literal("true", true);
             case 'f':
-                return word("false", false);
+                return literal("false", false);
             case 'n':
-                return word("null", null);
+                return literal("null", null);
             default:
                 return number();
         }
     }
 
-    private Object word(String word, Object meaning) {
-        if (!json.startsWith(word, at)) {
-            throw wrong();
+    private Object literal(String literal, Object value) {
+        if (!json.startsWith(literal, position)) {
+            throw syntaxError();
         }
-        at += word.length();
-        return meaning;
+        position += literal.length();
+        return value;
     }
 
     private void enter() {
         if (++depth > DEPTH_MAX) {
-            throw wrong();
+            throw syntaxError();
         }
-        at++;
+        position++;
     }
 
     private Map<String, Object> object() {
@@ -95,7 +98,7 @@ final class JsonReader {
         if (!skip('}')) {
             do {
                 if (peek() != '"') {
-                    throw wrong();
+                    throw syntaxError();
                 }
                 String name = text();
                 expect(':');
@@ -121,13 +124,13 @@ final class JsonReader {
         return list;
     }
 
-    /** Goes over a value, however deep it is, without reading it. */
+    /** Captures the source text of a value of any depth without parsing it. */
     private Json.Verbatim verbatim() {
-        int start = at;
-        int open = 0;
-        while (at < json.length()) {
-            char c = json.charAt(at);
-            if (open == 0 && (c == ',' || c == '}' || c == ']')) {
+        int start = position;
+        int nesting = 0;
+        while (position < json.length()) {
+            char c = json.charAt(position);
+            if (nesting == 0 && (c == ',' || c == '}' || c == ']')) {
                 break;
             }
             if (c == '"') {
@@ -135,57 +138,57 @@ final class JsonReader {
                 continue;
             }
             if (c == '{' || c == '[') {
-                open++;
+                nesting++;
             } else if (c == '}' || c == ']') {
-                open--;
+                nesting--;
             }
-            at++;
+            position++;
         }
-        return new Json.Verbatim(json.substring(start, at).trim());
+        return new Json.Verbatim(json.substring(start, position).trim());
     }
 
     private Object number() {
-        int start = at;
-        boolean whole = true;
-        while (at < json.length() && "+-0123456789.eE".indexOf(json.charAt(at)) >= 0) {
-            char c = json.charAt(at++);
-            whole &= c != '.' && c != 'e' && c != 'E';
+        int start = position;
+        boolean isInteger = true;
+        while (position < json.length() && "+-0123456789.eE".indexOf(json.charAt(position)) >= 0) {
+            char c = json.charAt(position++);
+            isInteger &= c != '.' && c != 'e' && c != 'E';
         }
-        String digits = json.substring(start, at);
+        String digits = json.substring(start, position);
         try {
-            // What no long can hold is rounded: none of the numbers that are read here is that great.
-            boolean fits = whole && digits.length() < 19;
+            // Numbers that may not fit in a long are rounded to a double. No field that the SDK reads is that large.
+            boolean fits = isInteger && digits.length() < 19;
             return fits ? (Object) Long.valueOf(digits) : (Object) Double.valueOf(digits);
         } catch (NumberFormatException e) {
-            at = start;
-            throw wrong();
+            position = start;
+            throw syntaxError();
         }
     }
 
     private String text() {
-        int start = ++at;
+        int start = ++position;
         int end = start;
         while (end < json.length() && json.charAt(end) != '"' && json.charAt(end) != '\\') {
             end++;
         }
-        at = end;
+        position = end;
         if (end < json.length() && json.charAt(end) == '"') {
-            at++;
+            position++;
             return json.substring(start, end);
         }
         StringBuilder text = new StringBuilder(json.substring(start, end));
-        while (at < json.length()) {
-            char c = json.charAt(at++);
+        while (position < json.length()) {
+            char c = json.charAt(position++);
             if (c == '"') {
                 return text.toString();
             }
             text.append(c == '\\' ? escaped() : c);
         }
-        throw wrong();
+        throw syntaxError();
     }
 
     private char escaped() {
-        char c = at < json.length() ? json.charAt(at++) : 0;
+        char c = position < json.length() ? json.charAt(position++) : 0;
         switch (c) {
             case 'n':
                 return '\n';
@@ -204,19 +207,19 @@ final class JsonReader {
             case '/':
                 return c;
             default:
-                throw wrong();
+                throw syntaxError();
         }
     }
 
     private char unicode() {
-        if (at + 4 > json.length()) {
-            throw wrong();
+        if (position + 4 > json.length()) {
+            throw syntaxError();
         }
         int code = 0;
         for (int i = 0; i < 4; i++) {
-            int digit = Character.digit(json.charAt(at++), 16);
+            int digit = Character.digit(json.charAt(position++), 16);
             if (digit < 0) {
-                throw wrong();
+                throw syntaxError();
             }
             code = code * 16 + digit;
         }

@@ -2,7 +2,7 @@ package io.github.raftsman;
 
 import java.util.Map;
 
-/** Writes JSON. */
+/** Serializes maps, iterables and scalar values as JSON. */
 final class JsonWriter {
     private static final char[] HEX = "0123456789abcdef".toCharArray();
 
@@ -31,25 +31,25 @@ final class JsonWriter {
     }
 
     private void object(Map<?, ?> object) {
-        char before = '{';
+        char separator = '{';
         for (Map.Entry<?, ?> field : object.entrySet()) {
-            out.append(before);
+            out.append(separator);
             text(field.getKey().toString());
             out.append(':');
             value(field.getValue());
-            before = ',';
+            separator = ',';
         }
-        out.append(before == '{' ? "{}" : "}");
+        out.append(separator == '{' ? "{}" : "}");
     }
 
     private void list(Iterable<?> list) {
-        char before = '[';
-        for (Object one : list) {
-            out.append(before);
-            value(one);
-            before = ',';
+        char separator = '[';
+        for (Object item : list) {
+            out.append(separator);
+            value(item);
+            separator = ',';
         }
-        out.append(before == '[' ? "[]" : "]");
+        out.append(separator == '[' ? "[]" : "]");
     }
 
     private void text(String text) {

@@ -1,18 +1,19 @@
 package io.github.raftsman;
 
 /**
- * Hears when the cluster can be worked with and when it cannot.
+ * Receives notifications when the cluster becomes available or unavailable.
  *
- * <p>Nothing depends on it: calls find the leader by themselves.
+ * <p>The notifications are informational. Requests reach the leader without them.
  */
 public interface LeaderListener {
     /**
-     * A JobTracker leads. It comes once at the start, and again whenever another one leads or after {@link #unavailable}.
+     * Called when the cluster has a leader: once at the start, after each leader change, and on recovery after
+     * {@link #unavailable}.
      *
-     * @param leader the node id of the JobTracker
+     * @param leader the node id of the leading JobTracker
      */
     void available(String leader);
 
-    /** No JobTracker leads, or none can be reached. */
+    /** Called when the cluster has no leader or no JobTracker is reachable. */
     void unavailable();
 }

@@ -8,44 +8,44 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Map;
 
-/** Tells a {@link LeaderListener} what one JobTracker after the other says about who leads. */
+/** Follows a JobTracker's leadership event stream, with failover, and notifies a {@link LeaderListener} of changes. */
 final class LeaderWatch implements Subscription {
     private static final Log LOG = Log.of(LeaderWatch.class);
-    /** Then another one is asked, since this one may be gone. */
-    private static final Duration SILENCE_MAX = Duration.ofSeconds(30);
+    /** A stream that is idle for this long is reopened, because the JobTracker may be down. */
+    private static final Duration READ_TIMEOUT = Duration.ofSeconds(30);
 
-    private final JobTrackers jobTrackers;
+    private final ConnectionPool pool;
     private final LeaderListener listener;
     private volatile boolean isClosed;
     private volatile InputStream stream;
-    /** What was told last; null before that, empty for nobody. */
+    /** The leader that was last reported: null before the first report, and empty if there is no leader. */
     private String leader;
-    /** Whether the JobTracker that is asked now has told anything. */
-    private boolean hasSpoken;
+    /** Whether the current stream has delivered an event. */
+    private boolean hasReceivedEvent;
 
-    LeaderWatch(JobTrackers jobTrackers, LeaderListener listener, String thread) {
-        this.jobTrackers = jobTrackers;
+    LeaderWatch(ConnectionPool pool, LeaderListener listener, String thread) {
+        this.pool = pool;
         this.listener = listener;
         Threads.start(thread, this::run);
     }
 
     private void run() {
-        Pause pause = new Pause(jobTrackers.count());
+        Backoff backoff = new Backoff(pool.count());
         int failures = 0;
-        while (!isClosed && !jobTrackers.isClosed()) {
-            Address address = jobTrackers.at(failures);
-            hasSpoken = false;
-            try (InputStream in = jobTrackers.stream(address, "/v1/leadership", SILENCE_MAX)) {
+        while (!isClosed && !pool.isClosed()) {
+            Address address = pool.at(failures);
+            hasReceivedEvent = false;
+            try (InputStream in = pool.stream(address, "/v1/leadership", READ_TIMEOUT)) {
                 stream = in;
                 follow(in);
             } catch (IOException | RaftsmanException e) {
-                LOG.info("the leadership is no longer told by " + address + ": " + e.getMessage());
+                LOG.info("leadership stream from " + address + " ended: " + e.getMessage());
             }
-            failures = hasSpoken ? failures : failures + 1;
-            if (!isClosed && !hasSpoken && failures % jobTrackers.count() == 0) {
-                tell("");
+            failures = hasReceivedEvent ? failures : failures + 1;
+            if (!isClosed && !hasReceivedEvent && failures % pool.count() == 0) {
+                notifyListener("");
             }
-            if (!pause.before(null, Clock.in(Duration.ofDays(1)))) {
+            if (!backoff.await(null, MonotonicClock.deadlineAfter(Duration.ofDays(1)))) {
                 return;
             }
         }
@@ -55,9 +55,9 @@ final class LeaderWatch implements Subscription {
         BufferedReader lines = new BufferedReader(new InputStreamReader(in, StandardCharsets.UTF_8));
         for (String line = lines.readLine(); line != null && !isClosed; line = lines.readLine()) {
             if (line.startsWith("data:")) {
-                hasSpoken = true;
+                hasReceivedEvent = true;
                 Map<String, Object> available = Json.object(read(line.substring(5)), "available");
-                tell(Json.text(Json.object(available, "leader"), "node_id", ""));
+                notifyListener(Json.text(Json.object(available, "leader"), "node_id", ""));
             }
         }
     }
@@ -66,23 +66,23 @@ final class LeaderWatch implements Subscription {
         try {
             return Json.read(data);
         } catch (IllegalArgumentException e) {
-            throw new IOException("it speaks no JSON", e);
+            throw new IOException("a leadership event is not valid JSON", e);
         }
     }
 
-    private void tell(String now) {
-        if (now.equals(leader) || isClosed) {
+    private void notifyListener(String newLeader) {
+        if (newLeader.equals(leader) || isClosed) {
             return;
         }
-        leader = now;
+        leader = newLeader;
         try {
-            if (now.isEmpty()) {
+            if (newLeader.isEmpty()) {
                 listener.unavailable();
             } else {
-                listener.available(now);
+                listener.available(newLeader);
             }
         } catch (RuntimeException e) {
-            LOG.warn("a LeaderListener failed", e);
+            LOG.warn("a LeaderListener threw an exception", e);
         }
     }
 
@@ -94,7 +94,7 @@ final class LeaderWatch implements Subscription {
             try {
                 open.close();
             } catch (IOException e) {
-                LOG.warn("a connection was not closed", e);
+                LOG.warn("cannot close the leadership stream", e);
             }
         }
     }

@@ -4,56 +4,56 @@ import java.lang.reflect.Method;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 
-/** Tells the application's log what the SDK has to say: by slf4j where an application has it, else by Java's own. */
+/** Writes the SDK's log messages to SLF4J if the application has it, and otherwise to {@code java.util.logging}. */
 final class Log {
     private final Logger java;
-    /** Slf4j's logger; null if there is none. */
+    /** The SLF4J logger, or null if SLF4J is not on the class path. */
     private final Object slf4j;
 
-    private Log(Class<?> speaker) {
-        this.java = Logger.getLogger(speaker.getName());
-        this.slf4j = slf4j(speaker);
+    private Log(Class<?> source) {
+        this.java = Logger.getLogger(source.getName());
+        this.slf4j = slf4j(source);
     }
 
-    static Log of(Class<?> speaker) {
-        return new Log(speaker);
+    static Log of(Class<?> source) {
+        return new Log(source);
     }
 
-    /** Found by its name, so that nobody needs it to build or to run this. */
-    private static Object slf4j(Class<?> speaker) {
+    /** Looks up SLF4J by reflection, so that the SDK does not depend on it at build time or run time. */
+    private static Object slf4j(Class<?> source) {
         try {
             return Class.forName("org.slf4j.LoggerFactory")
                     .getMethod("getLogger", Class.class)
-                    .invoke(null, speaker);
+                    .invoke(null, source);
         } catch (ReflectiveOperationException | LinkageError e) {
             return null;
         }
     }
 
     void info(String text) {
-        say("info", Level.INFO, text, null);
+        write("info", Level.INFO, text, null);
     }
 
-    void warn(String text, Throwable why) {
-        say("warn", Level.WARNING, text, why);
+    void warn(String text, Throwable cause) {
+        write("warn", Level.WARNING, text, cause);
     }
 
-    void error(String text, Throwable why) {
-        say("error", Level.SEVERE, text, why);
+    void error(String text, Throwable cause) {
+        write("error", Level.SEVERE, text, cause);
     }
 
-    private void say(String method, Level level, String text, Throwable why) {
+    private void write(String method, Level level, String text, Throwable cause) {
         if (slf4j != null) {
             try {
-                Method say = Class.forName(
+                Method logMethod = Class.forName(
                                 "org.slf4j.Logger", false, slf4j.getClass().getClassLoader())
                         .getMethod(method, String.class, Throwable.class);
-                say.invoke(slf4j, text, why);
+                logMethod.invoke(slf4j, text, cause);
                 return;
             } catch (ReflectiveOperationException e) {
-                // Then Java's own says it.
+                // Fall back to java.util.logging.
             }
         }
-        java.logp(level, java.getName(), null, text, why);
+        java.logp(level, java.getName(), null, text, cause);
     }
 }

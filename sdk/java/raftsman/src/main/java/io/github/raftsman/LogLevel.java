@@ -1,13 +1,13 @@
 package io.github.raftsman;
 
-/** How serious a line of the job log is. */
+/** The severity of a job log line. */
 public enum LogLevel {
-    /** For whoever debugs the job. */
+    /** Detail for debugging the job. */
     DEBUG,
     /** Normal progress. */
     INFO,
-    /** Unexpected but handled. */
+    /** An unexpected condition that was handled. */
     WARN,
-    /** Wrong. */
+    /** A failure. */
     ERROR
 }

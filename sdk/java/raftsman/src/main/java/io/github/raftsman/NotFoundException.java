@@ -1,6 +1,6 @@
 package io.github.raftsman;
 
-/** There is no such job, run or node group: it was never there, or ended so long ago that it is forgotten. */
+/** The job, run or node group does not exist. It either never existed or was purged by retention cleanup. */
 public final class NotFoundException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 

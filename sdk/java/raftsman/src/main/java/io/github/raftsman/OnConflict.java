@@ -1,10 +1,10 @@
 package io.github.raftsman;
 
-/** What a submit does when a live job has the same task id in the same node group. */
+/** The behavior of a submit when the node group already has an active job with the same task id. */
 public enum OnConflict {
-    /** The live job stays as it is; the answer is {@link Outcome#EXISTS} and names it. */
+    /** Leaves the active job unchanged. The submit returns that job with {@link Outcome#EXISTS}. */
     IGNORE,
-    /** The live job gets this as its next revision. */
+    /** Replaces the active job's specification, which creates a new revision. */
     REPLACE,
     /** The submit fails with {@link ConflictException}. */
     REJECT

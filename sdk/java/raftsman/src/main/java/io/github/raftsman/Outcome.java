@@ -1,55 +1,58 @@
 package io.github.raftsman;
 
-/** What an act on a job meant. None of them is an error; the methods of {@link JobHandle} say which can come. */
+/**
+ * The result of an operation on a job. Outcomes are returned, not thrown. Each method of {@link JobHandle} lists the
+ * ones it can return.
+ */
 public enum Outcome {
-    /** A new job, or of a retry: a new run. */
+    /** A new job was created or, for a retry, a new run. */
     ACCEPTED,
-    /** A live job with this task id exists and stays as it is. */
+    /** An active job with this task id exists and was left unchanged. */
     EXISTS,
-    /** The live job with this task id took the submitted one as its next revision. */
+    /** The submitted job became the next revision of the active job with this task id. */
     REPLACED,
-    /** Nothing was stored: {@link SubmittedJob#refusal} says why. */
+    /** The job was rejected and not stored. {@link SubmittedJob#rejection} returns the error. */
     REFUSED,
-    /** Nothing of the job runs, and nothing of it will. */
+    /** The job is cancelled. It has no running executions and will not run again. */
     CANCELLED,
-    /** Something of the job executes and was asked to stop; there is no further attempt and no further run. */
+    /** A running execution was asked to stop. The job gets no further attempts or runs. */
     CANCEL_REQUESTED,
-    /** The job, or the run, had ended before. */
+    /** The job or run had already finished. */
     ALREADY_FINISHED,
-    /** No such job or run is known. */
+    /** The job or run does not exist. */
     NOT_FOUND,
-    /** The TaskTracker is told to stop the run. */
+    /** The TaskTracker is being asked to stop the run. */
     REQUESTED,
-    /** Nothing of the run executes now. */
+    /** The run is not executing. */
     NOT_EXECUTING,
-    /** What executes finishes, nothing else of the job starts until it is resumed. */
+    /** The job is suspended. Running executions finish, but no new ones start until it is resumed. */
     SUSPENDED,
-    /** The job was suspended before. */
+    /** The job was already suspended. */
     ALREADY_SUSPENDED,
-    /** The job goes on from now. */
+    /** The job is resumed, and its schedule continues from the current time. */
     RESUMED,
     /** The job was not suspended. */
     NOT_SUSPENDED,
-    /** Nothing of the job is left to come. */
+    /** The job has no remaining occurrences. */
     ENDED,
-    /** A run of the job is ready now. */
+    /** A run of the job is now ready to execute. */
     TRIGGERED,
-    /** The job runs once, and its run was ready before. */
+    /** The job is a one-time job whose run was already ready. */
     ALREADY_READY,
-    /** The job runs once, and its run executes. */
+    /** The job is a one-time job whose run is already executing. */
     ALREADY_RUNNING,
-    /** None of the job's last runs is dead, or it has not ended. */
+    /** None of the job's recent runs is dead, or the job has not finished. */
     NOT_DEAD,
-    /** The job is forgotten with its history. */
+    /** The job and its history were deleted. */
     DELETED,
-    /** Something of the job executes: cancel it first. */
+    /** The job has a running execution. Cancel the job first. */
     EXECUTING,
-    /** The job has a new revision. */
+    /** The job was updated and has a new revision. */
     UPDATED,
-    /** In the node group to which the job would move, a live job has its task id. */
+    /** The job cannot move, because an active job in the target node group has the same task id. */
     KEY_TAKEN,
-    /** The job has another revision than the expected one. */
+    /** The job's revision differs from the expected revision. */
     REVISION_CONFLICT,
-    /** An outcome that this version of the SDK does not know. */
+    /** An outcome that this version of the SDK does not recognize. */
     UNKNOWN
 }

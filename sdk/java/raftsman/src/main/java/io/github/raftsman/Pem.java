@@ -17,7 +17,7 @@ import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Reads certificates and keys as `raftsman tls` writes them: in PEM, keys in PKCS#8. */
+/** Reads PEM certificates and PKCS#8 keys, the formats that {@code raftsman tls} writes. */
 final class Pem {
     private static final Pattern BLOCK = Pattern.compile("-----BEGIN ([A-Z0-9 ]+)-----([^-]+)-----END \\1-----");
     private static final String[] KEY_TYPES = {"EC", "RSA", "Ed25519"};
@@ -32,10 +32,10 @@ final class Pem {
                 certificates.add(factory.generateCertificate(new ByteArrayInputStream(der)));
             }
         } catch (GeneralSecurityException e) {
-            throw new IOException(file + " has a certificate that cannot be read: " + e.getMessage(), e);
+            throw new IOException(file + " contains an invalid certificate: " + e.getMessage(), e);
         }
         if (certificates.isEmpty()) {
-            throw new IOException(file + " has no certificate in PEM");
+            throw new IOException(file + " contains no PEM certificate");
         }
         return certificates;
     }
@@ -43,8 +43,8 @@ final class Pem {
     static PrivateKey key(Path file) throws IOException {
         List<byte[]> keys = blocks(file, "PRIVATE KEY");
         if (keys.isEmpty()) {
-            throw new IOException(file + " has no key in PEM and PKCS#8; `openssl pkcs8 -topk8 -nodes -in " + file
-                    + "` makes one of others");
+            throw new IOException(file + " contains no PKCS#8 key in PEM format; convert other key formats with "
+                    + "`openssl pkcs8 -topk8 -nodes -in " + file + "`");
         }
         PKCS8EncodedKeySpec spec = new PKCS8EncodedKeySpec(keys.get(0));
         GeneralSecurityException failure = null;
@@ -52,11 +52,11 @@ final class Pem {
             try {
                 return KeyFactory.getInstance(type).generatePrivate(spec);
             } catch (GeneralSecurityException e) {
-                // It is of another type, or this Java does not know the type.
+                // The key has another type, or this JVM does not support the type.
                 failure = e;
             }
         }
-        throw new IOException(file + " has a key that this Java cannot read; EC and RSA do everywhere", failure);
+        throw new IOException(file + " contains a key that this JVM cannot read; use an EC or RSA key", failure);
     }
 
     private static List<byte[]> blocks(Path file, String type) throws IOException {

@@ -4,18 +4,20 @@ import java.util.Collections;
 import java.util.Map;
 
 /**
- * A call that was refused or failed. Its message says what to do; its subclasses are what a program may want to tell apart.
+ * A request failed or was rejected. The message includes the fix, and the subclasses distinguish the cases that a
+ * caller may want to handle.
  *
- * <p>What an act on a job meant, such as that the job had ended before, is an {@link Outcome} and no exception.
+ * <p>An expected result of an operation, such as that the job had already finished, is returned as an {@link Outcome}
+ * instead.
  */
 public class RaftsmanException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 
-    /** Why. */
+    /** The machine-readable error reason. */
     private final String reason;
-    /** Whether the same call may be made again. */
+    /** Whether the same request can be retried. */
     private final boolean retryable;
-    /** Whether it may have been done. */
+    /** Whether the request may have been applied. */
     private final boolean maybeDone;
 
     RaftsmanException(String reason, String message, boolean retryable, boolean maybeDone, Throwable cause) {
@@ -26,36 +28,37 @@ public class RaftsmanException extends RuntimeException {
     }
 
     /**
-     * Why, in one word.
+     * Returns the machine-readable error reason. The manual's error reference lists each reason with its fix.
      *
-     * @return such as {@code JOB_NOT_FOUND}: the manual's page on errors lists them with their cures
+     * @return a reason such as {@code JOB_NOT_FOUND}
      */
     public String reason() {
         return reason;
     }
 
     /**
-     * Whether the same call may be made again as it is.
+     * Returns whether the same request can be retried unchanged.
      *
-     * @return true after failures that pass, all of which were repeated until the client's patience was over
+     * @return true for transient failures, which the SDK has already retried until the request timeout
      */
     public boolean isRetryable() {
         return retryable;
     }
 
     /**
-     * Whether the call may have been done although it failed.
+     * Returns whether the cluster may have applied the request despite this error.
      *
-     * @return false if it surely was not and will not be
+     * @return false if the request was certainly not applied and never will be
      */
     public boolean maybeDone() {
         return maybeDone;
     }
 
     /**
-     * The fields that are wrong, each with what is wrong and what would be right.
+     * Returns the invalid fields, each with a description of the problem and the expected value.
      *
-     * @return by their paths, such as {@code cron.expression}; empty unless this is an {@link InvalidRequestException}
+     * @return descriptions by field path, such as {@code cron.expression}; empty unless this is an
+     *     {@link InvalidRequestException}
      */
     public Map<String, String> fieldViolations() {
         return Collections.emptyMap();

@@ -4,9 +4,9 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.Objects;
 
-/** What a runner returns: an {@link Action}, and a result or an error. */
+/** The return value of a runner: an {@link Action} with an optional result or error message. */
 public final class Result {
-    private static final byte[] NOTHING = {};
+    private static final byte[] EMPTY = {};
 
     private final Action action;
     private final byte[] value;
@@ -21,129 +21,129 @@ public final class Result {
     }
 
     /**
-     * The run is done.
+     * Reports success without a result.
      *
-     * @return the result
+     * @return an {@link Action#EXECUTE_SUCCESS} result
      */
     public static Result success() {
-        return new Result(Action.EXECUTE_SUCCESS, NOTHING, "", null);
+        return new Result(Action.EXECUTE_SUCCESS, EMPTY, "", null);
     }
 
     /**
-     * The run is done, and this came out of it.
+     * Reports success with a text result.
      *
-     * @param text at most 64 KiB in UTF-8: of more both ends are kept; null is nothing
-     * @return the result
+     * @param text the result, or null for none; above 64 KiB in UTF-8, only the beginning and end are retained
+     * @return an {@link Action#EXECUTE_SUCCESS} result
      */
     public static Result success(String text) {
         return new Result(
-                Action.EXECUTE_SUCCESS, text == null ? NOTHING : text.getBytes(StandardCharsets.UTF_8), "", null);
+                Action.EXECUTE_SUCCESS, text == null ? EMPTY : text.getBytes(StandardCharsets.UTF_8), "", null);
     }
 
     /**
-     * The run is done, and this came out of it.
+     * Reports success with a binary result.
      *
-     * @param bytes at most 64 KiB: of more both ends are kept
-     * @return the result
+     * @param bytes the result; above 64 KiB, only the beginning and end are retained
+     * @return an {@link Action#EXECUTE_SUCCESS} result
      */
     public static Result success(byte[] bytes) {
         return new Result(Action.EXECUTE_SUCCESS, bytes.clone(), "", null);
     }
 
     /**
-     * The run has failed for good: it is not retried.
+     * Reports a permanent failure. The run is not retried.
      *
-     * @param error why, for people
-     * @return the result
+     * @param error a human-readable reason
+     * @return an {@link Action#EXECUTE_FAILED} result
      */
     public static Result failed(String error) {
-        return new Result(Action.EXECUTE_FAILED, NOTHING, error, null);
+        return new Result(Action.EXECUTE_FAILED, EMPTY, error, null);
     }
 
     /**
-     * Not now: again after the delay of the job's policy.
+     * Requests a retry after the delay of the job's retry policy.
      *
-     * @param error why, for people
-     * @return the result
+     * @param error a human-readable reason
+     * @return an {@link Action#EXECUTE_LATER} result
      */
     public static Result later(String error) {
-        return new Result(Action.EXECUTE_LATER, NOTHING, error, null);
+        return new Result(Action.EXECUTE_LATER, EMPTY, error, null);
     }
 
     /**
-     * Not now: again after this delay.
+     * Requests a retry after the given delay.
      *
-     * @param error why, for people
-     * @param retryAfter at least a millisecond
-     * @return the result
+     * @param error a human-readable reason
+     * @param retryAfter the delay; at least 1 ms
+     * @return an {@link Action#EXECUTE_LATER} result
      */
     public static Result later(String error, Duration retryAfter) {
-        return new Result(Action.EXECUTE_LATER, NOTHING, error, retryAfter);
+        return new Result(Action.EXECUTE_LATER, EMPTY, error, retryAfter);
     }
 
     /**
-     * Something broke: retried by the job's policy, as if the runner had thrown.
+     * Reports an unexpected error, as if the runner had thrown. The run is retried according to the job's retry policy.
      *
-     * @param error what, for people
-     * @return the result
+     * @param error a human-readable description
+     * @return an {@link Action#EXECUTE_EXCEPTION} result
      */
     public static Result exception(String error) {
-        return new Result(Action.EXECUTE_EXCEPTION, NOTHING, error, null);
+        return new Result(Action.EXECUTE_EXCEPTION, EMPTY, error, null);
     }
 
     /**
-     * Any result.
+     * Creates a result from all of its parts.
      *
-     * @param action what the runner says
-     * @param value what came out of it; null is nothing
-     * @param error what went wrong; null is nothing
-     * @param retryAfter the delay before the retry; null leaves it to the job's policy
+     * @param action the outcome of the execution
+     * @param value the result bytes, or null for none
+     * @param error the error message, or null for none
+     * @param retryAfter the delay before the retry, or null to use the job's retry policy
      * @return the result
      */
     public static Result of(Action action, byte[] value, String error, Duration retryAfter) {
-        return new Result(action, value == null ? NOTHING : value.clone(), error, retryAfter);
+        return new Result(action, value == null ? EMPTY : value.clone(), error, retryAfter);
     }
 
     /**
-     * What the runner says.
+     * Returns the outcome of the execution.
      *
-     * @return never null
+     * @return the action; never null
      */
     public Action action() {
         return action;
     }
 
     /**
-     * What came out of it.
+     * Returns the result value.
      *
-     * @return bytes, none if nothing did
+     * @return the result bytes, or an empty array if there is no value
      */
     public byte[] bytes() {
         return value.clone();
     }
 
     /**
-     * What came out of it, read as UTF-8.
+     * Returns the result value, decoded as UTF-8.
      *
-     * @return a text, empty if nothing did
+     * @return the result text, or an empty string if there is no value
      */
     public String text() {
         return new String(value, StandardCharsets.UTF_8);
     }
 
     /**
-     * What went wrong.
+     * Returns the error message.
      *
-     * @return a text, empty if nothing did
+     * @return the message, or an empty string if there was no error
      */
     public String error() {
         return error;
     }
 
     /**
-     * The runner's wish for the delay before the retry.
+     * Returns the retry delay that the runner requested.
      *
-     * @return null if it has none
+     * @return the delay, or null if the job's retry policy applies
      */
     public Duration retryAfter() {
         return retryAfter;
@@ -151,7 +151,7 @@ public final class Result {
 
     @Override
     public String toString() {
-        String said = error.isEmpty() ? text() : error;
-        return said.isEmpty() ? action.toString() : action + ": " + said;
+        String detail = error.isEmpty() ? text() : error;
+        return detail.isEmpty() ? action.toString() : action + ": " + detail;
     }
 }

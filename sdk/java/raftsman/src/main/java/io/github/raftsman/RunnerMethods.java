@@ -6,17 +6,17 @@ import java.lang.reflect.Modifier;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** Makes runners of methods with {@link JobRunnerItem}. */
+/** Adapts methods annotated with {@link JobRunnerItem} to {@link JobRunner}s. */
 final class RunnerMethods {
     private RunnerMethods() {}
 
-    /** The runners of an object, by kind. Methods of its superclasses and interfaces count, private ones do not. */
+    /** Returns an object's runners by kind, including the annotated methods of its superclasses. */
     static Map<String, JobRunner> of(Object bean) {
         Map<String, JobRunner> runners = new LinkedHashMap<>();
         for (Class<?> type = bean.getClass(); type != null; type = type.getSuperclass()) {
             for (Method method : type.getDeclaredMethods()) {
                 JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);
-                // What a compiler or a proxy adds has the annotation of the method that it stands for.
+                // Bridge and synthetic methods carry a copy of the original method's annotation, so skip them.
                 if (item != null && !method.isBridge() && !method.isSynthetic()) {
                     JobRunner runner = of(bean, method);
                     for (String kind : item.value()) {
@@ -35,7 +35,7 @@ final class RunnerMethods {
         for (Class<?> parameter : method.getParameterTypes()) {
             if (parameter != JobContext.class && parameter != BizLogger.class) {
                 throw new SettingException(method + " takes a " + parameter.getName()
-                        + "; a runner takes a JobContext, a BizLogger, both or nothing");
+                        + "; a runner takes a JobContext, a BizLogger, both or no parameters");
             }
         }
         Class<?> returned = method.getReturnType();
@@ -44,10 +44,10 @@ final class RunnerMethods {
                 && returned != byte[].class
                 && returned != void.class) {
             throw new SettingException(method + " returns a " + returned.getName()
-                    + "; a runner returns a Result, a String, a byte[] or nothing");
+                    + "; a runner returns a Result, a String, a byte[] or void");
         }
         if (Modifier.isPrivate(method.getModifiers())) {
-            throw new SettingException(method + " is private; nobody else can call it");
+            throw new SettingException(method + " is private; a runner method must be visible to other classes");
         }
         try {
             method.setAccessible(true);
@@ -61,13 +61,13 @@ final class RunnerMethods {
     }
 
     private static Object call(Object bean, Method method, JobContext job) throws Exception {
-        Class<?>[] wanted = method.getParameterTypes();
-        Object[] given = new Object[wanted.length];
-        for (int i = 0; i < wanted.length; i++) {
-            given[i] = wanted[i] == JobContext.class ? job : job.bizLogger();
+        Class<?>[] parameterTypes = method.getParameterTypes();
+        Object[] arguments = new Object[parameterTypes.length];
+        for (int i = 0; i < parameterTypes.length; i++) {
+            arguments[i] = parameterTypes[i] == JobContext.class ? job : job.bizLogger();
         }
         try {
-            return method.invoke(bean, given);
+            return method.invoke(bean, arguments);
         } catch (InvocationTargetException e) {
             if (e.getCause() instanceof Exception) {
                 throw (Exception) e.getCause();

@@ -2,7 +2,7 @@ package io.github.raftsman;
 
 import java.util.regex.Pattern;
 
-/** Keeps tokens out of messages, such as a token that was given in place of a file name. */
+/** Redacts tokens from messages, for example a token that was mistakenly passed as a file name. */
 final class Secrets {
     private static final Pattern TOKEN = Pattern.compile("(rft_[^_\\s]+_)[0-9A-Fa-f]{8,}");
 
@@ -12,10 +12,10 @@ final class Secrets {
         return text == null ? null : TOKEN.matcher(text).replaceAll("$1***");
     }
 
-    /** The cause, or null if its stack trace would print a token. */
+    /** Returns the cause, or null if its stack trace would contain a token. */
     static Throwable redact(Throwable cause) {
-        for (Throwable link = cause; link != null; link = link.getCause()) {
-            if (TOKEN.matcher(link.toString()).find()) {
+        for (Throwable current = cause; current != null; current = current.getCause()) {
+            if (TOKEN.matcher(current.toString()).find()) {
                 return null;
             }
         }

@@ -1,6 +1,6 @@
 package io.github.raftsman;
 
-/** A setting is wrong, such as an address or a certificate's file. Nobody was called. */
+/** A setting, such as an address or a certificate file, is invalid. No request was sent. */
 public final class SettingException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 

@@ -1,11 +1,11 @@
 package io.github.raftsman;
 
-/** A job that was submitted, with what became of that. */
+/** The handle of a submitted job, with the outcome of the submission. */
 public final class SubmittedJob extends JobHandle {
     private final Outcome outcome;
     private final long revision;
     private final boolean isUnchanged;
-    private final RaftsmanException refusal;
+    private final RaftsmanException rejection;
 
     SubmittedJob(
             JobClient client,
@@ -13,25 +13,25 @@ public final class SubmittedJob extends JobHandle {
             Outcome outcome,
             long revision,
             boolean isUnchanged,
-            RaftsmanException refusal) {
-        super(client, "/v1/jobs/" + Ids.inPath(jobId), jobId);
+            RaftsmanException rejection) {
+        super(client, "/v1/jobs/" + Ids.encodePathSegment(jobId), jobId);
         this.outcome = outcome;
         this.revision = revision;
         this.isUnchanged = isUnchanged;
-        this.refusal = refusal;
+        this.rejection = rejection;
     }
 
     /**
-     * What became of the submit.
+     * Returns the outcome of the submission.
      *
-     * @return ACCEPTED, EXISTS or REPLACED; in the answer to a batch also REFUSED
+     * @return ACCEPTED, EXISTS or REPLACED; for a job in a batch, also REFUSED
      */
     public Outcome outcome() {
         return outcome;
     }
 
     /**
-     * The job's revision.
+     * Returns the job's revision number.
      *
      * @return 1 for a new job
      */
@@ -40,7 +40,7 @@ public final class SubmittedJob extends JobHandle {
     }
 
     /**
-     * Whether an identical periodic job existed, so that nothing changed.
+     * Returns whether an identical periodic job already existed, so that nothing changed.
      *
      * @return false unless the outcome is REPLACED
      */
@@ -49,24 +49,35 @@ public final class SubmittedJob extends JobHandle {
     }
 
     /**
-     * Why this job of a batch was refused.
+     * Returns the error with which this job of a batch was rejected.
      *
-     * @return null unless the outcome is REFUSED
+     * @return the error, or null unless the outcome is REFUSED
      */
-    public RaftsmanException refusal() {
-        return refusal;
+    public RaftsmanException rejection() {
+        return rejection;
     }
 
     /**
-     * The job's id.
+     * Alias of {@link #rejection}, for compatibility.
      *
-     * @return such as {@code 42.0}
-     * @throws RaftsmanException the refusal, if there is one
+     * @return the error, or null unless the outcome is REFUSED
+     * @hidden
+     */
+    @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
+    public RaftsmanException refusal() {
+        return rejection();
+    }
+
+    /**
+     * Returns the job id.
+     *
+     * @return an id such as {@code 42.0}
+     * @throws RaftsmanException if the job was rejected
      */
     @Override
     public String jobId() {
-        if (refusal != null) {
-            throw refusal;
+        if (rejection != null) {
+            throw rejection;
         }
         return super.jobId();
     }

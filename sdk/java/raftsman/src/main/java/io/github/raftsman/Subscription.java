@@ -1,8 +1,8 @@
 package io.github.raftsman;
 
-/** Something that listens until it is closed. */
+/** A feedback or leadership subscription that lasts until it is closed. */
 public interface Subscription extends AutoCloseable {
-    /** Lets the handlers end that run, answers for them, and listens no more. A second call does nothing. */
+    /** Waits for running handlers, acknowledges their feedback and unsubscribes. Further calls have no effect. */
     @Override
     void close();
 }

@@ -9,60 +9,63 @@ import java.util.Objects;
 import java.util.concurrent.ThreadFactory;
 
 /**
- * Executes jobs of a node group.
+ * A worker that executes the jobs of one node group.
  *
  * <pre>{@code
  * TaskTracker.builder("trade").runner("order.ship", job -> Result.success("shipped")).build().run();
  * }</pre>
  *
- * <p>It takes work as soon as it is started, also if no JobTracker can be reached yet. It ends when it is closed, when the process is told to
- * end, or when an operator lets it leave: then it takes nothing new, finishes what runs, and reports it.
+ * <p>It starts even if no JobTracker is reachable yet, and takes jobs as soon as one is. It stops when it is closed,
+ * when the JVM shuts down, or when an operator asks it to exit. It drains first: it accepts no new jobs, finishes the
+ * running ones and reports their results.
  */
 public final class TaskTracker implements AutoCloseable {
-    private static final int SLOTS_MAX = 4_096;
+    private static final int CONCURRENCY_MAX = 4_096;
 
-    private volatile Tracking tracking;
+    private volatile TaskTrackerSession session;
 
     private TaskTracker(Builder builder) {
-        this.tracking = new Tracking(builder);
+        this.session = new TaskTrackerSession(builder);
     }
 
     /**
-     * A TaskTracker of a node group.
+     * Returns a builder for a TaskTracker.
      *
-     * @param nodeGroup whose jobs it executes
-     * @return its settings
+     * @param nodeGroup the node group whose jobs it executes
+     * @return a builder with default settings
      */
     public static Builder builder(String nodeGroup) {
         return new Builder(nodeGroup);
     }
 
     /**
-     * Begins to take jobs. Its threads are daemons: {@link #run} or {@link #join} keep a program alive.
+     * Starts taking jobs and returns immediately. The TaskTracker uses daemon threads, so call {@link #run} or
+     * {@link #join} to keep the JVM alive.
      *
-     * @return this
+     * @return this TaskTracker
      */
     public TaskTracker start() {
-        tracking.start();
+        session.start();
         return this;
     }
 
     /**
-     * Closes it if it is still running, then starts it again with the same settings and identity.
+     * Closes the TaskTracker if it is still running, then starts it again with the same settings and identity.
      *
-     * @return this
+     * @return this TaskTracker
      */
     public synchronized TaskTracker restart() {
-        tracking.close();
-        tracking = new Tracking(tracking);
+        session.close();
+        session = new TaskTrackerSession(session);
         return start();
     }
 
     /**
-     * Takes jobs until it has ended.
+     * Starts the TaskTracker and blocks until it has stopped.
      *
-     * @throws RaftsmanException if the cluster refuses it for good, or {@linkplain Builder#blockedMax too many jobs are blocked}
-     * @throws InterruptedException if the thread is interrupted; the TaskTracker goes on
+     * @throws RaftsmanException if the cluster rejects it permanently, or
+     *     {@linkplain Builder#blockedMax too many jobs are blocked}
+     * @throws InterruptedException if the calling thread is interrupted; the TaskTracker keeps running
      */
     public void run() throws InterruptedException {
         start();
@@ -70,13 +73,14 @@ public final class TaskTracker implements AutoCloseable {
     }
 
     /**
-     * Waits until it has ended.
+     * Blocks until the TaskTracker has stopped.
      *
-     * @throws RaftsmanException if the cluster refused it for good, or {@linkplain Builder#blockedMax too many jobs are blocked}
-     * @throws InterruptedException if the thread is interrupted; the TaskTracker goes on
+     * @throws RaftsmanException if the cluster rejected it permanently, or
+     *     {@linkplain Builder#blockedMax too many jobs are blocked}
+     * @throws InterruptedException if the calling thread is interrupted; the TaskTracker keeps running
      */
     public void join() throws InterruptedException {
-        Tracking joined = tracking;
+        TaskTrackerSession joined = session;
         joined.join();
         if (joined.failure() != null) {
             throw joined.failure();
@@ -84,94 +88,106 @@ public final class TaskTracker implements AutoCloseable {
     }
 
     /**
-     * Waits until the cluster has answered it for the first time.
+     * Waits for the first response from the cluster.
      *
-     * @param timeout how long
-     * @return whether it has
-     * @throws InterruptedException if the thread is interrupted
+     * @param timeout the longest time to wait
+     * @return true if the cluster has responded
+     * @throws InterruptedException if the calling thread is interrupted
      */
     public boolean awaitSession(Duration timeout) throws InterruptedException {
-        return tracking.awaitSession(timeout);
+        return session.awaitSession(timeout);
     }
 
     /**
-     * Whether it is in touch with the cluster.
+     * Returns whether the TaskTracker is connected to the cluster.
      *
-     * @return false before the first answer, when it is cut off, and when it has failed or ended
+     * @return false before the first response, while the cluster is unreachable, and after a failure or shutdown
      */
     public boolean isConnected() {
-        return tracking.isConnected();
+        return session.isConnected();
     }
 
     /**
-     * Why it failed: the cluster refused it for good, or too many jobs are blocked.
+     * Returns the error that stopped the TaskTracker: a permanent rejection by the cluster, or too many blocked jobs.
      *
-     * @return null unless it failed
+     * @return the error, or null if the TaskTracker has not failed
      */
     public RaftsmanException failure() {
-        return tracking.failure();
+        return session.failure();
     }
 
     /**
-     * How many executions run now.
+     * Returns the number of running executions.
      *
-     * @return up to its slots, plus blocked jobs whose slots were replaced
+     * @return at most the concurrency, plus blocked jobs whose slots were replaced
      */
     public int running() {
-        return tracking.running();
+        return session.running();
     }
 
     /**
-     * Changes how many executions run at a time. What runs is never interrupted for it.
+     * Changes the maximum number of concurrent executions. Lowering it never interrupts running jobs.
      *
-     * @param slots 1 to 4,096; a number that an operator gave goes before it
+     * @param concurrency 1 to 4,096; a value set by an operator takes precedence
      */
-    public void slots(int slots) {
-        tracking.slots(checked(slots));
-    }
-
-    private static int checked(int slots) {
-        if (slots < 1 || slots > SLOTS_MAX) {
-            throw new SettingException("slots is " + slots + "; give 1 to " + SLOTS_MAX);
-        }
-        return slots;
+    public void concurrency(int concurrency) {
+        session.concurrency(validateConcurrency(concurrency));
     }
 
     /**
-     * Its name.
+     * Alias of {@link #concurrency}, for compatibility.
      *
-     * @return the host's name and the process's id unless told
+     * @param slots the concurrency
+     * @hidden
+     */
+    @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
+    public void slots(int slots) {
+        concurrency(slots);
+    }
+
+    private static int validateConcurrency(int concurrency) {
+        if (concurrency < 1 || concurrency > CONCURRENCY_MAX) {
+            throw new SettingException("invalid concurrency " + concurrency + "; use 1 to " + CONCURRENCY_MAX);
+        }
+        return concurrency;
+    }
+
+    /**
+     * Returns the TaskTracker's name in the cluster.
+     *
+     * @return the configured identity, or by default the host name and process id
      */
     public String identity() {
-        return tracking.identity();
+        return session.identity();
     }
 
     /**
-     * The node group whose jobs it executes.
+     * Returns the node group whose jobs the TaskTracker executes.
      *
-     * @return its name
+     * @return the group's name
      */
     public String nodeGroup() {
-        return tracking.nodeGroup();
+        return session.nodeGroup();
     }
 
     /**
-     * Takes nothing new, lets what runs end, reports it and leaves. What has not ended within the drain timeout is interrupted and runs
-     * elsewhere. A second call waits for the first.
+     * Shuts down gracefully: accepts no new jobs, waits for the running ones, reports their results and leaves the
+     * cluster. Jobs that are still running after the drain timeout are interrupted and run elsewhere. A concurrent call
+     * waits for the same shutdown.
      */
     @Override
     public void close() {
-        tracking.close();
+        session.close();
     }
 
-    /** The settings of a {@link TaskTracker}. */
+    /** Configures and creates a {@link TaskTracker}. */
     public static final class Builder {
         final String nodeGroup;
         final Map<String, JobRunner> runners = new LinkedHashMap<>();
         Access access = Access.fromEnvironment();
-        JobRunner otherRunner;
+        JobRunner fallbackRunner;
         String identity;
-        int slots = 4;
+        int concurrency = 4;
         Integer blockedMax;
         Path resultsDir;
         LogLevel bizLogLevel = LogLevel.DEBUG;
@@ -185,10 +201,10 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Names the JobTrackers.
+         * Sets the JobTracker addresses. Default: {@code RAFTSMAN_ADDR}, or {@code 127.0.0.1:5870} if that is not set.
          *
-         * @param addresses such as {@code n1:5870,n2:5870}
-         * @return this
+         * @param addresses a comma-separated list such as {@code n1:5870,n2:5870}
+         * @return this builder
          */
         public Builder addresses(String addresses) {
             access = access.addresses(addresses);
@@ -196,10 +212,10 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Says where the JobTrackers are and how to speak to them.
+         * Replaces all connection settings. Default: {@link Access#fromEnvironment}.
          *
-         * @param access addresses, TLS and token
-         * @return this
+         * @param access the addresses, TLS settings and token
+         * @return this builder
          */
         public Builder access(Access access) {
             this.access = Objects.requireNonNull(access, "access");
@@ -207,38 +223,39 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Executes jobs of a kind.
+         * Registers the runner for a job kind.
          *
-         * @param kind the payload's type
-         * @param runner one for all jobs of the kind, several at a time
-         * @return this
-         * @throws SettingException if the kind has a runner already
+         * @param kind the job kind
+         * @param runner called concurrently for all jobs of this kind
+         * @return this builder
+         * @throws SettingException if the kind already has a runner
          */
         public Builder runner(String kind, JobRunner runner) {
             if (runners.putIfAbsent(Objects.requireNonNull(kind, "kind"), Objects.requireNonNull(runner, "runner"))
                     != null) {
-                throw new SettingException("jobs of kind " + kind + " have a runner already");
+                throw new SettingException("kind " + kind + " already has a runner; register only one per kind");
             }
             return this;
         }
 
         /**
-         * Executes jobs of all kinds for which there is no other runner.
+         * Registers a fallback runner for all kinds that have no runner of their own. Default: none, so the TaskTracker
+         * receives only the registered kinds.
          *
-         * @param runner one for all jobs, several at a time
-         * @return this
+         * @param runner called concurrently for all such jobs
+         * @return this builder
          */
         public Builder runner(JobRunner runner) {
-            otherRunner = Objects.requireNonNull(runner, "runner");
+            fallbackRunner = Objects.requireNonNull(runner, "runner");
             return this;
         }
 
         /**
-         * Makes each method with {@link JobRunnerItem} the runner of its kinds.
+         * Registers each method that is annotated with {@link JobRunnerItem} as the runner for its kinds.
          *
-         * @param bean an object with such methods
-         * @return this
-         * @throws SettingException if it has none, or one that cannot be a runner
+         * @param bean an object with annotated methods
+         * @return this builder
+         * @throws SettingException if the object has no annotated method, or one is not a valid runner
          */
         public Builder runners(Object bean) {
             RunnerMethods.of(bean).forEach(this::runner);
@@ -246,13 +263,14 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Makes a method the runner of some kinds, whether or not it has {@link JobRunnerItem}: for frameworks that find methods themselves.
+         * Registers a method as the runner for some kinds, whether or not it is annotated. This is intended for
+         * frameworks that discover methods themselves.
          *
-         * @param bean whose method it is
-         * @param method takes and returns what {@link JobRunnerItem} says
-         * @param kinds the payloads' types
-         * @return this
-         * @throws SettingException if it cannot be a runner
+         * @param bean the object on which to invoke the method
+         * @param method a method with a signature that {@link JobRunnerItem} allows
+         * @param kinds the job kinds
+         * @return this builder
+         * @throws SettingException if the method is not a valid runner
          */
         public Builder runner(Object bean, Method method, String... kinds) {
             JobRunner runner = RunnerMethods.of(bean, method);
@@ -263,10 +281,12 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Names the TaskTracker. A second live process with the name is refused.
+         * Sets the TaskTracker's name, which should stay the same across restarts. The cluster rejects a second process
+         * with this name while the first is connected. Default: the identity stored in {@link #resultsDir}, or the host
+         * name and process id.
          *
-         * @param identity the same after a restart; the host's name and the process's id unless told
-         * @return this
+         * @param identity the name, or null for the default
+         * @return this builder
          */
         public Builder identity(String identity) {
             this.identity = identity;
@@ -274,36 +294,50 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Decides how many executions run at a time.
+         * Sets the maximum number of concurrent executions. Each one occupies a slot. Default: 4.
          *
-         * @param slots 1 to 4,096; 4 unless told
-         * @return this
+         * @param concurrency 1 to 4,096
+         * @return this builder
          */
-        public Builder slots(int slots) {
-            this.slots = checked(slots);
+        public Builder concurrency(int concurrency) {
+            this.concurrency = validateConcurrency(concurrency);
             return this;
         }
 
         /**
-         * Limits the jobs that stay blocked after their run timeout. Java cannot kill their threads, so their slots are replaced after about 30
-         * seconds. Beyond this limit the TaskTracker drains and fails with the reason {@code TOO_MANY_BLOCKED_JOBS}.
+         * Alias of {@link #concurrency}, for compatibility.
          *
-         * @param jobs 0 or more; default: the number of slots
-         * @return this
+         * @param slots the concurrency
+         * @return this builder
+         * @hidden
+         */
+        @SuppressWarnings("InvalidBlockTag") // Error Prone does not recognize @hidden.
+        public Builder slots(int slots) {
+            return concurrency(slots);
+        }
+
+        /**
+         * Limits the number of jobs that stay blocked after their run timeout. Java cannot kill their threads, so their
+         * slots are replaced after about 30 seconds. Beyond this limit the TaskTracker drains and fails with the reason
+         * {@code TOO_MANY_BLOCKED_JOBS}. Default: the concurrency.
+         *
+         * @param jobs 0 or more
+         * @return this builder
          */
         public Builder blockedMax(int jobs) {
             if (jobs < 0) {
-                throw new SettingException("blockedMax is " + jobs + "; give 0 or more");
+                throw new SettingException("invalid blockedMax " + jobs + "; use 0 or more");
             }
             this.blockedMax = jobs;
             return this;
         }
 
         /**
-         * Keeps each result on disk until the cluster has it, so that a restart does not run its job again. Give the {@link #identity} too.
+         * Stores each result on disk until the cluster acknowledges it, so that a restart does not run the job again.
+         * Also set {@link #identity}. Default: results are held only in memory.
          *
-         * @param directory for this TaskTracker alone; made if it is not there
-         * @return this
+         * @param directory a directory that only this TaskTracker uses, created if missing; null for the default
+         * @return this builder
          */
         public Builder resultsDir(Path directory) {
             this.resultsDir = directory;
@@ -311,10 +345,11 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Decides which lines go into the job log.
+         * Sets the minimum severity of lines that are written to the job log. Default: {@link LogLevel#DEBUG}, which
+         * writes all lines.
          *
-         * @param level this one and what is more serious; all unless told
-         * @return this
+         * @param level the minimum level
+         * @return this builder
          */
         public Builder bizLogLevel(LogLevel level) {
             this.bizLogLevel = Objects.requireNonNull(level, "level");
@@ -322,10 +357,10 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Decides how long what runs may take to end when the TaskTracker ends.
+         * Sets how long running jobs may take to finish during shutdown before they are interrupted. Default: 25 s.
          *
-         * @param timeout 25 s unless told
-         * @return this
+         * @param timeout the drain timeout
+         * @return this builder
          */
         public Builder drainTimeout(Duration timeout) {
             this.drainTimeout = Objects.requireNonNull(timeout, "timeout");
@@ -333,10 +368,10 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Decides whether the TaskTracker closes itself when the process is told to end.
+         * Sets whether a JVM shutdown hook closes the TaskTracker, for example on SIGTERM. Default: true.
          *
-         * @param stops true unless told; false where something else closes it, such as an application server
-         * @return this
+         * @param stops false if another component, such as an application server, closes it
+         * @return this builder
          */
         public Builder stopsWithProcess(boolean stops) {
             this.stopsWithProcess = stops;
@@ -344,10 +379,10 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Makes the threads that execute jobs.
+         * Sets the factory for the threads that execute jobs. Default: named daemon threads.
          *
-         * @param threads named daemon threads unless told
-         * @return this
+         * @param threads the thread factory, or null for the default
+         * @return this builder
          */
         public Builder threads(ThreadFactory threads) {
             this.threads = threads;
@@ -355,10 +390,10 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Hears when the cluster can be worked with and when it cannot.
+         * Sets a listener for changes of the cluster's leader and availability. Default: none.
          *
-         * @param listener called on a thread of the TaskTracker
-         * @return this
+         * @param listener called on one of the TaskTracker's threads
+         * @return this builder
          */
         public Builder leaderListener(LeaderListener listener) {
             this.leaderListener = listener;
@@ -366,20 +401,20 @@ public final class TaskTracker implements AutoCloseable {
         }
 
         /**
-         * Makes the TaskTracker. It takes nothing before it is started.
+         * Creates the TaskTracker without starting it.
          *
-         * @return to be started, and closed
-         * @throws SettingException if a setting is wrong, or there is no runner
+         * @return a TaskTracker, which the caller must start and close
+         * @throws SettingException if a setting is invalid or no runner is registered
          */
         public TaskTracker build() {
             return new TaskTracker(this);
         }
 
         /**
-         * Makes the TaskTracker and starts it.
+         * Creates and starts the TaskTracker.
          *
-         * @return to be closed
-         * @throws SettingException if a setting is wrong, or there is no runner
+         * @return a running TaskTracker, which the caller must close
+         * @throws SettingException if a setting is invalid or no runner is registered
          */
         public TaskTracker start() {
             return build().start();

@@ -3,25 +3,25 @@ package io.github.raftsman;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** Threads with a name, which keep no program alive. */
+/** Creates named daemon threads, which do not keep the JVM alive. */
 final class Threads {
     private Threads() {}
 
-    static Thread start(String name, Runnable work) {
-        Thread thread = new Thread(work, name);
+    static Thread start(String name, Runnable task) {
+        Thread thread = new Thread(task, name);
         thread.setDaemon(true);
         thread.start();
         return thread;
     }
 
-    /** Threads {@code name-1}, {@code name-2} and so on. */
+    /** Returns a factory for threads named {@code name-1}, {@code name-2} and so on. */
     static ThreadFactory numbered(String name) {
-        AtomicInteger made = new AtomicInteger();
+        AtomicInteger count = new AtomicInteger();
         ClassLoader loader = Thread.currentThread().getContextClassLoader();
-        return work -> {
-            Thread thread = new Thread(work, name + "-" + made.incrementAndGet());
+        return task -> {
+            Thread thread = new Thread(task, name + "-" + count.incrementAndGet());
             thread.setDaemon(true);
-            // That of the application that asked, whichever thread makes this one.
+            // Use the class loader of the code that created the factory, whichever thread calls it.
             thread.setContextClassLoader(loader);
             return thread;
         };

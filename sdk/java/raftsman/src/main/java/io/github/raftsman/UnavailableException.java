@@ -1,6 +1,6 @@
 package io.github.raftsman;
 
-/** No JobTracker answered, or none could take the call, until the client's patience was over. Call again later. */
+/** No JobTracker was reachable or able to accept the request within the request timeout. Retry later. */
 public final class UnavailableException extends RaftsmanException {
     private static final long serialVersionUID = 1L;
 

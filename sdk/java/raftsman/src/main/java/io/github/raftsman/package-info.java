@@ -1,9 +1,10 @@
 /**
- * Submit jobs to a Raftsman cluster, and execute them.
+ * Submits jobs to a Raftsman cluster and executes them.
  *
- * <p>{@link io.github.raftsman.JobClient} submits, waits, steers and hears how jobs ended; {@link io.github.raftsman.TaskTracker} executes what
- * {@link io.github.raftsman.JobRunner}s are registered for. Both are safe to share between threads, and both are to be closed.
+ * <p>{@link io.github.raftsman.JobClient} submits and manages jobs, waits for results and receives feedback.
+ * {@link io.github.raftsman.TaskTracker} executes jobs with the registered {@link io.github.raftsman.JobRunner}s. Both
+ * are thread-safe and must be closed.
  *
- * <p>Where the cluster is and how to speak to it is read from the environment unless it is told: {@link io.github.raftsman.Access}.
+ * <p>Addresses, TLS settings and the token come from the environment by default; see {@link io.github.raftsman.Access}.
  */
 package io.github.raftsman;

@@ -10,7 +10,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 class AddressTest {
     @Test
-    void addressesAreReadAsThePeopleWriteThem() {
+    void commonAddressFormsAreParsed() {
         assertEquals(
                 "[n1:5870, n2:1, 10.0.0.1:5870, [::1]:7, [fe80::1%eth0]:5870]",
                 Address.list("n1, http://n2:1/,10.0.0.1,,[::1]:7,fe80::1%eth0").toString());
@@ -19,7 +19,7 @@ class AddressTest {
 
     @ParameterizedTest
     @ValueSource(strings = {"", " , ", "n1:x", "n1:0", "n1:65536", "n1:5870:x", "n1/path", "n 1", "ftp://n1", "[::1"})
-    void whatIsNoneIsRefused(String text) {
+    void invalidAddressIsRejected(String text) {
         assertThrows(SettingException.class, () -> Address.list(text));
     }
 }

@@ -5,12 +5,12 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.raftsman.FakeJobTracker.Answer;
+import io.github.raftsman.FakeJobTracker.Response;
 import java.util.concurrent.Semaphore;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Jobs that ignore the interrupt after their run timeout. */
+/** Tests jobs that ignore the interrupt after their run timeout. */
 @Timeout(60)
 class BlockedJobsTest {
     private static final String TIMEOUT = ",\"run_timeout\":\"10ms\"";
@@ -22,7 +22,7 @@ class BlockedJobsTest {
                 TaskTracker tracker = TaskTracker.builder("trade")
                         .addresses(cluster.address())
                         .stopsWithProcess(false)
-                        .slots(1)
+                        .concurrency(1)
                         .runner("ping", job -> Result.success())
                         .runner("hang", job -> {
                             release.acquireUninterruptibly();
@@ -31,11 +31,14 @@ class BlockedJobsTest {
                         .build()) {
             cluster.on(
                     "POST /v1/poll",
-                    poll -> Answer.ok("{\"limits\":{\"terminate_grace\":\"10ms\"},"
+                    poll -> Response.ok("{\"limits\":{\"terminate_grace\":\"10ms\"},"
                             + cluster.poll(poll).body.substring(1)));
             tracker.start();
             cluster.push("1", "hang", TIMEOUT);
-            assertEquals("EXECUTE_FAILED", cluster.awaitResult().get("action"), "a retry would run beside it");
+            assertEquals(
+                    "EXECUTE_FAILED",
+                    cluster.awaitResult().get("action"),
+                    "a retry would run concurrently with the blocked thread");
             cluster.push("2", "ping", "");
             assertEquals("2", cluster.awaitResult().get("execution"));
             assertTrue(tracker.isConnected());

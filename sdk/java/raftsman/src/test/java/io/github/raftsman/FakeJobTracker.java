@@ -22,99 +22,100 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 import java.util.function.Predicate;
 
-/** A JobTracker that answers as a test wants it to. Unless told it has no jobs and takes everything. */
+/** A scriptable JobTracker for tests. By default it assigns no jobs and accepts every report. */
 final class FakeJobTracker implements AutoCloseable {
     private static final long SECONDS = 20;
 
-    final BlockingQueue<Asked> asked = new LinkedBlockingQueue<>();
+    final BlockingQueue<RecordedRequest> requests = new LinkedBlockingQueue<>();
 
     private final HttpServer server;
     private final ExecutorService threads = Executors.newCachedThreadPool();
-    private final Map<String, Function<Asked, Answer>> answers = Collections.synchronizedMap(new HashMap<>());
-    /** What polls are to be told until they name it. */
+    private final Map<String, Function<RecordedRequest, Response>> handlers =
+            Collections.synchronizedMap(new HashMap<>());
+    /** Jobs that are included in each poll response until a poll lists them. */
     private final Map<String, String> jobs = Collections.synchronizedMap(new LinkedHashMap<>());
 
     private final Map<String, String> stops = Collections.synchronizedMap(new LinkedHashMap<>());
     volatile String stopWorkingAfter = "7s";
     volatile String drain = "";
 
-    static final class Asked {
-        final String call;
+    static final class RecordedRequest {
+        final String route;
         final String key;
         final String authorization;
         final Map<String, Object> body;
 
-        Asked(String call, String key, String authorization, String body) {
-            this.call = call;
+        RecordedRequest(String route, String key, String authorization, String body) {
+            this.route = route;
             this.key = key;
             this.authorization = authorization;
             this.body = body.isEmpty() ? Collections.emptyMap() : Json.read(body);
         }
 
-        boolean names(String list, String execution) {
-            Object named = body.get(list);
-            return named instanceof List && ((List<?>) named).contains(execution);
+        boolean lists(String list, String execution) {
+            Object values = body.get(list);
+            return values instanceof List && ((List<?>) values).contains(execution);
         }
 
         @Override
         public String toString() {
-            return call + " " + Json.write(body);
+            return route + " " + Json.write(body);
         }
     }
 
-    static final class Answer {
+    static final class Response {
         final int status;
         final String body;
         final Map<String, String> headers = new HashMap<>();
 
-        Answer(int status, String body) {
+        Response(int status, String body) {
             this.status = status;
             this.body = body;
         }
 
-        Answer with(String header, String value) {
+        Response with(String header, String value) {
             headers.put(header, value);
             return this;
         }
 
-        static Answer ok(String body) {
-            return new Answer(200, body);
+        static Response ok(String body) {
+            return new Response(200, body);
         }
 
-        /** As a JobTracker says that something went wrong. */
-        static Answer error(int status, String reason, boolean isRetryable) {
+        /** Builds an error response in the JobTracker's format. */
+        static Response error(int status, String reason, boolean isRetryable) {
             String detail = "{\"@type\":\"type.googleapis.com/google.rpc.ErrorInfo\",\"reason\":\"" + reason
                     + "\",\"metadata\":{\"retryable\":\"" + isRetryable + "\"}}";
-            return new Answer(
+            return new Response(
                     status,
-                    "{\"error\":{\"code\":" + status + ",\"message\":\"as the test wants it\",\"details\":[" + detail
+                    "{\"error\":{\"code\":" + status + ",\"message\":\"scripted error\",\"details\":[" + detail
                             + "]}}");
         }
     }
 
     FakeJobTracker() throws IOException {
         server = HttpServer.create(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0), 0);
-        server.createContext("/", this::answer);
+        server.createContext("/", this::handle);
         server.setExecutor(threads);
         server.start();
         on("POST /v1/poll", this::poll);
         on("POST /v1/complete", this::complete);
-        on("POST /v1/report", any -> Answer.ok("{}"));
-        on("POST /v1/return", any -> Answer.ok("{}"));
+        on("POST /v1/report", any -> Response.ok("{}"));
+        on("POST /v1/return", any -> Response.ok("{}"));
     }
 
     String address() {
         return "127.0.0.1:" + server.getAddress().getPort();
     }
 
-    /** Answers a call; null breaks the connection. */
-    void on(String call, Function<Asked, Answer> answer) {
-        answers.put(call, answer);
+    /** Sets the handler for a method and path. A handler that returns null drops the connection. */
+    void on(String route, Function<RecordedRequest, Response> handler) {
+        handlers.put(route, handler);
     }
 
-    void push(String execution, String kind, String more) {
+    void push(String execution, String kind, String extraFields) {
         String job = "{\"execution\":\"" + execution + "\",\"run_id\":\"" + execution + ".0/0\",\"kind\":\"" + kind
-                + "\"" + more + "}";
+                + "\"" + extraFields + "}";
         jobs.put(execution, job);
     }
 
@@ -122,21 +123,21 @@ final class FakeJobTracker implements AutoCloseable {
         stops.put(execution, "{\"execution\":\"" + execution + "\",\"reason\":\"" + reason + "\"}");
     }
 
-    private void answer(HttpExchange exchange) throws IOException {
-        String call = exchange.getRequestMethod() + " " + exchange.getRequestURI();
+    private void handle(HttpExchange exchange) throws IOException {
+        String route = exchange.getRequestMethod() + " " + exchange.getRequestURI();
         String key = exchange.getRequestHeaders().getFirst("idempotency-key");
-        Asked request = new Asked(
-                call, key, exchange.getRequestHeaders().getFirst("authorization"), read(exchange.getRequestBody()));
-        asked.add(request);
-        Answer answer = answers.getOrDefault(call, any -> Answer.error(404, "PATH_UNKNOWN", false))
+        RecordedRequest request = new RecordedRequest(
+                route, key, exchange.getRequestHeaders().getFirst("authorization"), read(exchange.getRequestBody()));
+        requests.add(request);
+        Response response = handlers.getOrDefault(route, any -> Response.error(404, "PATH_UNKNOWN", false))
                 .apply(request);
-        if (answer == null) {
+        if (response == null) {
             exchange.close();
             return;
         }
-        byte[] body = answer.body.getBytes(StandardCharsets.UTF_8);
-        answer.headers.forEach((name, value) -> exchange.getResponseHeaders().add(name, value));
-        exchange.sendResponseHeaders(answer.status, body.length == 0 ? -1 : body.length);
+        byte[] body = response.body.getBytes(StandardCharsets.UTF_8);
+        response.headers.forEach((name, value) -> exchange.getResponseHeaders().add(name, value));
+        exchange.sendResponseHeaders(response.status, body.length == 0 ? -1 : body.length);
         exchange.getResponseBody().write(body);
         exchange.close();
     }
@@ -149,18 +150,18 @@ final class FakeJobTracker implements AutoCloseable {
         return new String(all.toByteArray(), StandardCharsets.UTF_8);
     }
 
-    Answer poll(Asked poll) {
-        jobs.keySet().removeIf(execution -> poll.names("running", execution) || poll.names("owed", execution));
-        List<String> told = new ArrayList<>(jobs.values());
+    Response poll(RecordedRequest poll) {
+        jobs.keySet().removeIf(execution -> poll.lists("running", execution) || poll.lists("owed", execution));
+        List<String> pushed = new ArrayList<>(jobs.values());
         List<String> stopped = new ArrayList<>(stops.values());
-        if (told.isEmpty() && stopped.isEmpty()) {
+        if (pushed.isEmpty() && stopped.isEmpty()) {
             pause();
         }
-        return Answer.ok("{\"session_id\":\"1.0\",\"stop_working_after\":\"" + stopWorkingAfter + "\",\"jobs\":["
-                + String.join(",", told) + "],\"stop\":[" + String.join(",", stopped) + "]" + drain + "}");
+        return Response.ok("{\"session_id\":\"1.0\",\"stop_working_after\":\"" + stopWorkingAfter + "\",\"jobs\":["
+                + String.join(",", pushed) + "],\"stop\":[" + String.join(",", stopped) + "]" + drain + "}");
     }
 
-    /** A JobTracker waits for news; so short that no test waits for it. */
+    /** Simulates the long poll's wait, briefly enough not to slow the tests. */
     private static void pause() {
         try {
             TimeUnit.MILLISECONDS.sleep(5);
@@ -169,34 +170,35 @@ final class FakeJobTracker implements AutoCloseable {
         }
     }
 
-    Answer complete(Asked complete) {
-        List<String> answers = new ArrayList<>();
+    Response complete(RecordedRequest complete) {
+        List<String> outcomes = new ArrayList<>();
         for (Map<String, Object> result : Json.objects(complete.body, "results")) {
             stops.remove(Json.text(result, "execution", ""));
-            answers.add("{\"execution\":\"" + result.get("execution") + "\",\"outcome\":\"ACCEPTED\"}");
+            outcomes.add("{\"execution\":\"" + result.get("execution") + "\",\"outcome\":\"ACCEPTED\"}");
         }
-        return Answer.ok("{\"answers\":[" + String.join(",", answers) + "]}");
+        return Response.ok("{\"answers\":[" + String.join(",", outcomes) + "]}");
     }
 
-    /** The next call that is so; what came before it is forgotten. */
-    Asked await(Predicate<Asked> isSo) throws InterruptedException {
-        long until = Clock.in(java.time.Duration.ofSeconds(SECONDS));
+    /** Returns the next request that matches, discarding the requests before it. */
+    RecordedRequest await(Predicate<RecordedRequest> matches) throws InterruptedException {
+        long deadline = MonotonicClock.deadlineAfter(java.time.Duration.ofSeconds(SECONDS));
         while (true) {
-            Asked next = asked.poll(Clock.until(until).toMillis(), TimeUnit.MILLISECONDS);
+            RecordedRequest next =
+                    requests.poll(MonotonicClock.remaining(deadline).toMillis(), TimeUnit.MILLISECONDS);
             if (next == null) {
-                throw new AssertionError("no such call came");
+                throw new AssertionError("no matching request arrived");
             }
-            if (isSo.test(next)) {
+            if (matches.test(next)) {
                 return next;
             }
         }
     }
 
-    Asked await(String call) throws InterruptedException {
-        return await(asked -> asked.call.equals("POST /v1/" + call));
+    RecordedRequest await(String route) throws InterruptedException {
+        return await(request -> request.route.equals("POST /v1/" + route));
     }
 
-    /** The next result. */
+    /** Waits for the next reported result. */
     Map<String, Object> awaitResult() throws InterruptedException {
         return Json.objects(await("complete").body, "results").get(0);
     }

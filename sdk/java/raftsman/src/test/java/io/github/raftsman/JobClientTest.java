@@ -6,8 +6,8 @@ import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.raftsman.FakeJobTracker.Answer;
-import io.github.raftsman.FakeJobTracker.Asked;
+import io.github.raftsman.FakeJobTracker.RecordedRequest;
+import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -20,7 +20,8 @@ import org.junit.jupiter.api.Test;
 
 class JobClientTest {
     private static final String SUBMIT = "POST /v1/jobs";
-    private static final Answer ACCEPTED = Answer.ok("{\"job_id\":\"42.0\",\"outcome\":\"ACCEPTED\",\"revision\":1}");
+    private static final Response ACCEPTED =
+            Response.ok("{\"job_id\":\"42.0\",\"outcome\":\"ACCEPTED\",\"revision\":1}");
 
     private FakeJobTracker one;
     private FakeJobTracker other;
@@ -32,7 +33,7 @@ class JobClientTest {
         other = new FakeJobTracker();
         client = JobClient.builder()
                 .addresses(one.address() + "," + other.address())
-                .patience(Duration.ofSeconds(10))
+                .requestTimeout(Duration.ofSeconds(10))
                 .build();
     }
 
@@ -43,13 +44,15 @@ class JobClientTest {
         other.close();
     }
 
-    /** Both answer so, one after the other. */
-    private void answer(String call, Answer... answers) {
-        Deque<Answer> left = new ArrayDeque<>(Arrays.asList(answers));
+    /**
+     * Scripts one sequence of responses for both JobTrackers. The last one repeats, and status 0 drops the connection.
+     */
+    private void respondWith(String call, Response... responses) {
+        Deque<Response> remaining = new ArrayDeque<>(Arrays.asList(responses));
         for (FakeJobTracker jobTracker : Arrays.asList(one, other)) {
             jobTracker.on(call, any -> {
-                synchronized (left) {
-                    Answer next = left.size() > 1 ? left.remove() : left.peek();
+                synchronized (remaining) {
+                    Response next = remaining.size() > 1 ? remaining.remove() : remaining.peek();
                     return next.status == 0 ? null : next;
                 }
             });
@@ -57,124 +60,142 @@ class JobClientTest {
     }
 
     @Test
-    void aSubmitReportsAnUnchangedJob() {
+    void submitReportsUnchangedJob() {
         String replaced = "{\"job_id\":\"1.0\",\"outcome\":\"REPLACED\"";
-        answer("POST /v1/jobs", Answer.ok(replaced + ",\"unchanged\":true}"), Answer.ok(replaced + "}"));
+        respondWith("POST /v1/jobs", Response.ok(replaced + ",\"unchanged\":true}"), Response.ok(replaced + "}"));
         assertTrue(client.submit(Job.of("k")).isUnchanged());
         assertFalse(client.submit(Job.of("k")).isUnchanged());
     }
 
     @Test
-    void aCallIsRepeatedUnchangedAtTheNextJobTrackerUntilItIsAnswered() throws InterruptedException {
-        Answer broken = new Answer(0, "");
-        answer(
+    void requestIsRetriedUnchangedOnTheNextJobTracker() throws InterruptedException {
+        Response broken = new Response(0, "");
+        respondWith(
                 SUBMIT,
                 broken,
-                Answer.error(503, "NO_LEADER", true),
-                Answer.error(504, "DEADLINE_EXCEEDED", true),
+                Response.error(503, "NO_LEADER", true),
+                Response.error(504, "DEADLINE_EXCEEDED", true),
                 ACCEPTED);
         SubmittedJob job = client.submit(Job.of("k").payload("订单"));
         assertEquals("42.0", job.jobId());
         assertEquals(Outcome.ACCEPTED, job.outcome());
-        List<Asked> all = Arrays.asList(
+        List<RecordedRequest> all = Arrays.asList(
                 one.await(any -> true), other.await(any -> true), one.await(any -> true), other.await(any -> true));
-        for (Asked each : all) {
+        for (RecordedRequest each : all) {
             assertEquals(all.get(0).key, each.key);
             assertEquals(all.get(0).body, each.body);
         }
         client.submit(Job.of("k"));
-        Asked next = one.asked.isEmpty() ? other.await(any -> true) : one.await(any -> true);
+        RecordedRequest next = one.requests.isEmpty() ? other.await(any -> true) : one.await(any -> true);
         assertNotEquals(all.get(0).key, next.key);
     }
 
     @Test
-    void whoIsBusySaysWhenToComeAgain() {
-        answer(SUBMIT, Answer.error(429, "BUSY", true).with("Retry-After", "1"), ACCEPTED);
-        long began = Clock.now();
+    void retryAfterHeaderIsHonored() {
+        respondWith(SUBMIT, Response.error(429, "BUSY", true).with("Retry-After", "1"), ACCEPTED);
+        long start = MonotonicClock.now();
         client.submit(Job.of("k"));
-        assertTrue(Clock.now() - began >= 1_000_000_000L);
+        assertTrue(MonotonicClock.now() - start >= 1_000_000_000L);
     }
 
     @Test
-    void whatIsFinalIsAskedOnceAndSaysWhatToDo() {
+    void permanentErrorIsNotRetriedAndIncludesTheFix() {
         String violation =
                 "{\"@type\":\"x\",\"field_violations\":[{\"field\":\"cron.expression\",\"description\":\"has 3 fields; give 6\"}]}";
-        answer(
+        respondWith(
                 SUBMIT,
-                new Answer(
+                new Response(
                         400,
-                        "{\"error\":{\"message\":\"the job is wrong\",\"details\":[{\"reason\":\"INVALID_ARGUMENT\"},"
+                        "{\"error\":{\"message\":\"invalid job\",\"details\":[{\"reason\":\"INVALID_ARGUMENT\"},"
                                 + violation + "]}}"));
-        InvalidRequestException wrong = assertThrows(InvalidRequestException.class, () -> client.submit(Job.of("k")));
-        assertEquals("has 3 fields; give 6", wrong.fieldViolations().get("cron.expression"));
-        assertEquals("the job is wrong; cron.expression has 3 fields; give 6 (INVALID_ARGUMENT)", wrong.getMessage());
-        assertFalse(wrong.maybeDone());
-        assertEquals(1, one.asked.size() + other.asked.size());
-        answer(SUBMIT, Answer.error(409, "JOB_EXISTS", false));
+        InvalidRequestException error = assertThrows(InvalidRequestException.class, () -> client.submit(Job.of("k")));
+        assertEquals("has 3 fields; give 6", error.fieldViolations().get("cron.expression"));
+        assertEquals("invalid job; cron.expression has 3 fields; give 6 (INVALID_ARGUMENT)", error.getMessage());
+        assertFalse(error.maybeDone());
+        assertEquals(1, one.requests.size() + other.requests.size());
+        respondWith(SUBMIT, Response.error(409, "JOB_EXISTS", false));
         assertThrows(ConflictException.class, () -> client.submit(Job.of("k")));
-        answer(SUBMIT, Answer.error(401, "UNAUTHENTICATED", false));
+        respondWith(SUBMIT, Response.error(401, "UNAUTHENTICATED", false));
         assertTrue(assertThrows(AccessException.class, () -> client.submit(Job.of("k")))
                 .getMessage()
                 .contains("RAFTSMAN_TOKEN_FILE"));
     }
 
     @Test
-    void afterItsPatienceACallSaysWhetherItMayHaveBeenDone() {
+    void timedOutRequestReportsWhetherItMayHaveBeenApplied() {
         one.close();
         other.close();
         String addresses = one.address() + "," + other.address();
-        try (JobClient hasty = JobClient.builder()
+        try (JobClient shortTimeoutClient = JobClient.builder()
                 .addresses(addresses)
-                .patience(Duration.ofMillis(300))
+                .requestTimeout(Duration.ofMillis(300))
                 .build()) {
-            UnavailableException nobody = assertThrows(UnavailableException.class, () -> hasty.submit(Job.of("k")));
-            assertFalse(nobody.maybeDone());
-            assertTrue(nobody.isRetryable());
-            assertTrue(nobody.getMessage().contains("RAFTSMAN_ADDR"), nobody.getMessage());
+            UnavailableException error =
+                    assertThrows(UnavailableException.class, () -> shortTimeoutClient.submit(Job.of("k")));
+            assertFalse(error.maybeDone());
+            assertTrue(error.isRetryable());
+            assertTrue(error.getMessage().contains("RAFTSMAN_ADDR"), error.getMessage());
         }
     }
 
     @Test
-    void anActOnNothingIsNoError() {
-        answer("POST /v1/groups/a%20b/tasks/a%2Fb%E8%AE%A2/cancel", Answer.ok("{\"outcome\":\"CANCEL_REQUESTED\"}"));
+    void requestTimeoutAndItsAliasLimitRetries() {
+        // The default timeout of 30 s would wait for the retry, which succeeds.
+        Duration timeout = Duration.ofMillis(300);
+        for (JobClient.Builder builder : Arrays.asList(
+                JobClient.builder().requestTimeout(timeout), JobClient.builder().patience(timeout))) {
+            respondWith(SUBMIT, Response.error(429, "BUSY", true).with("Retry-After", "2"), ACCEPTED);
+            try (JobClient shortTimeoutClient = builder.addresses(one.address()).build()) {
+                UnavailableException error =
+                        assertThrows(UnavailableException.class, () -> shortTimeoutClient.submit(Job.of("k")));
+                assertEquals("BUSY", error.reason());
+            }
+        }
+    }
+
+    @Test
+    void operationOnMissingRunReturnsNotFound() {
+        respondWith(
+                "POST /v1/groups/a%20b/tasks/a%2Fb%E8%AE%A2/cancel", Response.ok("{\"outcome\":\"CANCEL_REQUESTED\"}"));
         assertEquals(Outcome.CANCEL_REQUESTED, client.task("a b", "a/b订").cancel());
-        answer("POST /v1/jobs/1.0/runs/3/terminate", Answer.error(404, "RUN_NOT_FOUND", false));
+        respondWith("POST /v1/jobs/1.0/runs/3/terminate", Response.error(404, "RUN_NOT_FOUND", false));
         assertEquals(Outcome.NOT_FOUND, client.terminate("1.0/3", "too old"));
     }
 
     @Test
-    void aJobIsWaitedForUntilItHasEnded() {
+    void resultWaitsUntilTheJobFinishes() {
         String path = "GET /v1/jobs/42.0/result?timeout=";
-        answer(
+        respondWith(
                 path + "4000ms",
-                Answer.ok("{\"state\":\"EXECUTING\"}"),
-                Answer.ok("{\"done\":true,\"state\":\"DEAD\",\"run\":{\"result\":[1],\"error\":\"why\"}}"));
+                Response.ok("{\"state\":\"EXECUTING\"}"),
+                Response.ok("{\"done\":true,\"state\":\"DEAD\",\"run\":{\"result\":[1],\"error\":\"why\"}}"));
         JobResult result = client.job("42.0").result();
         assertEquals(JobState.DEAD, result.state());
         assertEquals("[1]", result.text());
         assertTrue(assertThrows(JobFailedException.class, result::orThrow)
                 .getMessage()
                 .startsWith("job 42.0 ended as DEAD: why"));
-        answer(path + "0ms", Answer.ok("{\"state\":\"READY\"}"));
+        respondWith(path + "0ms", Response.ok("{\"state\":\"READY\"}"));
         assertThrows(JobTimeoutException.class, () -> client.job("42.0").result(Duration.ZERO));
     }
 
     @Test
-    void eachJobOfABatchHasItsOwnAnswer() {
-        String refused =
+    void eachJobInABatchHasItsOwnOutcome() {
+        String rejected =
                 "{\"outcome\":\"REFUSED\",\"refusal\":{\"reason\":\"INVALID_ARGUMENT\",\"violations\":[{\"field\":\"kind\",\"problem\":\"is empty\"}]}}";
-        answer(
+        respondWith(
                 "POST /v1/jobs/batch",
-                Answer.ok("{\"results\":[{\"job_id\":\"42.0\",\"outcome\":\"EXISTS\"}," + refused + "]}"));
+                Response.ok("{\"results\":[{\"job_id\":\"42.0\",\"outcome\":\"EXISTS\"}," + rejected + "]}"));
         List<SubmittedJob> jobs = client.submitAll(Arrays.asList(Job.of("k"), Job.of("")));
         assertEquals(Outcome.EXISTS, jobs.get(0).outcome());
         assertEquals(Outcome.REFUSED, jobs.get(1).outcome());
-        assertEquals("is empty", jobs.get(1).refusal().fieldViolations().get("kind"));
+        assertEquals("is empty", jobs.get(1).rejection().fieldViolations().get("kind"));
+        assertEquals(jobs.get(1).rejection(), jobs.get(1).refusal(), "the alias returns the same error");
         assertThrows(InvalidRequestException.class, () -> jobs.get(1).jobId());
     }
 
     @Test
-    void aWrongSettingIsToldBeforeAnybodyIsCalled() {
+    void invalidSettingFailsBeforeAnyRequest() {
         assertThrows(SettingException.class, () -> JobClient.connect("n1:5870:x"));
         assertThrows(SettingException.class, () -> JobClient.connect(" , "));
         Access off = Access.fromEnvironment().addresses("https://n1").tls(Access.TlsMode.OFF);

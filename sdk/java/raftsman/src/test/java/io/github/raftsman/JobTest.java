@@ -11,7 +11,7 @@ import org.junit.jupiter.api.Test;
 
 class JobTest {
     @Test
-    void aJobIsATemplateThatNeverChanges() {
+    void settersDoNotModifyTheOriginal() {
         Job template = Job.of("order.ship").nodeGroup("trade").param("a", "1");
         Job one = template.taskId("ship-1").param("b", "2");
         assertEquals("{\"kind\":\"order.ship\",\"node_group\":\"trade\",\"params\":{\"a\":\"1\"}}", template.toJson());
@@ -20,7 +20,7 @@ class JobTest {
     }
 
     @Test
-    void eachFieldIsSaidInTheWordsOfTheApi() {
+    void fieldsUseTheHttpApiNames() {
         Job job = Job.of("k")
                 .cron("0 0 2 * * ?", ZoneId.of("Asia/Shanghai"), DstRule.SKIP_SECOND)
                 .retries(3)
@@ -36,7 +36,7 @@ class JobTest {
     }
 
     @Test
-    void theLastScheduleAndTheLastPayloadCount() {
+    void lastScheduleAndLastPayloadWin() {
         Job job = Job.of("k")
                 .cron("@hourly")
                 .triggerTime(Instant.EPOCH)

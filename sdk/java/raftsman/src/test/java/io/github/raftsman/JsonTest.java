@@ -18,13 +18,13 @@ import org.junit.jupiter.params.provider.ValueSource;
 class JsonTest {
     @ParameterizedTest
     @ValueSource(strings = {"", "订单-7 🚚", "\"\\\b\f\n\r\t\u0000\u001f\u007f", "</script>\u2028"})
-    void aTextReadsBackAsItWas(String text) {
+    void stringRoundTrips(String text) {
         assertEquals(
                 text, Json.read(Json.write(Collections.singletonMap("a", text))).get("a"));
     }
 
     @Test
-    void valuesAreReadAsTheyAreMeant() {
+    void allValueTypesAreParsed() {
         Map<String, Object> read = Json.read(
                 " {\"a\" : [1, -2.5e1, true, null, {}], \"b\": \"\\u8ba2\\uD83D\\uDE9A\\/\", \"n\": 18446744073709551615} ");
         assertEquals(Arrays.asList(1L, -25.0, true, null, Collections.emptyMap()), read.get("a"));
@@ -47,18 +47,18 @@ class JsonTest {
                 "{\"a\":truth}",
                 "{'a':1}"
             })
-    void whatIsNoObjectIsRefused(String json) {
+    void malformedObjectIsRejected(String json) {
         assertThrows(IllegalArgumentException.class, () -> Json.read(json));
     }
 
     @Test
-    void whatIsNestedTooDeepIsRefusedAndEndsNoProcess() {
+    void deepNestingIsRejectedWithoutStackOverflow() {
         String deep = String.join("", Collections.nCopies(100_000, "["));
         assertThrows(IllegalArgumentException.class, () -> Json.read("{\"a\":" + deep));
     }
 
     @Test
-    void payloadsAreTheBytesThatWereSubmitted() {
+    void payloadBytesArePreserved() {
         assertEquals(
                 "{\"id\":1.0000000000000000000001,\"a\":[\"}\"]}",
                 payload("{\"payload\":{\"id\":1.0000000000000000000001,\"a\":[\"}\"]},\"b\":1}"));
@@ -75,16 +75,16 @@ class JsonTest {
     }
 
     @Test
-    void timesAndSpansAreThoseOfTheApi() {
+    void timesAndDurationsUseTheApiFormats() {
         assertEquals("2031-04-05T06:07:08.009Z", Json.time(Instant.parse("2031-04-05T06:07:08.009123Z")));
         assertEquals(
                 Instant.parse("2031-04-05T06:07:08.009Z"),
                 Json.instant(Json.read("{\"a\":\"2031-04-05T08:07:08.009+02:00\"}"), "a"));
-        assertEquals("1ms", Json.span(Duration.ofNanos(1)));
-        assertEquals("90000ms", Json.span(Duration.ofSeconds(90)));
-        assertEquals(Duration.ofMillis(1_500), Json.span(Json.read("{\"a\":\"1.5s\"}"), "a"));
-        assertEquals(Duration.ofMillis(250), Json.span(Json.read("{\"a\":\"250ms\"}"), "a"));
-        assertEquals(Duration.ofMinutes(90), Json.span(Json.read("{\"a\":\"1h30m\"}"), "a"));
-        assertThrows(IllegalArgumentException.class, () -> Json.span(Json.read("{\"a\":\"7\"}"), "a"));
+        assertEquals("1ms", Json.duration(Duration.ofNanos(1)));
+        assertEquals("90000ms", Json.duration(Duration.ofSeconds(90)));
+        assertEquals(Duration.ofMillis(1_500), Json.duration(Json.read("{\"a\":\"1.5s\"}"), "a"));
+        assertEquals(Duration.ofMillis(250), Json.duration(Json.read("{\"a\":\"250ms\"}"), "a"));
+        assertEquals(Duration.ofMinutes(90), Json.duration(Json.read("{\"a\":\"1h30m\"}"), "a"));
+        assertThrows(IllegalArgumentException.class, () -> Json.duration(Json.read("{\"a\":\"7\"}"), "a"));
     }
 }

@@ -31,7 +31,7 @@ class RunnerMethodsTest {
         }
     }
 
-    static class Wrong {
+    static class InvalidReturnType {
         @JobRunnerItem("wrong")
         public int wrong() {
             return 1;
@@ -54,12 +54,12 @@ class RunnerMethodsTest {
     }
 
     @Test
-    void whatCannotBeARunnerIsRefusedWithWhatWouldBeRight() {
+    void invalidRunnerIsRejectedWithTheAllowedSignatures() {
         assertEquals(
                 true,
-                assertThrows(SettingException.class, () -> RunnerMethods.of(new Wrong()))
+                assertThrows(SettingException.class, () -> RunnerMethods.of(new InvalidReturnType()))
                         .getMessage()
-                        .endsWith("returns a Result, a String, a byte[] or nothing"));
+                        .endsWith("returns a Result, a String, a byte[] or void"));
         assertThrows(SettingException.class, () -> RunnerMethods.of(new Object()));
     }
 }

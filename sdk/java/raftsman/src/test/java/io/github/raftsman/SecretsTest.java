@@ -16,7 +16,7 @@ import org.junit.jupiter.api.condition.DisabledOnOs;
 import org.junit.jupiter.api.condition.OS;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Stored results are private, and tokens are never printed. */
+/** Tests that stored results are private and that tokens are never printed. */
 class SecretsTest {
     private static final String SECRET = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
@@ -28,9 +28,9 @@ class SecretsTest {
         Files.setPosixFilePermissions(existing, PosixFilePermissions.fromString("rwxr-xr-x"));
         Files.setPosixFilePermissions(result, PosixFilePermissions.fromString("rw-r--r--"));
         for (Path directory : new Path[] {existing, parent.resolve("new/results")}) {
-            try (Kept store = Kept.in(directory)) {
+            try (ResultStore store = ResultStore.open(directory)) {
                 store.identity("w1");
-                store.add(Ended.ofEarlierProcess("{\"completed\":{\"execution\":\"2\"}}"));
+                store.add(Completion.restore("{\"completed\":{\"execution\":\"2\"}}"));
             }
             assertEquals("rwx------", mode(directory));
             for (String file : new String[] {"lock", "identity", "2.result.json"}) {

@@ -7,8 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.github.raftsman.FakeJobTracker.Answer;
-import io.github.raftsman.FakeJobTracker.Asked;
+import io.github.raftsman.FakeJobTracker.RecordedRequest;
+import io.github.raftsman.FakeJobTracker.Response;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -56,24 +56,24 @@ class TaskTrackerTest {
         tracker = builder().runner("k", runner).start();
     }
 
-    private static boolean isPoll(Asked asked) {
-        return asked.call.equals("POST /v1/poll");
+    private static boolean isPoll(RecordedRequest request) {
+        return request.route.equals("POST /v1/poll");
     }
 
     @Test
-    void anExecutionBeginsOnceIsNamedWhileItRunsAndIsToldWhenItHasEnded() throws InterruptedException {
-        AtomicInteger begun = new AtomicInteger();
+    void executionStartsOnceIsListedInPollsAndIsReported() throws InterruptedException {
+        AtomicInteger starts = new AtomicInteger();
         CountDownLatch mayEnd = new CountDownLatch(1);
         jobTracker.push("7", "k", ",\"params\":{\"who\":\"安\"},\"payload\":[1, 2],\"attempt\":2");
         run(job -> {
-            begun.incrementAndGet();
+            starts.incrementAndGet();
             mayEnd.await();
             return Result.success("hello " + job.param("who") + job.payloadText() + job.attempt() + job.fencingToken());
         });
-        Asked named = jobTracker.await(asked -> isPoll(asked) && asked.names("running", "7"));
-        // An answer that was under way names it once more.
+        RecordedRequest firstPoll = jobTracker.await(request -> isPoll(request) && request.lists("running", "7"));
+        // A response that was already in flight delivers the execution again.
         jobTracker.push("7", "k", "");
-        Asked later = jobTracker.await(JobTrackerPolls.after(named));
+        RecordedRequest later = jobTracker.await(PollOrder.after(firstPoll));
         assertEquals("[\"k\"]", Json.write(later.body.get("kinds")));
         assertEquals(4L, later.body.get("capacity"));
         mayEnd.countDown();
@@ -84,38 +84,56 @@ class TaskTrackerTest {
         jobTracker.push("7", "k", "");
         jobTracker.push("8", "k", "");
         jobTracker.awaitResult();
-        assertEquals(2, begun.get());
+        assertEquals(2, starts.get());
     }
 
-    /** Polls in their order. */
-    private static final class JobTrackerPolls {
-        static java.util.function.Predicate<Asked> after(Asked poll) {
-            return asked -> isPoll(asked)
-                    && Json.number(asked.body, "poll_number", 0) > Json.number(poll.body, "poll_number", 0);
+    /** Predicates on the order of polls. */
+    private static final class PollOrder {
+        static java.util.function.Predicate<RecordedRequest> after(RecordedRequest poll) {
+            return request -> isPoll(request)
+                    && Json.number(request.body, "poll_number", 0) > Json.number(poll.body, "poll_number", 0);
         }
     }
 
     @Test
-    void eachOutcomeIsToldAsItIs() throws InterruptedException {
+    void concurrencyAndItsAliasSetThePollCapacity() throws InterruptedException {
+        tracker = builder().concurrency(2).runner(job -> null).start();
+        awaitCapacity(2);
+        tracker.concurrency(3);
+        awaitCapacity(3);
+        tracker.close();
+
+        tracker = builder().slots(5).runner(job -> null).start();
+        awaitCapacity(5);
+        tracker.slots(6);
+        awaitCapacity(6);
+    }
+
+    private void awaitCapacity(long capacity) throws InterruptedException {
+        jobTracker.await(request -> isPoll(request) && Json.number(request.body, "capacity", 0) == capacity);
+    }
+
+    @Test
+    void everyActionIsReportedUnchanged() throws InterruptedException {
         List<Result> results = Arrays.asList(
                 null, Result.failed("never"), Result.later("busy", Duration.ofSeconds(5)), Result.exception("broken"));
         AtomicInteger next = new AtomicInteger();
         tracker = builder()
-                .slots(1)
+                .concurrency(1)
                 .runner(job -> {
-                    int turn = next.getAndIncrement();
-                    if (turn == results.size()) {
+                    int index = next.getAndIncrement();
+                    if (index == results.size()) {
                         throw new IllegalStateException("by accident");
                     }
-                    return results.get(turn);
+                    return results.get(index);
                 })
                 .start();
-        List<String> told = new ArrayList<>();
+        List<String> reported = new ArrayList<>();
         for (int i = 0; i <= results.size(); i++) {
             jobTracker.push("" + (i + 1), "any", "");
             Map<String, Object> result = jobTracker.awaitResult();
-            told.add(result.get("action") + " " + Json.text(result, "error", "").split("\n", 2)[0] + " "
-                    + Json.text(result, "retry_after", ""));
+            reported.add(result.get("action") + " "
+                    + Json.text(result, "error", "").split("\n", 2)[0] + " " + Json.text(result, "retry_after", ""));
         }
         assertEquals(
                 Arrays.asList(
@@ -124,11 +142,11 @@ class TaskTrackerTest {
                         "EXECUTE_LATER busy 5000ms",
                         "EXECUTE_EXCEPTION broken ",
                         "EXECUTE_EXCEPTION java.lang.IllegalStateException: by accident "),
-                told);
+                reported);
     }
 
     @Test
-    void whatIsToStopIsInterruptedAndSaysWhatItCameTo() throws InterruptedException {
+    void stopRequestInterruptsTheJobAndReportsTheReason() throws InterruptedException {
         List<String> seen = new ArrayList<>();
         jobTracker.push("7", "k", "");
         run(job -> {
@@ -140,7 +158,7 @@ class TaskTrackerTest {
             }
             return null;
         });
-        jobTracker.await(asked -> isPoll(asked) && asked.names("running", "7"));
+        jobTracker.await(request -> isPoll(request) && request.lists("running", "7"));
         jobTracker.stop("7", "too old");
         Map<String, Object> result = jobTracker.awaitResult();
         assertEquals("EXECUTE_EXCEPTION", result.get("action"));
@@ -149,7 +167,7 @@ class TaskTrackerTest {
     }
 
     @Test
-    void aTimeoutStopsAnExecution() throws InterruptedException {
+    void timeoutStopsTheExecution() throws InterruptedException {
         jobTracker.push("7", "k", ",\"run_timeout\":\"50ms\"");
         run(job -> {
             new CountDownLatch(1).await();
@@ -161,7 +179,7 @@ class TaskTrackerTest {
     }
 
     @Test
-    void cutOffFromTheClusterItStopsAndGivesBackWhatItInterrupted() throws InterruptedException {
+    void losingTheClusterInterruptsAndReturnsRunningJobs() throws InterruptedException {
         jobTracker.stopWorkingAfter = "200ms";
         jobTracker.push("7", "k", "");
         CountDownLatch interrupted = new CountDownLatch(1);
@@ -173,55 +191,55 @@ class TaskTrackerTest {
             }
             return null;
         });
-        jobTracker.await(asked -> isPoll(asked) && asked.names("running", "7"));
+        jobTracker.await(request -> isPoll(request) && request.lists("running", "7"));
         assertTrue(tracker.isConnected());
-        jobTracker.on("POST /v1/poll", any -> Answer.error(503, "NO_LEADER", true));
+        jobTracker.on("POST /v1/poll", any -> Response.error(503, "NO_LEADER", true));
         assertTrue(interrupted.await(20, TimeUnit.SECONDS));
         assertFalse(tracker.isConnected());
-        Asked back = jobTracker.await("return");
-        assertEquals("INTERRUPTED", back.body.get("reason"));
-        assertTrue(back.names("executions", "7"));
+        RecordedRequest returned = jobTracker.await("return");
+        assertEquals("INTERRUPTED", returned.body.get("reason"));
+        assertTrue(returned.lists("executions", "7"));
         jobTracker.on("POST /v1/poll", jobTracker::poll);
-        jobTracker.await(asked -> isPoll(asked) && !asked.names("running", "7"));
+        jobTracker.await(request -> isPoll(request) && !request.lists("running", "7"));
     }
 
     @Test
-    void linesAreNumberedAndComeBeforeTheResultAndAgainUntilTheyAreAnswered() throws InterruptedException {
+    void logLinesAreNumberedAndResentUntilAcknowledgedBeforeTheResult() throws InterruptedException {
         AtomicInteger failures = new AtomicInteger(2);
-        jobTracker.on("POST /v1/report", any -> failures.getAndDecrement() > 0 ? null : Answer.ok("{}"));
+        jobTracker.on("POST /v1/report", any -> failures.getAndDecrement() > 0 ? null : Response.ok("{}"));
         jobTracker.push("7", "k", "");
         tracker = builder()
                 .bizLogLevel(LogLevel.INFO)
                 .runner("k", job -> {
                     job.bizLogger().info("eins\nzwei 订单");
-                    job.bizLogger().debug("nobody reads it");
+                    job.bizLogger().debug("below the log level");
                     job.bizLogger().error("drei");
                     job.progress(1, 3);
                     return null;
                 })
                 .start();
         Map<Object, String> lines = new TreeMap<>();
-        List<Asked> told = new ArrayList<>();
-        jobTracker.await(asked -> {
-            if (asked.call.equals("POST /v1/report")) {
-                told.add(asked);
-                for (Map<String, Object> of : Json.objects(asked.body, "logs")) {
-                    // A line that comes again has its number again.
-                    Json.objects(of, "lines")
+        List<RecordedRequest> reported = new ArrayList<>();
+        jobTracker.await(request -> {
+            if (request.route.equals("POST /v1/report")) {
+                reported.add(request);
+                for (Map<String, Object> log : Json.objects(request.body, "logs")) {
+                    // A resent line keeps its number.
+                    Json.objects(log, "lines")
                             .forEach(line -> lines.merge(
                                     line.get("number"),
                                     line.get("level") + " " + line.get("text"),
                                     (old, now) -> old.equals(now) ? now : "?"));
                 }
             }
-            return asked.call.equals("POST /v1/complete");
+            return request.route.equals("POST /v1/complete");
         });
-        assertTrue(told.size() >= 3);
+        assertTrue(reported.size() >= 3);
         assertEquals("{1=INFO eins, 2=INFO zwei 订单, 3=ERROR drei}", lines.toString());
     }
 
     @Test
-    void aResultThatNobodyTookIsToldByTheNextProcessAndNamedAsOwed(@TempDir Path directory) throws Exception {
+    void unacknowledgedResultIsResentByTheNextProcess(@TempDir Path directory) throws Exception {
         jobTracker.on("POST /v1/complete", any -> null);
         jobTracker.push("7", "k", "");
         tracker = builder()
@@ -229,19 +247,19 @@ class TaskTrackerTest {
                 .runner("k", job -> Result.success("done"))
                 .start();
         jobTracker.await("complete");
-        SettingException taken = assertThrows(
+        SettingException error = assertThrows(
                 SettingException.class,
                 () -> builder().resultsDir(directory).runner(job -> null).build());
-        assertTrue(taken.getMessage().contains("another TaskTracker"));
+        assertTrue(error.getMessage().contains("another TaskTracker"));
         tracker.close();
-        jobTracker.asked.clear();
+        jobTracker.requests.clear();
         jobTracker.on("POST /v1/complete", jobTracker::complete);
         CountDownLatch mayPoll = new CountDownLatch(1);
-        jobTracker.on("POST /v1/complete", asked -> {
+        jobTracker.on("POST /v1/complete", request -> {
             awaitQuietly(mayPoll);
-            return jobTracker.complete(asked);
+            return jobTracker.complete(request);
         });
-        // Without a name it has that of the process before.
+        // Without a configured identity, the TaskTracker uses the previous process's identity.
         tracker = TaskTracker.builder("trade")
                 .addresses(jobTracker.address())
                 .resultsDir(directory)
@@ -249,9 +267,9 @@ class TaskTrackerTest {
                 .runner(job -> null)
                 .start();
         assertEquals("w1", tracker.identity());
-        jobTracker.await(asked -> isPoll(asked) && asked.names("owed", "7"));
+        jobTracker.await(request -> isPoll(request) && request.lists("owed", "7"));
         mayPoll.countDown();
-        jobTracker.await(asked -> isPoll(asked) && !asked.names("owed", "7"));
+        jobTracker.await(request -> isPoll(request) && !request.lists("owed", "7"));
         tracker.close();
         assertEquals(0, directory.toFile().listFiles((any, name) -> name.endsWith(".json")).length);
     }
@@ -265,7 +283,7 @@ class TaskTrackerTest {
     }
 
     @Test
-    void closingLetsWhatRunsEndAndThenLeaves() throws Exception {
+    void closeWaitsForRunningJobsAndThenLeaves() throws Exception {
         CountDownLatch mayEnd = new CountDownLatch(1);
         jobTracker.push("7", "k", "");
         tracker = builder()
@@ -275,19 +293,19 @@ class TaskTrackerTest {
                     return null;
                 })
                 .start();
-        jobTracker.await(asked -> isPoll(asked) && asked.names("running", "7"));
+        jobTracker.await(request -> isPoll(request) && request.lists("running", "7"));
         Thread closing = Threads.start("closing", tracker::close);
-        jobTracker.await(asked ->
-                isPoll(asked) && Boolean.TRUE.equals(asked.body.get("draining")) && asked.names("running", "7"));
+        jobTracker.await(request ->
+                isPoll(request) && Boolean.TRUE.equals(request.body.get("draining")) && request.lists("running", "7"));
         mayEnd.countDown();
         jobTracker.await("complete");
-        jobTracker.await(asked -> isPoll(asked) && Boolean.TRUE.equals(asked.body.get("leave")));
+        jobTracker.await(request -> isPoll(request) && Boolean.TRUE.equals(request.body.get("leave")));
         closing.join();
         tracker.join();
     }
 
     @Test
-    void whatDoesNotEndInTimeIsGivenBack() throws Exception {
+    void jobThatOutlastsTheDrainIsReturned() throws Exception {
         jobTracker.push("7", "k", "");
         CountDownLatch never = new CountDownLatch(1);
         run(job -> {
@@ -297,14 +315,14 @@ class TaskTrackerTest {
             }
             return null;
         });
-        jobTracker.await(asked -> isPoll(asked) && asked.names("running", "7"));
+        jobTracker.await(request -> isPoll(request) && request.lists("running", "7"));
         tracker.close();
-        assertTrue(jobTracker.await("return").names("executions", "7"));
+        assertTrue(jobTracker.await("return").lists("executions", "7"));
         never.countDown();
     }
 
     @Test
-    void anOperatorLetsItLeave() throws Exception {
+    void operatorDrainStopsTheTaskTracker() throws Exception {
         run(job -> null);
         jobTracker.await("poll");
         jobTracker.drain = ",\"drain\":{\"draining\":true,\"leave\":true,\"reason\":\"new machine\"}";
@@ -313,40 +331,40 @@ class TaskTrackerTest {
     }
 
     @Test
-    void whoIsRefusedForGoodEndsAndSaysWhy() {
-        jobTracker.on("POST /v1/poll", any -> Answer.error(403, "PERMISSION_DENIED", false));
+    void permanentRejectionStopsTheTaskTrackerWithTheError() {
+        jobTracker.on("POST /v1/poll", any -> Response.error(403, "PERMISSION_DENIED", false));
         run(job -> null);
-        AccessException refused = assertThrows(AccessException.class, () -> tracker.join());
-        assertSame(refused, tracker.failure());
+        AccessException rejection = assertThrows(AccessException.class, () -> tracker.join());
+        assertSame(rejection, tracker.failure());
     }
 
     @Test
-    void aNameThatAnotherProcessHasIsTakenOverWhenThatIsGone() throws InterruptedException {
-        AtomicInteger refusals = new AtomicInteger(1);
+    void identityInUseIsTakenOverOnceItIsFree() throws InterruptedException {
+        AtomicInteger rejections = new AtomicInteger(1);
         jobTracker.on(
                 "POST /v1/poll",
-                asked -> refusals.getAndDecrement() > 0
-                        ? Answer.error(409, "IDENTITY_IN_USE", false)
-                        : jobTracker.poll(asked));
+                request -> rejections.getAndDecrement() > 0
+                        ? Response.error(409, "IDENTITY_IN_USE", false)
+                        : jobTracker.poll(request));
         run(job -> null);
         assertTrue(tracker.awaitSession(Duration.ofSeconds(20)));
     }
 
     @Test
-    void aResultThatIsRefusedEndsAsAFailureThatSaysSo() throws InterruptedException {
+    void rejectedResultIsReplacedByAFailure() throws InterruptedException {
         jobTracker.on(
                 "POST /v1/complete",
-                asked -> Json.objects(asked.body, "results").get(0).containsKey("result_base64")
-                        ? Answer.error(400, "INVALID_ARGUMENT", false)
-                        : jobTracker.complete(asked));
+                request -> Json.objects(request.body, "results").get(0).containsKey("result_base64")
+                        ? Response.error(400, "INVALID_ARGUMENT", false)
+                        : jobTracker.complete(request));
         jobTracker.push("7", "k", "");
         run(job -> Result.success("x"));
         jobTracker.awaitResult();
-        assertTrue(jobTracker.awaitResult().get("error").toString().startsWith("the result was refused: "));
+        assertTrue(jobTracker.awaitResult().get("error").toString().startsWith("the cluster rejected the result: "));
     }
 
     @Test
-    void nothingIsLeftOfItAfterItsEnd() throws Exception {
+    void noThreadsRemainAfterClose() throws Exception {
         run(job -> Result.success());
         jobTracker.push("7", "k", "");
         jobTracker.await("complete");

@@ -1,4 +1,4 @@
 package com.github.ltsopensource.core;
 
-/** Stands in signatures alone: what LTS keeps in it is inside of Raftsman. */
+/** Exists only for LTS's type signatures. The state that LTS keeps here is internal to Raftsman. */
 public abstract class AppContext {}

@@ -12,7 +12,7 @@ import io.github.raftsman.lts.ClusterClient;
 import java.util.Collections;
 import java.util.List;
 
-/** Submits jobs, cancels them, and hears how they ended. */
+/** Submits and cancels jobs, and receives their results. */
 public class JobClient<T extends JobClientNode, Context extends AppContext> extends AbstractClientNode<JobClientNode, JobClientAppContext> {
     private volatile ClusterClient cluster;
     private JobCompletedHandler jobCompletedHandler;
@@ -35,20 +35,21 @@ public class JobClient<T extends JobClientNode, Context extends AppContext> exte
     /**
      * Submits a job.
      *
-     * @param job what, when and how
-     * @return success also if a live job has its task id and stays
-     * @throws JobSubmitException if a field is wrong, or the client is not started
+     * @param job the job to submit
+     * @return the response, which is also successful if an active job with the same task id was left unchanged
+     * @throws JobSubmitException if a field is invalid or the client has not been started
      */
     public Response submitJob(Job job) throws JobSubmitException {
         return submitJob(Collections.singletonList(job));
     }
 
     /**
-     * Submits jobs.
+     * Submits several jobs.
      *
-     * @param jobs at least one
-     * @return with those that failed, if any
-     * @throws JobSubmitException if a field is wrong, or the client is not started; then none was submitted
+     * @param jobs at least one job
+     * @return the response, which lists any jobs that failed
+     * @throws JobSubmitException if a field is invalid or the client has not been started; no job is submitted in that
+     *     case
      */
     public Response submitJob(List<Job> jobs) throws JobSubmitException {
         check(jobs);
@@ -58,11 +59,11 @@ public class JobClient<T extends JobClientNode, Context extends AppContext> exte
     void check(List<Job> jobs) {
         cluster();
         if (jobs == null || jobs.isEmpty()) {
-            throw new JobSubmitException("there is no job to submit");
+            throw new JobSubmitException("the list of jobs to submit is null or empty");
         }
         for (Job job : jobs) {
             if (job == null) {
-                throw new JobSubmitException("a job is null");
+                throw new JobSubmitException("the list of jobs to submit contains null");
             }
             job.checkField();
         }
@@ -76,17 +77,20 @@ public class JobClient<T extends JobClientNode, Context extends AppContext> exte
     }
 
     /**
-     * Cancels a job. A cycle that executes ends by itself.
+     * Cancels a job. A run that is already executing is allowed to finish.
      *
-     * @param taskId of the job
-     * @param taskTrackerNodeGroup of the job
-     * @return no success if there is nothing to cancel, or it runs once and executes
+     * @param taskId the job's task id
+     * @param taskTrackerNodeGroup the job's node group
+     * @return the response, which is unsuccessful if there is no active job or if a one-time job is already executing
      */
     public Response cancelJob(String taskId, String taskTrackerNodeGroup) {
         return cluster().cancel(taskId, taskTrackerNodeGroup);
     }
 
-    /** Decides who hears how jobs ended that were submitted with {@link Job#setNeedFeedback}. To be called before the start. */
+    /**
+     * Sets the handler for the results of jobs submitted with {@link Job#setNeedFeedback}. Call this before starting
+     * the client.
+     */
     public void setJobCompletedHandler(JobCompletedHandler jobCompletedHandler) {
         this.jobCompletedHandler = jobCompletedHandler;
     }

@@ -5,7 +5,7 @@ import com.github.ltsopensource.core.properties.JobClientProperties;
 import com.github.ltsopensource.jobclient.support.JobCompletedHandler;
 import io.github.raftsman.lts.PropertiesFiles;
 
-/** Makes a JobClient from settings in files. */
+/** Builds a JobClient from properties files. */
 @SuppressWarnings("rawtypes")
 public class JobClientBuilder extends AbstractNodeBuilder<JobClient, JobClientBuilder> {
     private JobCompletedHandler jobCompletedHandler;
@@ -22,7 +22,7 @@ public class JobClientBuilder extends AbstractNodeBuilder<JobClient, JobClientBu
         return jobClient;
     }
 
-    /** Makes it from settings that a program has read itself. */
+    /** Builds a JobClient from settings that the application has loaded itself. */
     public static JobClient buildByProperties(JobClientProperties properties) {
         JobClient<?, ?> jobClient = properties.isUseRetryClient() ? new RetryJobClient() : new JobClient<>();
         PropertiesFiles.apply(properties, jobClient);

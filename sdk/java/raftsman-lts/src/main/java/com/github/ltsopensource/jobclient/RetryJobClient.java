@@ -8,7 +8,9 @@ import io.github.raftsman.lts.SavedJobs;
 import java.util.Collections;
 import java.util.List;
 
-/** A JobClient that keeps on disk what no JobTracker answered, and submits it once there is one. */
+/**
+ * A JobClient with a FailStore: it saves jobs on disk while the cluster is unreachable or busy, and submits them later.
+ */
 public class RetryJobClient extends JobClient<JobClientNode, JobClientAppContext> {
     private volatile SavedJobs saved;
 
@@ -30,11 +32,11 @@ public class RetryJobClient extends JobClient<JobClientNode, JobClientAppContext
     }
 
     /**
-     * Submits jobs.
+     * Submits several jobs.
      *
-     * @param jobs at least one
-     * @return success with the code {@link com.github.ltsopensource.jobclient.domain.ResponseCode#SUBMIT_FAILED_AND_SAVE_FOR_LATER} if they are
-     *     kept and submitted later
+     * @param jobs at least one job
+     * @return the response; if jobs were saved for later, it is successful and has the code
+     *     {@link com.github.ltsopensource.jobclient.domain.ResponseCode#SUBMIT_FAILED_AND_SAVE_FOR_LATER}
      */
     @Override
     public Response submitJob(List<Job> jobs) {

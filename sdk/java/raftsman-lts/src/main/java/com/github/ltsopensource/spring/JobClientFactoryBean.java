@@ -6,7 +6,7 @@ import com.github.ltsopensource.jobclient.JobClientBuilder;
 import com.github.ltsopensource.jobclient.support.JobCompletedHandler;
 import io.github.raftsman.lts.PropertiesFiles;
 
-/** Makes a JobClient. */
+/** A Spring factory bean for a JobClient. */
 @SuppressWarnings("rawtypes")
 public class JobClientFactoryBean extends NodeFactoryBean<JobClient<?, ?>, JobClientProperties> {
     private JobCompletedHandler jobCompletedHandler;
@@ -49,7 +49,7 @@ public class JobClientFactoryBean extends NodeFactoryBean<JobClient<?, ?>, JobCl
         this.jobCompletedHandler = jobCompletedHandler;
     }
 
-    /** Whether what no JobTracker answers is kept and submitted later, as it is unless set. */
+    /** Sets whether jobs are saved on disk and submitted later when the cluster is unavailable. Default: true. */
     public void setUseRetryClient(boolean useRetryClient) {
         properties.setUseRetryClient(useRetryClient);
     }

@@ -9,7 +9,10 @@ import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.FactoryBean;
 import org.springframework.beans.factory.InitializingBean;
 
-/** What the factories of nodes have in common. The node begins to work by {@link #start}, such as {@code init-method="start"}. */
+/**
+ * The base of the node factory beans. The node runs only after {@link #start} is called, for example through
+ * {@code init-method="start"}.
+ */
 abstract class NodeFactoryBean<T extends AbstractJobNode<?, ?>, P extends AbstractConfigProperties>
         implements FactoryBean<T>, InitializingBean, DisposableBean {
     final P properties;
@@ -79,7 +82,7 @@ abstract class NodeFactoryBean<T extends AbstractJobNode<?, ?>, P extends Abstra
         this.masterChangeListeners = masterChangeListeners == null ? new MasterChangeListener[0] : masterChangeListeners;
     }
 
-    /** Files with settings, which replace the settings of the node that were set on this bean. */
+    /** Sets properties files, whose settings replace the node settings made on this bean. */
     public void setLocations(String... locations) {
         this.locations = locations == null ? new String[0] : locations;
     }

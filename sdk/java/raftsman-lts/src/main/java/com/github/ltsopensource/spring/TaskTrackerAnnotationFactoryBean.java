@@ -11,7 +11,7 @@ import org.springframework.beans.factory.support.BeanDefinitionRegistry;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.ApplicationContextAware;
 
-/** Makes a TaskTracker whose runners are beans of a class, a new one for each execution. */
+/** A Spring factory bean for a TaskTracker that creates a new bean of the runner class for each execution. */
 public class TaskTrackerAnnotationFactoryBean extends TaskTrackerFactoryBean implements ApplicationContextAware {
     private ApplicationContext applicationContext;
     private String shardField;
@@ -33,7 +33,7 @@ public class TaskTrackerAnnotationFactoryBean extends TaskTrackerFactoryBean imp
     RunnerFactory runners(TaskTrackerProperties properties) {
         Class<?> type = properties.getJobRunnerClass();
         if (type == null || !JobRunner.class.isAssignableFrom(type)) {
-            throw new ConfigPropertiesIllegalException("jobRunnerClass is " + type + "; give a class that is a JobRunner");
+            throw new ConfigPropertiesIllegalException("invalid jobRunnerClass " + type + "; set a class that implements JobRunner");
         }
         String name = "LTS_" + type.getSimpleName();
         BeanDefinitionRegistry registry = (BeanDefinitionRegistry) applicationContext.getAutowireCapableBeanFactory();
@@ -57,7 +57,7 @@ public class TaskTrackerAnnotationFactoryBean extends TaskTrackerFactoryBean imp
         properties.setJobRunnerClass(jobRunnerClass);
     }
 
-    /** The parameter by which {@link JobDispatcher} chooses the method of a job; its task id unless set. */
+    /** Sets the job parameter by which {@link JobDispatcher} selects the runner method. Default: the task id. */
     public void setShardField(String shardField) {
         this.shardField = shardField;
     }

@@ -8,7 +8,7 @@ import com.github.ltsopensource.tasktracker.runner.RunnerFactory;
 import io.github.raftsman.lts.PropertiesFiles;
 import java.util.Locale;
 
-/** What the factories of TaskTrackers have in common. */
+/** The base of the TaskTracker factory beans. */
 abstract class TaskTrackerFactoryBean extends NodeFactoryBean<TaskTracker, TaskTrackerProperties> {
     TaskTrackerFactoryBean() {
         super(new TaskTrackerProperties());

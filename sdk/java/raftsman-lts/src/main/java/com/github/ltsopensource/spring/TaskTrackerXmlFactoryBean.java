@@ -4,13 +4,16 @@ import com.github.ltsopensource.core.properties.TaskTrackerProperties;
 import com.github.ltsopensource.tasktracker.runner.JobRunner;
 import com.github.ltsopensource.tasktracker.runner.RunnerFactory;
 
-/** Makes a TaskTracker whose runners come from Spring's {@code <lookup-method name="createJobRunner" bean="...">}. */
+/**
+ * A Spring factory bean for a TaskTracker whose runners come from
+ * {@code <lookup-method name="createJobRunner" bean="...">}.
+ */
 public abstract class TaskTrackerXmlFactoryBean extends TaskTrackerFactoryBean {
     @Override
     RunnerFactory runners(TaskTrackerProperties properties) {
         return this::createJobRunner;
     }
 
-    /** Called for each execution. */
+    /** Returns the runner for one execution. */
     protected abstract JobRunner createJobRunner();
 }

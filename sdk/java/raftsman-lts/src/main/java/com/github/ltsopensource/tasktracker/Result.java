@@ -2,7 +2,7 @@ package com.github.ltsopensource.tasktracker;
 
 import com.github.ltsopensource.core.domain.Action;
 
-/** What a runner returns. */
+/** The return value of a runner: an action and an optional message. */
 public class Result {
     private Action action;
     private String msg;

@@ -11,7 +11,7 @@ import com.github.ltsopensource.tasktracker.runner.RunnerFactory;
 import com.github.ltsopensource.tasktracker.runner.RunnerOfCluster;
 import io.github.raftsman.lts.ClusterTracker;
 
-/** Executes the jobs of a group. */
+/** A worker that executes the jobs of one node group. */
 public class TaskTracker extends AbstractClientNode<TaskTrackerNode, TaskTrackerAppContext> {
     private RunnerFactory runnerFactory;
     private Level bizLoggerLevel = Level.INFO;
@@ -36,20 +36,23 @@ public class TaskTracker extends AbstractClientNode<TaskTrackerNode, TaskTracker
         tracker.close();
     }
 
-    /** Makes a new runner of a class, by its constructor without parameters, for each execution. */
+    /** Sets the runner class. A new instance is created for each execution with the no-argument constructor. */
     public <JRC extends JobRunner> void setJobRunnerClass(Class<JRC> jobRunnerClass) {
         setRunnerFactory(new ClassRunnerFactory(jobRunnerClass));
     }
 
-    /** How many executions run at a time; 64 unless set. */
+    /** Sets the maximum number of concurrent executions. Default: 64. */
     public void setWorkThreads(int workThreads) {
         settings.workThreads = workThreads;
         if (tracker != null) {
-            tracker.slots(workThreads);
+            tracker.concurrency(workThreads);
         }
     }
 
-    /** Which lines of {@link com.github.ltsopensource.tasktracker.logger.BizLogger} are written; INFO and above unless set. */
+    /**
+     * Sets the minimum severity of {@link com.github.ltsopensource.tasktracker.logger.BizLogger} lines that are
+     * written. Default: INFO.
+     */
     public void setBizLoggerLevel(Level level) {
         if (level != null) {
             bizLoggerLevel = level;

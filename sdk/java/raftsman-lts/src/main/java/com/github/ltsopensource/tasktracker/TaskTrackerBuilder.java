@@ -5,14 +5,14 @@ import com.github.ltsopensource.core.properties.TaskTrackerProperties;
 import com.github.ltsopensource.tasktracker.runner.JobRunner;
 import io.github.raftsman.lts.PropertiesFiles;
 
-/** Makes a TaskTracker from settings in files. */
+/** Builds a TaskTracker from properties files. */
 public class TaskTrackerBuilder extends AbstractNodeBuilder<TaskTracker, TaskTrackerBuilder> {
     @Override
     protected TaskTracker build0() {
         return buildByProperties(PropertiesFiles.taskTracker(locations));
     }
 
-    /** Makes it from settings that a program has read itself. */
+    /** Builds a TaskTracker from settings that the application has loaded itself. */
     public static TaskTracker buildByProperties(TaskTrackerProperties properties) {
         TaskTracker taskTracker = new TaskTracker();
         PropertiesFiles.apply(properties, taskTracker);

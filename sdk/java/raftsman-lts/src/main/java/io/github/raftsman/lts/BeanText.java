@@ -10,11 +10,14 @@ import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.TreeMap;
 
-/** Writes an object with getters as JSON, in LTS's form: getters by name, nothing for null, times as milliseconds. */
+/**
+ * Serializes a Java bean as JSON in LTS's format: getters sorted by name, null values omitted, and dates as epoch
+ * milliseconds.
+ */
 public final class BeanText {
     private final StringBuilder text = new StringBuilder();
-    /** What is being written: an object within itself is left out. */
-    private final Map<Object, Boolean> open = new IdentityHashMap<>();
+    /** The objects that are currently being written. A circular reference is written as null. */
+    private final Map<Object, Boolean> inProgress = new IdentityHashMap<>();
 
     private BeanText() {}
 
@@ -35,11 +38,11 @@ public final class BeanText {
             quote(((Class<?>) value).getName());
         } else if (value instanceof byte[]) {
             quote(Base64.getEncoder().encodeToString((byte[]) value));
-        } else if (open.put(value, true) != null) {
+        } else if (inProgress.put(value, true) != null) {
             text.append("null");
         } else {
             writeParts(value);
-            open.remove(value);
+            inProgress.remove(value);
         }
     }
 
@@ -90,7 +93,7 @@ public final class BeanText {
                     method.setAccessible(true);
                     found.put(name, method.invoke(bean));
                 } catch (ReflectiveOperationException | RuntimeException e) {
-                    found.put(name, null); // A getter that fails has nothing to tell.
+                    found.put(name, null); // Omit a property whose getter throws.
                 }
             }
         }
@@ -99,9 +102,9 @@ public final class BeanText {
 
     private static String property(Method method) {
         String name = method.getName();
-        boolean reads = method.getParameterCount() == 0 && !Modifier.isStatic(method.getModifiers()) && method.getDeclaringClass() != Object.class;
+        boolean isGetter = method.getParameterCount() == 0 && !Modifier.isStatic(method.getModifiers()) && method.getDeclaringClass() != Object.class;
         int prefix = name.startsWith("get") ? 3 : name.startsWith("is") && method.getReturnType() == boolean.class ? 2 : name.length();
-        return reads && prefix < name.length() ? Character.toLowerCase(name.charAt(prefix)) + name.substring(prefix + 1) : null;
+        return isGetter && prefix < name.length() ? Character.toLowerCase(name.charAt(prefix)) + name.substring(prefix + 1) : null;
     }
 
     private void quote(String value) {

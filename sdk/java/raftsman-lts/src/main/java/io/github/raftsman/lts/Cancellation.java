@@ -11,16 +11,18 @@ import java.time.Duration;
 import java.time.Instant;
 
 /**
- * Cancels as LTS does: no further cycle, and one that executes ends by itself. The cluster's own cancel would ask it to stop.
+ * Cancels a job with LTS's semantics: no further runs start, but an executing run is allowed to finish. The cluster's
+ * own cancel operation would stop that run.
  *
- * <p>So a job in mid-cycle gets a last revision that never starts: it was due long ago, and its start deadline is over.
+ * <p>A periodic job that is executing is therefore replaced by a placeholder revision that never starts, because it was
+ * due long ago and its start deadline has passed.
  */
 final class Cancellation {
-    private static final Duration NO_TIME = Duration.ofMillis(1);
+    private static final Duration SHORTEST_DEADLINE = Duration.ofMillis(1);
 
     private Cancellation() {}
 
-    /** Whether there was something to cancel. */
+    /** Cancels the job. Returns false if it does not exist, has finished, or is a one-time job that is executing. */
     static boolean cancel(JobClient client, String taskId, String nodeGroup) {
         JobStatus status;
         try {
@@ -32,16 +34,16 @@ final class Cancellation {
             Outcome outcome = client.job(status.jobId()).cancel("cancelJob");
             return outcome == Outcome.CANCELLED || outcome == Outcome.CANCEL_REQUESTED;
         }
-        String type = JsonText.text(JsonText.read(status.toJson()), "job_type");
+        String type = JsonParser.text(JsonParser.read(status.toJson()), "job_type");
         if (!"CRON".equals(type) && !"REPEAT".equals(type)) {
             return false;
         }
         client.submit(Job.of(JobFields.KIND)
                 .taskId(taskId)
                 .nodeGroup(nodeGroup)
-                .param(JobFields.NOTHING, "cancelled")
+                .param(JobFields.PLACEHOLDER, "cancelled")
                 .triggerTime(Instant.EPOCH)
-                .startDeadline(NO_TIME)
+                .startDeadline(SHORTEST_DEADLINE)
                 .onConflict(OnConflict.REPLACE));
         return true;
     }

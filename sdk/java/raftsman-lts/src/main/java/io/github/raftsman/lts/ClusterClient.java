@@ -26,81 +26,83 @@ import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 
-/** What a JobClient of LTS does with the cluster. */
+/** Implements LTS's JobClient on top of the Raftsman SDK. Internal; not an API for applications. */
 public final class ClusterClient implements AutoCloseable {
     private static final Logger LOGGER = LoggerFactory.getLogger(com.github.ltsopensource.jobclient.JobClient.class);
 
     private final NodeSettings settings;
     private final JobClient client;
-    private final KnownJobs known;
+    private final JobMetadataCache metadata;
     private final NodeWatch watch;
     private final CountDownLatch closed = new CountDownLatch(1);
 
     public ClusterClient(NodeSettings settings, JobCompletedHandler handler) {
         this.settings = settings;
         String identity = settings.identity != null ? settings.identity : Identities.random("JC");
-        this.client = connect(settings, identity, settings.patience);
-        this.known = new KnownJobs(() -> client);
+        this.client = connect(settings, identity, settings.requestTimeout());
+        this.metadata = new JobMetadataCache(() -> client);
         this.watch = NodeWatch.start(client, NodeType.JOB_CLIENT, settings, identity);
         if (handler != null) {
             client.listen(settings.nodeGroup, feedback -> handler.onComplete(Collections.singletonList(result(feedback))));
         }
     }
 
-    /** A client of the SDK with these settings. */
-    static JobClient connect(NodeSettings settings, String identity, Duration patience) {
+    /** Creates an SDK client. A null timeout selects the SDK's default. */
+    static JobClient connect(NodeSettings settings, String identity, Duration requestTimeout) {
         JobClient.Builder builder = JobClient.builder().access(settings.access()).identity(identity);
-        return patience == null ? builder.build() : builder.patience(patience).build();
+        return requestTimeout == null ? builder.build() : builder.requestTimeout(requestTimeout).build();
     }
 
-    /** Another client of the same cluster, which gives up sooner. */
-    JobClient impatient(Duration patience) {
-        boolean isLess = settings.patience != null && settings.patience.compareTo(patience) < 0;
-        return connect(settings, client.identity(), isLess ? settings.patience : patience);
+    /** Creates another client for the same cluster whose request timeout is at most the given one. */
+    JobClient withTimeoutAtMost(Duration requestTimeout) {
+        boolean isShorter = settings.requestTimeout() != null && settings.requestTimeout().compareTo(requestTimeout) < 0;
+        return connect(settings, client.identity(), isShorter ? settings.requestTimeout() : requestTimeout);
     }
 
     private JobResult result(Feedback feedback) {
         JobResult result = new JobResult();
-        result.setJob(JobFields.told(
-                feedback.taskId(), feedback.nodeGroup(), known.params(feedback.jobId(), feedback.params()), feedback.plannedTime()));
+        result.setJob(JobFields.toLtsJob(
+                feedback.taskId(), feedback.nodeGroup(), metadata.params(feedback.jobId(), feedback.params()), feedback.plannedTime()));
         result.setSuccess(feedback.isSuccess());
-        String said = feedback.isSuccess() ? feedback.resultText() : feedback.error();
-        result.setMsg(said.isEmpty() ? null : said);
+        String message = feedback.isSuccess() ? feedback.resultText() : feedback.error();
+        result.setMsg(message.isEmpty() ? null : message);
         result.setTime(feedback.endTime().toEpochMilli());
         result.setExeSeqId(String.valueOf(feedback.plannedTime().toEpochMilli()));
         return result;
     }
 
-    /** Submits jobs, and says which of them failed. */
+    /** Submits jobs and returns a response that lists the failed ones. */
     public Response submit(List<Job> jobs) {
         return submit(client, new SavedJobs.Submit(UUID.randomUUID().toString(), System.currentTimeMillis(), jobs)).response;
     }
 
-    Answer submit(JobClient by, SavedJobs.Submit submit) {
-        Answer answer = new Answer();
+    SubmitResult submit(JobClient sdkClient, SavedJobs.Submit submit) {
+        SubmitResult result = new SubmitResult();
         try {
-            List<SubmittedJob> answers = send(by, submit);
-            answer.response.setSuccess(true);
-            for (int i = 0; i < answers.size(); i++) {
-                if (answers.get(i).refusal() != null) {
-                    answer.add(submit.jobs.get(i), answers.get(i).refusal());
+            List<SubmittedJob> results = send(sdkClient, submit);
+            result.response.setSuccess(true);
+            for (int i = 0; i < results.size(); i++) {
+                if (results.get(i).rejection() != null) {
+                    result.add(submit.jobs.get(i), results.get(i).rejection());
                 }
             }
         } catch (RaftsmanException e) {
             for (Job job : submit.jobs) {
-                answer.add(job, e);
+                result.add(job, e);
             }
-            // Nothing was answered, so the same request can be made again.
-            answer.isUnsure = true;
+            // The request failed as a whole, so it must be retried unchanged.
+            result.isOutcomeUnknown = true;
         }
-        return answer;
+        return result;
     }
 
-    /** What became of a submit. */
-    static final class Answer {
+    /** The result of one submit request. */
+    static final class SubmitResult {
         final Response response = new Response();
-        /** Whether what failed may have been done all the same: then the whole request has to be repeated as it was. */
-        boolean isUnsure;
+        /**
+         * Whether the failed jobs may have been accepted anyway. If so, the whole request must be retried unchanged.
+         */
+        boolean isOutcomeUnknown;
         /** Whether the cluster responded with BUSY, which may concern only one node group. */
         boolean isBusy;
 
@@ -108,44 +110,47 @@ public final class ClusterClient implements AutoCloseable {
             LOGGER.warn("job {} was not submitted: {}", job.getTaskId(), failure.getMessage());
             response.setSuccess(false);
             response.addFailedJob(job);
-            isUnsure |= failure.maybeDone();
+            isOutcomeUnknown |= failure.maybeDone();
             isBusy |= failure.reason().equals("BUSY");
-            if (!passes()) {
+            if (!isTransient()) {
                 response.setMsg(failure.getMessage());
                 response.setCode(code(failure));
             }
         }
 
-        /** Whether it may go well later. */
-        boolean passes() {
+        /** Returns whether the failure is transient, so that a later retry can succeed. */
+        boolean isTransient() {
             return ResponseCode.JOB_TRACKER_NOT_FOUND.equals(response.getCode());
         }
     }
 
-    private List<SubmittedJob> send(JobClient by, SavedJobs.Submit submit) {
+    private List<SubmittedJob> send(JobClient sdkClient, SavedJobs.Submit submit) {
         List<Job> jobs = submit.jobs;
         List<io.github.raftsman.Job> submitted = new ArrayList<>();
         for (Job job : jobs) {
-            submitted.add(JobFields.toSubmit(job, submit.at, settings));
+            submitted.add(JobFields.toRaftsmanJob(job, submit.submitTime, settings));
         }
-        List<SubmittedJob> answers = by.submitAll(submitted, submit.requestId);
-        for (int i = 0; i < answers.size(); i++) {
-            if (answers.get(i).outcome() == Outcome.EXISTS && runsAgain(by, jobs.get(i), answers.get(i))) {
-                by.submitAll(Collections.singletonList(submitted.get(i).onConflict(OnConflict.REPLACE)), submit.requestId + "-again" + i);
+        List<SubmittedJob> results = sdkClient.submitAll(submitted, submit.requestId);
+        for (int i = 0; i < results.size(); i++) {
+            if (results.get(i).outcome() == Outcome.EXISTS && runsAgain(sdkClient, jobs.get(i), results.get(i))) {
+                sdkClient.submitAll(Collections.singletonList(submitted.get(i).onConflict(OnConflict.REPLACE)), submit.requestId + "-again" + i);
             }
         }
-        return answers;
+        return results;
     }
 
-    /** In LTS a job that runs once and is submitted while it executes runs again afterwards. */
-    private static boolean runsAgain(JobClient by, Job job, SubmittedJob live) {
+    /**
+     * Returns whether the job must run again. In LTS, a one-time job that is resubmitted while it executes runs again
+     * afterwards.
+     */
+    private static boolean runsAgain(JobClient sdkClient, Job job, SubmittedJob existing) {
         JobType type = JobFields.type(job);
-        boolean isOnce = type == JobType.REAL_TIME || type == JobType.TRIGGER_TIME;
+        boolean isOneTime = type == JobType.REAL_TIME || type == JobType.TRIGGER_TIME;
         boolean isIgnored = Boolean.parseBoolean(job.getParam("__LTS_ignoreAddOnExecuting"));
         try {
-            return isOnce && !isIgnored && by.job(live.jobId()).status().state() == JobState.EXECUTING;
+            return isOneTime && !isIgnored && sdkClient.job(existing.jobId()).status().state() == JobState.EXECUTING;
         } catch (NotFoundException e) {
-            return false; // Somebody has deleted it meanwhile.
+            return false; // The job was deleted in the meantime.
         }
     }
 
@@ -161,7 +166,7 @@ public final class ClusterClient implements AutoCloseable {
         Response response = new Response();
         try {
             response.setSuccess(Cancellation.cancel(client, taskId, nodeGroup));
-            response.setMsg(response.isSuccess() ? null : "there is no such job, it has ended, or it runs once and executes");
+            response.setMsg(response.isSuccess() ? null : "the job does not exist, has finished, or is a one-time job that is already executing");
         } catch (RaftsmanException e) {
             response.setMsg(e.getMessage());
             response.setCode(code(e));
@@ -169,7 +174,7 @@ public final class ClusterClient implements AutoCloseable {
         return response;
     }
 
-    /** Waits until it is closed. */
+    /** Blocks until the client is closed. */
     public void join() throws InterruptedException {
         closed.await();
     }

@@ -10,12 +10,12 @@ import io.github.raftsman.LogLevel;
 import io.github.raftsman.TaskTracker;
 import java.io.IOException;
 
-/** What a TaskTracker of LTS does with the cluster. */
+/** Implements LTS's TaskTracker on top of the Raftsman SDK. Internal; not an API for applications. */
 public final class ClusterTracker implements AutoCloseable {
     private final NodeSettings settings;
     private final Access access;
-    /** Null if nothing is kept. */
-    private final DataPath.Place place;
+    /** The directory for results and the identity, or null if they are not stored on disk. */
+    private final DataPath.Place directory;
 
     private final String identity;
     private final JobClient client;
@@ -25,50 +25,59 @@ public final class ClusterTracker implements AutoCloseable {
     public ClusterTracker(NodeSettings settings) {
         this.settings = settings;
         this.access = settings.access();
-        this.place = settings.keepsResults() ? DataPath.take(settings, NodeType.TASK_TRACKER) : null;
+        this.directory = settings.keepsResults() ? DataPath.take(settings, NodeType.TASK_TRACKER) : null;
         this.identity = identity();
-        this.client = ClusterClient.connect(settings, identity, settings.patience);
+        this.client = ClusterClient.connect(settings, identity, settings.requestTimeout());
     }
 
     private String identity() {
         if (settings.identity != null) {
             return settings.identity;
         }
-        String fresh = Identities.random("TT");
+        String generated = Identities.random("TT");
         try {
-            return place == null ? fresh : place.identity(fresh);
+            return directory == null ? generated : directory.identity(generated);
         } catch (IOException e) {
-            throw new LtsRuntimeException("the identity of the TaskTracker cannot be kept below " + settings.dataPath, e);
+            throw new LtsRuntimeException("cannot store the TaskTracker's identity under " + settings.dataPath, e);
         }
     }
 
-    /** Tells runners what their jobs are. */
+    /** Returns the factory for the contexts that runners receive. */
     public JobContexts jobs() {
         return new JobContexts(() -> client);
     }
 
-    /** Begins to take jobs. */
+    /** Starts taking jobs. */
     public void start(JobRunner runner, Level level) {
         TaskTracker.Builder builder = TaskTracker.builder(settings.nodeGroup)
                 .access(access)
                 .identity(identity)
-                .slots(settings.workThreads)
+                .concurrency(settings.workThreads)
                 .bizLogLevel(level == Level.NO ? LogLevel.ERROR : LogLevel.valueOf(level.name()))
                 .runner(runner);
-        tracker = (place == null ? builder : builder.resultsDir(place.results())).start();
+        tracker = (directory == null ? builder : builder.resultsDir(directory.results())).start();
         watch = NodeWatch.start(client, NodeType.TASK_TRACKER, settings, identity);
     }
 
-    public void slots(int slots) {
-        tracker.slots(slots);
+    public void concurrency(int concurrency) {
+        tracker.concurrency(concurrency);
     }
 
-    /** Waits until it has ended. */
+    /**
+     * Alias of {@link #concurrency}, for compatibility.
+     *
+     * @hidden
+     */
+    public void slots(int slots) {
+        concurrency(slots);
+    }
+
+    /** Blocks until the TaskTracker has stopped. */
     public void join() throws InterruptedException {
         tracker.join();
     }
 
-    /** Finishes what runs, reports it, and ends. */
+    /** Waits for running jobs, reports their results and stops. */
     @Override
     public void close() {
         if (watch != null) {
@@ -77,11 +86,11 @@ public final class ClusterTracker implements AutoCloseable {
         tracker.close();
         client.close();
         try {
-            if (place != null) {
-                place.close();
+            if (directory != null) {
+                directory.close();
             }
         } catch (IOException e) {
-            throw new LtsRuntimeException("the data path cannot be given back", e);
+            throw new LtsRuntimeException("cannot release the lock on the data directory", e);
         }
     }
 }

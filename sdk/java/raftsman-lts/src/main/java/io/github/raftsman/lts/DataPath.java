@@ -15,14 +15,14 @@ import java.nio.file.Path;
 import java.nio.file.Paths;
 
 /**
- * Where nodes keep what must survive them: {@code .lts/TYPE/GROUP} below the data path, as in LTS.
+ * Locates the data that must survive a restart: {@code .lts/TYPE/GROUP} under the data path, as in LTS.
  *
- * <p>Several TaskTrackers of a group may share it. Each takes the first place that no living one has, with the identity that is written
- * there, so a restarted one finds what its predecessor left.
+ * <p>Several TaskTrackers of a group can share the path. Each one locks the first free numbered subdirectory and uses
+ * the identity stored there, so a restarted TaskTracker finds its predecessor's results.
  */
 public final class DataPath {
     private static final Logger LOGGER = LoggerFactory.getLogger(DataPath.class);
-    private static final int PLACES_MAX = 1_000;
+    private static final int SUBDIRECTORIES_MAX = 1_000;
 
     private DataPath() {}
 
@@ -31,26 +31,26 @@ public final class DataPath {
     }
 
     /**
-     * Takes a place.
+     * Locks the first free subdirectory.
      *
-     * @return null if nothing can be kept there
+     * @return the subdirectory, or null if none is usable
      */
     public static Place take(NodeSettings settings, NodeType type) {
         Path directory = of(settings, type);
         try {
-            for (int i = 0; i < PLACES_MAX; i++) {
-                Place place = Place.take(directory.resolve("raftsman-" + i));
-                if (place != null) {
-                    return place;
+            for (int i = 0; i < SUBDIRECTORIES_MAX; i++) {
+                Place locked = Place.take(directory.resolve("raftsman-" + i));
+                if (locked != null) {
+                    return locked;
                 }
             }
         } catch (IOException e) {
-            LOGGER.warn("nothing is kept below {}, so a job whose result nobody hears runs again: {}", directory, e);
+            LOGGER.warn("cannot store results under {}, so jobs with unreported results will run again after a restart: {}", directory, e);
         }
         return null;
     }
 
-    /** A directory that belongs to one living node. */
+    /** A subdirectory that one running node has locked. */
     public static final class Place implements Closeable {
         private final Path directory;
         private final FileChannel lock;
@@ -66,17 +66,17 @@ public final class DataPath {
             return channel == null ? null : new Place(directory, channel);
         }
 
-        /** Where results are kept. */
+        /** Returns the directory for unacknowledged results. */
         public Path results() {
             return directory.resolve("results");
         }
 
-        /** The identity of whoever had the place before; the first one writes its own down. */
-        public String identity(String own) throws IOException {
+        /** Returns the stored identity. If there is none yet, stores and returns the given one. */
+        public String identity(String initial) throws IOException {
             Path file = directory.resolve("identity");
             if (!Files.exists(file)) {
                 try (FileChannel output = PrivateFiles.open(file)) {
-                    PrivateFiles.write(output, own);
+                    PrivateFiles.write(output, initial);
                 }
             }
             return new String(Files.readAllBytes(file), StandardCharsets.UTF_8);
@@ -97,14 +97,14 @@ public final class DataPath {
         }
     }
 
-    /** Locks a file until it is closed; null if another node has it. */
+    /** Locks a file until the returned channel is closed. Returns null if another node holds the lock. */
     static FileChannel lock(Path file) throws IOException {
         FileChannel channel = PrivateFiles.open(file);
         FileLock lock = null;
         try {
             lock = channel.tryLock();
         } catch (OverlappingFileLockException e) {
-            // Another node of this process has it.
+            // Another node in this process holds the lock.
         } finally {
             if (lock == null) {
                 channel.close();

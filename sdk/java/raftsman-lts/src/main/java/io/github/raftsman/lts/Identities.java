@@ -4,13 +4,13 @@ import java.net.InetAddress;
 import java.net.UnknownHostException;
 import java.util.UUID;
 
-/** Names for nodes that were given none. */
+/** Generates identities for nodes that have none configured. */
 public final class Identities {
     private static final int HOST_LENGTH_MAX = 40;
 
     private Identities() {}
 
-    /** A new name, such as {@code TT_web-3_5f0c2a9e}. */
+    /** Returns a new identity, such as {@code TT_web-3_5f0c2a9e}. */
     public static String random(String type) {
         String host;
         try {

@@ -7,32 +7,41 @@ import io.github.raftsman.JobClient;
 import java.util.Map;
 import java.util.function.Supplier;
 
-/** Tells a runner of LTS what it is to do. */
+/** Converts Raftsman's job contexts to the ones that LTS runners receive. */
 public final class JobContexts {
-    private final KnownJobs known;
+    private final JobMetadataCache metadata;
 
     JobContexts(Supplier<JobClient> client) {
-        this.known = new KnownJobs(client);
+        this.metadata = new JobMetadataCache(client);
     }
 
-    /** Whether the execution only stands for a job that was cancelled. */
-    public static boolean isNothing(io.github.raftsman.JobContext told) {
-        return told.params().containsKey(JobFields.NOTHING);
+    /** Returns whether the execution is only the placeholder of a cancelled job; see {@link Cancellation}. */
+    public static boolean isPlaceholder(io.github.raftsman.JobContext execution) {
+        return execution.params().containsKey(JobFields.PLACEHOLDER);
     }
 
-    public JobContext of(io.github.raftsman.JobContext told) {
-        Map<String, String> params = known.params(told.jobId(), told.params());
+    /**
+     * Alias of {@link #isPlaceholder}, for compatibility.
+     *
+     * @hidden
+     */
+    public static boolean isNothing(io.github.raftsman.JobContext execution) {
+        return isPlaceholder(execution);
+    }
+
+    public JobContext of(io.github.raftsman.JobContext execution) {
+        Map<String, String> params = metadata.params(execution.jobId(), execution.params());
         JobExtInfo info = new JobExtInfo();
-        info.setRetry(told.retries() > 0);
-        info.setRetryTimes(told.retries());
-        info.setSeqId(String.valueOf(told.plannedTime().toEpochMilli()));
+        info.setRetry(execution.retries() > 0);
+        info.setRetryTimes(execution.retries());
+        info.setSeqId(String.valueOf(execution.plannedTime().toEpochMilli()));
         info.setJobType(params.containsKey(JobFields.TYPE) ? JobType.valueOf(params.get(JobFields.TYPE)) : JobType.REAL_TIME);
         if (info.getJobType() == JobType.REPEAT) {
-            // Runs are numbered from 0, as LTS counts cycles.
-            info.setRepeatedCount(Integer.parseInt(told.runId().substring(told.runId().indexOf('/') + 1)));
+            // Run numbers start at 0, like LTS's repeat count.
+            info.setRepeatedCount(Integer.parseInt(execution.runId().substring(execution.runId().indexOf('/') + 1)));
         }
         JobContext context = new JobContext();
-        context.setJob(JobFields.told(told.taskId(), told.nodeGroup(), params, told.plannedTime()));
+        context.setJob(JobFields.toLtsJob(execution.taskId(), execution.nodeGroup(), params, execution.plannedTime()));
         context.setJobExtInfo(info);
         return context;
     }

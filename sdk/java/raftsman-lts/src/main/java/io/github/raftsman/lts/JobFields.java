@@ -12,29 +12,33 @@ import java.util.Map;
 import java.util.TimeZone;
 
 /**
- * Turns LTS's job into one of Raftsman, and back.
+ * Converts between LTS jobs and Raftsman jobs.
  *
- * <p>A runner in LTS sees the whole job. What a TaskTracker of Raftsman is not told travels as parameters whose names begin with
- * {@code __LTS_}, which LTS hides from runners too.
+ * <p>An LTS runner sees the whole job. Fields that Raftsman does not send to a TaskTracker therefore travel as
+ * parameters with the prefix {@code __LTS_}, which LTS also hides from runners.
  */
 public final class JobFields {
     static final String KIND = "lts";
     static final String TYPE = "__LTS_jobType";
-    /** Marks what takes the place of a cancelled job until its last cycle has ended: {@link Cancellation}. */
-    static final String NOTHING = "__LTS_nothing";
+    /** Marks the placeholder that replaces a cancelled job until its last run finishes; see {@link Cancellation}. */
+    static final String PLACEHOLDER = "__LTS_nothing";
 
-    private static final String HIDDEN = "__LTS_";
-    /** How many missed cycles run of a job whose cycles do not wait for each other. LTS ran all; the cluster takes so many. */
+    private static final String HIDDEN_PREFIX = "__LTS_";
+    /**
+     * The number of missed runs to catch up on if a job's runs may overlap. LTS ran all of them; this is the cluster's
+     * maximum.
+     */
     private static final int CATCH_UP_MAX = 1_000;
 
     private JobFields() {}
 
     /**
-     * The job as the cluster takes it.
+     * Converts an LTS job for submission.
      *
-     * @param at when the application submitted it: a repeated submit must say the same
+     * @param submitTime when the application submitted the job; retries pass the same time so that the request is
+     *     identical
      */
-    static io.github.raftsman.Job toSubmit(Job job, long at, NodeSettings settings) {
+    static io.github.raftsman.Job toRaftsmanJob(Job job, long submitTime, NodeSettings settings) {
         String feedbackGroup = job.getSubmitNodeGroup() == null ? settings.nodeGroup : job.getSubmitNodeGroup();
         io.github.raftsman.Job submitted = io.github.raftsman.Job.of(KIND)
                 .taskId(job.getTaskId())
@@ -52,17 +56,17 @@ public final class JobFields {
         if (settings.retryDelay() != null) {
             submitted = submitted.retryDelay(settings.retryDelay());
         }
-        return timed(job, at, submitted);
+        return withSchedule(job, submitTime, submitted);
     }
 
-    private static io.github.raftsman.Job timed(Job job, long at, io.github.raftsman.Job submitted) {
+    private static io.github.raftsman.Job withSchedule(Job job, long submitTime, io.github.raftsman.Job submitted) {
         switch (type(job)) {
             case CRON:
-                return cycles(job, submitted.cron(CronAsLtsRan.read(job.getCronExpression()), zone(), DstRule.SKIP_SECOND));
+                return withOverlapPolicy(job, submitted.cron(LtsCronNormalizer.normalize(job.getCronExpression()), zone(), DstRule.SKIP_SECOND));
             case REPEAT:
                 Duration interval = Duration.ofMillis(job.getRepeatInterval());
-                boolean isLater = job.getTriggerTime() != null && job.getTriggerTime() > at;
-                return cycles(job, isLater
+                boolean isLater = job.getTriggerTime() != null && job.getTriggerTime() > submitTime;
+                return withOverlapPolicy(job, isLater
                         ? submitted.repeat(interval, job.getRepeatCount(), Instant.ofEpochMilli(job.getTriggerTime()))
                         : submitted.repeat(interval, job.getRepeatCount()));
             case TRIGGER_TIME:
@@ -72,7 +76,7 @@ public final class JobFields {
         }
     }
 
-    private static io.github.raftsman.Job cycles(Job job, io.github.raftsman.Job submitted) {
+    private static io.github.raftsman.Job withOverlapPolicy(Job job, io.github.raftsman.Job submitted) {
         return job.isRelyOnPrevCycle() ? submitted : submitted.relyOnPrevCycle(false).misfire(CATCH_UP_MAX);
     }
 
@@ -83,7 +87,7 @@ public final class JobFields {
         return job.isRepeatable() ? JobType.REPEAT : job.getTriggerTime() != null ? JobType.TRIGGER_TIME : JobType.REAL_TIME;
     }
 
-    /** LTS reads cron expressions in the zone of its JVMs. */
+    /** Returns the JVM's time zone, in which LTS evaluates cron expressions. */
     private static ZoneId zone() {
         ZoneId zone = TimeZone.getDefault().toZoneId();
         return zone.getId().equals("Z") ? ZoneId.of("UTC") : zone;
@@ -93,38 +97,38 @@ public final class JobFields {
         Map<String, String> params = new HashMap<>();
         if (job.getExtParams() != null) {
             for (Map.Entry<String, String> param : job.getExtParams().entrySet()) {
-                if (param.getValue() != null && !param.getKey().startsWith(HIDDEN)) {
+                if (param.getValue() != null && !param.getKey().startsWith(HIDDEN_PREFIX)) {
                     params.put(param.getKey(), param.getValue());
                 }
             }
         }
         params.put(TYPE, type(job).name());
-        hide(params, "submitNodeGroup", feedbackGroup, null);
-        hide(params, "needFeedback", job.isNeedFeedback(), false);
-        hide(params, "priority", job.getPriority(), 100);
-        hide(params, "maxRetryTimes", job.getMaxRetryTimes(), 0);
-        hide(params, "cronExpression", job.getCronExpression(), null);
-        hide(params, "repeatCount", job.getRepeatCount(), 0);
-        hide(params, "repeatInterval", job.getRepeatInterval(), null);
-        hide(params, "relyOnPrevCycle", job.isRelyOnPrevCycle(), true);
+        putHidden(params, "submitNodeGroup", feedbackGroup, null);
+        putHidden(params, "needFeedback", job.isNeedFeedback(), false);
+        putHidden(params, "priority", job.getPriority(), 100);
+        putHidden(params, "maxRetryTimes", job.getMaxRetryTimes(), 0);
+        putHidden(params, "cronExpression", job.getCronExpression(), null);
+        putHidden(params, "repeatCount", job.getRepeatCount(), 0);
+        putHidden(params, "repeatInterval", job.getRepeatInterval(), null);
+        putHidden(params, "relyOnPrevCycle", job.isRelyOnPrevCycle(), true);
         return params;
     }
 
-    private static void hide(Map<String, String> params, String field, Object value, Object otherwise) {
-        if (value != null && !value.equals(otherwise)) {
-            params.put(HIDDEN + field, value.toString());
+    private static void putHidden(Map<String, String> params, String field, Object value, Object defaultValue) {
+        if (value != null && !value.equals(defaultValue)) {
+            params.put(HIDDEN_PREFIX + field, value.toString());
         }
     }
 
-    /** The job as its runner, and who hears feedback, sees it. */
-    static Job told(String taskId, String nodeGroup, Map<String, String> params, Instant planned) {
+    /** Rebuilds the LTS job that runners and feedback handlers receive. */
+    static Job toLtsJob(String taskId, String nodeGroup, Map<String, String> params, Instant planned) {
         Job job = new Job();
         job.setTaskId(taskId);
         job.setTaskTrackerNodeGroup(nodeGroup);
         job.setTriggerTime(planned == null ? null : planned.toEpochMilli());
         for (Map.Entry<String, String> param : params.entrySet()) {
-            if (param.getKey().startsWith(HIDDEN)) {
-                show(job, param.getKey().substring(HIDDEN.length()), param.getValue());
+            if (param.getKey().startsWith(HIDDEN_PREFIX)) {
+                setField(job, param.getKey().substring(HIDDEN_PREFIX.length()), param.getValue());
             } else {
                 job.setParam(param.getKey(), param.getValue());
             }
@@ -132,22 +136,22 @@ public final class JobFields {
         return job;
     }
 
-    /** A job as {@link BeanText} wrote it. */
-    static Job kept(Map<String, Object> fields) {
+    /** Restores a job that {@link BeanText} serialized. */
+    static Job fromSaved(Map<String, Object> fields) {
         Job job = new Job();
         for (String field : fields.keySet()) {
-            String value = JsonText.text(fields, field);
+            String value = JsonParser.text(fields, field);
             if (value != null) {
-                show(job, field, value);
+                setField(job, field, value);
             }
         }
-        for (Map.Entry<String, Object> param : JsonText.object(fields, "extParams").entrySet()) {
+        for (Map.Entry<String, Object> param : JsonParser.object(fields, "extParams").entrySet()) {
             job.setParam(param.getKey(), String.valueOf(param.getValue()));
         }
         return job;
     }
 
-    private static void show(Job job, String field, String value) {
+    private static void setField(Job job, String field, String value) {
         switch (field) {
             case "taskId":
                 job.setTaskId(value);
@@ -186,24 +190,27 @@ public final class JobFields {
                 job.setRelyOnPrevCycle(Boolean.parseBoolean(value));
                 break;
             default:
-                break; // What follows from other fields, and what a newer version may add.
+                break; // Ignore derived fields and fields that a newer version added.
         }
     }
 
-    /** What a JobTracker says of a job that came another way, such as by `raftsman import lts`, in the same parameters. */
-    static Map<String, String> hidden(Map<String, Object> job) {
-        Map<String, Object> spec = JsonText.object(job, "spec");
-        Map<String, Object> repeat = JsonText.object(spec, "repeat");
+    /**
+     * Derives the hidden parameters from a job's status, for jobs created by other means such as
+     * {@code raftsman import lts}.
+     */
+    static Map<String, String> hiddenParams(Map<String, Object> job) {
+        Map<String, Object> spec = JsonParser.object(job, "spec");
+        Map<String, Object> repeat = JsonParser.object(spec, "repeat");
         Map<String, String> params = new HashMap<>();
-        hide(params, "jobType", JsonText.text(job, "job_type"), null);
-        hide(params, "submitNodeGroup", JsonText.text(spec, "submit_node_group"), null);
-        hide(params, "needFeedback", JsonText.text(spec, "need_feedback"), null);
-        hide(params, "priority", JsonText.text(spec, "priority"), null);
-        hide(params, "maxRetryTimes", JsonText.text(JsonText.object(spec, "retry"), "retries_max"), null);
-        hide(params, "cronExpression", JsonText.text(JsonText.object(spec, "cron"), "expression"), null);
-        hide(params, "repeatCount", JsonText.text(repeat, "count"), null);
-        hide(params, "repeatInterval", JsonText.millis(repeat, "interval"), null);
-        hide(params, "relyOnPrevCycle", JsonText.text(spec, "rely_on_previous_cycle"), null);
+        putHidden(params, "jobType", JsonParser.text(job, "job_type"), null);
+        putHidden(params, "submitNodeGroup", JsonParser.text(spec, "submit_node_group"), null);
+        putHidden(params, "needFeedback", JsonParser.text(spec, "need_feedback"), null);
+        putHidden(params, "priority", JsonParser.text(spec, "priority"), null);
+        putHidden(params, "maxRetryTimes", JsonParser.text(JsonParser.object(spec, "retry"), "retries_max"), null);
+        putHidden(params, "cronExpression", JsonParser.text(JsonParser.object(spec, "cron"), "expression"), null);
+        putHidden(params, "repeatCount", JsonParser.text(repeat, "count"), null);
+        putHidden(params, "repeatInterval", JsonParser.millis(repeat, "interval"), null);
+        putHidden(params, "relyOnPrevCycle", JsonParser.text(spec, "rely_on_previous_cycle"), null);
         return params;
     }
 }

@@ -18,16 +18,16 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.ConcurrentHashMap;
 
-/** What an application set at a node, with LTS's defaults. */
+/** The settings that an application made on a node, with LTS's defaults. Internal; not an API for applications. */
 public final class NodeSettings {
     private static final Logger LOGGER = LoggerFactory.getLogger(NodeSettings.class);
-    /** LTS's cap of retries for a whole cluster. */
+    /** LTS's default for the cluster-wide retry limit. */
     private static final int RETRIES_MAX = 10;
-    /** What still does something, here or in the SDK's own way. */
-    private static final Set<String> MEANT = Collections.unmodifiableSet(new HashSet<>(Arrays.asList(
+    /** The LTS settings that still have an effect. */
+    private static final Set<String> SUPPORTED = Collections.unmodifiableSet(new HashSet<>(Arrays.asList(
             ExtConfig.JOB_MAX_RETRY_TIMES, ExtConfig.JOB_TRACKER_JOB_RETRY_INTERVAL_MILLIS, ExtConfig.TASK_TRACKER_JOB_RESULT_FAIL_STORE_CLOSE)));
 
-    private static final Set<String> SAID = Collections.newSetFromMap(new ConcurrentHashMap<String, Boolean>());
+    private static final Set<String> ALREADY_LOGGED = Collections.newSetFromMap(new ConcurrentHashMap<String, Boolean>());
 
     public String registryAddress;
     public String clusterName;
@@ -36,38 +36,60 @@ public final class NodeSettings {
     public String nodeGroup = "lts";
     public String dataPath = System.getProperty("user.home");
     public int workThreads = 64;
-    /** Null unless set. */
+    /**
+     * Backs {@link #requestTimeout()}. The field is public under this name for compatibility.
+     *
+     * @hidden
+     */
     public Duration patience;
 
     public final Map<String, String> configs = new TreeMap<>();
     public final List<MasterChangeListener> masterListeners = new ArrayList<>();
     public final List<NodeChangeListener> nodeListeners = new ArrayList<>();
 
+    /** Returns the request timeout, or null to use the SDK's default. */
+    public Duration requestTimeout() {
+        return patience;
+    }
+
+    public void requestTimeout(Duration requestTimeout) {
+        patience = requestTimeout;
+    }
+
     public Access access() {
         return RegistryAddress.read(registryAddress);
     }
 
-    /** Names, once, what was set and does nothing. */
-    public void sayWhatHasNoMeaning() {
-        Set<String> idle = new TreeSet<>(configs.keySet());
-        idle.removeAll(MEANT);
+    /** Logs the settings that are set but have no effect. Each name is logged once per process. */
+    public void logIgnoredSettings() {
+        Set<String> ignored = new TreeSet<>(configs.keySet());
+        ignored.removeAll(SUPPORTED);
         if (clusterName != null) {
-            idle.add("clusterName");
+            ignored.add("clusterName");
         }
         if (bindIp != null) {
-            idle.add("bindIp");
+            ignored.add("bindIp");
         }
-        idle.removeIf(name -> !SAID.add(name));
-        if (!idle.isEmpty()) {
-            LOGGER.info( "these settings of LTS have no meaning in Raftsman and can go: {}", idle);
+        ignored.removeIf(name -> !ALREADY_LOGGED.add(name));
+        if (!ignored.isEmpty()) {
+            LOGGER.info("these LTS settings are ignored by Raftsman and can be removed: {}", ignored);
         }
+    }
+
+    /**
+     * Alias of {@link #logIgnoredSettings}, for compatibility.
+     *
+     * @hidden
+     */
+    public void sayWhatHasNoMeaning() {
+        logIgnoredSettings();
     }
 
     int retriesMax() {
         return number(ExtConfig.JOB_MAX_RETRY_TIMES, RETRIES_MAX);
     }
 
-    /** The delay before a retry, or null for the cluster's, which is LTS's: 30 s. */
+    /** Returns the retry delay, or null to use the cluster's default, which is 30 s as in LTS. */
     Duration retryDelay() {
         int millis = number(ExtConfig.JOB_TRACKER_JOB_RETRY_INTERVAL_MILLIS, 0);
         return millis > 0 ? Duration.ofMillis(millis) : null;
@@ -77,8 +99,8 @@ public final class NodeSettings {
         return !Boolean.parseBoolean(configs.get(ExtConfig.TASK_TRACKER_JOB_RESULT_FAIL_STORE_CLOSE));
     }
 
-    private int number(String name, int otherwise) {
+    private int number(String name, int defaultValue) {
         String value = configs.get(name);
-        return value == null || value.trim().isEmpty() ? otherwise : Integer.parseInt(value.trim());
+        return value == null || value.trim().isEmpty() ? defaultValue : Integer.parseInt(value.trim());
     }
 }

@@ -20,8 +20,11 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Looks who is there, and tells the listeners of a node: which members of its group and which JobTrackers come and go, and which member is
- * the master. As in LTS that is the one that is online for the longest time, by what each of them sees; nothing is locked by it.
+ * Polls the list of online nodes and notifies a node's listeners when group members or JobTrackers connect or
+ * disconnect, and when the master changes.
+ *
+ * <p>As in LTS, the master is the member that has been online longest. Each node decides this from its own view, so
+ * being the master is not a lock.
  */
 public final class NodeWatch implements AutoCloseable {
     private static final Logger LOGGER = LoggerFactory.getLogger(NodeWatch.class);
@@ -44,9 +47,9 @@ public final class NodeWatch implements AutoCloseable {
     }
 
     /**
-     * Begins to watch if anybody listens.
+     * Starts polling if the node has listeners.
      *
-     * @return null if nobody does
+     * @return the watch, or null if there are no listeners
      */
     public static NodeWatch start(JobClient client, NodeType type, NodeSettings settings, String identity) {
         if (settings.masterListeners.isEmpty() && settings.nodeListeners.isEmpty()) {
@@ -62,70 +65,70 @@ public final class NodeWatch implements AutoCloseable {
     private void run() {
         try {
             do {
-                look();
+                refresh();
             } while (!closed.await(PERIOD_MS, TimeUnit.MILLISECONDS));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
     }
 
-    private void look() {
+    private void refresh() {
         List<Node> members;
-        Set<Node> now;
+        Set<Node> current;
         try {
             members = online("?online_only=true&page_size=1000&type=" + type.name().replace("_", "") + "&node_group=" + encoded(settings.nodeGroup));
-            now = new LinkedHashSet<>(members);
-            now.addAll(online("?online_only=true&page_size=1000&type=JOBTRACKER"));
+            current = new LinkedHashSet<>(members);
+            current.addAll(online("?online_only=true&page_size=1000&type=JOBTRACKER"));
         } catch (RaftsmanException e) {
-            LOGGER.debug("nobody says who is there: {}", e.getMessage());
-            return; // Whoever was there is taken to be there still.
+            LOGGER.debug("cannot list the online nodes: {}", e.getMessage());
+            return; // Assume that the set of nodes is unchanged.
         }
-        tellNodes(now);
-        tellMaster(members);
+        notifyNodeListeners(current);
+        notifyMasterListeners(members);
     }
 
     private List<Node> online(String filter) {
         List<Node> found = new ArrayList<>();
-        for (Map<String, Object> one : JsonText.objects(JsonText.read(client.call("GET", "/v1/nodes" + filter, null)), "nodes")) {
+        for (Map<String, Object> one : JsonParser.objects(JsonParser.read(client.call("GET", "/v1/nodes" + filter, null)), "nodes")) {
             found.add(node(one));
         }
         return found;
     }
 
-    private Node node(Map<String, Object> told) {
+    private Node node(Map<String, Object> json) {
         Node node = new Node();
-        String type = JsonText.text(told, "type");
+        String type = JsonParser.text(json, "type");
         node.setNodeType("JOBTRACKER".equals(type) ? NodeType.JOB_TRACKER : this.type);
-        node.setIdentity(JsonText.text(told, "identity"));
-        node.setGroup(JsonText.text(told, "node_group"));
-        node.setHostName(JsonText.text(told, "host"));
-        node.setIp(JsonText.text(told, "host"));
-        node.setThreads(JsonText.number(told, "capacity"));
+        node.setIdentity(JsonParser.text(json, "identity"));
+        node.setGroup(JsonParser.text(json, "node_group"));
+        node.setHostName(JsonParser.text(json, "host"));
+        node.setIp(JsonParser.text(json, "host"));
+        node.setThreads(JsonParser.number(json, "capacity"));
         node.setClusterName(settings.clusterName);
-        String since = JsonText.text(told, "since_time");
+        String since = JsonParser.text(json, "since_time");
         node.setCreateTime(since == null ? 0 : Instant.parse(since).toEpochMilli());
         return node;
     }
 
-    private void tellNodes(Set<Node> now) {
-        List<Node> came = new ArrayList<>(now);
-        came.removeAll(nodes);
-        List<Node> went = new ArrayList<>(nodes);
-        went.removeAll(now);
-        nodes = now;
+    private void notifyNodeListeners(Set<Node> current) {
+        List<Node> connected = new ArrayList<>(current);
+        connected.removeAll(nodes);
+        List<Node> disconnected = new ArrayList<>(nodes);
+        disconnected.removeAll(current);
+        nodes = current;
         for (NodeChangeListener listener : settings.nodeListeners) {
-            told(() -> {
-                if (!came.isEmpty()) {
-                    listener.addNodes(came);
+            callListener(() -> {
+                if (!connected.isEmpty()) {
+                    listener.addNodes(connected);
                 }
-                if (!went.isEmpty()) {
-                    listener.removeNodes(went);
+                if (!disconnected.isEmpty()) {
+                    listener.removeNodes(disconnected);
                 }
             });
         }
     }
 
-    private void tellMaster(List<Node> members) {
+    private void notifyMasterListeners(List<Node> members) {
         Node oldest = null;
         for (Node member : members) {
             if (oldest == null || isBefore(member, oldest)) {
@@ -137,7 +140,7 @@ public final class NodeWatch implements AutoCloseable {
         }
         master = oldest;
         for (MasterChangeListener listener : settings.masterListeners) {
-            told(() -> listener.change(master, master.getIdentity().equals(identity)));
+            callListener(() -> listener.change(master, master.getIdentity().equals(identity)));
         }
     }
 
@@ -146,11 +149,11 @@ public final class NodeWatch implements AutoCloseable {
         return order < 0 || order == 0 && one.getIdentity().compareTo(other.getIdentity()) < 0;
     }
 
-    private static void told(Runnable telling) {
+    private static void callListener(Runnable callback) {
         try {
-            telling.run();
+            callback.run();
         } catch (RuntimeException e) {
-            LOGGER.error("a listener failed", e);
+            LOGGER.error("a node listener threw an exception", e);
         }
     }
 
@@ -158,7 +161,7 @@ public final class NodeWatch implements AutoCloseable {
         try {
             return URLEncoder.encode(text, "UTF-8");
         } catch (UnsupportedEncodingException e) {
-            throw new IllegalStateException("every Java has UTF-8", e);
+            throw new IllegalStateException("every JVM supports UTF-8", e);
         }
     }
 

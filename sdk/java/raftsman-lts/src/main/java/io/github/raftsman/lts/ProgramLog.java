@@ -4,24 +4,24 @@ import com.github.ltsopensource.core.commons.utils.StringUtils;
 import com.github.ltsopensource.core.logger.Logger;
 import java.util.logging.Level;
 
-/** LTS's logger on top of the one that the program has. */
+/** Implements LTS's logger on top of the application's logging framework. */
 public abstract class ProgramLog implements Logger {
-    /** What there is to write with, from the least serious. */
-    enum Grade {
+    /** The log levels, from least to most severe. */
+    enum Severity {
         TRACE(Level.FINER),
         DEBUG(Level.FINE),
         INFO(Level.INFO),
         WARN(Level.WARNING),
         ERROR(Level.SEVERE);
 
-        final Level ofJava;
+        final Level javaLevel;
 
-        Grade(Level ofJava) {
-            this.ofJava = ofJava;
+        Severity(Level javaLevel) {
+            this.javaLevel = javaLevel;
         }
     }
 
-    /** The logger with this name. */
+    /** Returns the logger with the given name. */
     public static Logger named(String name) {
         try {
             return new Slf4jLog(name);
@@ -30,14 +30,14 @@ public abstract class ProgramLog implements Logger {
         }
     }
 
-    abstract boolean isOn(Grade grade);
+    abstract boolean isEnabled(Severity severity);
 
-    abstract void write(Grade grade, String text, Throwable error);
+    abstract void write(Severity severity, String text, Throwable error);
 
-    private void write(Grade grade, String format, Object[] arguments) {
-        if (isOn(grade)) {
+    private void write(Severity severity, String format, Object[] arguments) {
+        if (isEnabled(severity)) {
             Object last = arguments.length == 0 ? null : arguments[arguments.length - 1];
-            write(grade, StringUtils.format(format, arguments), last instanceof Throwable ? (Throwable) last : null);
+            write(severity, StringUtils.format(format, arguments), last instanceof Throwable ? (Throwable) last : null);
         }
     }
 
@@ -49,138 +49,138 @@ public abstract class ProgramLog implements Logger {
         }
 
         @Override
-        boolean isOn(Grade grade) {
-            return log.isLoggable(grade.ofJava);
+        boolean isEnabled(Severity severity) {
+            return log.isLoggable(severity.javaLevel);
         }
 
         @Override
-        void write(Grade grade, String text, Throwable error) {
-            log.logp(grade.ofJava, log.getName(), null, text, error);
+        void write(Severity severity, String text, Throwable error) {
+            log.logp(severity.javaLevel, log.getName(), null, text, error);
         }
     }
 
     @Override
     public void trace(String msg) {
-        write(Grade.TRACE, msg, (Throwable) null);
+        write(Severity.TRACE, msg, (Throwable) null);
     }
 
     @Override
     public void trace(Throwable e) {
-        write(Grade.TRACE, String.valueOf(e.getMessage()), e);
+        write(Severity.TRACE, String.valueOf(e.getMessage()), e);
     }
 
     @Override
     public void trace(String msg, Throwable e) {
-        write(Grade.TRACE, msg, e);
+        write(Severity.TRACE, msg, e);
     }
 
     @Override
     public void trace(String format, Object... arguments) {
-        write(Grade.TRACE, format, arguments);
+        write(Severity.TRACE, format, arguments);
     }
 
     @Override
     public boolean isTraceEnabled() {
-        return isOn(Grade.TRACE);
+        return isEnabled(Severity.TRACE);
     }
 
     @Override
     public void debug(String msg) {
-        write(Grade.DEBUG, msg, (Throwable) null);
+        write(Severity.DEBUG, msg, (Throwable) null);
     }
 
     @Override
     public void debug(Throwable e) {
-        write(Grade.DEBUG, String.valueOf(e.getMessage()), e);
+        write(Severity.DEBUG, String.valueOf(e.getMessage()), e);
     }
 
     @Override
     public void debug(String msg, Throwable e) {
-        write(Grade.DEBUG, msg, e);
+        write(Severity.DEBUG, msg, e);
     }
 
     @Override
     public void debug(String format, Object... arguments) {
-        write(Grade.DEBUG, format, arguments);
+        write(Severity.DEBUG, format, arguments);
     }
 
     @Override
     public boolean isDebugEnabled() {
-        return isOn(Grade.DEBUG);
+        return isEnabled(Severity.DEBUG);
     }
 
     @Override
     public void info(String msg) {
-        write(Grade.INFO, msg, (Throwable) null);
+        write(Severity.INFO, msg, (Throwable) null);
     }
 
     @Override
     public void info(Throwable e) {
-        write(Grade.INFO, String.valueOf(e.getMessage()), e);
+        write(Severity.INFO, String.valueOf(e.getMessage()), e);
     }
 
     @Override
     public void info(String msg, Throwable e) {
-        write(Grade.INFO, msg, e);
+        write(Severity.INFO, msg, e);
     }
 
     @Override
     public void info(String format, Object... arguments) {
-        write(Grade.INFO, format, arguments);
+        write(Severity.INFO, format, arguments);
     }
 
     @Override
     public boolean isInfoEnabled() {
-        return isOn(Grade.INFO);
+        return isEnabled(Severity.INFO);
     }
 
     @Override
     public void warn(String msg) {
-        write(Grade.WARN, msg, (Throwable) null);
+        write(Severity.WARN, msg, (Throwable) null);
     }
 
     @Override
     public void warn(Throwable e) {
-        write(Grade.WARN, String.valueOf(e.getMessage()), e);
+        write(Severity.WARN, String.valueOf(e.getMessage()), e);
     }
 
     @Override
     public void warn(String msg, Throwable e) {
-        write(Grade.WARN, msg, e);
+        write(Severity.WARN, msg, e);
     }
 
     @Override
     public void warn(String format, Object... arguments) {
-        write(Grade.WARN, format, arguments);
+        write(Severity.WARN, format, arguments);
     }
 
     @Override
     public boolean isWarnEnabled() {
-        return isOn(Grade.WARN);
+        return isEnabled(Severity.WARN);
     }
 
     @Override
     public void error(String msg) {
-        write(Grade.ERROR, msg, (Throwable) null);
+        write(Severity.ERROR, msg, (Throwable) null);
     }
 
     @Override
     public void error(Throwable e) {
-        write(Grade.ERROR, String.valueOf(e.getMessage()), e);
+        write(Severity.ERROR, String.valueOf(e.getMessage()), e);
     }
 
     @Override
     public void error(String msg, Throwable e) {
-        write(Grade.ERROR, msg, e);
+        write(Severity.ERROR, msg, e);
     }
 
     @Override
     public void error(String format, Object... arguments) {
-        write(Grade.ERROR, format, arguments);
+        write(Severity.ERROR, format, arguments);
     }
 
     @Override
     public boolean isErrorEnabled() {
-        return isOn(Grade.ERROR);
+        return isEnabled(Severity.ERROR);
     }
 }

@@ -19,7 +19,10 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Properties;
 
-/** LTS's settings in files: {@code lts.jobclient.node-group=shop}. Names may be written with hyphens, with underscores or in camel case. */
+/**
+ * Reads LTS settings such as {@code lts.jobclient.node-group=shop} from properties files. Keys can use hyphens,
+ * underscores or camel case.
+ */
 public final class PropertiesFiles {
     private static final String CONFIGS = "configs.";
 
@@ -30,7 +33,7 @@ public final class PropertiesFiles {
 
     private static PropertiesFiles read(String prefix, String... locations) {
         if (locations == null || locations.length == 0) {
-            throw new ConfigPropertiesIllegalException("no file with settings is named: call setPropertiesConfigure or setLocations");
+            throw new ConfigPropertiesIllegalException("no properties file is set: call setPropertiesConfigure or setLocations");
         }
         PropertiesFiles files = new PropertiesFiles();
         for (String location : locations) {
@@ -57,20 +60,20 @@ public final class PropertiesFiles {
         try (InputStream in = open(location); Reader reader = new InputStreamReader(in, StandardCharsets.UTF_8)) {
             properties.load(reader);
         } catch (IOException e) {
-            throw new ConfigPropertiesIllegalException("the settings in " + location + " cannot be read: " + e, e);
+            throw new ConfigPropertiesIllegalException("cannot read the properties file " + location + ": " + e, e);
         }
         return properties;
     }
 
     private static InputStream open(String location) throws IOException {
-        ClassLoader ofThread = Thread.currentThread().getContextClassLoader();
-        InputStream found = (ofThread == null ? PropertiesFiles.class.getClassLoader() : ofThread).getResourceAsStream(location);
+        ClassLoader contextLoader = Thread.currentThread().getContextClassLoader();
+        InputStream found = (contextLoader == null ? PropertiesFiles.class.getClassLoader() : contextLoader).getResourceAsStream(location);
         if (found != null) {
             return found;
         }
         Path file = Paths.get(location);
         if (!Files.exists(file)) {
-            throw new IOException("it is neither on the class path nor a file");
+            throw new IOException("not found on the class path or in the file system");
         }
         return Files.newInputStream(file);
     }
@@ -112,7 +115,7 @@ public final class PropertiesFiles {
             properties.setBizLoggerLevel(Level.valueOf(files.value("bizloggerlevel").toUpperCase(Locale.ROOT)));
         }
         if (files.value("jobrunnerclass") != null) {
-            properties.setJobRunnerClass(named(files.value("jobrunnerclass")));
+            properties.setJobRunnerClass(loadClass(files.value("jobrunnerclass")));
         }
         TaskTrackerProperties.DispatchRunner dispatch = new TaskTrackerProperties.DispatchRunner();
         dispatch.setEnable(Boolean.parseBoolean(files.value("dispatchrunner.enable")));
@@ -121,15 +124,15 @@ public final class PropertiesFiles {
         return properties;
     }
 
-    private static Class<?> named(String name) {
+    private static Class<?> loadClass(String name) {
         try {
             return Class.forName(name, true, Thread.currentThread().getContextClassLoader());
         } catch (ClassNotFoundException e) {
-            throw new ConfigPropertiesIllegalException("the class of the job runner is not there: " + name, e);
+            throw new ConfigPropertiesIllegalException("job runner class not found: " + name, e);
         }
     }
 
-    /** Gives a node what all nodes have. */
+    /** Validates the properties and applies the settings that all node types share. */
     public static void apply(AbstractConfigProperties properties, AbstractJobNode<?, ?> node) {
         properties.checkProperties();
         node.setClusterName(properties.getClusterName());

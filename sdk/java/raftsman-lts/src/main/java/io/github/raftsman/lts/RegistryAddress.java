@@ -7,7 +7,7 @@ import io.github.raftsman.Access;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Reads LTS's registry address as what it is now: the JobTrackers. */
+/** Interprets LTS's registry address as a list of JobTracker addresses. */
 public final class RegistryAddress {
     private static final Logger LOGGER = LoggerFactory.getLogger(RegistryAddress.class);
     private static final Pattern SCHEME = Pattern.compile("([A-Za-z][A-Za-z0-9+.-]*)://.*");
@@ -15,11 +15,12 @@ public final class RegistryAddress {
     private RegistryAddress() {}
 
     /**
-     * Where the JobTrackers are.
+     * Converts a registry address to connection settings.
      *
-     * @param address as an application sets it; null or empty means the environment's RAFTSMAN_ADDR
-     * @return also with TLS and token of the environment
-     * @throws ConfigPropertiesIllegalException if it is ZooKeeper's or Redis's and the environment names no JobTracker either
+     * @param address the address that the application set; null or empty selects {@code RAFTSMAN_ADDR}
+     * @return connection settings that take TLS and the token from the environment
+     * @throws ConfigPropertiesIllegalException if the address is a ZooKeeper or Redis URL and {@code RAFTSMAN_ADDR} is
+     *     not set
      */
     public static Access read(String address) {
         return read(address, System.getenv("RAFTSMAN_ADDR"));
@@ -34,10 +35,10 @@ public final class RegistryAddress {
             return Access.fromEnvironment().addresses(address.trim());
         }
         if (fromEnvironment == null || fromEnvironment.isEmpty()) {
-            throw new ConfigPropertiesIllegalException("the registry address " + address + " names a registry, and Raftsman has none: give the "
-                    + "addresses of its JobTrackers, such as setRegistryAddress(\"n1:5870,n2:5870,n3:5870\"), or set them as RAFTSMAN_ADDR");
+            throw new ConfigPropertiesIllegalException("Raftsman uses no registry, so it cannot use the address " + address + "; set the "
+                    + "JobTracker addresses with setRegistryAddress(\"n1:5870,n2:5870,n3:5870\") or RAFTSMAN_ADDR");
         }
-        LOGGER.info("the registry address {} has no meaning any more: the JobTrackers are those of RAFTSMAN_ADDR", address);
+        LOGGER.info("ignoring the registry address {}; using the JobTrackers in RAFTSMAN_ADDR", address);
         return Access.fromEnvironment();
     }
 }

@@ -32,24 +32,27 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Keeps on disk what no JobTracker answered, and submits it later.
+ * The FailStore of a RetryJobClient: a durable outbox for jobs that the cluster could not accept yet.
  *
- * <p>Each submit is a file, with the id of its request: so what was done without an answer is not done again, within the 24 hours for which
- * the cluster remembers requests. The JobClients of a group on one machine share the directory. One of them at a time sends, in the order of
- * the submits, also what others left that are gone. Order holds within a node group: a group that is BUSY does not delay the others.
+ * <p>Each submit is saved as one file with its request id. The cluster deduplicates request ids for 24 hours, so a
+ * request that was applied without a response is not applied again within that time.
+ *
+ * <p>The JobClients of a group on one host share the directory. One of them at a time sends the files, including those
+ * of clients that have exited. Submit order is preserved within a node group, and a group that is BUSY does not delay
+ * the others.
  */
 public final class SavedJobs implements AutoCloseable {
     private static final Logger LOGGER = LoggerFactory.getLogger(SavedJobs.class);
-    /** How long a submit is tried before it is kept: a change of the leader takes less. */
+    /** How long a submit is retried before it is saved. A leader change takes less time. */
     private static final Duration SAVE_AFTER = Duration.ofSeconds(3);
-    private static final long PAUSE_MS = 1_000;
+    private static final long RESEND_INTERVAL_MS = 1_000;
 
     private final Path directory;
     private final ClusterClient cluster;
     private final JobClient client;
-    private final AtomicLong order = new AtomicLong();
+    private final AtomicLong sequence = new AtomicLong();
     private final CountDownLatch closed = new CountDownLatch(1);
-    /** A cache, so that a submit does not read every saved file. */
+    /** Caches each saved file's node groups, so that a submit does not read every file. */
     private final Map<Path, Set<String>> groupsByFile = new ConcurrentHashMap<>();
     /** Whether the last attempt reached no leader. */
     private volatile boolean isUnreachable;
@@ -59,13 +62,16 @@ public final class SavedJobs implements AutoCloseable {
         DataPath.restrict(directory);
         DataPath.restrict(directory.resolve("refused"));
         this.cluster = cluster;
-        this.client = cluster.impatient(SAVE_AFTER);
+        this.client = cluster.withTimeoutAtMost(SAVE_AFTER);
         Thread thread = new Thread(this::run, "lts-saved-jobs-" + settings.nodeGroup);
         thread.setDaemon(true);
         thread.start();
     }
 
-    /** Submits jobs, or keeps them. Each node group gets a request of its own, because one full group fails a whole request. */
+    /**
+     * Submits jobs, or saves them for later. Each node group gets its own request, because one full group fails a whole
+     * request.
+     */
     public Response submit(List<Job> jobs) {
         Map<String, List<Job>> byGroup = new LinkedHashMap<>();
         for (Job job : jobs) {
@@ -74,9 +80,9 @@ public final class SavedJobs implements AutoCloseable {
         long now = System.currentTimeMillis();
         Response combined = new Response();
         combined.setSuccess(true);
-        for (List<Job> ofGroup : byGroup.values()) {
-            Response response = submit(new Submit(UUID.randomUUID().toString(), now, ofGroup));
-            // The code is that of the first failure, or else that of a saved request.
+        for (List<Job> groupJobs : byGroup.values()) {
+            Response response = submit(new Submit(UUID.randomUUID().toString(), now, groupJobs));
+            // Use the code of the first failure or, if there is none, the code of a saved request.
             if (combined.isSuccess() && response.getCode() != null) {
                 combined.setSuccess(response.isSuccess());
                 combined.setCode(response.getCode());
@@ -91,27 +97,27 @@ public final class SavedJobs implements AutoCloseable {
 
     private Response submit(Submit submit) {
         if (!mustWait(submit)) {
-            ClusterClient.Answer answer = attempt(submit);
-            if (!answer.passes()) {
-                return answer.response;
+            ClusterClient.SubmitResult result = attempt(submit);
+            if (!result.isTransient()) {
+                return result.response;
             }
-            submit = submit.left(answer);
+            submit = submit.remaining(result);
         }
         try {
-            String name = String.format("%013d-%06d-%s.json", submit.at, order.incrementAndGet(), submit.requestId);
+            String name = String.format("%013d-%06d-%s.json", submit.submitTime, sequence.incrementAndGet(), submit.requestId);
             save(submit, PrivateFiles.createDirectory(directory).resolve(name));
         } catch (IOException e) {
             Response response = new Response();
-            response.setMsg("no JobTracker answers, and the jobs cannot be kept in " + directory + ": " + e);
+            response.setMsg("the cluster is unavailable, and the jobs cannot be saved in " + directory + ": " + e);
             response.setCode(ResponseCode.JOB_TRACKER_NOT_FOUND);
             response.setFailedJobs(new ArrayList<>(submit.jobs));
             return response;
         }
-        Response kept = new Response();
-        kept.setSuccess(true);
-        kept.setCode(ResponseCode.SUBMIT_FAILED_AND_SAVE_FOR_LATER);
-        kept.setMsg("the cluster is unreachable or busy; the jobs are saved in " + directory + " and submitted later");
-        return kept;
+        Response saved = new Response();
+        saved.setSuccess(true);
+        saved.setCode(ResponseCode.SUBMIT_FAILED_AND_SAVE_FOR_LATER);
+        saved.setMsg("the cluster is unreachable or busy; the jobs are saved in " + directory + " and submitted later");
+        return saved;
     }
 
     /** A submit waits behind saved jobs of its node group, and behind all saved jobs while the cluster is unreachable. */
@@ -123,18 +129,18 @@ public final class SavedJobs implements AutoCloseable {
                     return true;
                 }
             } catch (NoSuchFileException e) {
-                // It has just been sent.
+                // The file has just been sent and deleted.
             } catch (IOException | RuntimeException e) {
-                return true; // Its groups are unknown. The sender logs the error.
+                return true; // The file's node groups are unknown. The sender thread logs the error.
             }
         }
         return false;
     }
 
-    private ClusterClient.Answer attempt(Submit submit) {
-        ClusterClient.Answer answer = cluster.submit(client, submit);
-        isUnreachable = answer.passes() && !answer.isBusy;
-        return answer;
+    private ClusterClient.SubmitResult attempt(Submit submit) {
+        ClusterClient.SubmitResult result = cluster.submit(client, submit);
+        isUnreachable = result.isTransient() && !result.isBusy;
+        return result;
     }
 
     private Set<String> groups(Path file) throws IOException {
@@ -159,7 +165,7 @@ public final class SavedJobs implements AutoCloseable {
         Files.move(draft, file, StandardCopyOption.ATOMIC_MOVE);
     }
 
-    /** What is kept, the oldest first. */
+    /** Returns the saved files, oldest first. */
     private List<Path> files() {
         List<Path> found = new ArrayList<>();
         try (DirectoryStream<Path> files = Files.newDirectoryStream(directory, "*.json")) {
@@ -181,9 +187,9 @@ public final class SavedJobs implements AutoCloseable {
                 try {
                     sendAll();
                 } catch (IOException | RuntimeException e) {
-                    LOGGER.error("what is kept in " + directory + " cannot be submitted", e);
+                    LOGGER.error("cannot submit the jobs saved in " + directory, e);
                 }
-            } while (!closed.await(PAUSE_MS, TimeUnit.MILLISECONDS));
+            } while (!closed.await(RESEND_INTERVAL_MS, TimeUnit.MILLISECONDS));
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         }
@@ -209,9 +215,9 @@ public final class SavedJobs implements AutoCloseable {
                     waiting.addAll(groups);
                     continue;
                 }
-                ClusterClient.Answer answer = send(file);
-                if (answer.passes()) {
-                    if (!answer.isBusy) {
+                ClusterClient.SubmitResult result = send(file);
+                if (result.isTransient()) {
+                    if (!result.isBusy) {
                         return;
                     }
                     waiting.addAll(groups);
@@ -220,24 +226,24 @@ public final class SavedJobs implements AutoCloseable {
         }
     }
 
-    private ClusterClient.Answer send(Path file) throws IOException {
+    private ClusterClient.SubmitResult send(Path file) throws IOException {
         Submit submit = read(file);
-        ClusterClient.Answer answer = attempt(submit);
-        if (answer.passes()) {
-            Submit left = submit.left(answer);
-            if (left != submit) {
-                save(left, file); // The same name keeps its position.
+        ClusterClient.SubmitResult result = attempt(submit);
+        if (result.isTransient()) {
+            Submit remaining = submit.remaining(result);
+            if (remaining != submit) {
+                save(remaining, file); // Reusing the file name preserves its position in the order.
                 groupsByFile.remove(file);
             }
-        } else if (answer.response.isSuccess()) {
+        } else if (result.response.isSuccess()) {
             Files.delete(file);
         } else {
-            // It was answered as saved, so somebody must be able to find it.
-            Path refused = PrivateFiles.createDirectory(directory.resolve("refused")).resolve(file.getFileName());
-            Files.move(file, refused, StandardCopyOption.REPLACE_EXISTING);
-            LOGGER.error("jobs that were kept are refused, and stay in {}: {}", refused, answer.response.getMsg());
+            // The submit already returned success to the application, so keep the file for an operator to inspect.
+            Path rejected = PrivateFiles.createDirectory(directory.resolve("refused")).resolve(file.getFileName());
+            Files.move(file, rejected, StandardCopyOption.REPLACE_EXISTING);
+            LOGGER.error("the cluster rejected saved jobs; they were moved to {}: {}", rejected, result.response.getMsg());
         }
-        return answer;
+        return result;
     }
 
     @Override
@@ -246,29 +252,29 @@ public final class SavedJobs implements AutoCloseable {
         client.close();
     }
 
-    /** Jobs that are submitted together, with the id of their request. */
+    /** Jobs that are submitted in one request, with its request id. */
     static final class Submit {
         final String requestId;
-        /** When the application submitted them. */
-        final long at;
+        /** When the application submitted the jobs, in epoch milliseconds. */
+        final long submitTime;
 
         final List<Job> jobs;
 
-        Submit(String requestId, long at, List<Job> jobs) {
+        Submit(String requestId, long submitTime, List<Job> jobs) {
             this.requestId = requestId;
-            this.at = at;
+            this.submitTime = submitTime;
             this.jobs = jobs;
         }
 
         /**
-         * What has to be submitted again. The cluster remembers under the id of a request also which of its jobs it had no room for, so those
-         * need a new one.
+         * Returns the request to retry. If the outcome is known, it holds only the failed jobs and has a new id,
+         * because the cluster would replay their rejection for the old id.
          */
-        Submit left(ClusterClient.Answer answer) {
-            return answer.isUnsure ? this : new Submit(UUID.randomUUID().toString(), at, answer.response.getFailedJobs());
+        Submit remaining(ClusterClient.SubmitResult result) {
+            return result.isOutcomeUnknown ? this : new Submit(UUID.randomUUID().toString(), submitTime, result.response.getFailedJobs());
         }
 
-        /** Only files from earlier versions have more than one. */
+        /** Returns the jobs' node groups. Only files from earlier versions have more than one. */
         Set<String> groups() {
             Set<String> groups = new HashSet<>();
             jobs.forEach(job -> groups.add(job.getTaskTrackerNodeGroup()));
@@ -278,18 +284,18 @@ public final class SavedJobs implements AutoCloseable {
         String toJson() {
             Map<String, Object> fields = new LinkedHashMap<>();
             fields.put("requestId", requestId);
-            fields.put("at", at);
+            fields.put("at", submitTime);
             fields.put("jobs", jobs);
             return BeanText.of(fields);
         }
 
         static Submit ofJson(String json) {
-            Map<String, Object> fields = JsonText.read(json);
+            Map<String, Object> fields = JsonParser.read(json);
             List<Job> jobs = new ArrayList<>();
-            for (Map<String, Object> job : JsonText.objects(fields, "jobs")) {
-                jobs.add(JobFields.kept(job));
+            for (Map<String, Object> job : JsonParser.objects(fields, "jobs")) {
+                jobs.add(JobFields.fromSaved(job));
             }
-            return new Submit(JsonText.text(fields, "requestId"), Long.parseLong(JsonText.text(fields, "at")), jobs);
+            return new Submit(JsonParser.text(fields, "requestId"), Long.parseLong(JsonParser.text(fields, "at")), jobs);
         }
     }
 }

@@ -3,7 +3,7 @@ package io.github.raftsman.lts;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 
-/** The program's logger where it has slf4j. */
+/** The logger implementation for applications that have SLF4J. */
 final class Slf4jLog extends ProgramLog {
     private final Logger log;
 
@@ -12,8 +12,8 @@ final class Slf4jLog extends ProgramLog {
     }
 
     @Override
-    boolean isOn(Grade grade) {
-        switch (grade) {
+    boolean isEnabled(Severity severity) {
+        switch (severity) {
             case TRACE:
                 return log.isTraceEnabled();
             case DEBUG:
@@ -28,8 +28,8 @@ final class Slf4jLog extends ProgramLog {
     }
 
     @Override
-    void write(Grade grade, String text, Throwable error) {
-        switch (grade) {
+    void write(Severity severity, String text, Throwable error) {
+        switch (severity) {
             case TRACE:
                 log.trace(text, error);
                 break;

@@ -14,25 +14,28 @@ import org.objectweb.asm.FieldVisitor;
 import org.objectweb.asm.MethodVisitor;
 import org.objectweb.asm.Opcodes;
 
-/** What an application can see of classes, read from their files. */
+/** Reads the public and protected API of classes from their class files, without loading them. */
 final class ClassFiles {
     private static final int VISIBLE = Opcodes.ACC_PUBLIC | Opcodes.ACC_PROTECTED;
 
-    /** Where files of classes are; null if there is none with that name. */
+    /** Opens class files by name. Returns null if a file does not exist. */
     interface Source {
         InputStream open(String file) throws IOException;
     }
 
     private ClassFiles() {}
 
-    /** A class with its visible members, each as its name and type, and the run-time annotations of the class and its members. */
-    static final class Shape extends ClassVisitor {
+    /**
+     * A class's visible members, each as a name and descriptor, and the runtime annotations of the class and its
+     * members.
+     */
+    static final class ClassSignature extends ClassVisitor {
         final Set<String> members = new TreeSet<>();
         boolean isVisible;
         String parent;
         String[] interfaces;
 
-        Shape() {
+        ClassSignature() {
             super(Opcodes.ASM9);
         }
 
@@ -106,45 +109,45 @@ final class ClassFiles {
         }
     }
 
-    /** The classes of a jar by their names, such as {@code com/github/ltsopensource/core/domain/Job}. */
-    static Map<String, Shape> ofJar(String jar) throws IOException {
-        Map<String, Shape> shapes = new TreeMap<>();
+    /** Returns the classes of a jar by internal name, such as {@code com/github/ltsopensource/core/domain/Job}. */
+    static Map<String, ClassSignature> ofJar(String jar) throws IOException {
+        Map<String, ClassSignature> signatures = new TreeMap<>();
         try (JarFile file = new JarFile(jar)) {
             for (String name : (Iterable<String>) file.stream().map(Object::toString)::iterator) {
                 if (name.endsWith(".class")) {
-                    shapes.put(name.substring(0, name.length() - ".class".length()), read(file.getInputStream(file.getEntry(name))));
+                    signatures.put(name.substring(0, name.length() - ".class".length()), read(file.getInputStream(file.getEntry(name))));
                 }
             }
         }
-        return shapes;
+        return signatures;
     }
 
-    /** A class with what it inherits; null if it is not there. */
-    static Shape whole(String name, Source source) throws IOException {
+    /** Returns a class with its inherited members, or null if the class does not exist. */
+    static ClassSignature withInherited(String name, Source source) throws IOException {
         InputStream file = name == null ? null : source.open(name + ".class");
         if (file == null) {
             return null;
         }
-        Shape shape = read(file);
-        inherit(shape, shape.parent, source);
-        for (String one : shape.interfaces) {
-            inherit(shape, one, source);
+        ClassSignature signature = read(file);
+        inherit(signature, signature.parent, source);
+        for (String one : signature.interfaces) {
+            inherit(signature, one, source);
         }
-        return shape;
+        return signature;
     }
 
-    private static void inherit(Shape shape, String from, Source source) throws IOException {
-        Shape inherited = whole(from, source);
+    private static void inherit(ClassSignature signature, String from, Source source) throws IOException {
+        ClassSignature inherited = withInherited(from, source);
         if (inherited != null) {
-            inherited.members.stream().filter(member -> !member.startsWith("<init>") && !member.startsWith("@")).forEach(shape.members::add);
+            inherited.members.stream().filter(member -> !member.startsWith("<init>") && !member.startsWith("@")).forEach(signature.members::add);
         }
     }
 
-    private static Shape read(InputStream file) throws IOException {
+    private static ClassSignature read(InputStream file) throws IOException {
         try (InputStream in = file) {
-            Shape shape = new Shape();
-            new ClassReader(in).accept(shape, ClassReader.SKIP_CODE | ClassReader.SKIP_DEBUG | ClassReader.SKIP_FRAMES);
-            return shape;
+            ClassSignature signature = new ClassSignature();
+            new ClassReader(in).accept(signature, ClassReader.SKIP_CODE | ClassReader.SKIP_DEBUG | ClassReader.SKIP_FRAMES);
+            return signature;
         }
     }
 }

@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** Three JobTrackers on this machine, as processes of their own. */
+/** A local cluster of three JobTracker processes. */
 final class Cluster implements AutoCloseable {
     private static final int NODES = 3;
     private static final String BINARY = System.getProperty("raftsman.binary", "raftsman");
@@ -42,7 +42,7 @@ final class Cluster implements AutoCloseable {
                         .anyMatch(directory -> new File(directory, BINARY).canExecute());
     }
 
-    /** Starts all nodes, and makes them a cluster. */
+    /** Starts all nodes and initializes the cluster. */
     Cluster start() throws IOException {
         try (JobClient client = client()) {
             for (int i = 0; i < NODES; i++) {
@@ -76,21 +76,21 @@ final class Cluster implements AutoCloseable {
     }
 
     JobClient client() {
-        return JobClient.builder().addresses(addresses()).patience(Duration.ofSeconds(60)).build();
+        return JobClient.builder().addresses(addresses()).requestTimeout(Duration.ofSeconds(60)).build();
     }
 
-    /** Kills the JobTracker that leads, as a power cut would. */
+    /** Kills the leader without a graceful shutdown. */
     void killLeader() throws InterruptedException {
         try (JobClient client = client()) {
-            Map<String, Object> cluster = JsonText.read(client.call("GET", "/v1/cluster", null));
-            for (Map<String, Object> node : JsonText.objects(cluster, "nodes")) {
-                if ("LEADER".equals(JsonText.text(node, "role"))) {
-                    int index = Integer.parseInt(JsonText.text(node, "name").substring(1)) - 1;
+            Map<String, Object> cluster = JsonParser.read(client.call("GET", "/v1/cluster", null));
+            for (Map<String, Object> node : JsonParser.objects(cluster, "nodes")) {
+                if ("LEADER".equals(JsonParser.text(node, "role"))) {
+                    int index = Integer.parseInt(JsonParser.text(node, "name").substring(1)) - 1;
                     nodes.get(index).destroyForcibly().waitFor();
                     return;
                 }
             }
-            throw new IllegalStateException("nobody leads: " + cluster);
+            throw new IllegalStateException("the cluster has no leader: " + cluster);
         }
     }
 

@@ -19,17 +19,20 @@ import java.util.stream.Stream;
 import javax.tools.JavaCompiler;
 import javax.tools.ToolProvider;
 
-/** A program of {@code src/test/programs}: it is compiled as an application would be, runs in a process of its own, and says lines. */
+/**
+ * A program from {@code src/test/programs}. It is compiled like an application and runs in its own process, whose
+ * output lines are collected.
+ */
 final class Program implements AutoCloseable {
     private static final Path SOURCES = Paths.get("src/test/programs");
 
     private final Process process;
     private final PrintStream in;
-    private final List<String> said = new ArrayList<>();
+    private final List<String> output = new ArrayList<>();
 
-    /** On this Java and on Raftsman. */
+    /** Starts the program on the current JVM with Raftsman's class path. */
     Program(String main, Path classes, Path log, String... arguments) throws IOException {
-        this(Paths.get(System.getProperty("java.home"), "bin", "java").toString(), here(), main, classes, log, arguments);
+        this(Paths.get(System.getProperty("java.home"), "bin", "java").toString(), raftsmanClassPath(), main, classes, log, arguments);
     }
 
     Program(String java, String classPath, String main, Path classes, Path log, String... arguments) throws IOException {
@@ -42,18 +45,18 @@ final class Program implements AutoCloseable {
         reader.start();
     }
 
-    /** What an application has on its class path in place of LTS. */
-    static String here() {
+    /** Returns the class path that replaces LTS with Raftsman. */
+    static String raftsmanClassPath() {
         return System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"));
     }
 
-    /** LTS itself, with Spring. */
-    static String lts() {
-        String spring = Arrays.stream(here().split(File.pathSeparator)).filter(entry -> entry.contains("spring")).collect(Collectors.joining(File.pathSeparator));
+    /** Returns the class path of the original LTS, with Spring. */
+    static String ltsClassPath() {
+        String spring = Arrays.stream(raftsmanClassPath().split(File.pathSeparator)).filter(entry -> entry.contains("spring")).collect(Collectors.joining(File.pathSeparator));
         return System.getProperty("lts.published") + File.pathSeparator + spring;
     }
 
-    /** Compiles all programs, for Java 8. */
+    /** Compiles all programs for Java 8. */
     static void compile(String classPath, Path classes) throws IOException {
         JavaCompiler compiler = ToolProvider.getSystemJavaCompiler();
         List<String> arguments = new ArrayList<>(Arrays.asList(
@@ -69,42 +72,42 @@ final class Program implements AutoCloseable {
     private void read() {
         try (BufferedReader out = new BufferedReader(new InputStreamReader(process.getInputStream(), StandardCharsets.UTF_8))) {
             for (String line = out.readLine(); line != null; line = out.readLine()) {
-                synchronized (said) {
-                    said.add(line);
-                    said.notifyAll();
+                synchronized (output) {
+                    output.add(line);
+                    output.notifyAll();
                 }
             }
         } catch (IOException e) {
-            // It was killed.
+            // The process was killed.
         }
     }
 
-    void tell(String line) {
+    void send(String line) {
         in.println(line);
     }
 
-    /** What it said so far that begins with some words. */
-    List<String> said(String beginning) {
-        synchronized (said) {
-            return said.stream().filter(line -> line.startsWith(beginning)).collect(Collectors.toList());
+    /** Returns the output lines so far that start with the prefix. */
+    List<String> output(String prefix) {
+        synchronized (output) {
+            return output.stream().filter(line -> line.startsWith(prefix)).collect(Collectors.toList());
         }
     }
 
-    /** Waits until what it said is enough. */
-    void await(String what, long seconds, Predicate<Program> isEnough) throws InterruptedException {
-        long until = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
-        synchronized (said) {
-            while (!isEnough.test(this)) {
-                long left = TimeUnit.NANOSECONDS.toMillis(until - System.nanoTime());
-                if (left <= 0 || !process.isAlive()) {
-                    throw new AssertionError("it never said " + what + (process.isAlive() ? "" : ", and has ended") + ":\n" + String.join("\n", said));
+    /** Waits until the program's output satisfies a condition. */
+    void await(String description, long seconds, Predicate<Program> condition) throws InterruptedException {
+        long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
+        synchronized (output) {
+            while (!condition.test(this)) {
+                long remainingMs = TimeUnit.NANOSECONDS.toMillis(deadline - System.nanoTime());
+                if (remainingMs <= 0 || !process.isAlive()) {
+                    throw new AssertionError("the program never printed " + description + (process.isAlive() ? "" : " and has exited") + ":\n" + String.join("\n", output));
                 }
-                said.wait(left);
+                output.wait(remainingMs);
             }
         }
     }
 
-    /** Ends its input, and waits for its end. */
+    /** Closes the program's stdin and returns its exit status. */
     int end() throws InterruptedException {
         in.close();
         return process.waitFor();

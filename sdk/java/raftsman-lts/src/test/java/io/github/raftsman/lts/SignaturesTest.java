@@ -15,13 +15,15 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.Test;
 
-/** Compares every class that an application can use with the published jar of LTS. What is not there has to stand in LEFT-OUT.md. */
+/**
+ * Compares the adapter's API with the published LTS jar. Every omitted class or member must be listed in LEFT-OUT.md.
+ */
 class SignaturesTest {
     private static final Pattern ROW = Pattern.compile("\\| `([^`]+)` \\| .+ \\|");
     private static final String LTS = "com/github/ltsopensource/";
 
     @Test
-    void what_lts_has_is_here_or_is_left_out_for_a_reason() throws IOException {
+    void every_lts_signature_is_present_or_listed_as_omitted() throws IOException {
         Map<Pattern, Boolean> leftOut = leftOut();
         List<String> missing = new ArrayList<>();
         for (String absent : absent()) {
@@ -36,36 +38,42 @@ class SignaturesTest {
                 missing.add(absent);
             }
         }
-        assertEquals("", String.join("\n", missing), "not here, and not in LEFT-OUT.md");
+        assertEquals("", String.join("\n", missing), "missing from the adapter and not listed in LEFT-OUT.md");
         leftOut.values().removeIf(isNeeded -> isNeeded);
-        assertTrue(leftOut.isEmpty(), "in LEFT-OUT.md, and here or never in LTS: " + leftOut.keySet());
+        assertTrue(leftOut.isEmpty(), "listed in LEFT-OUT.md, but present in the adapter or absent from LTS: " + leftOut.keySet());
     }
 
-    /** Classes by their name, members as {@code Class#member}, without {@code com.github.ltsopensource}. */
+    /**
+     * Returns the missing classes by name and members as {@code Class#member}, relative to
+     * {@code com.github.ltsopensource}.
+     */
     private static TreeSet<String> absent() throws IOException {
         TreeSet<String> absent = new TreeSet<>();
-        ClassLoader here = SignaturesTest.class.getClassLoader();
-        for (Map.Entry<String, ClassFiles.Shape> published : ClassFiles.ofJar(System.getProperty("lts.published")).entrySet()) {
+        ClassLoader loader = SignaturesTest.class.getClassLoader();
+        for (Map.Entry<String, ClassFiles.ClassSignature> published : ClassFiles.ofJar(System.getProperty("lts.published")).entrySet()) {
             String name = published.getKey();
             if (!published.getValue().isVisible || !name.startsWith(LTS)) {
                 continue;
             }
-            String shown = name.substring(LTS.length()).replace('/', '.');
-            ClassFiles.Shape ours = ClassFiles.whole(name, here::getResourceAsStream);
+            String displayName = name.substring(LTS.length()).replace('/', '.');
+            ClassFiles.ClassSignature ours = ClassFiles.withInherited(name, loader::getResourceAsStream);
             if (ours == null || !ours.isVisible) {
-                absent.add(shown);
+                absent.add(displayName);
                 continue;
             }
             for (String member : published.getValue().members) {
                 if (!ours.members.contains(member)) {
-                    absent.add(shown + "#" + member);
+                    absent.add(displayName + "#" + member);
                 }
             }
         }
         return absent;
     }
 
-    /** The rows of the page: {@code *} is anything but {@code #}, {@code ?} one character. */
+    /**
+     * Parses the patterns in LEFT-OUT.md: {@code *} matches anything except {@code #}, and {@code ?} matches one
+     * character.
+     */
     private static Map<Pattern, Boolean> leftOut() throws IOException {
         Map<Pattern, Boolean> rows = new LinkedHashMap<>();
         for (String line : Files.readAllLines(Paths.get("LEFT-OUT.md"))) {

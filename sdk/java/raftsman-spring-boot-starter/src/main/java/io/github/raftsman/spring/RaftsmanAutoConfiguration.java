@@ -12,18 +12,18 @@ import org.springframework.boot.context.properties.EnableConfigurationProperties
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 
-/** Makes the beans. An application that has its own {@link JobClient} or {@link TaskTracker} keeps it. */
+/** Creates the Raftsman beans. A {@link JobClient} or {@link TaskTracker} bean of the application takes precedence. */
 @AutoConfiguration
 @EnableConfigurationProperties(RaftsmanProperties.class)
 public class RaftsmanAutoConfiguration {
-    /** Made by Spring. */
+    /** Called by Spring. */
     public RaftsmanAutoConfiguration() {}
 
     /**
-     * Submits jobs.
+     * Creates the client that submits jobs.
      *
-     * @param properties {@code raftsman.*}
-     * @return closed with the application
+     * @param properties the {@code raftsman.*} properties
+     * @return a client that is closed with the application context
      */
     @Bean(destroyMethod = "close")
     @ConditionalOnMissingBean
@@ -32,46 +32,47 @@ public class RaftsmanAutoConfiguration {
         return JobClient.builder()
                 .access(properties.access())
                 .nodeGroup(client.nodeGroup())
-                .patience(client.patience())
+                .requestTimeout(client.requestTimeout())
                 .build();
     }
 
     /**
-     * Executes jobs by the methods with {@link io.github.raftsman.JobRunnerItem}.
+     * Creates the TaskTracker that runs the bean methods annotated with {@link io.github.raftsman.JobRunnerItem}.
      *
-     * @param properties {@code raftsman.*}
-     * @param beans where the methods are looked for
-     * @return null if there is no such method, or the application shall execute no jobs
+     * @param properties the {@code raftsman.*} properties
+     * @param beans the bean factory to search for annotated methods
+     * @return the TaskTracker, or null if there is no annotated method or {@code raftsman.tasktracker.enabled} is false
      */
     @Bean(destroyMethod = "close")
     @ConditionalOnMissingBean
     public TaskTracker raftsmanTaskTracker(RaftsmanProperties properties, ConfigurableListableBeanFactory beans) {
-        RaftsmanProperties.Tasktracker told = properties.tasktracker();
-        TaskTracker.Builder builder = TaskTracker.builder(told.nodeGroup()).access(properties.access());
-        if (!told.enabled() || !RunnerBeans.in(beans).addTo(builder)) {
+        RaftsmanProperties.Tasktracker settings = properties.tasktracker();
+        TaskTracker.Builder builder = TaskTracker.builder(settings.nodeGroup()).access(properties.access());
+        if (!settings.enabled() || !RunnerBeans.in(beans).addTo(builder)) {
             return null;
         }
-        if (told.blockedMax() != null) {
-            builder.blockedMax(told.blockedMax());
+        if (settings.blockedMax() != null) {
+            builder.blockedMax(settings.blockedMax());
         }
-        // Spring ends it, before what its jobs work with.
+        // No shutdown hook: Spring stops the TaskTracker before it destroys the beans that jobs use.
         builder.stopsWithProcess(false)
-                .identity(told.identity())
-                .slots(told.slots())
-                .resultsDir(told.resultsDir());
-        return builder.drainTimeout(told.drainTimeout())
-                .bizLogLevel(told.bizLogLevel())
+                .identity(settings.identity())
+                .concurrency(settings.concurrency())
+                .resultsDir(settings.resultsDir());
+        return builder.drainTimeout(settings.drainTimeout())
+                .bizLogLevel(settings.bizLogLevel())
                 .build();
     }
 
     /**
-     * Starts to take jobs and feedback when the application is ready, and ends with that before anything else ends.
+     * Creates the lifecycle bean. It starts taking jobs and feedback when the application is ready, and stops before
+     * other beans do.
      *
-     * @param properties {@code raftsman.*}
-     * @param tracker if there is one
-     * @param client if there is one
-     * @param handler if there is one
-     * @return started by Spring
+     * @param properties the {@code raftsman.*} properties
+     * @param tracker the TaskTracker, if there is one
+     * @param client the JobClient, if there is one
+     * @param handler the feedback handler, if there is one
+     * @return a bean that Spring starts and stops
      */
     @Bean
     @ConditionalOnMissingBean
@@ -87,7 +88,7 @@ public class RaftsmanAutoConfiguration {
                 handler.getIfAvailable());
     }
 
-    /** For applications that tell their health. */
+    /** Registers the health indicator if the application has the Spring Boot 3 actuator. */
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = "org.springframework.boot.actuate.health.HealthIndicator")
     static class Health {
@@ -98,7 +99,7 @@ public class RaftsmanAutoConfiguration {
         }
     }
 
-    /** The same for Spring Boot 4. */
+    /** Registers the health indicator if the application has Spring Boot 4's health module. */
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = Boot4HealthIndicator.INTERFACE)
     static class Boot4Health {

@@ -16,7 +16,7 @@ import org.springframework.core.env.Environment;
  * <p>The SDK's threads are daemons, so one more thread keeps the JVM alive until the context closes or the TaskTracker ends by itself.
  */
 public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, EnvironmentAware {
-    private static final long STARTER_CHECK_MS = 100;
+    private static final long STARTING_THREAD_CHECK_MS = 100;
 
     private final String nodeGroup;
     private final TaskTracker tracker;
@@ -87,14 +87,14 @@ public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, 
         notifyAll();
         if (!isKeptAlive) {
             isKeptAlive = true;
-            Thread starter = Thread.currentThread();
-            Thread thread = new Thread(() -> watch(starter), "raftsman-keep-alive");
+            Thread startingThread = Thread.currentThread();
+            Thread thread = new Thread(() -> watch(startingThread), "raftsman-keep-alive");
             thread.setDaemon(false);
             thread.start();
         }
     }
 
-    private void watch(Thread starter) {
+    private void watch(Thread startingThread) {
         try {
             int start;
             do {
@@ -102,7 +102,7 @@ public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, 
                 try {
                     tracker.join();
                 } catch (RaftsmanException alreadyLogged) {
-                    exitIfOnlyAWorker(starter);
+                    exitIfOnlyAWorker(startingThread);
                 }
             } while (awaitRestart(start));
         } catch (InterruptedException e) {
@@ -127,13 +127,13 @@ public final class RaftsmanLifecycle implements SmartLifecycle, DisposableBean, 
      * Exits with status 1, so that a supervisor restarts the process. A web server, or a main method that has not returned (a test, for
      * example), keeps running and reports DOWN instead.
      */
-    private void exitIfOnlyAWorker(Thread starter) throws InterruptedException {
+    private void exitIfOnlyAWorker(Thread startingThread) throws InterruptedException {
         if (environment.containsProperty("local.server.port")
-                || !starter.getName().equals("main")) {
+                || !startingThread.getName().equals("main")) {
             return;
         }
-        while (starter.isAlive() && isRunning) {
-            starter.join(STARTER_CHECK_MS);
+        while (startingThread.isAlive() && isRunning) {
+            startingThread.join(STARTING_THREAD_CHECK_MS);
         }
         if (isRunning && tracker.failure() != null) {
             System.exit(1);

@@ -9,18 +9,19 @@ import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 
 /**
- * The properties {@code raftsman.*}. The first ones have the names of the variables that every Raftsman program reads, such as
- * {@code RAFTSMAN_ADDR}.
+ * The {@code raftsman.*} properties. The connection properties are named after the environment variables that every
+ * Raftsman program reads, such as {@code RAFTSMAN_ADDR}.
  *
- * @param addr the JobTrackers, with commas between; 127.0.0.1:5870 unless told
- * @param tls off, prefer or require; TLS if an address begins with https:// or a file is given, unless told
- * @param caFile the authorities that are trusted, in PEM; else those of Java
- * @param certFile what the application shows of itself, in PEM
- * @param keyFile the key of certFile, in PEM
- * @param token the application's token; better in a file
- * @param tokenFile the file with the application's token
- * @param client how jobs are submitted
- * @param tasktracker how jobs are executed
+ * @param addr comma-separated JobTracker addresses; default: 127.0.0.1:5870
+ * @param tls off, prefer or require; by default TLS is required if an address starts with https:// or a CA or
+ *     certificate file is set
+ * @param caFile PEM file with the trusted CA certificates; default: the JVM's trust store
+ * @param certFile PEM file with the client certificate for mutual TLS
+ * @param keyFile PEM file with the private key of the client certificate
+ * @param token the API token; prefer a token file
+ * @param tokenFile file that contains the API token; takes precedence over the token property
+ * @param client settings for submitting jobs
+ * @param tasktracker settings for executing jobs
  */
 @ConfigurationProperties("raftsman")
 public record RaftsmanProperties(
@@ -35,49 +36,97 @@ public record RaftsmanProperties(
         @DefaultValue Tasktracker tasktracker) {
 
     /**
-     * How jobs are submitted.
+     * Settings for submitting jobs.
      *
-     * @param nodeGroup the group of JobClients that the application belongs to; a FeedbackHandler bean hears its feedback
-     * @param patience how long a call is repeated before it fails
+     * @param nodeGroup the application's node group of JobClients, whose feedback a FeedbackHandler bean receives;
+     *     default: none
+     * @param requestTimeout how long a request is retried before it fails; default: 30 s
      */
-    public record Client(
-            String nodeGroup, @DefaultValue("30s") Duration patience) {}
+    public record Client(String nodeGroup, Duration requestTimeout) {
+        /** Binds the properties. {@code patience} is an alias that applies if {@code request-timeout} is not set. */
+        @ConstructorBinding
+        Client(String nodeGroup, Duration requestTimeout, @DefaultValue("30s") Duration patience) {
+            this(nodeGroup, requestTimeout != null ? requestTimeout : patience);
+        }
+
+        /**
+         * Alias of {@link #requestTimeout}, for compatibility.
+         *
+         * @return the request timeout
+         * @hidden
+         */
+        public Duration patience() {
+            return requestTimeout;
+        }
+    }
 
     /**
-     * How jobs are executed.
+     * Settings for executing jobs.
      *
-     * @param enabled whether the application executes jobs, if it has methods for that
-     * @param nodeGroup whose jobs are executed
-     * @param identity the TaskTracker's name, the same after a restart; the host's name and the process's id unless told
-     * @param slots how many jobs run at a time
-     * @param resultsDir where results outlive the process until the cluster has them
-     * @param drainTimeout how long what runs may take to end when the application ends
-     * @param bizLogLevel which lines go into the job log
-     * @param blockedMax how many jobs may stay blocked after their run timeout before the TaskTracker fails; default: slots
+     * @param enabled whether the application executes jobs if it has runner methods; default: true
+     * @param nodeGroup the node group whose jobs are executed; default: "default"
+     * @param identity the TaskTracker's name, which should stay the same across restarts; default: the host name and
+     *     process id
+     * @param concurrency the maximum number of concurrent executions; default: 4
+     * @param resultsDir directory that stores results until the cluster acknowledges them; by default they are held
+     *     only in memory
+     * @param drainTimeout how long running jobs may take to finish during shutdown; default: 25 s
+     * @param bizLogLevel the minimum severity of lines that are written to the job log; default: debug
+     * @param blockedMax how many jobs may stay blocked after their run timeout before the TaskTracker fails; default:
+     *     the concurrency
      */
     public record Tasktracker(
-            @DefaultValue("true") boolean enabled,
-            @DefaultValue("default") String nodeGroup,
+            boolean enabled,
+            String nodeGroup,
             String identity,
-            @DefaultValue("4") int slots,
+            int concurrency,
             Path resultsDir,
-            @DefaultValue("25s") Duration drainTimeout,
-            @DefaultValue("debug") LogLevel bizLogLevel,
+            Duration drainTimeout,
+            LogLevel bizLogLevel,
             Integer blockedMax) {
-        /** Binds the properties. */
+        /** Binds the properties. {@code slots} is an alias that applies if {@code concurrency} is not set. */
         @ConstructorBinding
-        public Tasktracker {}
+        Tasktracker(
+                @DefaultValue("true") boolean enabled,
+                @DefaultValue("default") String nodeGroup,
+                String identity,
+                Integer concurrency,
+                Path resultsDir,
+                @DefaultValue("25s") Duration drainTimeout,
+                @DefaultValue("debug") LogLevel bizLogLevel,
+                Integer blockedMax,
+                @DefaultValue("4") int slots) {
+            this(
+                    enabled,
+                    nodeGroup,
+                    identity,
+                    concurrency != null ? concurrency : slots,
+                    resultsDir,
+                    drainTimeout,
+                    bizLogLevel,
+                    blockedMax);
+        }
 
-        /** With the default for {@code blockedMax}. */
+        /** Creates settings with the default {@code blockedMax}. */
         public Tasktracker(
                 boolean enabled,
                 String nodeGroup,
                 String identity,
-                int slots,
+                int concurrency,
                 Path resultsDir,
                 Duration drainTimeout,
                 LogLevel bizLogLevel) {
-            this(enabled, nodeGroup, identity, slots, resultsDir, drainTimeout, bizLogLevel, null);
+            this(enabled, nodeGroup, identity, concurrency, resultsDir, drainTimeout, bizLogLevel, null);
+        }
+
+        /**
+         * Alias of {@link #concurrency}, for compatibility.
+         *
+         * @return the concurrency
+         * @hidden
+         */
+        public int slots() {
+            return concurrency;
         }
     }
 
@@ -89,7 +138,7 @@ public record RaftsmanProperties(
 
     Access access() {
         Access access = Access.fromEnvironment();
-        if (isGiven(addr)) {
+        if (isSet(addr)) {
             access = access.addresses(addr);
         }
         if (tls != null) {
@@ -104,10 +153,10 @@ public record RaftsmanProperties(
         if (tokenFile != null) {
             return access.tokenFile(tokenFile);
         }
-        return isGiven(token) ? access.token(token) : access;
+        return isSet(token) ? access.token(token) : access;
     }
 
-    private static boolean isGiven(String value) {
+    private static boolean isSet(String value) {
         return value != null && !value.isEmpty();
     }
 }

@@ -12,7 +12,10 @@ import org.springframework.core.MethodIntrospector;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.util.ClassUtils;
 
-/** The beans that have methods with {@link JobRunnerItem}. Others are not touched, so that none is made too early. */
+/**
+ * Finds the beans that have {@link JobRunnerItem} methods. Other beans are not instantiated, to avoid initializing them
+ * too early.
+ */
 final class RunnerBeans {
     private final ConfigurableListableBeanFactory beans;
     private final Map<String, Set<Method>> methods = new LinkedHashMap<>();
@@ -26,13 +29,13 @@ final class RunnerBeans {
         for (String name : beans.getBeanNamesForType(Object.class, false, false)) {
             Class<?> type = beans.getType(name, false);
             if (type != null && !type.getName().startsWith("org.springframework.")) {
-                found.look(name, ClassUtils.getUserClass(type));
+                found.collectMethods(name, ClassUtils.getUserClass(type));
             }
         }
         return found;
     }
 
-    private void look(String name, Class<?> type) {
+    private void collectMethods(String name, Class<?> type) {
         Set<Method> items = MethodIntrospector.selectMethods(
                 type, (Method method) -> AnnotatedElementUtils.hasAnnotation(method, JobRunnerItem.class));
         if (!items.isEmpty()) {
@@ -40,14 +43,14 @@ final class RunnerBeans {
         }
     }
 
-    /** Makes them runners; false if there are none. */
+    /** Registers the methods as runners. Returns false if there are none. */
     boolean addTo(TaskTracker.Builder builder) {
         methods.forEach((name, items) -> {
             Object bean = beans.getBean(name);
             for (Method item : items) {
                 String[] kinds = AnnotatedElementUtils.findMergedAnnotation(item, JobRunnerItem.class)
                         .value();
-                // Through the bean's proxy, so that @Transactional and its like count.
+                // Invoke through the bean's proxy, so that advice such as @Transactional applies.
                 builder.runner(bean, AopUtils.selectInvocableMethod(item, bean.getClass()), kinds);
             }
         });

@@ -1,5 +1,5 @@
 /**
- * Raftsman in a Spring Boot application: methods of beans with {@link io.github.raftsman.JobRunnerItem} execute jobs, and a
- * {@link io.github.raftsman.JobClient} is there to be injected.
+ * Spring Boot integration. Bean methods annotated with {@link io.github.raftsman.JobRunnerItem} execute jobs, and a
+ * {@link io.github.raftsman.JobClient} is available for injection.
  */
 package io.github.raftsman.spring;

@@ -4,7 +4,7 @@ import com.github.ltsopensource.core.exception.ConfigPropertiesIllegalException;
 import java.util.HashMap;
 import java.util.Map;
 
-/** Settings of a node. */
+/** The settings that all node types share. */
 public abstract class AbstractConfigProperties {
     private String clusterName;
     private String registryAddress;
@@ -52,7 +52,7 @@ public abstract class AbstractConfigProperties {
         this.configs = configs;
     }
 
-    /** Throws if something is missing. */
+    /** Throws if a required setting is missing. */
     public abstract void checkProperties() throws ConfigPropertiesIllegalException;
 
     protected static void mustHaveValue(String name, String value) {

@@ -9,18 +9,18 @@ import io.github.raftsman.lts.NodeSettings;
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** What a JobClient and a TaskTracker have in common: their settings, a start and an end. */
+/** The settings and lifecycle that a JobClient and a TaskTracker share. */
 public abstract class AbstractJobNode<T extends Node, Context extends AppContext> implements JobNode {
     protected static final Logger LOGGER = LoggerFactory.getLogger(JobNode.class);
 
     protected final NodeSettings settings = new NodeSettings();
     protected final AtomicBoolean started = new AtomicBoolean();
 
-    /** Begins to work. It does not wait for a JobTracker. */
+    /** Starts the node without waiting for a JobTracker. */
     @Override
     public final void start() {
         if (started.compareAndSet(false, true)) {
-            settings.sayWhatHasNoMeaning();
+            settings.logIgnoredSettings();
             try {
                 beforeStart();
                 begin();
@@ -33,7 +33,7 @@ public abstract class AbstractJobNode<T extends Node, Context extends AppContext
         }
     }
 
-    /** Finishes what runs, and ends. */
+    /** Waits for running work to finish, then stops the node. */
     @Override
     public final void stop() {
         if (started.compareAndSet(true, false)) {
@@ -48,58 +48,58 @@ public abstract class AbstractJobNode<T extends Node, Context extends AppContext
         stop();
     }
 
-    /** A started node keeps its program alive, although the SDK's threads do not. */
+    /** Keeps the JVM alive while the node runs, because the SDK's own threads are daemons. */
     private void keepAlive() {
         Thread thread = new Thread(() -> {
             try {
                 join();
             } catch (InterruptedException | RuntimeException e) {
-                LOGGER.error("the node has ended", e);
+                LOGGER.error("the node stopped with an error", e);
             }
         }, "lts-alive-" + settings.nodeGroup);
         thread.setDaemon(false);
         thread.start();
     }
 
-    /** For subclasses of applications. */
+    /** A hook for subclasses, called before the node starts. */
     protected void beforeStart() {}
 
-    /** For subclasses of applications. */
+    /** A hook for subclasses, called after the node has started. */
     protected void afterStart() {}
 
-    /** For subclasses of applications. */
+    /** A hook for subclasses, called before the node stops. */
     protected void beforeStop() {}
 
-    /** For subclasses of applications. */
+    /** A hook for subclasses, called after the node has stopped. */
     protected void afterStop() {}
 
     protected abstract void begin();
 
-    /** Waits until the node has ended. */
+    /** Blocks until the node has stopped. */
     protected abstract void join() throws InterruptedException;
 
     protected abstract void end();
 
     /**
-     * Names the JobTrackers, such as {@code n1:5870,n2:5870,n3:5870}. Without it they are those of RAFTSMAN_ADDR.
+     * Sets the JobTracker addresses. Default: {@code RAFTSMAN_ADDR}.
      *
-     * @param registryAddress with commas between
+     * @param registryAddress a comma-separated list such as {@code n1:5870,n2:5870,n3:5870}
      */
     public void setRegistryAddress(String registryAddress) {
         settings.registryAddress = registryAddress;
     }
 
-    /** How long a call is repeated before it fails. */
+    /** Sets how long a request is retried before it fails. Default: 30 s. */
     public void setInvokeTimeoutMillis(int invokeTimeoutMillis) {
-        settings.patience = Duration.ofMillis(invokeTimeoutMillis);
+        settings.requestTimeout(Duration.ofMillis(invokeTimeoutMillis));
     }
 
-    /** Has no meaning any more: the address says which cluster it is. */
+    /** Ignored, because the address identifies the cluster. */
     public void setClusterName(String clusterName) {
         settings.clusterName = clusterName;
     }
 
-    /** Its name, which no other living node may have. */
+    /** Sets the node's name, which must be unique among running nodes. Default: a generated name. */
     public void setIdentity(String identity) {
         settings.identity = identity;
     }
@@ -110,7 +110,7 @@ public abstract class AbstractJobNode<T extends Node, Context extends AppContext
         }
     }
 
-    /** Has no meaning any more: nobody calls a node. */
+    /** Ignored, because nodes accept no incoming connections. */
     public void setBindIp(String bindIp) {
         settings.bindIp = bindIp;
     }
@@ -121,14 +121,17 @@ public abstract class AbstractJobNode<T extends Node, Context extends AppContext
         }
     }
 
-    /** Below it, in {@code .lts}, is kept what must survive the process. */
+    /**
+     * Sets the directory whose {@code .lts} subdirectory holds data that must survive a restart. Default: the user's
+     * home directory.
+     */
     public void setDataPath(String dataPath) {
         if (dataPath != null && !dataPath.isEmpty()) {
             settings.dataPath = dataPath;
         }
     }
 
-    /** A setting by its name in {@link com.github.ltsopensource.core.constant.ExtConfig}. */
+    /** Adds a setting. {@link com.github.ltsopensource.core.constant.ExtConfig} lists the keys. */
     public void addConfig(String key, String value) {
         settings.configs.put(key, value);
     }

@@ -4,17 +4,17 @@ import com.github.ltsopensource.core.listener.MasterChangeListener;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Makes a node from files on the class path. */
+/** Builds a node from properties files on the class path. */
 @SuppressWarnings("rawtypes")
 public abstract class AbstractNodeBuilder<T extends AbstractJobNode, B extends NodeBuilder> implements NodeBuilder<T> {
     protected List<MasterChangeListener> masterChangeListeners = new ArrayList<>();
     protected String[] locations;
 
     /**
-     * Names the files.
+     * Sets the properties files to read.
      *
-     * @param locations such as {@code lts.properties}, on the class path; a later one wins
-     * @return this
+     * @param locations class path resources such as {@code lts.properties}; later files override earlier ones
+     * @return this builder
      */
     @SuppressWarnings("unchecked")
     public final B setPropertiesConfigure(String... locations) {

@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.cluster;
 
-/** Something that is started and stopped. */
+/** The lifecycle of a JobClient or TaskTracker. */
 public interface JobNode {
     void start();
 

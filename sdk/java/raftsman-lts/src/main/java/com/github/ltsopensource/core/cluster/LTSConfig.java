@@ -2,7 +2,7 @@ package com.github.ltsopensource.core.cluster;
 
 import com.github.ltsopensource.core.constant.Environment;
 
-/** Whether runners are only tried. */
+/** Holds the process-wide {@link Environment}. Default: {@code ONLINE}. */
 public class LTSConfig {
     private static volatile Environment environment = Environment.ONLINE;
 

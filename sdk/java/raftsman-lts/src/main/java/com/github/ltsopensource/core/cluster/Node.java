@@ -3,7 +3,7 @@ package com.github.ltsopensource.core.cluster;
 import com.github.ltsopensource.core.json.JSON;
 import java.util.Objects;
 
-/** A node of the cluster, as {@link com.github.ltsopensource.core.listener.MasterChangeListener} hears of it. */
+/** A cluster node, as reported to a {@link com.github.ltsopensource.core.listener.MasterChangeListener}. */
 public class Node {
     private boolean available = true;
     private String clusterName;

@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.cluster;
 
-/** Makes a node. */
+/** Builds a node. */
 public interface NodeBuilder<T> {
     T build();
 }

@@ -1,23 +1,23 @@
 package com.github.ltsopensource.core.cluster;
 
-/** What a node is. */
+/** The role of a node. */
 public enum NodeType {
-    /** Schedules. */
+    /** Schedules jobs. */
     JOB_TRACKER,
-    /** Executes. */
+    /** Executes jobs. */
     TASK_TRACKER,
-    /** Submits. */
+    /** Submits jobs. */
     JOB_CLIENT,
-    /** Nothing: JobTrackers watch themselves. */
+    /** Unused, because JobTrackers monitor themselves. */
     MONITOR,
-    /** Nothing. */
+    /** Unused. */
     BACKEND;
 
     /**
-     * The type with this name.
+     * Returns the type with the given name.
      *
-     * @param value such as {@code TASK_TRACKER}
-     * @return never null
+     * @param value a name such as {@code TASK_TRACKER}
+     * @return the type; never null
      */
     public static NodeType convert(String value) {
         return valueOf(value);

@@ -1,8 +1,11 @@
 package com.github.ltsopensource.core.constant;
 
-/** Whether a runner is only tried. */
+/** Whether runners execute in a unit test or against a cluster. */
 public enum Environment {
-    /** {@link com.github.ltsopensource.tasktracker.runner.JobRunnerTester} runs it: lines for the job log go to the program's own log. */
+    /**
+     * Set by {@link com.github.ltsopensource.tasktracker.runner.JobRunnerTester}, which writes job log lines to the
+     * application log.
+     */
     UNIT_TEST,
     /** The same as ONLINE. */
     DEV,

@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.constant;
 
-/** Names of LTS's settings. Most have no meaning any more; a node that has one of those says so once. */
+/** The keys of LTS's settings. Raftsman ignores most of them, and logs each ignored key once. */
 public interface ExtConfig {
     String LAZY_JOB_LOGGER = "lazy.job.logger";
     String LAZY_JOB_LOGGER_MEM_SIZE = "lazy.job.logger.mem.size";

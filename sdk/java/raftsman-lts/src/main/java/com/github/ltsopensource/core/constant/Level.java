@@ -1,15 +1,15 @@
 package com.github.ltsopensource.core.constant;
 
-/** How serious a line of the job log is. */
+/** The severity of a job log line. */
 public enum Level {
-    /** For who looks for a mistake. */
+    /** Detail for debugging. */
     DEBUG,
     /** Normal progress. */
     INFO,
-    /** Something unexpected that was handled. */
+    /** An unexpected condition that was handled. */
     WARN,
-    /** Something wrong. */
+    /** A failure. */
     ERROR,
-    /** As a threshold: no lines at all. */
+    /** As a threshold, disables the job log lines. */
     NO
 }

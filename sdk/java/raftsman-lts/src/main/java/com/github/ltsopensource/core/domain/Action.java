@@ -1,13 +1,13 @@
 package com.github.ltsopensource.core.domain;
 
-/** What a runner says when it is done. */
+/** The outcome that a runner reports for one execution. */
 public enum Action {
-    /** The cycle ends well. */
+    /** The run succeeded. */
     EXECUTE_SUCCESS,
-    /** The cycle ends badly: no retry. */
+    /** The run failed permanently and is not retried. */
     EXECUTE_FAILED,
-    /** Not now: again while there are retries left. */
+    /** Retry the run later, if it has retries left. */
     EXECUTE_LATER,
-    /** Something broke: again while there are retries left. */
+    /** An unexpected error occurred. The run is retried if it has retries left. */
     EXECUTE_EXCEPTION
 }

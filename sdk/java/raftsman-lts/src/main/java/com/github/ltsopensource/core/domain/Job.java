@@ -7,7 +7,7 @@ import java.util.Date;
 import java.util.HashMap;
 import java.util.Map;
 
-/** What is to be done, when, and how. */
+/** A job specification: its parameters, schedule and retry limit. */
 public class Job implements Serializable {
     private static final long serialVersionUID = 1L;
     private static final int NAME_LENGTH_MAX = 64;
@@ -27,7 +27,7 @@ public class Job implements Serializable {
     private boolean replaceOnExist;
     private boolean relyOnPrevCycle = true;
 
-    /** Its submitter's name for it: in its TaskTrackers' group, one live job has it. */
+    /** Returns the submitter's name for the job. It is unique among the active jobs of a TaskTracker node group. */
     public String getTaskId() {
         return taskId;
     }
@@ -36,7 +36,7 @@ public class Job implements Serializable {
         this.taskId = taskId;
     }
 
-    /** Of what is due, the smallest goes first. */
+    /** Returns the priority. Among due jobs, lower values run first. Default: 100. */
     public Integer getPriority() {
         return priority;
     }
@@ -45,7 +45,7 @@ public class Job implements Serializable {
         this.priority = priority;
     }
 
-    /** The group of JobClients that hears how it ended: that of its submitter, unless set. */
+    /** Returns the JobClient node group that receives the feedback. Default: the submitting client's group. */
     public String getSubmitNodeGroup() {
         return submitNodeGroup;
     }
@@ -54,7 +54,7 @@ public class Job implements Serializable {
         this.submitNodeGroup = submitNodeGroup;
     }
 
-    /** The group of TaskTrackers that executes it. */
+    /** Returns the TaskTracker node group that executes the job. */
     public String getTaskTrackerNodeGroup() {
         return taskTrackerNodeGroup;
     }
@@ -63,7 +63,7 @@ public class Job implements Serializable {
         this.taskTrackerNodeGroup = taskTrackerNodeGroup;
     }
 
-    /** Whether a JobClient hears how it ended. */
+    /** Returns whether a JobClient receives the result of each run. Default: false. */
     public boolean isNeedFeedback() {
         return needFeedback;
     }
@@ -72,7 +72,7 @@ public class Job implements Serializable {
         this.needFeedback = needFeedback;
     }
 
-    /** Its parameters, or null. */
+    /** Returns the job's parameters, or null if none were set. */
     public Map<String, String> getExtParams() {
         return extParams;
     }
@@ -92,7 +92,10 @@ public class Job implements Serializable {
         extParams.put(key, value);
     }
 
-    /** When it runs, in Quartz's syntax and the time zone of the JVM that submits it. It goes before the other times. */
+    /**
+     * Returns the Quartz cron expression, or null. It uses the time zone of the submitting JVM and takes precedence
+     * over the other schedule fields.
+     */
     public String getCronExpression() {
         return cronExpression;
     }
@@ -105,7 +108,7 @@ public class Job implements Serializable {
         return cronExpression != null && !cronExpression.isEmpty();
     }
 
-    /** Whether it has an interval and a count. */
+    /** Returns whether the job has a valid repeat interval and repeat count. */
     public boolean isRepeatable() {
         return repeatInterval != null && repeatInterval > 0 && repeatCount >= -1 && repeatCount != 0;
     }
@@ -114,7 +117,7 @@ public class Job implements Serializable {
         this.triggerTime = triggerDate == null ? null : triggerDate.getTime();
     }
 
-    /** When it runs, or runs first, in milliseconds since 1970; at once unless set. */
+    /** Returns the time of the only or first run in epoch milliseconds. Default: null, which means immediately. */
     public Long getTriggerTime() {
         return triggerTime;
     }
@@ -123,7 +126,10 @@ public class Job implements Serializable {
         this.triggerTime = triggerTime;
     }
 
-    /** Whether it takes the place of a live job with its task id. Else that one stays, and the submit is a success. */
+    /**
+     * Returns whether the job replaces an active job with the same task id. If false, the default, the active job is
+     * unchanged and the submit still succeeds.
+     */
     public boolean isReplaceOnExist() {
         return replaceOnExist;
     }
@@ -132,7 +138,7 @@ public class Job implements Serializable {
         this.replaceOnExist = replaceOnExist;
     }
 
-    /** How often a cycle is executed again after EXECUTE_LATER or EXECUTE_EXCEPTION. */
+    /** Returns how many times a run is retried after EXECUTE_LATER or EXECUTE_EXCEPTION. Default: 0. */
     public int getMaxRetryTimes() {
         return maxRetryTimes;
     }
@@ -141,7 +147,7 @@ public class Job implements Serializable {
         this.maxRetryTimes = maxRetryTimes;
     }
 
-    /** How often it runs; -1 is without end. */
+    /** Returns the total number of runs of a repeating job, or -1 for no limit. Default: 0, which does not repeat. */
     public int getRepeatCount() {
         return repeatCount;
     }
@@ -150,7 +156,7 @@ public class Job implements Serializable {
         this.repeatCount = repeatCount;
     }
 
-    /** Milliseconds between its cycles. */
+    /** Returns the interval between runs in milliseconds, or null if none was set. */
     public Long getRepeatInterval() {
         return repeatInterval;
     }
@@ -159,7 +165,7 @@ public class Job implements Serializable {
         this.repeatInterval = repeatInterval;
     }
 
-    /** Whether a cycle waits for the one before. */
+    /** Returns whether a run may start only after the previous run has finished. Default: true. */
     public boolean isRelyOnPrevCycle() {
         return relyOnPrevCycle;
     }
@@ -174,9 +180,9 @@ public class Job implements Serializable {
     }
 
     /**
-     * Looks at what can be seen without the cluster, which looks at the rest.
+     * Validates the fields that can be checked locally. The cluster validates the rest.
      *
-     * @throws JobSubmitException that names the wrong field
+     * @throws JobSubmitException if a field is invalid; the message names the field
      */
     public void checkField() throws JobSubmitException {
         checkName("taskId", taskId);
@@ -195,9 +201,9 @@ public class Job implements Serializable {
         check(name.length() <= NAME_LENGTH_MAX, field + " has more than " + NAME_LENGTH_MAX + " characters");
     }
 
-    private void check(boolean isRight, String what) {
-        if (!isRight) {
-            throw new JobSubmitException(what + ": " + this);
+    private void check(boolean isValid, String problem) {
+        if (!isValid) {
+            throw new JobSubmitException(problem + ": " + this);
         }
     }
 }

@@ -3,7 +3,7 @@ package com.github.ltsopensource.core.domain;
 import com.github.ltsopensource.core.json.JSON;
 import java.io.Serializable;
 
-/** How a run of a job ended. */
+/** The result of one run, as delivered to a JobClient. */
 public class JobResult implements Serializable {
     private static final long serialVersionUID = 1L;
 

@@ -1,13 +1,13 @@
 package com.github.ltsopensource.core.domain;
 
-/** When a job runs. */
+/** The type of a job's schedule. */
 public enum JobType {
-    /** At once. */
+    /** Runs once, immediately. */
     REAL_TIME,
-    /** Once, at its trigger time. */
+    /** Runs once, at the trigger time. */
     TRIGGER_TIME,
-    /** By a cron expression. */
+    /** Runs on a cron schedule. */
     CRON,
-    /** Again and again, at an interval. */
+    /** Runs repeatedly at a fixed interval. */
     REPEAT
 }

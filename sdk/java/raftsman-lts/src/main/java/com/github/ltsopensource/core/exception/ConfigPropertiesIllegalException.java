@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.exception;
 
-/** A setting is wrong; the message says what would be right. */
+/** A setting is invalid. The message describes the fix. */
 public class ConfigPropertiesIllegalException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 

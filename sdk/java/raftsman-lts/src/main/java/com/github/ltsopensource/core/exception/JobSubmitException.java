@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.exception;
 
-/** A job has a wrong field, or its client is not started. */
+/** A job has an invalid field, or the client has not been started. */
 public class JobSubmitException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 

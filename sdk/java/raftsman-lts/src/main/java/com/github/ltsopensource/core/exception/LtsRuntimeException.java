@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.exception;
 
-/** Something went wrong. */
+/** A general runtime failure in the LTS adapter. */
 public class LtsRuntimeException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 

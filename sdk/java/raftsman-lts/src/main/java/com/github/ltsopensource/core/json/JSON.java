@@ -2,13 +2,13 @@ package com.github.ltsopensource.core.json;
 
 import io.github.raftsman.lts.BeanText;
 
-/** Writes objects as JSON, for logs. To read JSON, take a library that is made for it. */
+/** Serializes objects as JSON for logging. Use a JSON library for parsing. */
 public class JSON {
     /**
-     * An object as JSON: its getters by name, without those that return null.
+     * Serializes an object's getters as JSON, sorted by name and omitting null values.
      *
-     * @param obj anything
-     * @return one line
+     * @param obj any object, or null
+     * @return a single line of JSON
      */
     public static final String toJSONString(Object obj) {
         return BeanText.of(obj);

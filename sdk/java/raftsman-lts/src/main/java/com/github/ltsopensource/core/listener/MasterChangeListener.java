@@ -2,13 +2,13 @@ package com.github.ltsopensource.core.listener;
 
 import com.github.ltsopensource.core.cluster.Node;
 
-/** Hears which node of its group is the master: the one that is online for the longest time. */
+/** Receives changes of the node group's master, which is the member that has been online longest. */
 public interface MasterChangeListener {
     /**
-     * There is another master. Two nodes may take themselves for it for some seconds.
+     * Called when the master changes. For a few seconds, two nodes can both consider themselves the master.
      *
-     * @param master the node
-     * @param isMaster whether it is this one
+     * @param master the new master
+     * @param isMaster whether this node is the master
      */
     void change(Node master, boolean isMaster);
 }

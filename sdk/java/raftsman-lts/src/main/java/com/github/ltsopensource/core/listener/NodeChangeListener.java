@@ -3,19 +3,19 @@ package com.github.ltsopensource.core.listener;
 import com.github.ltsopensource.core.cluster.Node;
 import java.util.List;
 
-/** Hears which nodes of its group, and which JobTrackers, come and go. */
+/** Receives notifications when members of the node group or JobTrackers connect and disconnect. */
 public interface NodeChangeListener {
     /**
-     * They came.
+     * Called when nodes have connected.
      *
-     * @param nodes at least one
+     * @param nodes at least one node
      */
     void addNodes(List<Node> nodes);
 
     /**
-     * They went.
+     * Called when nodes have disconnected.
      *
-     * @param nodes at least one
+     * @param nodes at least one node
      */
     void removeNodes(List<Node> nodes);
 }

@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.logger;
 
-/** Writes into the program's log: by slf4j where it is there, else by {@code java.util.logging}. */
+/** Writes to the application log, through SLF4J if it is available and otherwise through {@code java.util.logging}. */
 public interface Logger {
     void trace(String msg);
 

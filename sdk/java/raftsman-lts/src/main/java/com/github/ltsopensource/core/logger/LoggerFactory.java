@@ -2,7 +2,7 @@ package com.github.ltsopensource.core.logger;
 
 import io.github.raftsman.lts.ProgramLog;
 
-/** Gives loggers. */
+/** Creates {@link Logger}s. */
 public class LoggerFactory {
     private LoggerFactory() {}
 

@@ -3,7 +3,7 @@ package com.github.ltsopensource.core.properties;
 import com.github.ltsopensource.core.cluster.AbstractConfigProperties;
 import com.github.ltsopensource.core.exception.ConfigPropertiesIllegalException;
 
-/** Settings of a JobClient, {@code lts.jobclient.*} in files. */
+/** The settings of a JobClient, which have the prefix {@code lts.jobclient} in properties files. */
 public class JobClientProperties extends AbstractConfigProperties {
     private String nodeGroup;
     private boolean useRetryClient = true;

@@ -4,7 +4,7 @@ import com.github.ltsopensource.core.cluster.AbstractConfigProperties;
 import com.github.ltsopensource.core.constant.Level;
 import com.github.ltsopensource.core.exception.ConfigPropertiesIllegalException;
 
-/** Settings of a TaskTracker, {@code lts.tasktracker.*} in files. */
+/** The settings of a TaskTracker, which have the prefix {@code lts.tasktracker} in properties files. */
 public class TaskTrackerProperties extends AbstractConfigProperties {
     private String nodeGroup;
     private String dataPath;
@@ -66,7 +66,7 @@ public class TaskTrackerProperties extends AbstractConfigProperties {
         mustHaveValue("nodeGroup", nodeGroup);
     }
 
-    /** Whether runners are chosen by a value of the job. */
+    /** Settings for selecting the runner method by the job's task id or one of its parameters. */
     public static class DispatchRunner {
         private boolean enable;
         private String shardValue;

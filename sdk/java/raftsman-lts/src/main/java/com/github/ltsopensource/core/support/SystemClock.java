@@ -1,6 +1,6 @@
 package com.github.ltsopensource.core.support;
 
-/** The time of this machine. */
+/** The host's wall clock, in epoch milliseconds. */
 public class SystemClock {
     private SystemClock() {}
 

@@ -2,5 +2,5 @@ package com.github.ltsopensource.jobclient.domain;
 
 import com.github.ltsopensource.core.AppContext;
 
-/** Stands in signatures alone. */
+/** Exists only for LTS's type signatures. */
 public class JobClientAppContext extends AppContext {}

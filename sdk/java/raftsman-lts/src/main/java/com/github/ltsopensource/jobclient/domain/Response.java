@@ -7,7 +7,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
 
-/** What became of a submit or a cancel. */
+/** The result of a submit or cancel request. */
 public class Response implements Serializable {
     private static final long serialVersionUID = 1L;
 

@@ -3,12 +3,12 @@ package com.github.ltsopensource.jobclient.support;
 import com.github.ltsopensource.core.domain.JobResult;
 import java.util.List;
 
-/** Hears how jobs ended that asked for feedback. */
+/** Receives the results of jobs that requested feedback. */
 public interface JobCompletedHandler {
     /**
-     * Jobs have ended. If it throws, it is told again later.
+     * Called when runs have finished. If it throws, the results are redelivered later.
      *
-     * @param jobResults at least one
+     * @param jobResults at least one result
      */
     void onComplete(List<JobResult> jobResults);
 }

@@ -2,7 +2,10 @@ package com.github.ltsopensource.jobclient.support;
 
 import com.github.ltsopensource.core.exception.JobSubmitException;
 
-/** A client submits faster than it may. Never thrown here: the cluster says when it is busy, and is asked again. */
+/**
+ * The client exceeded its submit rate limit. Raftsman never throws it: a busy cluster responds with BUSY, and the
+ * client retries.
+ */
 public class JobSubmitProtectException extends JobSubmitException {
     private static final long serialVersionUID = 1L;
 
@@ -15,7 +18,7 @@ public class JobSubmitProtectException extends JobSubmitException {
     }
 
     public JobSubmitProtectException(int maxQps, String message, Throwable cause) {
-        super("at most " + maxQps + " submits a second" + (message == null ? "" : ": " + message), cause);
+        super("submit rate limit of " + maxQps + " per second exceeded" + (message == null ? "" : ": " + message), cause);
     }
 
     public JobSubmitProtectException(int maxQps, Throwable cause) {

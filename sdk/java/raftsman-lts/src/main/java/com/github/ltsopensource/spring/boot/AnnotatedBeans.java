@@ -9,15 +9,17 @@ import java.util.Arrays;
 import java.util.List;
 import org.springframework.context.ApplicationContext;
 
-/** Finds the program's beans by their annotations, and makes them only when they are called: they may need the node themselves. */
+/**
+ * Finds application beans by annotation. They are instantiated only on first use, because they may depend on the node.
+ */
 final class AnnotatedBeans {
     private AnnotatedBeans() {}
 
-    /** The name of the bean with an annotation; null if there is none. */
+    /** Returns the name of the one bean with the annotation, or null if there is none. */
     static String name(ApplicationContext context, Class<? extends Annotation> annotation) {
         String[] names = context.getBeanNamesForAnnotation(annotation);
         if (names.length > 1) {
-            throw new IllegalStateException("one bean can have @" + annotation.getSimpleName() + ", these have it: " + Arrays.toString(names));
+            throw new IllegalStateException("only one bean may have @" + annotation.getSimpleName() + ", but found " + Arrays.toString(names));
         }
         return names.length == 0 ? null : names[0];
     }

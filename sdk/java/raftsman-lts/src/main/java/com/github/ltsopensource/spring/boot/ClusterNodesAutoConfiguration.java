@@ -9,7 +9,7 @@ import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Configuration;
 
-/** Tells programs with {@link EnableJobTracker} or {@link EnableMonitor} that they have no such node in them any more. */
+/** Logs that {@link EnableJobTracker} and {@link EnableMonitor} are ignored if the application uses them. */
 @Configuration
 public class ClusterNodesAutoConfiguration implements SmartInitializingSingleton {
     private static final Logger LOGGER = LoggerFactory.getLogger(ClusterNodesAutoConfiguration.class);
@@ -18,9 +18,9 @@ public class ClusterNodesAutoConfiguration implements SmartInitializingSingleton
 
     @Override
     public void afterSingletonsInstantiated() {
-        boolean isTold = context.getBeanNamesForAnnotation(EnableJobTracker.class).length + context.getBeanNamesForAnnotation(EnableMonitor.class).length > 0;
-        if (isTold) {
-            LOGGER.info("@EnableJobTracker and @EnableMonitor have no meaning in Raftsman and can go: JobTrackers are programs of their own, and watch themselves");
+        boolean isAnnotated = context.getBeanNamesForAnnotation(EnableJobTracker.class).length + context.getBeanNamesForAnnotation(EnableMonitor.class).length > 0;
+        if (isAnnotated) {
+            LOGGER.info("@EnableJobTracker and @EnableMonitor are ignored and can be removed: Raftsman's JobTrackers are separate processes with built-in monitoring");
         }
     }
 }

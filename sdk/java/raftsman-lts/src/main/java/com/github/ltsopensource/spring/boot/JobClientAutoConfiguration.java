@@ -14,7 +14,7 @@ import org.springframework.context.ApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 
-/** A started JobClient for programs with {@link EnableJobClient}. */
+/** Creates and starts a JobClient for applications with {@link EnableJobClient}. */
 @Configuration
 @EnableConfigurationProperties(JobClientProperties.class)
 @ConditionalOnBean(annotation = EnableJobClient.class)

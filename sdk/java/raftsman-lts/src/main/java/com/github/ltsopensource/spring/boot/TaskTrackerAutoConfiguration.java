@@ -20,7 +20,10 @@ import org.springframework.context.ApplicationContext;
 import org.springframework.context.SmartLifecycle;
 import org.springframework.context.annotation.Configuration;
 
-/** A TaskTracker for programs with {@link EnableTaskTracker}: it begins when all beans are there, and ends before they go. */
+/**
+ * Runs a TaskTracker for applications with {@link EnableTaskTracker}. It starts after all beans are created and stops
+ * before they are destroyed.
+ */
 @Configuration
 @EnableConfigurationProperties(TaskTrackerProperties.class)
 @ConditionalOnBean(annotation = EnableTaskTracker.class)
@@ -52,7 +55,7 @@ public class TaskTrackerAutoConfiguration implements SmartLifecycle {
         }
         String runner = AnnotatedBeans.name(context, JobRunner4TaskTracker.class);
         if (runner == null) {
-            throw new ConfigPropertiesIllegalException("the TaskTracker has no runner: give a JobRunner the annotation @JobRunner4TaskTracker, or set "
+            throw new ConfigPropertiesIllegalException("the TaskTracker has no runner: annotate a JobRunner with @JobRunner4TaskTracker, or set "
                     + "lts.tasktracker.dispatch-runner.enable=true for methods with @JobRunnerItem");
         }
         return () -> context.getBean(runner, JobRunner.class);

@@ -1,6 +1,6 @@
 package com.github.ltsopensource.spring.tasktracker;
 
-/** No method executes a job. */
+/** No runner method matches a job. */
 public class JobDispatchException extends Exception {
     private static final long serialVersionUID = 1L;
 

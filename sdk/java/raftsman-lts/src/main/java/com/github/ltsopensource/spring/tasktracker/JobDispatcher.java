@@ -5,7 +5,7 @@ import com.github.ltsopensource.tasktracker.Result;
 import com.github.ltsopensource.tasktracker.runner.JobContext;
 import com.github.ltsopensource.tasktracker.runner.JobRunner;
 
-/** Gives each job to the method that is for it. */
+/** Dispatches each job to the {@link JobRunnerItem} method whose shard value matches. */
 public class JobDispatcher implements JobRunner {
     private String shardField = "taskId";
 
@@ -15,15 +15,15 @@ public class JobDispatcher implements JobRunner {
         String value = shardField.equals("taskId") ? job.getTaskId() : job.getParam(shardField);
         JobRunner runner = JobRunnerHolder.getJobRunner(value);
         if (runner == null) {
-            runner = JobRunnerHolder.getJobRunner(JobRunnerHolder.OTHERS);
+            runner = JobRunnerHolder.getJobRunner(JobRunnerHolder.FALLBACK);
         }
         if (runner == null) {
-            throw new JobDispatchException("no method has @JobRunnerItem(shardValue = \"" + value + "\"), the " + shardField + " of the job");
+            throw new JobDispatchException("no method has @JobRunnerItem(shardValue = \"" + value + "\") to match the job's " + shardField);
         }
         return runner.run(jobContext);
     }
 
-    /** The parameter that names the method; the task id unless set. */
+    /** Sets the job parameter whose value selects the method. Default: the task id. */
     public void setShardField(String shardField) {
         if (shardField != null && !shardField.isEmpty()) {
             this.shardField = shardField;

@@ -7,7 +7,7 @@ import com.github.ltsopensource.tasktracker.runner.JobRunner;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 
-/** Makes a runner of a method. */
+/** Adapts a method to a {@link JobRunner}. */
 public class JobRunnerBuilder {
     public static JobRunner build(final Object targetObject, final Method targetMethod, final Class<?>[] pTypes) {
         targetMethod.setAccessible(true);
@@ -27,9 +27,9 @@ public class JobRunnerBuilder {
     }
 
     private static Object argument(Class<?> type, JobContext context) {
-        for (Object known : new Object[] {context, context.getJob(), context.getJobExtInfo(), context.getBizLogger()}) {
-            if (type.isInstance(known)) {
-                return known;
+        for (Object candidate : new Object[] {context, context.getJob(), context.getJobExtInfo(), context.getBizLogger()}) {
+            if (type.isInstance(candidate)) {
+                return candidate;
             }
         }
         return null;

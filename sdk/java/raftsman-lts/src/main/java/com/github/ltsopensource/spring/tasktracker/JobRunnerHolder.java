@@ -5,29 +5,29 @@ import java.lang.reflect.Method;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
-/** The methods of the program that execute jobs. */
+/** The process-wide registry of runner methods, by shard value. */
 public class JobRunnerHolder {
-    /** The name of the method for jobs that no other takes. */
-    static final String OTHERS = "_LTS_DEFAULT";
+    /** The key of the method that executes jobs without a matching shard value. */
+    static final String FALLBACK = "_LTS_DEFAULT";
 
     private static final Map<String, JobRunner> RUNNERS = new ConcurrentHashMap<>();
 
     static void add(String shardValue, JobRunner jobRunner) {
-        RUNNERS.put(shardValue.trim().isEmpty() ? OTHERS : shardValue, jobRunner);
+        RUNNERS.put(shardValue.trim().isEmpty() ? FALLBACK : shardValue, jobRunner);
     }
 
     /**
-     * The runner with this value.
+     * Returns the runner for a shard value.
      *
-     * @return null if there is none
+     * @return the runner, or null if there is none
      */
     public static JobRunner getJobRunner(String shardValue) {
         return shardValue == null ? null : RUNNERS.get(shardValue);
     }
 
-    /** Takes the methods with {@link JobRunnerItem} of an object. */
+    /** Registers an object's {@link JobRunnerItem} methods. */
     public static void addLTSBean(Object bean) {
-        // The class of a proxy does not have the annotations of the class that it extends.
+        // Search the superclasses too, because a proxy class lacks the annotations of the class that it extends.
         for (Class<?> type = bean.getClass(); type != null; type = type.getSuperclass()) {
             for (Method method : type.getDeclaredMethods()) {
                 JobRunnerItem item = method.getAnnotation(JobRunnerItem.class);

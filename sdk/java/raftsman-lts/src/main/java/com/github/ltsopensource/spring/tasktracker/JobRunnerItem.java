@@ -7,12 +7,16 @@ import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
 /**
- * A method that executes jobs. It takes a Job, a JobContext, a JobExtInfo, a BizLogger, or several of them, and returns a Result or nothing.
+ * Marks a method that executes jobs. It takes any combination of Job, JobContext, JobExtInfo and BizLogger, and returns
+ * a Result or void.
  */
 @Documented
 @Target({ElementType.METHOD, ElementType.TYPE})
 @Retention(RetentionPolicy.RUNTIME)
 public @interface JobRunnerItem {
-    /** The jobs: those whose task id, or parameter that {@link JobDispatcher} looks at, is this. Without it: those for which there is no other. */
+    /**
+     * The task id, or the value of {@link JobDispatcher}'s shard field, that selects this method. Empty, the default,
+     * makes it the fallback for unmatched jobs.
+     */
     String shardValue() default "";
 }

@@ -7,7 +7,7 @@ import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 import org.springframework.stereotype.Component;
 
-/** A bean with methods that execute jobs: {@link JobRunnerItem}. */
+/** Marks a bean that has {@link JobRunnerItem} methods. */
 @Documented
 @Target(ElementType.TYPE)
 @Retention(RetentionPolicy.RUNTIME)

@@ -4,7 +4,7 @@ import com.github.ltsopensource.core.exception.ConfigPropertiesIllegalException;
 import java.lang.reflect.Method;
 import org.springframework.beans.factory.InitializingBean;
 
-/** Makes a method of a bean a runner, in Spring's XML. */
+/** Registers a bean method as a runner from Spring's XML configuration. */
 public class MethodInvokingJobRunner implements InitializingBean {
     private Object targetObject;
     private String targetMethod;

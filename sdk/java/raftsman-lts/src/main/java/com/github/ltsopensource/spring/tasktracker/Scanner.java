@@ -10,11 +10,13 @@ import org.springframework.context.annotation.ClassPathBeanDefinitionScanner;
 import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.core.type.filter.AnnotationTypeFilter;
 
-/** Finds the beans with {@link LTS}: makes those of some packages, and takes the methods of all. */
+/**
+ * Scans packages for {@link LTS} classes to create beans, and registers the runner methods of all {@link LTS} beans.
+ */
 public class Scanner implements DisposableBean, BeanFactoryPostProcessor, BeanPostProcessor {
     private String[] basePackages = {};
 
-    /** The packages, with commas between. */
+    /** Sets the comma-separated packages to scan. */
     public void setBasePackage(String basePackage) {
         basePackages = basePackage == null || basePackage.trim().isEmpty() ? new String[0] : basePackage.trim().split("[,;\\s]+");
     }
@@ -43,6 +45,6 @@ public class Scanner implements DisposableBean, BeanFactoryPostProcessor, BeanPo
 
     @Override
     public void destroy() throws Exception {
-        // Nothing is held.
+        // There are no resources to release.
     }
 }

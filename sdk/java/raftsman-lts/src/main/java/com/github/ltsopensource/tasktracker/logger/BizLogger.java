@@ -1,6 +1,6 @@
 package com.github.ltsopensource.tasktracker.logger;
 
-/** Writes lines into the job log. */
+/** Writes lines to the job log. */
 public interface BizLogger {
     void debug(String msg);
 

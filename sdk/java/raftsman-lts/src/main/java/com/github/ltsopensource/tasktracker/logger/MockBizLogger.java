@@ -4,7 +4,7 @@ import com.github.ltsopensource.core.constant.Level;
 import com.github.ltsopensource.core.logger.Logger;
 import com.github.ltsopensource.core.logger.LoggerFactory;
 
-/** Writes into the program's own log. */
+/** A {@link BizLogger} for tests that writes to the application log. */
 public class MockBizLogger implements BizLogger {
     private static final Logger LOGGER = LoggerFactory.getLogger(MockBizLogger.class);
 

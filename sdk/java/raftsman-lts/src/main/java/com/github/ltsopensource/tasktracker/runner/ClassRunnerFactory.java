@@ -2,7 +2,7 @@ package com.github.ltsopensource.tasktracker.runner;
 
 import com.github.ltsopensource.core.exception.LtsRuntimeException;
 
-/** Makes runners by the constructor of their class that has no parameters. */
+/** Creates runners with the no-argument constructor of their class. */
 public final class ClassRunnerFactory implements RunnerFactory {
     private final Class<?> type;
 
@@ -15,7 +15,7 @@ public final class ClassRunnerFactory implements RunnerFactory {
         try {
             return (JobRunner) type.getDeclaredConstructor().newInstance();
         } catch (ReflectiveOperationException e) {
-            throw new LtsRuntimeException("no runner can be made of " + type.getName() + ", which needs a public constructor without parameters", e);
+            throw new LtsRuntimeException("cannot instantiate the runner " + type.getName() + "; it needs a public no-argument constructor", e);
         }
     }
 }

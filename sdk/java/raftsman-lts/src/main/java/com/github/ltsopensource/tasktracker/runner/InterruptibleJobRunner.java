@@ -1,7 +1,7 @@
 package com.github.ltsopensource.tasktracker.runner;
 
-/** A runner that can be told to stop. */
+/** A runner that is notified when its execution should stop. */
 public interface InterruptibleJobRunner extends JobRunner {
-    /** Called once, by another thread, when the execution is to stop. The thread of the runner is interrupted too. */
+    /** Called once, from another thread, when the execution should stop. The runner's thread is also interrupted. */
     void interrupt();
 }

@@ -4,7 +4,7 @@ import com.github.ltsopensource.core.domain.Job;
 import com.github.ltsopensource.core.json.JSON;
 import com.github.ltsopensource.tasktracker.logger.BizLogger;
 
-/** What a runner gets. */
+/** The job, execution details and logger that a runner receives. */
 public class JobContext {
     private Job job;
     private JobExtInfo jobExtInfo;

@@ -2,7 +2,7 @@ package com.github.ltsopensource.tasktracker.runner;
 
 import com.github.ltsopensource.core.domain.JobType;
 
-/** What an execution is. */
+/** Details of one execution, such as its retry count and the job's schedule type. */
 public class JobExtInfo {
     private boolean retry;
     private int retryTimes;

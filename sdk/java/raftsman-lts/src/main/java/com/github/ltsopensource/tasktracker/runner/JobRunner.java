@@ -7,9 +7,10 @@ public interface JobRunner {
     /**
      * Executes a job once.
      *
-     * @param jobContext what is to be done
-     * @return how it went; null is a success
-     * @throws Throwable an {@link com.github.ltsopensource.core.domain.Action#EXECUTE_EXCEPTION} with its stack trace
+     * @param jobContext the job and its execution details
+     * @return the outcome; null means success
+     * @throws Throwable on an unexpected error, which is reported with its stack trace as
+     *     {@link com.github.ltsopensource.core.domain.Action#EXECUTE_EXCEPTION}
      */
     Result run(JobContext jobContext) throws Throwable;
 }

@@ -6,14 +6,14 @@ import com.github.ltsopensource.core.constant.Level;
 import com.github.ltsopensource.tasktracker.Result;
 import com.github.ltsopensource.tasktracker.logger.MockBizLogger;
 
-/** Runs a runner without a cluster. Lines for the job log go to the program's own log. */
+/** Runs a runner in a unit test, without a cluster. Job log lines go to the application log. */
 public abstract class JobRunnerTester {
     /**
-     * Runs it once.
+     * Runs the runner once.
      *
-     * @param context what the runner gets
-     * @return what it returned
-     * @throws Throwable what it threw
+     * @param context the context to pass to the runner
+     * @return the runner's result
+     * @throws Throwable any exception from the runner
      */
     public Result run(JobContext context) throws Throwable {
         LTSConfig.setEnvironment(Environment.UNIT_TEST);
@@ -30,7 +30,7 @@ public abstract class JobRunnerTester {
         }
     }
 
-    /** Prepares what the runner needs, such as Spring's context. */
+    /** Initializes the runner's dependencies, such as a Spring context. */
     protected abstract void initContext();
 
     protected abstract JobRunner newJobRunner();

@@ -2,14 +2,14 @@ package com.github.ltsopensource.tasktracker.runner;
 
 import com.github.ltsopensource.tasktracker.logger.BizLogger;
 
-/** Gives the logger of the execution that runs on this thread. */
+/** Provides the job logger of the execution on the current thread. */
 public final class LtsLoggerFactory {
     private static final ThreadLocal<BizLogger> LOGGERS = new ThreadLocal<>();
 
     /**
-     * The logger.
+     * Returns the current execution's logger.
      *
-     * @return null on a thread on which no runner runs
+     * @return the logger, or null if the current thread is not executing a job
      */
     public static BizLogger getBizLogger() {
         return LOGGERS.get();

@@ -1,6 +1,6 @@
 package com.github.ltsopensource.tasktracker.runner;
 
-/** Makes a runner for each execution. */
+/** Creates a runner for each execution. */
 public interface RunnerFactory {
     JobRunner newRunner();
 }

@@ -11,7 +11,7 @@ import io.github.raftsman.lts.JobLogWriter;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
-/** Runs LTS's runners for a TaskTracker of Raftsman. Applications have no use for it. */
+/** Adapts LTS runners to Raftsman's runner interface. Internal; not an API for applications. */
 public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
     private static final Logger LOGGER = LoggerFactory.getLogger(JobRunner.class);
 
@@ -26,22 +26,22 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
     }
 
     @Override
-    public io.github.raftsman.Result run(io.github.raftsman.JobContext told) {
-        if (JobContexts.isNothing(told)) {
+    public io.github.raftsman.Result run(io.github.raftsman.JobContext execution) {
+        if (JobContexts.isPlaceholder(execution)) {
             return io.github.raftsman.Result.success();
         }
-        JobContext context = contexts.of(told);
-        context.setBizLogger(new JobLogWriter(told.bizLogger(), level));
+        JobContext context = contexts.of(execution);
+        context.setBizLogger(new JobLogWriter(execution.bizLogger(), level));
         try {
             JobRunner runner = runners.newRunner();
-            return result(runner instanceof InterruptibleJobRunner ? stoppable((InterruptibleJobRunner) runner, context) : logged(runner, context));
+            return result(runner instanceof InterruptibleJobRunner ? runInterruptibly((InterruptibleJobRunner) runner, context) : runWithLogger(runner, context));
         } catch (Throwable e) {
             LOGGER.error("job " + context.getJob() + " failed", e);
             return io.github.raftsman.Result.exception(StringUtils.toString(e));
         }
     }
 
-    private static Result logged(JobRunner runner, JobContext context) throws Throwable {
+    private static Result runWithLogger(JobRunner runner, JobContext context) throws Throwable {
         LtsLoggerFactory.setLogger(context.getBizLogger());
         try {
             return runner.run(context);
@@ -50,11 +50,13 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
         }
     }
 
-    /** On a thread of its own, since somebody must be free to call {@link InterruptibleJobRunner#interrupt}. */
-    private static Result stoppable(InterruptibleJobRunner runner, JobContext context) throws Throwable {
+    /**
+     * Runs the job on a separate thread, so that this thread is free to call {@link InterruptibleJobRunner#interrupt}.
+     */
+    private static Result runInterruptibly(InterruptibleJobRunner runner, JobContext context) throws Throwable {
         FutureTask<Result> task = new FutureTask<>(() -> {
             try {
-                return logged(runner, context);
+                return runWithLogger(runner, context);
             } catch (Exception | Error e) {
                 throw e;
             } catch (Throwable e) {
@@ -64,13 +66,13 @@ public final class RunnerOfCluster implements io.github.raftsman.JobRunner {
         Thread thread = new Thread(task, Thread.currentThread().getName() + "-interruptible");
         thread.setDaemon(true);
         thread.start();
-        boolean wasTold = false;
+        boolean wasInterrupted = false;
         while (true) {
             try {
                 return task.get();
             } catch (InterruptedException e) {
-                if (!wasTold) {
-                    wasTold = true;
+                if (!wasInterrupted) {
+                    wasInterrupted = true;
                     runner.interrupt();
                     thread.interrupt();
                 }

@@ -10,7 +10,7 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 
-/** Collections that may be null. */
+/** Null-safe collection helpers. */
 public class CollectionUtils {
     private CollectionUtils() {}
 
@@ -70,7 +70,7 @@ public class CollectionUtils {
         return map == null ? 0 : map.size();
     }
 
-    /** What is in the first list and not in the second. */
+    /** Returns the elements of the first list that are not in the second. */
     public static <T> List<T> getLeftDiff(List<T> left, List<T> right) {
         List<T> rest = new ArrayList<>(newArrayListOnNull(left));
         rest.removeAll(newArrayListOnNull(right));

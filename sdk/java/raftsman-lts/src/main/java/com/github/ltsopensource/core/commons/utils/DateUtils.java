@@ -5,7 +5,7 @@ import java.text.SimpleDateFormat;
 import java.util.Calendar;
 import java.util.Date;
 
-/** Dates in the time zone of the JVM. */
+/** Date helpers that use the JVM's default time zone. */
 public class DateUtils {
     public static final String YMD_HMS = "yyyy-MM-dd HH:mm:ss";
     public static final String YMD = "yyyy-MM-dd";
@@ -47,11 +47,11 @@ public class DateUtils {
         try {
             return new SimpleDateFormat(pattern).parse(date);
         } catch (ParseException e) {
-            throw new IllegalArgumentException("\"" + date + "\" is not written as " + pattern, e);
+            throw new IllegalArgumentException("\"" + date + "\" does not match the date pattern " + pattern, e);
         }
     }
 
-    /** A day, or a day and a time. */
+    /** Parses {@code yyyy-MM-dd} or {@code yyyy-MM-dd HH:mm:ss}. */
     public static Date parse(String date) {
         return parse(date, date.length() <= YMD.length() ? YMD : YMD_HMS);
     }

@@ -5,7 +5,7 @@ import java.io.StringWriter;
 import java.util.Locale;
 import java.util.UUID;
 
-/** Texts that may be null. */
+/** String helpers, most of which accept null. */
 public final class StringUtils {
     private StringUtils() {}
 
@@ -13,7 +13,7 @@ public final class StringUtils {
         return !hasLength(text);
     }
 
-    /** Whether none of them is empty. */
+    /** Returns whether all of the strings are non-null and non-empty. */
     public static boolean isNotEmpty(String... texts) {
         for (String text : texts) {
             if (isEmpty(text)) {
@@ -27,12 +27,12 @@ public final class StringUtils {
         return text != null && !text.isEmpty();
     }
 
-    /** Whether it has more than white space. */
+    /** Returns whether the string contains a character other than whitespace. */
     public static boolean hasText(String text) {
         return text != null && !text.trim().isEmpty();
     }
 
-    /** 32 digits. */
+    /** Returns a random UUID as 32 uppercase hexadecimal digits. */
     public static String generateUUID() {
         return UUID.randomUUID().toString().replace("-", "").toUpperCase(Locale.ROOT);
     }
@@ -41,7 +41,7 @@ public final class StringUtils {
         return replace(text, from, to, -1);
     }
 
-    /** Replaces the first {@code max}; a negative number means all. */
+    /** Replaces the first {@code max} occurrences, or all of them if {@code max} is negative. */
     public static String replace(String text, String from, String to, int max) {
         if (isEmpty(text) || isEmpty(from) || to == null) {
             return text;
@@ -57,22 +57,22 @@ public final class StringUtils {
         return changed.append(text.substring(done)).toString();
     }
 
-    /** Each {@code {}} is the next argument. */
+    /** Replaces each {@code {}} placeholder with the next argument. */
     public static String format(String format, Object... arguments) {
         String text = format;
         StringBuilder done = new StringBuilder();
         for (Object argument : arguments) {
-            int hole = text.indexOf("{}");
-            if (hole < 0) {
+            int placeholder = text.indexOf("{}");
+            if (placeholder < 0) {
                 break;
             }
-            done.append(text, 0, hole).append(argument);
-            text = text.substring(hole + 2);
+            done.append(text, 0, placeholder).append(argument);
+            text = text.substring(placeholder + 2);
         }
         return done.append(text).toString();
     }
 
-    /** An error with its stack trace. */
+    /** Returns the exception with its stack trace. */
     public static String toString(Throwable e) {
         StringWriter text = new StringWriter();
         e.printStackTrace(new PrintWriter(text, true));
@@ -83,7 +83,7 @@ public final class StringUtils {
         return msg + "\n" + toString(e);
     }
 
-    /** All that are not null, one after the other. */
+    /** Concatenates the strings, skipping nulls. */
     public static String concat(String... texts) {
         StringBuilder all = new StringBuilder();
         for (String text : texts) {

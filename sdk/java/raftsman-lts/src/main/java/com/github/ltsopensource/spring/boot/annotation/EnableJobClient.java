@@ -6,7 +6,7 @@ import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
-/** Gives the program a JobClient, with the settings {@code lts.jobclient.*}. */
+/** Adds a JobClient to the application, configured by {@code lts.jobclient.*}. */
 @Documented
 @Target(ElementType.TYPE)
 @Retention(RetentionPolicy.RUNTIME)

@@ -6,7 +6,7 @@ import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 
-/** Gives the program a TaskTracker, with the settings {@code lts.tasktracker.*}. */
+/** Adds a TaskTracker to the application, configured by {@code lts.tasktracker.*}. */
 @Documented
 @Target(ElementType.TYPE)
 @Retention(RetentionPolicy.RUNTIME)

@@ -8,12 +8,12 @@ import java.lang.annotation.RetentionPolicy;
 import java.lang.annotation.Target;
 import org.springframework.stereotype.Component;
 
-/** A bean that hears which node is the master. */
+/** Marks a bean that is notified when the master node changes. */
 @Documented
 @Target(ElementType.TYPE)
 @Retention(RetentionPolicy.RUNTIME)
 @Component
 public @interface MasterNodeListener {
-    /** Of which nodes of the program; all if empty. */
+    /** The types of the application's nodes to listen on. Empty, the default, means all types. */
     NodeType[] nodeTypes() default {};
 }

@@ -5,60 +5,61 @@ import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** Turns what a JobTracker refuses into exceptions that say what to do. */
-final class Failures {
-    /** What helps where the JobTracker's sentence says only what is wrong. */
-    private static final Map<String, String> CURES = new HashMap<>();
+/** Converts the JobTracker's error responses into exceptions whose messages include a fix. */
+final class ErrorMapper {
+    /** Fixes to append, by error reason, where the server's message only describes the problem. */
+    private static final Map<String, String> HINTS = new HashMap<>();
 
     static {
-        CURES.put("UNAUTHENTICATED", "name the file with your token in RAFTSMAN_TOKEN_FILE");
-        CURES.put("PERMISSION_DENIED", "ask an admin for a token that may");
-        CURES.put(
-                "JOB_EXISTS", "cancel the live job, take another task id, or submit with OnConflict.IGNORE or REPLACE");
-        CURES.put("BUSY", "submit more slowly, or later");
-        CURES.put("DISK_LOW", "free space on the JobTrackers' disks");
-        CURES.put("NOT_INITIALIZED", "run `raftsman cluster init` once");
-        CURES.put("IDENTITY_IN_USE", "give each TaskTracker an identity of its own");
-        CURES.put("REQUEST_TOO_LARGE", "send it in several smaller requests");
+        HINTS.put("UNAUTHENTICATED", "set RAFTSMAN_TOKEN_FILE to the file that contains your token");
+        HINTS.put("PERMISSION_DENIED", "ask an administrator for a token with this permission");
+        HINTS.put(
+                "JOB_EXISTS",
+                "cancel the active job, use another task id, or submit with OnConflict.IGNORE or REPLACE");
+        HINTS.put("BUSY", "reduce the submit rate or retry later");
+        HINTS.put("DISK_LOW", "free up disk space on the JobTrackers");
+        HINTS.put("NOT_INITIALIZED", "run `raftsman cluster init` once");
+        HINTS.put("IDENTITY_IN_USE", "give each TaskTracker a unique identity");
+        HINTS.put("REQUEST_TOO_LARGE", "split the request into smaller ones");
     }
 
-    private Failures() {}
+    private ErrorMapper() {}
 
-    /** What an answer says that is no success. */
-    static final class Told {
+    /** A parsed error response. */
+    static final class ErrorResponse {
         final int status;
         final String reason;
         final String message;
         final boolean isRetryable;
         final boolean isNotApplied;
-        /** Null if it does not say when to come again. */
+        /** The retry delay that the server requested, or null. */
         final Duration retryAfter;
 
         final Map<String, String> fields = new LinkedHashMap<>();
 
-        Told(HttpConnection.Answer answer) {
-            Map<String, Object> error = error(answer.body);
+        ErrorResponse(HttpConnection.Response response) {
+            Map<String, Object> error = error(response.body);
             Map<String, Object> metadata = new HashMap<>();
-            String reason = "HTTP_" + answer.status;
-            Duration after = null;
+            String reason = "HTTP_" + response.status;
+            Duration retryDelay = null;
             for (Map<String, Object> detail : Json.objects(error, "details")) {
                 reason = Json.text(detail, "reason", reason);
                 metadata.putAll(Json.object(detail, "metadata"));
-                after = detail.containsKey("retry_delay") ? Json.span(detail, "retry_delay") : after;
+                retryDelay = detail.containsKey("retry_delay") ? Json.duration(detail, "retry_delay") : retryDelay;
                 for (Map<String, Object> field : Json.objects(detail, "field_violations")) {
                     fields.put(Json.text(field, "field", ""), Json.text(field, "description", ""));
                 }
             }
-            this.status = answer.status;
+            this.status = response.status;
             this.reason = reason;
-            this.message = Json.text(error, "message", "the answer was HTTP " + answer.status);
-            this.isRetryable = Boolean.parseBoolean(Json.text(metadata, "retryable", String.valueOf(passes())));
-            this.isNotApplied = "not-applied".equals(answer.headers.get("x-raftsman-outcome"));
-            this.retryAfter = after != null ? after : seconds(answer.headers.get("retry-after"));
+            this.message = Json.text(error, "message", "the server responded with HTTP " + response.status);
+            this.isRetryable = Boolean.parseBoolean(Json.text(metadata, "retryable", String.valueOf(isTransient())));
+            this.isNotApplied = "not-applied".equals(response.headers.get("x-raftsman-outcome"));
+            this.retryAfter = retryDelay != null ? retryDelay : seconds(response.headers.get("retry-after"));
         }
 
-        /** Whether the call is to be made again by itself. */
-        boolean passes() {
+        /** Returns whether the SDK retries this error automatically. */
+        boolean isTransient() {
             return status == 429 || status == 503 || status == 504;
         }
 
@@ -66,7 +67,7 @@ final class Failures {
             try {
                 return Json.object(Json.read(body), "error");
             } catch (IllegalArgumentException e) {
-                // Not a JobTracker's words but those of something on the way.
+                // The body is not JSON, so it came from a proxy rather than from a JobTracker.
                 return new HashMap<>();
             }
         }
@@ -76,36 +77,36 @@ final class Failures {
         }
     }
 
-    static RaftsmanException of(Told told, boolean maybeDone) {
-        return of(told.status, told.reason, told.message, told.fields, told.isRetryable, maybeDone);
+    static RaftsmanException of(ErrorResponse error, boolean maybeDone) {
+        return of(error.status, error.reason, error.message, error.fields, error.isRetryable, maybeDone);
     }
 
-    /** Of one job of a batch. */
-    static RaftsmanException ofRefusal(Map<String, Object> refusal) {
+    /** Converts the rejection of one job in a batch. */
+    static RaftsmanException fromRejection(Map<String, Object> rejection) {
         Map<String, String> fields = new LinkedHashMap<>();
-        for (Map<String, Object> field : Json.objects(refusal, "violations")) {
+        for (Map<String, Object> field : Json.objects(rejection, "violations")) {
             fields.put(Json.text(field, "field", ""), Json.text(field, "problem", ""));
         }
-        String reason = Json.text(refusal, "reason", "INTERNAL");
+        String reason = Json.text(rejection, "reason", "INTERNAL");
         int status = reason.equals("JOB_EXISTS") ? 409 : reason.equals("BUSY") ? 429 : 400;
-        return of(status, reason, Json.text(refusal, "message", ""), fields, status == 429, false);
+        return of(status, reason, Json.text(rejection, "message", ""), fields, status == 429, false);
     }
 
     private static RaftsmanException of(
             int status,
             String reason,
-            String said,
+            String serverMessage,
             Map<String, String> fields,
             boolean isRetryable,
             boolean maybeDone) {
-        StringBuilder message = new StringBuilder(said);
+        StringBuilder message = new StringBuilder(serverMessage);
         for (Map.Entry<String, String> field : fields.entrySet()) {
-            if (!said.contains(field.getValue())) {
+            if (!serverMessage.contains(field.getValue())) {
                 message.append("; ").append(field.getKey()).append(' ').append(field.getValue());
             }
         }
-        if (CURES.containsKey(reason)) {
-            message.append("; ").append(CURES.get(reason));
+        if (HINTS.containsKey(reason)) {
+            message.append("; ").append(HINTS.get(reason));
         }
         String text = message.append(" (").append(reason).append(')').toString();
         switch (status) {

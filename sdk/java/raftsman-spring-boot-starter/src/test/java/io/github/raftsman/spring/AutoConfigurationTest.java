@@ -9,8 +9,8 @@ import org.junit.jupiter.api.Test;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
 
-/** Which beans there are; nobody listens at the address, which holds up neither the start nor the end. */
-class BeansTest {
+/** Tests which beans are created. No server listens at the address, which must delay neither startup nor shutdown. */
+class AutoConfigurationTest {
     private final ApplicationContextRunner application = new ApplicationContextRunner()
             .withConfiguration(AutoConfigurations.of(RaftsmanAutoConfiguration.class))
             .withPropertyValues("raftsman.addr=127.0.0.1:1", "raftsman.tasktracker.drain-timeout=1ms");
@@ -20,13 +20,13 @@ class BeansTest {
         public void run() {}
     }
 
-    static class Twice {
+    static class DuplicateRunner {
         @JobRunnerItem("k")
         public void runToo() {}
     }
 
     @Test
-    void withoutRunnersThereIsAClientAlone() {
+    void withoutRunnersOnlyTheClientIsCreated() {
         application.run(context -> {
             assertThat(context).hasSingleBean(JobClient.class);
             assertThat(context.getBeanProvider(TaskTracker.class).getIfAvailable())
@@ -57,13 +57,49 @@ class BeansTest {
     }
 
     @Test
-    void twoRunnersOfAKindEndTheStart() {
+    void requestTimeoutAndConcurrencyHaveDefaults() {
+        assertBound(30, 4);
+    }
+
+    @Test
+    void standardPropertyNamesAreBound() {
+        assertBound(5, 16, "raftsman.client.request-timeout=5s", "raftsman.tasktracker.concurrency=16");
+    }
+
+    @Test
+    void aliasPropertyNamesAreBound() {
+        assertBound(7, 8, "raftsman.client.patience=7s", "raftsman.tasktracker.slots=8");
+    }
+
+    @Test
+    void standardPropertyNamesOverrideAliases() {
+        assertBound(
+                5,
+                16,
+                "raftsman.client.request-timeout=5s",
+                "raftsman.client.patience=7s",
+                "raftsman.tasktracker.concurrency=16",
+                "raftsman.tasktracker.slots=8");
+    }
+
+    private void assertBound(int timeoutSeconds, int concurrency, String... values) {
+        application.withPropertyValues(values).run(context -> {
+            RaftsmanProperties properties = context.getBean(RaftsmanProperties.class);
+            assertThat(properties.client().requestTimeout()).hasSeconds(timeoutSeconds);
+            assertThat(properties.client().patience()).hasSeconds(timeoutSeconds);
+            assertThat(properties.tasktracker().concurrency()).isEqualTo(concurrency);
+            assertThat(properties.tasktracker().slots()).isEqualTo(concurrency);
+        });
+    }
+
+    @Test
+    void duplicateRunnersForAKindFailStartup() {
         application
                 .withBean(Runners.class)
-                .withBean(Twice.class)
+                .withBean(DuplicateRunner.class)
                 .run(context -> assertThat(context)
                         .getFailure()
                         .rootCause()
-                        .hasMessageContaining("kind k have a runner already"));
+                        .hasMessageContaining("kind k already has a runner"));
     }
 }

@@ -9,56 +9,62 @@ import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Reads the answers of a JobTracker, which are JSON without mistakes: objects as maps, lists, and all else as text. */
-final class JsonText {
-    private static final Pattern SPAN_PART = Pattern.compile("([0-9.]+)(ms|s|m|h|d)");
+/**
+ * A minimal JSON parser for JobTracker responses and saved jobs. It assumes valid input. Objects become maps, arrays
+ * become lists, and scalars become strings.
+ */
+final class JsonParser {
+    private static final Pattern DURATION_PART = Pattern.compile("([0-9.]+)(ms|s|m|h|d)");
     private static final List<String> UNITS = Arrays.asList("ms", "s", "m", "h", "d");
     private static final long[] UNITS_MS = {1, 1_000, 60_000, 3_600_000, 86_400_000};
 
     private final String text;
-    private int at;
+    private int position;
 
-    private JsonText(String text) {
+    private JsonParser(String text) {
         this.text = text;
     }
 
     static Map<String, Object> read(String text) {
-        return map(new JsonText(text).value());
+        return map(new JsonParser(text).value());
     }
 
-    static Map<String, Object> object(Map<String, Object> in, String name) {
-        return map(in.get(name));
+    static Map<String, Object> object(Map<String, Object> json, String name) {
+        return map(json.get(name));
     }
 
-    static List<Map<String, Object>> objects(Map<String, Object> in, String name) {
+    static List<Map<String, Object>> objects(Map<String, Object> json, String name) {
         List<Map<String, Object>> found = new ArrayList<>();
-        if (in.get(name) instanceof List) {
-            for (Object one : (List<?>) in.get(name)) {
-                found.add(map(one));
+        if (json.get(name) instanceof List) {
+            for (Object item : (List<?>) json.get(name)) {
+                found.add(map(item));
             }
         }
         return found;
     }
 
-    /** A text, a number or a word; null if it is absent. */
-    static String text(Map<String, Object> in, String name) {
-        Object value = in.get(name);
+    /** Returns a string, number or boolean field as text, or null if it is absent. */
+    static String text(Map<String, Object> json, String name) {
+        Object value = json.get(name);
         return value instanceof String ? (String) value : null;
     }
 
-    static int number(Map<String, Object> in, String name) {
-        String value = text(in, name);
+    static int number(Map<String, Object> json, String name) {
+        String value = text(json, name);
         return value == null ? 0 : (int) Math.min(Long.parseLong(value), Integer.MAX_VALUE);
     }
 
-    /** A span such as {@code 250ms}, {@code 1.5s} or {@code 1h30m} in milliseconds; null if it is absent. */
-    static Long millis(Map<String, Object> in, String name) {
-        String span = text(in, name);
-        if (span == null) {
+    /**
+     * Returns a duration field such as {@code 250ms}, {@code 1.5s} or {@code 1h30m} in milliseconds, or null if it is
+     * absent.
+     */
+    static Long millis(Map<String, Object> json, String name) {
+        String duration = text(json, name);
+        if (duration == null) {
             return null;
         }
         double millis = 0;
-        Matcher part = SPAN_PART.matcher(span);
+        Matcher part = DURATION_PART.matcher(duration);
         while (part.find()) {
             millis += Double.parseDouble(part.group(1)) * UNITS_MS[UNITS.indexOf(part.group(2))];
         }
@@ -71,60 +77,60 @@ final class JsonText {
     }
 
     private char next() {
-        while (text.charAt(at) <= ' ' || text.charAt(at) == ',' || text.charAt(at) == ':') {
-            at++;
+        while (text.charAt(position) <= ' ' || text.charAt(position) == ',' || text.charAt(position) == ':') {
+            position++;
         }
-        return text.charAt(at);
+        return text.charAt(position);
     }
 
     private Object value() {
         switch (next()) {
             case '{':
-                at++;
+                position++;
                 Map<String, Object> fields = new LinkedHashMap<>();
                 while (next() != '}') {
                     String name = string();
                     fields.put(name, value());
                 }
-                at++;
+                position++;
                 return fields;
             case '[':
-                at++;
+                position++;
                 List<Object> items = new ArrayList<>();
                 while (next() != ']') {
                     items.add(value());
                 }
-                at++;
+                position++;
                 return items;
             case '"':
                 return string();
             default:
-                int from = at;
-                while (at < text.length() && ",]} \n\r\t".indexOf(text.charAt(at)) < 0) {
-                    at++;
+                int from = position;
+                while (position < text.length() && ",]} \n\r\t".indexOf(text.charAt(position)) < 0) {
+                    position++;
                 }
-                String word = text.substring(from, at);
-                return word.equals("null") ? null : word;
+                String literal = text.substring(from, position);
+                return literal.equals("null") ? null : literal;
         }
     }
 
     private String string() {
         StringBuilder read = new StringBuilder();
-        for (at++; text.charAt(at) != '"'; at++) {
-            char c = text.charAt(at);
+        for (position++; text.charAt(position) != '"'; position++) {
+            char c = text.charAt(position);
             if (c == '\\') {
-                c = text.charAt(++at);
+                c = text.charAt(++position);
                 int escaped = "bfnrt".indexOf(c);
                 if (escaped >= 0) {
                     c = "\b\f\n\r\t".charAt(escaped);
                 } else if (c == 'u') {
-                    c = (char) Integer.parseInt(text.substring(at + 1, at + 5), 16);
-                    at += 4;
+                    c = (char) Integer.parseInt(text.substring(position + 1, position + 5), 16);
+                    position += 4;
                 }
             }
             read.append(c);
         }
-        at++;
+        position++;
         return read.toString();
     }
 }

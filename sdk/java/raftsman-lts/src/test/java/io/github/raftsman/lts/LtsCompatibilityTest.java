@@ -26,8 +26,8 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 
-/** What LTS 1.7.0 says and takes, as it was seen to do: texts, fields, addresses. */
-class FormsTest {
+/** Tests output formats, job fields and addresses against the observed behavior of LTS 1.7.0. */
+class LtsCompatibilityTest {
     private static Job job() {
         Job job = new Job();
         job.setTaskId("t");
@@ -51,7 +51,7 @@ class FormsTest {
     }
 
     @Test
-    void anything_prints_as_in_lts() {
+    void arbitrary_objects_print_as_in_lts() {
         Map<String, Object> all = new LinkedHashMap<>();
         all.put("a", new Date(5));
         all.put("b", Arrays.asList(1, 2.5, "x\"é中", null, true, 'c', Level.INFO));
@@ -65,7 +65,7 @@ class FormsTest {
     }
 
     @Test
-    void a_kept_submit_is_read_as_it_was_written() {
+    void a_saved_submit_round_trips() {
         Job job = job();
         job.setParam("text", "a \"b\" \\ \n 中 \u0001");
         job.setMaxRetryTimes(3);
@@ -73,9 +73,9 @@ class FormsTest {
         job.setNeedFeedback(true);
         job.setReplaceOnExist(true);
         job.setRelyOnPrevCycle(false);
-        String kept = new SavedJobs.Submit("id", 5, Collections.singletonList(job)).toJson();
-        assertEquals(kept, SavedJobs.Submit.ofJson(kept).toJson());
-        assertEquals(job.getExtParams(), SavedJobs.Submit.ofJson(kept).jobs.get(0).getExtParams());
+        String saved = new SavedJobs.Submit("id", 5, Collections.singletonList(job)).toJson();
+        assertEquals(saved, SavedJobs.Submit.ofJson(saved).toJson());
+        assertEquals(job.getExtParams(), SavedJobs.Submit.ofJson(saved).jobs.get(0).getExtParams());
     }
 
     @Test
@@ -87,18 +87,18 @@ class FormsTest {
         job.setMaxRetryTimes(20);
         NodeSettings settings = new NodeSettings();
         settings.nodeGroup = "shop";
-        io.github.raftsman.Job submitted = JobFields.toSubmit(job, 0, settings);
-        assertTrue(submitted.toJson().contains("\"retries_max\":10"), "LTS retries ten times at most: " + submitted);
-        Job told = JobFields.told("t", "g", submitted.params(), Instant.ofEpochMilli(9));
-        assertEquals(Collections.singletonMap("sku", "1"), told.getExtParams());
-        assertEquals("0 0 2 * * ?", told.getCronExpression());
-        assertEquals("shop", told.getSubmitNodeGroup());
-        assertEquals(20, told.getMaxRetryTimes());
-        assertEquals(9L, told.getTriggerTime());
+        io.github.raftsman.Job submitted = JobFields.toRaftsmanJob(job, 0, settings);
+        assertTrue(submitted.toJson().contains("\"retries_max\":10"), "LTS retries at most ten times: " + submitted);
+        Job received = JobFields.toLtsJob("t", "g", submitted.params(), Instant.ofEpochMilli(9));
+        assertEquals(Collections.singletonMap("sku", "1"), received.getExtParams());
+        assertEquals("0 0 2 * * ?", received.getCronExpression());
+        assertEquals("shop", received.getSubmitNodeGroup());
+        assertEquals(20, received.getMaxRetryTimes());
+        assertEquals(9L, received.getTriggerTime());
     }
 
     @Test
-    void a_cron_expression_means_what_it_meant_in_lts() {
+    void cron_expressions_keep_their_lts_meaning() {
         String[][] all = {
             {"0 0 9 ? * MON-FRI/2", "0 0 9 ? * MON-FRI"},
             {"0 0 9 ? * MONDAY-FRIDAY", "0 0 9 ? * MON"},
@@ -116,31 +116,31 @@ class FormsTest {
             {"0 0 9 L-3W * ?", "0 0 9 L-3W * ?"},
         };
         for (String[] one : all) {
-            assertEquals(one[1], CronAsLtsRan.read(one[0]), one[0]);
+            assertEquals(one[1], LtsCronNormalizer.normalize(one[0]), one[0]);
         }
     }
 
     @Test
-    void a_wrong_job_is_refused_before_it_is_sent() {
+    void an_invalid_job_is_rejected_before_it_is_sent() {
         assertThrows(JobSubmitException.class, () -> new Job().checkField());
         Job job = job();
         job.setCronExpression("0 0 0 1");
         assertTrue(assertThrows(JobSubmitException.class, job::checkField).getMessage().startsWith("cronExpression has 4 fields"));
-        assertThrows(JobSubmitException.class, () -> new RetryJobClient().submitJob(job()), "it is not started");
+        assertThrows(JobSubmitException.class, () -> new RetryJobClient().submitJob(job()), "the client has not been started");
     }
 
     @Test
-    void the_address_of_a_registry_says_what_to_give() {
+    void a_registry_address_error_includes_the_fix() {
         JobClient<?, ?> client = new RetryJobClient();
         client.setRegistryAddress("zookeeper://127.0.0.1:2181");
-        String said = assertThrows(ConfigPropertiesIllegalException.class, () -> RegistryAddress.read("zookeeper://127.0.0.1:2181", null)).getMessage();
-        assertTrue(said.contains("setRegistryAddress(\"n1:5870,n2:5870,n3:5870\")") && said.contains("RAFTSMAN_ADDR"), said);
+        String message = assertThrows(ConfigPropertiesIllegalException.class, () -> RegistryAddress.read("zookeeper://127.0.0.1:2181", null)).getMessage();
+        assertTrue(message.contains("setRegistryAddress(\"n1:5870,n2:5870,n3:5870\")") && message.contains("RAFTSMAN_ADDR"), message);
         assertEquals("Access{RAFTSMAN_ADDR}", RegistryAddress.read("redis://127.0.0.1:6379", "n1:5870").toString());
         assertEquals("Access{n1:5870,n2:5870}", RegistryAddress.read("n1:5870,n2:5870", "n3:5870").toString());
     }
 
     @Test
-    void a_runner_is_tried_without_a_cluster() throws Throwable {
+    void a_runner_can_be_tested_without_a_cluster() throws Throwable {
         JobContext context = new JobContext();
         context.setJob(job());
         Result result = new JobRunnerTester() {
@@ -149,8 +149,8 @@ class FormsTest {
 
             @Override
             protected JobRunner newJobRunner() {
-                return told -> {
-                    LtsLoggerFactory.getBizLogger().info("tried " + told.getJob().getTaskId());
+                return received -> {
+                    LtsLoggerFactory.getBizLogger().info("tried " + received.getJob().getTaskId());
                     return new Result(Action.EXECUTE_LATER);
                 };
             }

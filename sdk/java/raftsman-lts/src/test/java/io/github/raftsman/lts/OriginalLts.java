@@ -11,20 +11,20 @@ import java.nio.file.Paths;
 import java.util.ArrayList;
 import java.util.List;
 
-/** LTS as it was published, with MySQL and Redis, on this machine: what compare.sh has installed. */
-final class LtsItself implements AutoCloseable {
+/** Runs the published LTS locally with MySQL and Redis, from the installation that compare.sh made. */
+final class OriginalLts implements AutoCloseable {
     static final String HOME = System.getProperty("lts.itself", "");
 
     private final Path directory;
     private final List<Process> processes = new ArrayList<>();
     private final int redis = freePort();
 
-    LtsItself(Path directory) throws IOException {
+    OriginalLts(Path directory) throws IOException {
         this.directory = directory;
     }
 
-    LtsItself start() throws IOException, InterruptedException {
-        // MySQL does not mind Ctrl-C.
+    OriginalLts start() throws IOException, InterruptedException {
+        // MySQL ignores Ctrl-C, so it must be killed explicitly.
         Runtime.getRuntime().addShutdownHook(new Thread(this::close));
         try {
             startAll();
@@ -85,7 +85,7 @@ final class LtsItself implements AutoCloseable {
         Process process = processes.get(processes.size() - 1);
         while (!new String(Files.readAllBytes(log(name)), StandardCharsets.UTF_8).contains(line)) {
             if (!process.isAlive()) {
-                throw new IOException(name + " has ended; look into " + log(name));
+                throw new IOException(name + " exited; see " + log(name));
             }
             Thread.sleep(50);
         }

@@ -1,0 +1,166 @@
+package io.github.raftsman;
+
+import java.io.Closeable;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Map;
+import java.util.function.Supplier;
+
+/**
+ * Sends HTTP API requests with retries and failover.
+ *
+ * <p>After a connection failure or status 429, 503 or 504, the request is retried on the next JobTracker. Every attempt
+ * carries the same Idempotency-Key, so the cluster applies the request only once.
+ */
+final class ApiClient implements Closeable {
+    /** How long to wait for a JobTracker's response before trying another one. A long poll adds its wait time. */
+    private static final Duration READ_TIMEOUT = Duration.ofSeconds(3);
+
+    private final ConnectionPool pool;
+    private final Duration requestTimeout;
+
+    ApiClient(Access access, Duration requestTimeout) {
+        this.pool = new ConnectionPool(access);
+        this.requestTimeout = requestTimeout;
+    }
+
+    ConnectionPool pool() {
+        return pool;
+    }
+
+    Map<String, Object> get(String path) {
+        return get(path, Duration.ZERO, requestTimeout);
+    }
+
+    /** Sends a GET request. {@code wait} is the long-poll time for which the JobTracker may delay its response. */
+    Map<String, Object> get(String path, Duration wait, Duration requestTimeout) {
+        return sendForJson(new Request(
+                "GET", path, null, () -> null, READ_TIMEOUT.plus(wait), MonotonicClock.deadlineAfter(requestTimeout)));
+    }
+
+    Map<String, Object> post(String path, Map<String, ?> body) {
+        return sendForJson(mutatingRequest("POST", path, Json.write(body)));
+    }
+
+    /** Performs an operation on a job or run and returns its outcome. Status 404 becomes {@code NOT_FOUND}. */
+    Outcome operation(String method, String path, Map<String, Object> body) {
+        try {
+            Map<String, Object> response =
+                    sendForJson(mutatingRequest(method, path, body == null ? null : Json.write(body)));
+            return Json.enumValue(Outcome.class, response, "outcome", Outcome.UNKNOWN);
+        } catch (NotFoundException e) {
+            return Outcome.NOT_FOUND;
+        }
+    }
+
+    /** Sends an arbitrary request and returns the unparsed response body. */
+    String raw(String method, String path, String json) {
+        boolean isRead = method.equals("GET");
+        return send(
+                isRead
+                        ? new Request(
+                                method,
+                                path,
+                                null,
+                                () -> json,
+                                READ_TIMEOUT,
+                                MonotonicClock.deadlineAfter(requestTimeout))
+                        : mutatingRequest(method, path, json));
+    }
+
+    /** Sends a POST request with an idempotency key that the caller chose. */
+    Map<String, Object> post(String path, Map<String, ?> body, String key) {
+        String json = Json.write(body);
+        return sendForJson(
+                new Request("POST", path, key, () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout)));
+    }
+
+    private Request mutatingRequest(String method, String path, String json) {
+        return new Request(
+                method, path, Ids.random(), () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(requestTimeout));
+    }
+
+    /** A request with its timeouts. */
+    static final class Request {
+        final String method;
+        final String path;
+        /** The idempotency key. Null for requests that are read-only or idempotent by themselves. */
+        final String key;
+        /** Evaluated again for each attempt. */
+        final Supplier<String> body;
+
+        final Duration readTimeout;
+        /** The time after which the request is no longer retried. */
+        final long deadline;
+        /** The time at which the latest attempt was sent. */
+        long sentAt;
+
+        Request(String method, String path, String key, Supplier<String> body, Duration readTimeout, long deadline) {
+            this.method = method;
+            this.path = path;
+            this.key = key;
+            this.body = body;
+            this.readTimeout = readTimeout;
+            this.deadline = deadline;
+        }
+    }
+
+    private Map<String, Object> sendForJson(Request request) {
+        return Json.read(send(request));
+    }
+
+    /**
+     * Sends a request, retrying transient failures until its deadline, and returns the response body.
+     *
+     * @throws RaftsmanException if the cluster rejects the request; an {@link UnavailableException} if the deadline
+     *     passes
+     */
+    String send(Request request) {
+        Backoff backoff = new Backoff(pool.count());
+        boolean maybeDone = false;
+        while (true) {
+            Address address = pool.current();
+            RaftsmanException failure;
+            Duration retryAfter = null;
+            try {
+                String body = request.body.get();
+                request.sentAt = MonotonicClock.now();
+                HttpConnection.Response response =
+                        pool.send(address, request.method, request.path, request.key, body, request.readTimeout);
+                if (response.status < 300) {
+                    return response.body;
+                }
+                ErrorMapper.ErrorResponse error = new ErrorMapper.ErrorResponse(response);
+                maybeDone |= error.isTransient() && !error.isNotApplied && request.key != null;
+                failure = ErrorMapper.of(error, maybeDone);
+                if (!error.isTransient()) {
+                    throw failure;
+                }
+                retryAfter = error.retryAfter;
+            } catch (IOException e) {
+                maybeDone |= request.key != null && !(e instanceof ConnectionPool.NotConnectedException);
+                failure = unreachable(address, e, maybeDone);
+            }
+            pool.failOver(address);
+            if (pool.isClosed()) {
+                throw new UnavailableException(
+                        "CLOSED", "the client was closed before the response arrived", false, maybeDone, failure);
+            }
+            if (!backoff.await(retryAfter, request.deadline)) {
+                throw failure;
+            }
+        }
+    }
+
+    private static RaftsmanException unreachable(Address address, IOException e, boolean maybeDone) {
+        String detail = e.getMessage() == null ? e.getClass().getSimpleName() : e.getMessage();
+        String hint = "; check the addresses (RAFTSMAN_ADDR) and that the JobTrackers are running (NO_JOBTRACKER)";
+        return new UnavailableException(
+                "NO_JOBTRACKER", "no response from " + address + ": " + detail + hint, true, maybeDone, e);
+    }
+
+    @Override
+    public void close() {
+        pool.close();
+    }
+}

@@ -1,0 +1,80 @@
+package io.github.raftsman;
+
+import java.time.Instant;
+import java.util.LinkedHashMap;
+import java.util.Map;
+
+/** A finished execution that the cluster has not acknowledged yet. */
+final class Completion {
+    private static final int ERROR_BYTES_MAX = 8 << 10;
+    private static final int RESULT_BYTES_MAX = 64 << 10;
+
+    final String token;
+    /** The job log lines, which must be sent before the result. */
+    final LogBuffer lines;
+    /** Whether the execution was interrupted and is returned to the cluster, without a result, to run elsewhere. */
+    final boolean isReturned;
+    /** The result in the format of the HTTP API. */
+    final Map<String, Object> json;
+    /** Whether this is the substitute for a result that the cluster rejected. */
+    final boolean isReplacement;
+
+    private Completion(
+            String token, LogBuffer lines, boolean isReturned, Map<String, Object> json, boolean isReplacement) {
+        this.token = token;
+        this.lines = lines;
+        this.isReturned = isReturned;
+        this.json = json;
+        this.isReplacement = isReplacement;
+    }
+
+    Completion(Execution execution, Result result, boolean isReturned) {
+        this(execution.token, execution.lines, isReturned, new LinkedHashMap<>(), false);
+        json.put("execution", execution.token);
+        json.put("run_id", execution.runId());
+        json.put("action", result.action().name());
+        byte[] value = Excerpt.of(result.bytes(), RESULT_BYTES_MAX);
+        if (value.length > 0) {
+            json.put("result_base64", Json.base64(value));
+        }
+        if (!result.error().isEmpty()) {
+            json.put("error", Excerpt.of(result.error(), ERROR_BYTES_MAX));
+        }
+        if (result.retryAfter() != null) {
+            json.put("retry_after", Json.duration(result.retryAfter()));
+        }
+        json.put("start_time", Json.time(execution.startTime()));
+        json.put("end_time", Json.time(Instant.now()));
+    }
+
+    /** Serializes everything that a later process needs to report this completion. */
+    String toJson() {
+        Map<String, Object> stored = new LinkedHashMap<>();
+        stored.put("completed", json);
+        stored.put("lines", lines.unacknowledged());
+        return Json.write(stored);
+    }
+
+    /** Restores a completion that an earlier process stored. */
+    static Completion restore(String stored) {
+        Map<String, Object> fields = Json.read(stored);
+        Map<String, Object> completed = new LinkedHashMap<>(Json.object(fields, "completed"));
+        completed.put("resent", true);
+        return new Completion(
+                Json.text(completed, "execution", "0"),
+                LogBuffer.restore(Json.objects(fields, "lines")),
+                false,
+                completed,
+                false);
+    }
+
+    /** Returns the failure to report in place of a result that the cluster rejected. */
+    Completion asRejected(String message) {
+        Map<String, Object> replacement = new LinkedHashMap<>(json);
+        replacement.remove("result_base64");
+        replacement.remove("retry_after");
+        replacement.put("action", Action.EXECUTE_EXCEPTION.name());
+        replacement.put("error", Excerpt.of("the cluster rejected the result: " + message, ERROR_BYTES_MAX));
+        return new Completion(token, lines, false, replacement, true);
+    }
+}

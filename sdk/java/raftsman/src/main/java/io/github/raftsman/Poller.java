@@ -1,0 +1,197 @@
+package io.github.raftsman;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicLong;
+
+/**
+ * The TaskTracker's long-poll loop. Each poll is a heartbeat and lists the executions that the TaskTracker holds. Each
+ * response lists executions to start and to stop.
+ */
+final class Poller {
+    private static final Log LOG = Log.of(TaskTracker.class);
+    /** A JobTracker responds within one second, so it is considered down after three. */
+    private static final Duration READ_TIMEOUT = Duration.ofSeconds(3);
+
+    private static final long RETRY_DELAY_MS = 1_000;
+    private static final long STALE_RESPONSE_DELAY_MS = 50;
+
+    private final ExecutionTable executions;
+    private final ApiClient api;
+    private final Map<String, Object> sessionFields;
+    private final Owner owner;
+    private final AtomicLong lastPollNumber = new AtomicLong();
+    private volatile long leaseDeadline;
+    private volatile boolean hasResponse;
+    private volatile Duration terminateGrace = Duration.ofSeconds(10);
+
+    /** The parts of the TaskTracker that the poll loop reads and controls. */
+    interface Owner {
+        int concurrency();
+
+        /** Returns the job kinds that have a runner. An empty list means all kinds. */
+        List<String> kinds();
+
+        boolean isDraining();
+
+        /** Called for each poll response. */
+        void onResponse();
+
+        /** Starts an execution. Returns false if it is a duplicate of one that was already started. */
+        boolean start(Map<String, Object> push, int logBytesMax);
+
+        void stop(String execution, String reason, Duration grace);
+
+        /** Called when an operator asks the TaskTracker to drain and exit. */
+        void drainAndLeave(String reason);
+    }
+
+    Poller(ExecutionTable executions, ApiClient api, Map<String, Object> sessionFields, Owner owner) {
+        this.executions = executions;
+        this.api = api;
+        this.sessionFields = sessionFields;
+        this.owner = owner;
+    }
+
+    /** Returns whether any poll has received a response. */
+    boolean hasResponse() {
+        return hasResponse;
+    }
+
+    /** Returns the cluster's {@code scheduler.terminate_grace} setting. */
+    Duration terminateGrace() {
+        return terminateGrace;
+    }
+
+    /** Returns whether the cluster has been unreachable for so long that it may have reclaimed the executions. */
+    boolean isCutOff() {
+        return hasResponse && MonotonicClock.hasPassed(leaseDeadline);
+    }
+
+    /**
+     * Polls until the TaskTracker has left the cluster.
+     *
+     * @throws RaftsmanException if the cluster rejects the TaskTracker permanently
+     */
+    void run() throws InterruptedException {
+        boolean hasLeft = false;
+        boolean isIdentityInUse = false;
+        while (!hasLeft) {
+            long pollNumber = lastPollNumber.incrementAndGet();
+            boolean[] isFinalPoll = new boolean[1];
+            ApiClient.Request poll = pollRequest(pollNumber, isFinalPoll);
+            try {
+                String response = api.send(poll);
+                hasLeft = isFinalPoll[0];
+                isIdentityInUse = false;
+                if (!hasLeft) {
+                    handleResponse(Json.read(response), poll.sentAt);
+                }
+            } catch (ConflictException e) {
+                if (!isIdentityInUse) {
+                    isIdentityInUse = true;
+                    LOG.warn(e.getMessage() + "; this TaskTracker will take over when the other one disconnects", null);
+                }
+                Thread.sleep(RETRY_DELAY_MS);
+            } catch (IllegalArgumentException e) {
+                LOG.error("cannot parse the poll response", e);
+                Thread.sleep(RETRY_DELAY_MS);
+            }
+        }
+    }
+
+    /** Sends an extra poll, which ends the pending long poll so that the cluster learns of the drain immediately. */
+    void wakeUp() {
+        try {
+            api.pool()
+                    .send(
+                            api.pool().current(),
+                            "POST",
+                            "/v1/poll",
+                            null,
+                            body(lastPollNumber.incrementAndGet(), false),
+                            READ_TIMEOUT);
+        } catch (java.io.IOException e) {
+            // The next regular poll reports the drain shortly afterwards.
+            return;
+        }
+    }
+
+    private ApiClient.Request pollRequest(long pollNumber, boolean[] isFinalPoll) {
+        return new ApiClient.Request(
+                "POST",
+                "/v1/poll",
+                null,
+                () -> {
+                    isFinalPoll[0] = owner.isDraining() && executions.isEmpty();
+                    return body(pollNumber, isFinalPoll[0]);
+                },
+                READ_TIMEOUT,
+                MonotonicClock.deadlineAfter(Duration.ofDays(36_500)));
+    }
+
+    private String body(long pollNumber, boolean isFinalPoll) {
+        Map<String, Object> body = new LinkedHashMap<>(sessionFields);
+        body.put("poll_number", pollNumber);
+        body.put("capacity", owner.concurrency());
+        body.put("kinds", owner.kinds());
+        body.put("running", executions.runningTokens());
+        body.put("owed", executions.unacknowledgedTokens());
+        body.put("draining", owner.isDraining());
+        body.put("leave", isFinalPoll);
+        return Json.write(body);
+    }
+
+    private void handleResponse(Map<String, Object> response, long sentAt) throws InterruptedException {
+        Duration stopAfter = Json.duration(response, "stop_working_after");
+        leaseDeadline = sentAt + (stopAfter == null ? Duration.ofSeconds(7) : stopAfter).toNanos();
+        hasResponse = true;
+        owner.onResponse();
+        Map<String, Object> limits = Json.object(response, "limits");
+        int logBytesMax = (int) Json.number(limits, "biz_log_bytes_max", 64 << 10);
+        List<Map<String, Object>> jobs = Json.objects(response, "jobs");
+        boolean isNew = jobs.isEmpty();
+        for (Map<String, Object> job : jobs) {
+            isNew |= owner.start(job, logBytesMax);
+        }
+        Duration grace = Json.duration(limits, "terminate_grace");
+        if (grace != null) {
+            terminateGrace = grace;
+        }
+        for (Map<String, Object> stop : Json.objects(response, "stop")) {
+            Duration stopGrace = Json.duration(stop, "grace");
+            owner.stop(
+                    Json.text(stop, "execution", ""),
+                    Json.text(stop, "reason", "stop requested by the cluster"),
+                    stopGrace != null ? stopGrace : grace);
+        }
+        Map<String, Object> drain = Json.object(response, "drain");
+        if (Boolean.TRUE.equals(drain.get("leave"))) {
+            owner.drainAndLeave(Json.text(drain, "reason", ""));
+        }
+        if (!isNew) {
+            // Every job in this response was a duplicate, so the response is stale. Pause to avoid a busy loop if the
+            // server keeps sending it.
+            Thread.sleep(STALE_RESPONSE_DELAY_MS);
+        }
+    }
+
+    /** Hands an execution back to the cluster because it cannot be started here. */
+    void returnExecution(String execution, String reason) {
+        Map<String, Object> body = new LinkedHashMap<>(sessionFields);
+        body.put("executions", new ArrayList<>(Collections.singletonList(execution)));
+        body.put("reason", reason);
+        String json = Json.write(body);
+        try {
+            api.send(new ApiClient.Request(
+                    "POST", "/v1/return", null, () -> json, READ_TIMEOUT, MonotonicClock.deadlineAfter(READ_TIMEOUT)));
+        } catch (UnavailableException e) {
+            // A later poll delivers the execution again, and it is returned then.
+            LOG.warn("cannot return execution " + execution + " to the cluster yet", e);
+        }
+    }
+}

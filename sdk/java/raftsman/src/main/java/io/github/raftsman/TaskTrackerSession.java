@@ -1,0 +1,381 @@
+package io.github.raftsman;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * One session of a {@link TaskTracker}, from start to shutdown. One thread polls, one reports results and log lines,
+ * one watches deadlines, and each execution has its own thread.
+ *
+ * <p>Polling continues during a drain, because the polls are also the heartbeat.
+ */
+final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
+    private static final Log LOG = Log.of(TaskTracker.class);
+    /** Short, because an execution that is cut off must stop before the cluster runs the job elsewhere. */
+    private static final Duration INTERRUPT_GRACE = Duration.ofSeconds(1);
+    /** How long an unresponsive cluster may delay shutdown. */
+    private static final Duration LEAVE_TIMEOUT = Duration.ofSeconds(3);
+
+    /**
+     * The cluster marks a run DEAD three grace periods after its timeout. A new leader does not track earlier timeouts,
+     * so the TaskTracker also fails the run itself.
+     */
+    private static final int GRACES_UNTIL_FAILED = 4;
+
+    private static final long IDLE_THREAD_SECONDS = 30;
+
+    private final TaskTracker.Builder config;
+    private final String identity;
+    private final ResultStore store;
+    private final ExecutionTable executions;
+    private final ApiClient api;
+    private final Poller poller;
+    private final Reporter reporter;
+    private final ExecutorService threads;
+    private final CountDownLatch stopped = new CountDownLatch(1);
+    private final CountDownLatch firstResponse = new CountDownLatch(1);
+    private final Thread shutdownHook = new Thread(this::close, "raftsman-shutdown");
+
+    /** Abandoned executions whose threads are still running. Only the watchdog thread uses this list. */
+    private final List<Execution> blocked = new ArrayList<>();
+
+    private volatile int concurrency;
+    private volatile boolean isDraining;
+    /** The time at which a drain interrupts the jobs that are still running. */
+    private volatile long drainDeadline;
+
+    private volatile RaftsmanException failure;
+    private boolean isStarted;
+    private Subscription leaderWatch;
+
+    /** Creates the successor of a stopped session, with the same identity and concurrency. */
+    TaskTrackerSession(TaskTrackerSession previous) {
+        this(previous.config, previous.identity, previous.concurrency);
+    }
+
+    TaskTrackerSession(TaskTracker.Builder builder) {
+        this(builder, builder.identity, builder.concurrency);
+    }
+
+    private TaskTrackerSession(TaskTracker.Builder config, String name, int concurrency) {
+        if (config.runners.isEmpty() && config.fallbackRunner == null) {
+            throw new SettingException("the TaskTracker has no runner; register one with runner(\"kind\", job -> ...)");
+        }
+        this.config = config;
+        this.concurrency = concurrency;
+        this.api = new ApiClient(config.access, Duration.ZERO);
+        this.store = config.resultsDir == null ? null : ResultStore.open(config.resultsDir);
+        this.identity = store != null ? store.identity(name) : name != null ? name : Ids.processIdentity();
+        this.executions = new ExecutionTable(store);
+        Map<String, Object> sessionFields = new LinkedHashMap<>();
+        sessionFields.put("node_group", config.nodeGroup);
+        sessionFields.put("identity", identity);
+        sessionFields.put("start_number", Ids.randomStartNumber());
+        this.poller = new Poller(executions, api, sessionFields, this);
+        this.reporter = new Reporter(executions, api, sessionFields);
+        this.threads = new ThreadPoolExecutor(
+                0,
+                Integer.MAX_VALUE,
+                IDLE_THREAD_SECONDS,
+                TimeUnit.SECONDS,
+                new SynchronousQueue<>(),
+                config.threads != null ? config.threads : Threads.numbered(threadName("job")));
+    }
+
+    private String threadName(String role) {
+        return "raftsman-" + config.nodeGroup + '-' + role;
+    }
+
+    synchronized void start() {
+        if (isStarted) {
+            return;
+        }
+        isStarted = true;
+        if (config.stopsWithProcess) {
+            Runtime.getRuntime().addShutdownHook(shutdownHook);
+        }
+        Threads.start(threadName("poll"), this::poll);
+        Threads.start(threadName("report"), reporter);
+        Threads.start(threadName("watch"), this::watch);
+        if (config.leaderListener != null) {
+            leaderWatch = new LeaderWatch(api.pool(), config.leaderListener, threadName("leader"));
+        }
+        LOG.info("TaskTracker " + identity + " of node group " + config.nodeGroup + " started; JobTrackers: "
+                + api.pool());
+    }
+
+    private void poll() {
+        try {
+            poller.run();
+            LOG.info("TaskTracker " + identity + " left the cluster");
+        } catch (RaftsmanException e) {
+            if (!api.pool().isClosed()) {
+                failure = e;
+                LOG.error("TaskTracker " + identity + " stopped: the cluster rejected it", e);
+            }
+        } catch (InterruptedException | RuntimeException e) {
+            failure = new RaftsmanException(
+                    "INTERNAL", "the TaskTracker stopped because of an internal error: " + e, false, true, e);
+            LOG.error("TaskTracker " + identity + " stopped because of an internal error", e);
+        } finally {
+            stopSession();
+        }
+    }
+
+    /** Releases all resources. Running jobs are cancelled and not reported; the cluster soon reclaims them. */
+    private void stopSession() {
+        for (Execution execution : executions.running()) {
+            execution.cancel("the TaskTracker has stopped", true, INTERRUPT_GRACE);
+        }
+        executions.close();
+        threads.shutdown();
+        api.close();
+        if (store != null) {
+            store.close();
+        }
+        firstResponse.countDown();
+        stopped.countDown();
+        if (leaderWatch != null) {
+            leaderWatch.close();
+        }
+        if (config.stopsWithProcess) {
+            try {
+                Runtime.getRuntime().removeShutdownHook(shutdownHook);
+            } catch (IllegalStateException e) {
+                // The JVM is already shutting down, and the hook is waiting for this method.
+                return;
+            }
+        }
+    }
+
+    private void watch() {
+        try {
+            while (executions.awaitRunning()) {
+                for (Execution execution : executions.running()) {
+                    watch(execution);
+                }
+                watchBlocked();
+                Thread.sleep(20);
+            }
+        } catch (InterruptedException e) {
+            LOG.warn(
+                    "TaskTracker " + identity + " no longer enforces timeouts: its watchdog thread was interrupted", e);
+        }
+    }
+
+    private void watch(Execution execution) {
+        if (poller.isCutOff()) {
+            execution.cancel("cut off from the cluster", true, INTERRUPT_GRACE);
+        } else if (execution.isOverdue()) {
+            execution.cancel("timed out after " + Json.duration(execution.timeout()), false, INTERRUPT_GRACE);
+        } else if (isDraining && MonotonicClock.hasPassed(drainDeadline)) {
+            execution.cancel("the TaskTracker is shutting down", true, INTERRUPT_GRACE);
+        }
+        String frame = execution.stuckFrame();
+        if (frame != null) {
+            String text = "still running at " + frame + " after a stop request (" + execution.cancelReason()
+                    + "); code that never blocks must check isCancelled()";
+            LOG.warn(execution + ": " + text, null);
+            execution.warn(text);
+        }
+    }
+
+    /** Abandons jobs that ignore their timeout, and limits the number of threads lost to them. */
+    private void watchBlocked() {
+        Duration wait =
+                poller.terminateGrace().multipliedBy(GRACES_UNTIL_FAILED).plus(INTERRUPT_GRACE);
+        blocked.removeIf(execution -> !execution.isInThread());
+        for (Execution execution : executions.running()) {
+            if (execution.isOverdueBy(wait) && execution.abandon()) {
+                LOG.error(execution + " did not stop after its run timeout; its thread is abandoned", null);
+                blocked.add(execution);
+                // Do not retry, because the retry would run concurrently with the blocked thread.
+                executions.complete(
+                        new Completion(execution, Result.failed("did not stop after its run timeout"), false));
+            }
+        }
+        int blockedMax = config.blockedMax == null ? concurrency : config.blockedMax;
+        if (blocked.size() > blockedMax && !isDraining && failure == null) {
+            String message = blocked.size() + " jobs are blocked past their run timeout (blockedMax = " + blockedMax
+                    + "); restart the process, and give blocking calls a timeout";
+            failure = new RaftsmanException("TOO_MANY_BLOCKED_JOBS", message, false, false, null);
+            LOG.error("TaskTracker " + identity + " is shutting down", failure);
+            Threads.start(threadName("close"), this::close);
+        }
+    }
+
+    /** Stops accepting new jobs. A later call can shorten the drain deadline but not extend it. */
+    private synchronized void drain(Duration timeout) {
+        long deadline = MonotonicClock.deadlineAfter(timeout);
+        if (!isDraining || deadline - drainDeadline < 0) {
+            drainDeadline = deadline;
+        }
+        isDraining = true;
+    }
+
+    void close() {
+        boolean isRunning;
+        synchronized (this) {
+            isRunning = isStarted;
+            isStarted = true;
+        }
+        if (!isRunning) {
+            stopSession();
+            return;
+        }
+        drain(config.drainTimeout);
+        try {
+            if (!executions.isEmpty()) {
+                Threads.start(threadName("drain"), poller::wakeUp);
+            }
+            if (!executions.awaitEmpty(drainDeadline + INTERRUPT_GRACE.toNanos())) {
+                returnUnfinished();
+            }
+            Threads.start(threadName("leave"), poller::wakeUp);
+            // Do not wait if the TaskTracker never connected, because it has no session to leave.
+            if (!stopped.await(poller.hasResponse() ? LEAVE_TIMEOUT.toMillis() : 0, TimeUnit.MILLISECONDS)) {
+                LOG.warn(
+                        "TaskTracker " + identity
+                                + " is stopping without notifying the cluster, which is not responding",
+                        null);
+                api.close();
+                stopped.await();
+            }
+        } catch (InterruptedException e) {
+            api.close();
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    /** Hands executions that did not stop back to the cluster, so that they run elsewhere immediately. */
+    private void returnUnfinished() {
+        for (Execution execution : executions.running()) {
+            LOG.warn(execution + " did not stop in time; returning it to the cluster", null);
+            executions.complete(new Completion(execution, Result.exception("the TaskTracker is shutting down"), true));
+        }
+    }
+
+    void join() throws InterruptedException {
+        stopped.await();
+    }
+
+    boolean awaitSession(Duration timeout) throws InterruptedException {
+        return firstResponse.await(timeout.toMillis(), TimeUnit.MILLISECONDS) && poller.hasResponse();
+    }
+
+    boolean isConnected() {
+        return poller.hasResponse() && !poller.isCutOff() && failure == null && stopped.getCount() > 0;
+    }
+
+    RaftsmanException failure() {
+        return failure;
+    }
+
+    int running() {
+        return executions.runningCount();
+    }
+
+    void concurrency(int concurrency) {
+        this.concurrency = concurrency;
+    }
+
+    String identity() {
+        return identity;
+    }
+
+    String nodeGroup() {
+        return config.nodeGroup;
+    }
+
+    @Override
+    public int concurrency() {
+        return concurrency;
+    }
+
+    @Override
+    public List<String> kinds() {
+        return config.fallbackRunner != null ? new ArrayList<>() : new ArrayList<>(config.runners.keySet());
+    }
+
+    @Override
+    public boolean isDraining() {
+        return isDraining;
+    }
+
+    @Override
+    public void onResponse() {
+        firstResponse.countDown();
+    }
+
+    @Override
+    public boolean start(Map<String, Object> push, int logBytesMax) {
+        JobRunner runner = config.runners.getOrDefault(Json.text(push, "kind", ""), config.fallbackRunner);
+        Execution execution = new Execution(push, runner, logBytesMax, this);
+        if (runner == null) {
+            poller.returnExecution(execution.token, "UNKNOWN_KIND");
+            return true;
+        }
+        if (isDraining) {
+            // The next poll reports the drain and omits this execution, so the cluster runs it elsewhere.
+            return true;
+        }
+        if (!executions.add(execution)) {
+            return false;
+        }
+        try {
+            threads.execute(() -> {
+                Completion completion = execution.run();
+                if (!execution.isAbandoned()) {
+                    executions.complete(completion);
+                }
+            });
+        } catch (RejectedExecutionException | OutOfMemoryError e) {
+            LOG.error("cannot start a thread for " + execution + "; returning it to the cluster", e);
+            executions.remove(execution);
+            poller.returnExecution(execution.token, "NO_SLOT");
+        }
+        return true;
+    }
+
+    @Override
+    public void stop(String token, String reason, Duration grace) {
+        for (Execution execution : executions.running()) {
+            if (execution.token.equals(token)) {
+                execution.cancel(reason, false, grace == null ? INTERRUPT_GRACE : grace);
+            }
+        }
+    }
+
+    @Override
+    public void drainAndLeave(String reason) {
+        if (!isDraining) {
+            LOG.info("an operator asked TaskTracker " + identity + " to drain and exit"
+                    + (reason.isEmpty() ? "" : ": " + reason));
+            drain(Duration.ofDays(36_500));
+        }
+    }
+
+    @Override
+    public LogLevel bizLogLevel() {
+        return config.bizLogLevel;
+    }
+
+    @Override
+    public boolean isCutOff() {
+        return poller.isCutOff();
+    }
+
+    @Override
+    public void signalUpdate() {
+        executions.signalUpdate();
+    }
+}
