@@ -43,8 +43,8 @@ pub mod link {
 #[cfg(feature = "machine")]
 #[doc(hidden)]
 pub mod machine {
-    pub use crate::state_machine::apply::scope_guard as guard;
     pub use crate::state_machine::query::time_series as series;
+    pub use crate::state_machine::schema::guard;
     pub use crate::state_machine::schema::{
         alarm, audit, codec, command, command_table, extension, level, limits, reply, row, stats, token,
     };

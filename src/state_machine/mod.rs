@@ -20,7 +20,7 @@
 //! This file combines them into [`StateMachine`], which `invariants` checks and `restore` adapts to a new
 //! cluster.
 
-pub(crate) mod apply;
+mod apply;
 pub(crate) mod collections;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 use super::rules;
-use crate::{Dev, RAFTSMAN, interrupt, nobody, raftsman};
+use crate::{DevCluster, RAFTSMAN, interrupt, nobody, raftsman};
 
 /// The time limit for a command that exits by itself. It allows for a heavily loaded host.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ const JOB: &str = r#"job submit sh --every 100ms --count 4 --allow-overlap --fee
 
 pub(super) struct Sandbox {
     _host_lock: MutexGuard<'static, ()>,
-    _dev: Dev,
+    _dev: DevCluster,
     /// The working directory. Absolute paths in commands are moved below it.
     home: TempDir,
     /// Client addresses of n1, n2 and n3.
@@ -73,7 +73,7 @@ impl Drop for Sandbox {
 impl Sandbox {
     pub(super) fn start() -> Sandbox {
         let host_lock = lock_host();
-        let dev = Dev::start_with(&["--nodes", "3"]);
+        let dev = DevCluster::start_with(&["--nodes", "3"]);
         let home = tempfile::tempdir().expect("a temporary directory");
         for directory in ["bin", "etc/raftsman", "etc/bash_completion.d", "var/lib", "tmp", "export"] {
             fs::create_dir_all(home.path().join(directory)).expect("the sandbox is writable");
