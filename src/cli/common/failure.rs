@@ -214,9 +214,9 @@ mod tests {
             error: request rejected [INVALID_ARGUMENT]
               cron.expression: has 3 fields; give 5 to 7
               cron.time_zone: is "Mars"; give an IANA zone
-              Correct the named fields and call again.
+              Correct the listed fields and send the request again.
             error: request outcome unknown: the leader changed [OUTCOME_UNKNOWN]
-              Call again with the same sequence or request id: it is done once.
+              Retry with the same request id or sequence number. The command is then applied only once.
             error: invalid arguments
               --count: is given without --every
         "#]]

@@ -656,7 +656,7 @@ mod tests {
         expect_test::expect![[r#"
             error: invalid value 'novalue' for '--param <NAME=VALUE>': expected NAME=VALUE
             error: invalid value 'sometimes' for '--misfire <POLICY>': expected run-once-late, skip or catch-up=N
-            error: invalid value 'soon' for '--backoff <DURATION[..DURATION]>': "soon" is not a span such as 250ms, 10s, 5m, 2h or 7d
+            error: invalid value 'soon' for '--backoff <DURATION[..DURATION]>': "soon" is not a duration such as 250ms, 10s, 5m, 2h or 7d
             error: invalid value 'tomorrow' for '--at <TIME>': "tomorrow" is not an RFC 3339 time such as 2031-04-05T06:07:08Z, or 2031-04-05T06:07 in the local time zone
             error: invalid value 'merge' for '--on-conflict <ON_CONFLICT>'"#]].assert_eq(&errors.join("\n"));
     }

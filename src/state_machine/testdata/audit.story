@@ -31,21 +31,21 @@ show audit
     | 10 at 0 owner from 10.0.0.9: auth create k2 signed "" why "": Token(k2, Created { name: shop, role: Submitter, scope: Scope { groups: [], kinds: [] }, expires: None })
     | 11 at 0 owner from 10.0.0.9: auth revoke k2 signed "" why "": Token(k2, Revoked { name: shop })
     | 12 at 0 ann from 10.0.0.9: alarm silence backlog_age trade signed "somebody" why "": Alarm(BacklogAge, Some(trade), Some(Timestamp(5000)))
-    | 13 at 0 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([LimitSet { name: "node_events_kept", from: 2592000000, to: 60000 }, LimitSet { name: "node_events_max", from: 100000, to: 7 }])
-    | 14 at 0 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([LimitSet { name: "node_events_max", from: 7, to: 100000 }])
-    | 15 at 0 ann from 10.0.0.9: cluster remove n3 signed "" why "": Note(Note { what: NodeRemoved, node: "n3", detail: "" })
+    | 13 at 0 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([AuditedLimitChange { name: "node_events_kept", from: 2592000000, to: 60000 }, AuditedLimitChange { name: "node_events_max", from: 100000, to: 7 }])
+    | 14 at 0 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([AuditedLimitChange { name: "node_events_max", from: 7, to: 100000 }])
+    | 15 at 0 ann from 10.0.0.9: cluster remove n3 signed "" why "": Note(Note { kind: NodeRemoved, node: "n3", detail: "" })
 # They are kept for a time, and up to a number.
 at 50000 resume 2.0 by=ann + terminate 2.0/9 by=ann + suspend 2.0 by=ann -> NOT_SUSPENDED 2.0, refused: run 2.0/9 is unknown or expired, SUSPENDED 2.0, ready trade, 2.0/1 skipped Suspended 1 to 1000
 at 50000 limits audit=60000 auditmax=4 by=ann -> ok
 at 50001 expire -> ok
 show audit
-    | 14 at 0 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([LimitSet { name: "node_events_max", from: 7, to: 100000 }])
-    | 15 at 0 ann from 10.0.0.9: cluster remove n3 signed "" why "": Note(Note { what: NodeRemoved, node: "n3", detail: "" })
+    | 14 at 0 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([AuditedLimitChange { name: "node_events_max", from: 7, to: 100000 }])
+    | 15 at 0 ann from 10.0.0.9: cluster remove n3 signed "" why "": Note(Note { kind: NodeRemoved, node: "n3", detail: "" })
     | 16 at 50000 ann from 10.0.0.9: job suspend 2.0 signed "" why "": Job(AuditedJob { id: 2.0, node_group: trade, task_id: t1 }, Suspended)
-    | 17 at 50000 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([LimitSet { name: "audit_kept", from: 34560000000, to: 60000 }, LimitSet { name: "audit_max", from: 1000000, to: 4 }])
+    | 17 at 50000 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([AuditedLimitChange { name: "audit_kept", from: 34560000000, to: 60000 }, AuditedLimitChange { name: "audit_max", from: 1000000, to: 4 }])
 at 110000 suspend 2.0 by=ann + expire -> ALREADY_SUSPENDED 2.0, ok
 show audit
     | 16 at 50000 ann from 10.0.0.9: job suspend 2.0 signed "" why "": Job(AuditedJob { id: 2.0, node_group: trade, task_id: t1 }, Suspended)
-    | 17 at 50000 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([LimitSet { name: "audit_kept", from: 34560000000, to: 60000 }, LimitSet { name: "audit_max", from: 1000000, to: 4 }])
+    | 17 at 50000 ann from 10.0.0.9: cluster limits  signed "" why "": Limits([AuditedLimitChange { name: "audit_kept", from: 34560000000, to: 60000 }, AuditedLimitChange { name: "audit_max", from: 1000000, to: 4 }])
 at 110001 expire -> ok
 show audit

@@ -7,9 +7,9 @@ at 1 complete 3.0 success + dispatch w1 9 + dispatch w1 9 -> accepted, push 5.0 
 # No slots at all; a session that nobody has; one that is offline.
 at 2 online w2 trade 0 -> session 6.0
 at 2 dispatch w2 9 -> nothing
-at 2 dispatch 99.0 9 -> refused: session 99.0 is not a TaskTracker's current one
+at 2 dispatch 99.0 9 -> refused: session 99.0 is not the current session of a TaskTracker
 at 3 offline w2 left -> ok
-at 3 dispatch w2 9 -> refused: session 6.0 is not a TaskTracker's current one
+at 3 dispatch w2 9 -> refused: session 6.0 is not the current session of a TaskTracker
 # The capacity is lowered below what executes: nothing more until it fits.
 at 4 online w1 trade 1 -> session 1.0, told 1.0
 at 4 dispatch w1 9 -> nothing

@@ -24,7 +24,7 @@ show job 2.0
     | settled 100000 live 1 planned [101000, 102000]
     | 2.0/1 due 99000 rev 1 executing 7.0 on w1 1.0 executions 1 retries 0 reclaims 0
     | 2.0/0 due 2000 rev 1 skipped Misfired 97 to 98000 at 100000
-    | 2.0/2 due 100000 rev 1 skipped PreviousStillLive 1 to 100000 at 100000
+    | 2.0/2 due 100000 rev 1 skipped PreviousStillActive 1 to 100000 at 100000
 # A plan cannot skip what is not a misfire: nothing is missed, nothing is dropped early.
 at 100000 plan 2.0 after=102000 skip=103000..104000*2 instants=105000 -> refused: the plan of job 2.0 is outdated
 at 100000 plan 2.0 after=102000 skip=103000..104000*0 instants=105000 -> refused: the plan of job 2.0 is outdated
@@ -33,7 +33,7 @@ show job 2.0
     | settled 100000 live 1 planned [101000, 102000]
     | 2.0/1 due 99000 rev 1 executing 7.0 on w1 1.0 executions 1 retries 0 reclaims 0
     | 2.0/0 due 2000 rev 1 skipped Misfired 97 to 98000 at 100000
-    | 2.0/2 due 100000 rev 1 skipped PreviousStillLive 1 to 100000 at 100000
+    | 2.0/2 due 100000 rev 1 skipped PreviousStillActive 1 to 100000 at 100000
 # Cancelled while it waits for a plan.
 at 100000 submit d trade cron misfire_after=500 -> accepted 10.0, needs plan 10.0
 at 100000 plan 10.0 after=100000 instants=101000 -> ok

@@ -7,10 +7,10 @@ at 600 complete 3.4 failed -> stale
 # By age: the oldest goes first, with its job, its key and its log.
 at 1100 expire -> ok
 show rows
-    | Finished 2, Group 1, Job 3, JobLog 1, Ledger 3, LogAge 1, NodeEvent 1, TaskKey 3, Tracker 1
+    | Finished 2, Group 1, History 3, Job 3, JobLog 1, LogAge 1, NodeEvent 1, TaskKey 3, Tracker 1
 at 1101 expire -> ok
 show rows
-    | Finished 1, Group 1, Job 2, JobLog 1, Ledger 2, LogAge 1, NodeEvent 1, TaskKey 2, Tracker 1
+    | Finished 1, Group 1, History 2, Job 2, JobLog 1, LogAge 1, NodeEvent 1, TaskKey 2, Tracker 1
 at 1700 expire -> ok
 show rows
     | Group 1, LogAge 1, NodeEvent 1, Tracker 1
@@ -25,7 +25,7 @@ at 2000 cancel 11.0 -> NOT_FOUND
 at 2000 cancel 11.1 -> ALREADY_FINISHED 11.1 succeeded
 at 2000 retry 11.0/0 -> refused: run 11.0/0 is unknown or expired
 show group trade
-    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 6, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 0, reclaimed: 0, stale: 1, exe_success: 6, exe_failed: 0, exe_later: 0, exe_exception: 0, log_lines_dropped: 0, kept: 2 })
+    | Group(GroupRow { submitted: 6, dispatched: 6, succeeded: 6, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 0, reclaimed: 0, stale: 1, exe_success: 6, exe_failed: 0, exe_later: 0, exe_exception: 0, log_lines_dropped: 0, retained: 2 })
 # A job that lives is not forgotten with its runs; when it has ended, it is.
 at 3000 limits runs=0 -> ok
 at 3000 submit r trade every=1000 -> accepted 18.0
@@ -47,8 +47,8 @@ at 1000000000 cancel trade/x req=c1:1 + cancel trade/x id=abc -> NOT_FOUND, NOT_
 at 1000000000 offline w1 left -> ok
 at 1000004000 expire -> ok
 show rows
-    | Answer 1, Client 1, Group 2, Job 1, Live 1, NodeEvent 2, Request 1, RequestAge 1, TaskKey 1, Tracker 1
+    | Active 1, Client 1, Group 2, Job 1, NodeEvent 2, Request 1, RequestAge 1, SessionReply 1, TaskKey 1, Tracker 1
 at 1000100000 expire -> ok
 show rows
-    | Group 2, Job 1, Live 1, NodeEvent 2, TaskKey 1
+    | Active 1, Group 2, Job 1, NodeEvent 2, TaskKey 1
 at 1000100000 cancel trade/x req=c1:1 -> refused: client session 26.0 is unknown or expired

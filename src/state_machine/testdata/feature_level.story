@@ -3,12 +3,12 @@ at 0 level 2 -> as before
 at 0 level 1 -> as before
 at 0 pause trade ann disk once=a -> switched
 at 0 pause trade ann disk once=a -> again: switched
-at 0 pause trade bob disk once=a -> refused: the sequence or request id was used for another request
+at 0 pause trade bob disk once=a -> refused: the sequence number or request id was already used for another request
 at 0 resume trade once=b -> switched, ready trade
 at 0 resume trade once=b -> again: switched
 at 0 pause trade bob load -> switched
-at 0 delete-group nobody once=c -> refused: no node group nobody is known
-at 0 delete-group nobody once=c -> again: refused: no node group nobody is known
+at 0 delete-group nobody once=c -> refused: node group nobody not found
+at 0 delete-group nobody once=c -> again: refused: node group nobody not found
 at 86400001 expire -> ok
 at 86400001 pause trade ann disk once=a -> as before
 at 86400001 pause trade ann disk by=ann -> as before

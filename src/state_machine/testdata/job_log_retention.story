@@ -22,7 +22,7 @@ show log 2.0/0
 show log 2.1/0
 at 2000 expire -> ok
 show rows
-    | Group 1, Job 2, Live 2, NodeEvent 1, TaskKey 2, Tracker 1
+    | Active 2, Group 1, Job 2, NodeEvent 1, TaskKey 2, Tracker 1
 # A line that counts what was dropped is written again when it was forgotten.
 at 2000 limits biz=10 -> ok
 at 2000 log 2.2 from=5 123456789012345 -> ok

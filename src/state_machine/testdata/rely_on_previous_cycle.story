@@ -9,7 +9,7 @@ show job 2.0
     | r rev 1 lives
     | settled 4000 live 1 next 5000 every 1s remaining None
     | 2.0/0 due 0 rev 1 executing 3.0 on w1 1.0 executions 1 retries 0 reclaims 0
-    | 2.0/1 due 1000 rev 1 skipped PreviousStillLive 4 to 4000 at 1000
+    | 2.0/1 due 1000 rev 1 skipped PreviousStillActive 4 to 4000 at 1000
 at 4600 complete 3.0 success -> accepted, 2.0/0 succeeded
 at 5000 tick + dispatch w1 9 -> ok, push 8.0 of 2.0/2 due 5000, ready trade
 at 6000 tick -> ok
@@ -18,8 +18,8 @@ show job 2.0
     | settled 6000 live 1 next 7000 every 1s remaining None
     | 2.0/2 due 5000 rev 1 executing 8.0 on w1 1.0 executions 1 retries 0 reclaims 0
     | 2.0/0 due 0 rev 1 succeeded at 4600 executions 1 retries 0 reclaims 0 [3.0 EXECUTE_SUCCESS]
-    | 2.0/1 due 1000 rev 1 skipped PreviousStillLive 4 to 4000 at 1000
-    | 2.0/3 due 6000 rev 1 skipped PreviousStillLive 1 to 6000 at 6000
+    | 2.0/1 due 1000 rev 1 skipped PreviousStillActive 4 to 4000 at 1000
+    | 2.0/3 due 6000 rev 1 skipped PreviousStillActive 1 to 6000 at 6000
 # Also while it waits for a retry, and also planned.
 at 10000 cancel trade/r -> CANCEL_REQUESTED 2.0, terminate 8.0 on 1.0
 at 10000 complete 8.0 success -> accepted, 2.0/2 succeeded, 2.0 ends
@@ -35,18 +35,18 @@ show job 12.0
     | c rev 1 lives
     | settled 13000 live 1 planned [14000, 15000]
     | 12.0/0 due 11000 rev 1 executing 17.0 on w1 1.0 executions 2 retries 1 reclaims 0
-    | 12.0/1 due 12000 rev 1 skipped PreviousStillLive 2 to 13000 at 12000
+    | 12.0/1 due 12000 rev 1 skipped PreviousStillActive 2 to 13000 at 12000
 # The next cycle comes before the retry would: it takes its place.
 at 13800 complete 17.0 exception -> accepted, 12.0/0 failed
 show job 12.0
     | c rev 1 lives
     | settled 13000 live 0 planned [14000, 15000]
     | 12.0/0 due 11000 rev 1 failed at 13800 executions 2 retries 1 reclaims 0 [14.0 EXECUTE_EXCEPTION, 17.0 EXECUTE_EXCEPTION]
-    | 12.0/1 due 12000 rev 1 skipped PreviousStillLive 2 to 13000 at 12000
+    | 12.0/1 due 12000 rev 1 skipped PreviousStillActive 2 to 13000 at 12000
 at 14000 tick + dispatch w1 9 -> ok, push 21.0 of 12.0/2 due 14000, ready trade, needs plan 12.0
 show job 12.0
     | c rev 1 lives
     | settled 14000 live 1 planned [15000]
     | 12.0/2 due 14000 rev 1 executing 21.0 on w1 1.0 executions 1 retries 0 reclaims 0
     | 12.0/0 due 11000 rev 1 failed at 13800 executions 2 retries 1 reclaims 0 [14.0 EXECUTE_EXCEPTION, 17.0 EXECUTE_EXCEPTION]
-    | 12.0/1 due 12000 rev 1 skipped PreviousStillLive 2 to 13000 at 12000
+    | 12.0/1 due 12000 rev 1 skipped PreviousStillActive 2 to 13000 at 12000

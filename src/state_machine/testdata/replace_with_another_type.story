@@ -27,7 +27,7 @@ show job 2.1
     | b rev 2 lives
     | settled 5000 live 1 planned [6000, 7000, 8000]
     | 2.1/0 due 1000 rev 1 executing 4.1 on w1 1.0 executions 1 retries 0 reclaims 0 superseded
-    | 2.1/1 due 5000 rev 2 skipped PreviousStillLive 1 to 5000 at 5000
+    | 2.1/1 due 5000 rev 2 skipped PreviousStillActive 1 to 5000 at 5000
 at 5500 complete 4.1 exception -> accepted, 2.1/0 failed
 at 6000 tick + dispatch w1 9 -> ok, push 14.0 of 2.1/2 due 6000, ready trade, needs plan 2.1
 # Cron becomes another cron: the look-ahead is dropped, a plan of the old revision is refused.
@@ -41,7 +41,7 @@ show job 2.1
     | 2.1/2 due 6000 rev 2 executing 14.0 on w1 1.0 executions 1 retries 0 reclaims 0 superseded
     | 2.1/3 due 6500 rev 3 executing 18.0 on w1 1.0 executions 1 retries 0 reclaims 0
     | 2.1/0 due 1000 rev 1 failed at 5500 executions 1 retries 0 reclaims 0 [4.1 EXECUTE_EXCEPTION]
-    | 2.1/1 due 5000 rev 2 skipped PreviousStillLive 1 to 5000 at 5000
+    | 2.1/1 due 5000 rev 2 skipped PreviousStillActive 1 to 5000 at 5000
 # Two executing runs of two revisions; then a one-shot: it waits for both.
 at 6600 submit b trade payload=last replace -> replaced 2.1 rev 4
 show job 2.1
@@ -50,7 +50,7 @@ show job 2.1
     | 2.1/2 due 6000 rev 2 executing 14.0 on w1 1.0 executions 1 retries 0 reclaims 0 superseded
     | 2.1/3 due 6500 rev 3 executing 18.0 on w1 1.0 executions 1 retries 0 reclaims 0 superseded
     | 2.1/0 due 1000 rev 1 failed at 5500 executions 1 retries 0 reclaims 0 [4.1 EXECUTE_EXCEPTION]
-    | 2.1/1 due 5000 rev 2 skipped PreviousStillLive 1 to 5000 at 5000
+    | 2.1/1 due 5000 rev 2 skipped PreviousStillActive 1 to 5000 at 5000
 at 6700 complete 18.0 success -> accepted, 2.1/3 succeeded
 at 6700 dispatch w1 9 -> nothing
 show job 2.1
@@ -58,7 +58,7 @@ show job 2.1
     | settled 6600 live 1 stopped until restart
     | 2.1/2 due 6000 rev 2 executing 14.0 on w1 1.0 executions 1 retries 0 reclaims 0 superseded
     | 2.1/0 due 1000 rev 1 failed at 5500 executions 1 retries 0 reclaims 0 [4.1 EXECUTE_EXCEPTION]
-    | 2.1/1 due 5000 rev 2 skipped PreviousStillLive 1 to 5000 at 5000
+    | 2.1/1 due 5000 rev 2 skipped PreviousStillActive 1 to 5000 at 5000
     | 2.1/3 due 6500 rev 3 succeeded at 6700 executions 1 retries 0 reclaims 0 [18.0 EXECUTE_SUCCESS]
 # Periodic with ready and waiting runs.
 at 10000 submit c trade every=1000 norely retries=1 delay=9000 -> accepted 22.0

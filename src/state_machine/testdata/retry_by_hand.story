@@ -15,7 +15,7 @@ show job 2.0
     | 2.0/1 due 1200 rev 1 succeeded at 1400 executions 1 retries 0 reclaims 0 [9.0 EXECUTE_SUCCESS] by hand
 # Another job took the key.
 at 2000 submit t1 trade -> accepted 11.0, ready trade
-at 2000 retry 2.0/0 -> refused: live job 11.0 has the same task id
+at 2000 retry 2.0/0 -> refused: active job 11.0 has the same task id
 at 2000 cancel 11.0 -> CANCELLED 11.0, 11.0/0 cancelled
 at 2000 retry 2.0/0 -> retried as 2.0/2, ready trade
 at 2000 cancel trade/t1 -> CANCELLED 2.0, 2.0/2 cancelled
@@ -39,7 +39,7 @@ show job 16.0
     | 16.0/3 due 12000 rev 1 ready since 12000 executions 0 retries 0 reclaims 0
     | 16.0/0 due 10000 rev 1 failed at 10100 executions 1 retries 0 reclaims 0 [17.0 EXECUTE_FAILED]
     | 16.0/1 due 10200 rev 1 dead at 11100 executions 1 retries 0 reclaims 0 [20.0 EXECUTE_EXCEPTION] by hand
-    | 16.0/2 due 11000 rev 1 skipped PreviousStillLive 1 to 11000 at 11000
+    | 16.0/2 due 11000 rev 1 skipped PreviousStillActive 1 to 11000 at 11000
 at 12000 dispatch w1 1 -> push 24.0 of 16.0/3 due 12000
 at 12500 complete 24.0 success -> accepted, 16.0/3 succeeded
 at 13000 tick + dispatch w1 1 -> ok, push 26.0 of 16.0/4 due 13000, ready trade
@@ -48,7 +48,7 @@ show job 16.0
     | r rev 1 has ended
     | 16.0/0 due 10000 rev 1 failed at 10100 executions 1 retries 0 reclaims 0 [17.0 EXECUTE_FAILED]
     | 16.0/1 due 10200 rev 1 dead at 11100 executions 1 retries 0 reclaims 0 [20.0 EXECUTE_EXCEPTION] by hand
-    | 16.0/2 due 11000 rev 1 skipped PreviousStillLive 1 to 11000 at 11000
+    | 16.0/2 due 11000 rev 1 skipped PreviousStillActive 1 to 11000 at 11000
     | 16.0/3 due 12000 rev 1 succeeded at 12500 executions 1 retries 0 reclaims 0 [24.0 EXECUTE_SUCCESS]
     | 16.0/4 due 13000 rev 1 succeeded at 13500 executions 1 retries 0 reclaims 0 [26.0 EXECUTE_SUCCESS]
 # After its end: the job lives again for one run.
@@ -60,7 +60,7 @@ show job 16.0
     | 16.0/5 due 14000 rev 1 executing 28.1 on w1 1.0 executions 1 retries 0 reclaims 0 by hand
     | 16.0/0 due 10000 rev 1 failed at 10100 executions 1 retries 0 reclaims 0 [17.0 EXECUTE_FAILED]
     | 16.0/1 due 10200 rev 1 dead at 11100 executions 1 retries 0 reclaims 0 [20.0 EXECUTE_EXCEPTION] by hand
-    | 16.0/2 due 11000 rev 1 skipped PreviousStillLive 1 to 11000 at 11000
+    | 16.0/2 due 11000 rev 1 skipped PreviousStillActive 1 to 11000 at 11000
     | 16.0/3 due 12000 rev 1 succeeded at 12500 executions 1 retries 0 reclaims 0 [24.0 EXECUTE_SUCCESS]
     | 16.0/4 due 13000 rev 1 succeeded at 13500 executions 1 retries 0 reclaims 0 [26.0 EXECUTE_SUCCESS]
 # A live run is not to be retried, a skipped instant may.

@@ -12,7 +12,7 @@ show log 2.0/1
     | 9.0 retried as 2.0/3: fixed
 at 3100 dispatch w1 9 -> push 10.0 of 2.0/3 due 3100
 at 3200 complete 10.0 success -> accepted, 2.0/3 succeeded
-at 3200 retry 2.0 + retry nobody/nothing + retry 99.0 -> retried as 2.0/4, refused: no such job is known, refused: no such job is known, ready trade
+at 3200 retry 2.0 + retry nobody/nothing + retry 99.0 -> retried as 2.0/4, refused: job not found, refused: job not found, ready trade
 show job 2.0
     | r rev 1 lives
     | settled 3000 live 1 next 4000 every 1s remaining Some(1)

@@ -15,7 +15,7 @@ at 2100 complete 5.0 success -> accepted, 2.0/0 succeeded
 at 3000 trigger 2.0 + dispatch w1 9 -> TRIGGERED 2.0/1, push 8.1 of 2.0/1 due 3000, ready trade
 at 3100 complete 8.1 success -> accepted, 2.0/1 succeeded
 at 3200 submit t trade at=9000 -> accepted 10.0
-at 3200 trigger 2.0 -> refused: live job 10.0 has the same task id
+at 3200 trigger 2.0 -> refused: active job 10.0 has the same task id
 at 3200 cancel trade/t -> CANCELLED 10.0, 10.0/0 cancelled
 # Waiting for its retry, or held: now.
 at 4000 submit r trade retries=5 delay=60000 + dispatch w1 9 -> accepted 13.0, push 13.1 of 13.0/0 due 4000, ready trade

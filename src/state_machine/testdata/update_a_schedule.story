@@ -37,7 +37,7 @@ show job 2.0
     | settled 3950 live 1 planned []
     | 2.0/1 due 2800 rev 5 ready since 3950 executions 0 retries 0 reclaims 0
     | 2.0/0 due 2000 rev 4 succeeded at 2810 executions 1 retries 0 reclaims 0 [13.0 EXECUTE_SUCCESS]
-    | 2.0/2 due 3900 rev 4 skipped PreviousStillLive 1 to 3900 at 3950
+    | 2.0/2 due 3900 rev 4 skipped PreviousStillActive 1 to 3900 at 3950
 
 # An interval counts from the last instant; a count includes what has run.
 at 4000 submit r1 trade every=1000 count=5 norely -> accepted 16.0
@@ -94,4 +94,4 @@ show job 24.0
     | r2 rev 3 lives
     | settled 8300 live 1 next 8600 every 300ms remaining Some(0)
     | 24.0/0 due 8000 rev 3 ready since 8300 executions 0 retries 0 reclaims 0
-    | 24.0/1 due 8300 rev 3 skipped PreviousStillLive 1 to 8300 at 8300
+    | 24.0/1 due 8300 rev 3 skipped PreviousStillActive 1 to 8300 at 8300

@@ -5,7 +5,7 @@ at 1000 submit t1 trade at=5000 -> accepted 3.0
 at 1100 update 3.0 id=u1 priority=5 -> UPDATED 3.0 rev 2
 at 1200 cancel 3.0 -> CANCELLED 3.0, 3.0/0 cancelled
 at 1300 update 3.0 id=u1 priority=5 -> again: UPDATED 3.0 rev 2
-at 1300 update 3.0 id=u1 priority=6 -> refused: the sequence or request id was used for another request
+at 1300 update 3.0 id=u1 priority=6 -> refused: the sequence number or request id was already used for another request
 at 1300 update 3.0 id=u2 priority=6 -> ALREADY_FINISHED 3.0 cancelled
 at 1300 update 3.0 id=u3 refused -> refused before
 at 1300 update 9.9 id=u4 refused -> NOT_FOUND

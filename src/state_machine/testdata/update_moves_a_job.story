@@ -23,7 +23,7 @@ at 2000 online w3 third 1 -> session 13.0
 at 2000 dispatch w2 1 -> push 14.0 of 3.0/0 due 1000 attempt 2 retries 1 reclaims 0
 at 2100 complete 14.0 success -> accepted, 3.0/0 succeeded
 show group stock
-    | Group(GroupRow { submitted: 1, dispatched: 3, succeeded: 1, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 1, reclaimed: 0, stale: 0, exe_success: 1, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, kept: 1 })
+    | Group(GroupRow { submitted: 1, dispatched: 3, succeeded: 1, failed: 0, dead: 0, cancelled: 0, skipped: 0, retried: 1, reclaimed: 0, stale: 0, exe_success: 1, exe_failed: 0, exe_later: 1, exe_exception: 0, log_lines_dropped: 0, retained: 1 })
 show group third
 at 2200 cancel third/t1 -> ALREADY_FINISHED 3.0 succeeded
 
@@ -53,8 +53,8 @@ show job 27.0
     | r1 rev 2 lives
     | settled 7000 live 1 next 8000 every 1s remaining None
     | 27.0/0 due 5000 rev 1 executing 28.0 on w2 2.0 executions 1 retries 0 reclaims 0
-    | 27.0/1 due 6000 rev 1 skipped PreviousStillLive 1 to 6000 at 6000
-    | 27.0/2 due 7000 rev 2 skipped PreviousStillLive 1 to 7000 at 7000
+    | 27.0/1 due 6000 rev 1 skipped PreviousStillActive 1 to 6000 at 6000
+    | 27.0/2 due 7000 rev 2 skipped PreviousStillActive 1 to 7000 at 7000
 at 7100 complete 28.0 success -> accepted, 27.0/0 succeeded
 at 8000 tick -> ok, ready third
 show ready third

@@ -18,12 +18,12 @@ show job 2.1
 at 30 complete 3.0 success -> accepted, 2.0/0 succeeded
 at 30 complete 3.1 success -> stale
 # The old session is nobody's any more.
-at 40 dispatch 1.0 9 -> refused: session 1.0 is not a TaskTracker's current one
-at 40 offline 1.0 silent -> refused: session 1.0 is not a TaskTracker's current one
+at 40 dispatch 1.0 9 -> refused: session 1.0 is not the current session of a TaskTracker
+at 40 offline 1.0 silent -> refused: session 1.0 is not the current session of a TaskTracker
 # Silent, then back with the same start: a new session, and nothing of the old.
 at 50 dispatch w1 9 -> push 10.0 of 2.1/0 due 0 attempt 2 retries 0 reclaims 1, push 10.1 of 2.2/0 due 0
 at 60 offline w1 silent -> ok, terminate 10.0 on 5.0, ready trade, terminate 10.1 on 5.0, ready trade
-at 60 offline w1 silent -> refused: session 5.0 is not a TaskTracker's current one
+at 60 offline w1 silent -> refused: session 5.0 is not the current session of a TaskTracker
 show trackers
     | trade/w1 session 5.0 start 8 offline Silent since 60 capacity 9
 at 70 online w1 trade 9 start=8 holds=10.0 -> session 13.0

@@ -498,11 +498,11 @@ fn feed_reports_the_end_of_each_execution_in_a_batch() {
     fixture.play("complete 2.3 success , 2.4 failed , 2.5 success");
     expect_test::expect![[r#"
         (3, 1) Ended(Completed(ExecuteSuccess), "")
-        (3, 2) Fate(Succeeded, "")
+        (3, 2) FinalState(Succeeded, "")
         (3, 3) Ended(Completed(ExecuteFailed), "")
-        (3, 4) Fate(Failed, "")
+        (3, 4) FinalState(Failed, "")
         (3, 5) Ended(Completed(ExecuteSuccess), "")
-        (3, 6) Fate(Succeeded, "")
+        (3, 6) FinalState(Succeeded, "")
     "#]]
     .assert_eq(&read_feed(&fixture, &mut cursor));
 }
@@ -523,8 +523,8 @@ fn feed_delivers_each_line_once_in_order_and_reports_gaps() {
         (3, 1) Biz(Info, "one")
         (3, 2) Biz(Info, "two")
         (4, 1) Ended(Completed(ExecuteLater), "")
-        (5, 1) Act(Cancelled, Why { by: None, reason: "" })
-        (5, 2) Fate(Cancelled, "cancelled")
+        (5, 1) Operation(Cancelled, Requester { by: None, reason: "" })
+        (5, 2) FinalState(Cancelled, "cancelled")
     "#]]
     .assert_eq(&lines);
     // A reader that falls behind misses lines.
