@@ -20,7 +20,7 @@ const MUTATIONS: u32 = 150;
 /// The memory allowed per byte of input.
 const MEMORY_PER_INPUT_BYTE: u64 = 64;
 /// The memory allowed per byte of stored rows, which covers indexes, a second state machine and the invariant
-/// checks of both. Rows are counted separately because a job of a few bytes can have `LIVE_RUNS_MAX` runs
+/// checks of both. Rows are counted separately because a job of a few bytes can have `ACTIVE_RUNS_MAX` runs
 /// after a clock jump.
 const MEMORY_PER_ROW_BYTE: u64 = 8;
 /// The memory allowed regardless of the input. Serde preallocates up to 1 MiB for a claimed length, and the

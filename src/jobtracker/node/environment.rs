@@ -38,7 +38,7 @@ pub type OpenStore = Box<dyn FnOnce(&Path, StateOptions) -> Result<Store, StoreE
 
 impl std::fmt::Debug for NodeEnvironment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Surroundings")
+        f.debug_struct("NodeEnvironment")
             .field("clock", &self.clock)
             .field("dial", &self.dial)
             .finish_non_exhaustive()

@@ -83,7 +83,7 @@ struct PartitionSocket {
 
 impl fmt::Debug for PartitionSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Cable").field("ends", &self.ends).finish_non_exhaustive()
+        f.debug_struct("PartitionSocket").field("ends", &self.ends).finish_non_exhaustive()
     }
 }
 

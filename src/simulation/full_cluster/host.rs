@@ -80,7 +80,7 @@ pub(super) struct RunningNode {
 
 impl std::fmt::Debug for RunningNode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Up").field("tracker", &self.tracker).finish_non_exhaustive()
+        f.debug_struct("RunningNode").field("tracker", &self.tracker).finish_non_exhaustive()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The in-memory index of the dead-run table.
 //!
 //! From feature level 7 on, a run that ends dead is entered in this table instead of the index of finished runs, so the
-//! retention of finished runs never sees it. `queue::dead` moves it there once it is resolved or exceeds its own limits.
+//! retention of finished runs never sees it. `lifecycle::dead_queue` moves it there once it is resolved or exceeds its own limits.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -176,7 +176,7 @@ pub struct ActiveRun {
     pub despite_suspend: bool,
     /// The number of executions so far, including the current one.
     pub executions: u32,
-    /// The most recent finished executions, oldest first, at most [`super::limits::ATTEMPTS_KEPT`].
+    /// The most recent finished executions, oldest first, at most [`super::limits::ATTEMPTS_RETAINED`].
     pub attempts: Vec<Attempt>,
     /// The number of biz log lines of the current execution that were written or dropped.
     pub log_lines: u64,

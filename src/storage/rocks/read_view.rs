@@ -57,6 +57,6 @@ impl BaseStore for ReadView<'_> {
 
 impl fmt::Debug for ReadView<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Frozen").field(&self.rows.sequence_number()).finish()
+        f.debug_tuple("ReadView").field(&self.rows.sequence_number()).finish()
     }
 }

@@ -340,7 +340,7 @@ impl fmt::Debug for Inner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Inner")
             .field("shared", &self.shared)
-            .field("place", &self.directory)
+            .field("directory", &self.directory)
             .finish_non_exhaustive()
     }
 }
