@@ -130,7 +130,7 @@ struct LoadedFiles<T> {
 
 impl<T> fmt::Debug for Reloadable<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reloadable").field("Reloadable", &self.files).finish_non_exhaustive()
+        f.debug_struct("Reloadable").field("files", &self.files).finish_non_exhaustive()
     }
 }
 
