@@ -140,6 +140,7 @@ const CRON_ERRORS = [
 
   // The whole expression
   ['is empty; write for example {fix}', '表达式不能为空，例如可写为 {fix}'],
+  ['is empty; give an expression such as `{cron}` or `{interval}`', '表达式不能为空，例如可写为 {cron} 或 {interval}'],
   ['has {count} field{plural}; write 5 (minute hour day-of-month month weekday), 6 (second first) or 7 (year last)', '表达式有 {count} 个字段；应为 5 个（分 时 日 月 星期）、6 个（开头加秒）或 7 个（末尾再加年）'],
   ['has {count} bytes; at most {max} are allowed', '表达式长度为 {count} 字节，不能超过 {max} 字节'],
   ['contains {text}; write it on one line', '表达式包含控制字符 {text}；请写在同一行'],
