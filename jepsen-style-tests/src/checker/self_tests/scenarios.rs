@@ -91,7 +91,7 @@ impl ScenarioRunner<'_> {
         for script in commands.split(" + ") {
             let command = self.command(script);
             let written_down = matches!(command, Command::BizLog(_)).then_some(Reply::Done {});
-            let bad = told.contains("limits refused").then(|| Reply::refused("bad_limits"));
+            let bad = told.contains("invalid limits").then(|| Reply::refused("bad_limits"));
             let refused =
                 bad.or(told.contains("limits were changed").then(|| Reply::refused("limits_changed")));
             // An act before it in the entry may have written a line of the job log, whose id the model does not make.
@@ -387,18 +387,18 @@ fn reason(word: &str) -> String {
     let reasons = [
         ("too old", "request_too_old"),
         ("client session", "unknown_client"),
-        ("current one", "unknown_session"),
+        ("current session", "unknown_session"),
         ("unknown or expired", "unknown_run"),
         ("is not executing", "not_executing"),
         ("has not finished", "still_live"),
         ("same task id", "key_taken"),
         ("is outdated", "plan_outdated"),
-        ("another kind", "request_mismatch"),
+        ("used for another request", "request_mismatch"),
         ("has revision", "revision_differs"),
-        ("no such job", "unknown_job"),
+        ("job not found", "unknown_job"),
         ("is dead", "no_dead_run"),
-        ("live runs already", "too_many_live"),
-        ("limits refused", "bad_limits"),
+        ("active runs", "too_many_live"),
+        ("invalid limits", "bad_limits"),
         ("limits were changed", "limits_changed"),
     ];
     let reason = reasons.iter().find(|(part, _)| text.contains(part)).unwrap_or_else(|| panic!("{text}"));
