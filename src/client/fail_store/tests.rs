@@ -305,10 +305,11 @@ async fn a_full_node_group_holds_up_only_its_own_jobs() {
             .await
             .expect("the job is accepted or saved")
     };
-    // The first two jobs are submitted in one batch.
+    // The batch of two groups queues behind a saved job, so it is saved without an attempt. An attempt could
+    // time out with an unknown outcome, and such a batch cannot be split by group.
+    submit(&client, "full", "f1").await;
     let job = |group: &str, task_id: &str| client.submit_raw("k", "1").node_group(group).task_id(task_id);
-    assert!(client.submit_all([job("full", "f1"), job("free", "a")]).await.iter().all(Result::is_ok));
-    submit(&client, "full", "f2").await;
+    assert!(client.submit_all([job("full", "f2"), job("free", "a")]).await.iter().all(Result::is_ok));
     let last = submit(&client, "free", "b").await;
     jobs.0.lock().leaderless = false;
     last.sent().await.expect("the job overtakes the full group");

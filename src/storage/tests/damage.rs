@@ -168,7 +168,14 @@ fn a_damaged_state_or_snapshot_is_rebuilt_from_the_other() {
 fn a_damaged_table_that_state_and_snapshot_share_needs_a_repair() {
     let (dir, store) = runtime().block_on(member_with_snapshot());
     drop(store);
-    flip_early_bit(&find(&find(&dir.path().join("state"), "db-"), ".sst"));
+    // Damage every table, because the newest file may be the unused output of an interrupted compaction.
+    let database = find(&dir.path().join("state"), "db-");
+    for table in files::names(&database).unwrap().iter().filter(|name| name.ends_with(".sst")) {
+        let path = database.join(table);
+        if fs::metadata(&path).unwrap().len() > 0 {
+            flip_early_bit(&path);
+        }
+    }
     assert!(repair_after_start(dir.path()).is_some());
 }
 
