@@ -109,7 +109,7 @@ package: $(if $(RELEASE),build,setup) ## build a Debian package and an archive (
 
 ##@ More tests (times exclude the build)
 
-test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 8 min (BINARY=, PARTS="stories pages")
+test-console: $(if $(BINARY),,build) ## test the console in a browser; up to 8 min (BINARY=, PARTS="common-tasks pages")
 	scripts/test/test-console.sh $(or $(BINARY),$(RAFTSMAN)) $(PARTS)
 
 test-sdk: $(if $(BINARY),,build) ## run the conformance tests on every packaged SDK; 5 min (BINARY=, SDK="go rust")

@@ -1,4 +1,4 @@
-//! Raftsman: a Raft-replicated, highly available job scheduler.
+#![cfg_attr(feature = "sdk", doc = include_str!("../docs/guides/rust-sdk.md"))]
 
 // The folders of `src/` are the layers of docs/internals/architecture.md. Only the SDK is documented API. The
 // hidden modules are public for the binaries, tests and benchmarks of this repository.

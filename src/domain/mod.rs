@@ -1,6 +1,6 @@
 //! Value types shared by the server and the SDK: ids, names, times, jobs and outcomes.
 //!
-//! Constructors validate their input, so higher layers can trust these values. Network encoding is in `wire`,
+//! Constructors validate their input, so higher layers can trust these values. Network encoding is in `protocol`,
 //! storage encoding in `state_machine::schema::codec`, and cron evaluation in `calendar`.
 
 mod access;

@@ -22,7 +22,7 @@ use crate::protocol::{self, pb};
 const IN_FLIGHT_MAX: usize = 64;
 /// 9999-01-01, the due time of the placeholder for a suspended job.
 const PLACEHOLDER_DUE_MS: u64 = 253_370_764_800_000;
-/// How often one job can be deleted and imported again within the 24 hours for which the cluster remembers a request.
+/// How many times one job can be deleted and imported again within the 24 hours for which the cluster remembers a request.
 const REIMPORTS_MAX: u32 = 100;
 
 /// Submits the planned jobs, unless this is a dry run, and prints the report. Fails if any row was skipped or

@@ -143,9 +143,8 @@ fn null_notations_are_recognized_except_in_identifiers() {
 #[test]
 fn numbers_truncated_by_a_spreadsheet_are_detected() {
     for text in ["2.02011E+16", "\"2,02011E+16\"", "2E+16"] {
-        let damage =
-            row("a spreadsheet truncated a long number", text).corruption().unwrap_or_default().to_owned();
-        assert!(damage.contains("a spreadsheet shortened a long number"), "{text}: {damage}");
+        let damage = row("real_task_id", text).corruption().unwrap_or_default().to_owned();
+        assert!(damage.contains("a spreadsheet truncated a long number"), "{text}: {damage}");
     }
     assert!(row("trigger_time", "1.79516E+12").corruption().is_some());
     assert_eq!(row("trigger_time", "1.795158600000E+12").corruption(), None, "all digits are there");

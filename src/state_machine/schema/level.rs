@@ -4,7 +4,7 @@
 //! During a rolling upgrade, nodes of two releases apply the same log and compare digests. Everything that a
 //! release adds is therefore gated by a level. The level is replicated state, so every node enables it at the
 //! same log entry. A new cluster starts at the highest level that all of its nodes support. After an upgrade,
-//! an operator raises the level once no node will be rolled back (docs/operations/cluster.md). The level
+//! an operator raises the level once no node will be rolled back (docs/operations/upgrades.md). The level
 //! never decreases.
 //!
 //! | Level | Enables |

@@ -289,7 +289,7 @@ async fn cross_site_browser_requests_are_rejected() {
     ] {
         let (status, why) = request_with_headers(address, method, path, "", headers).await;
         assert_eq!(status, "403 Forbidden", "{method} {path} {headers}");
-        assert!(why.starts_with("refused: "), "{why}");
+        assert!(why.starts_with("rejected: "), "{why}");
     }
     // A user who opens the URL directly in a browser is allowed.
     assert_eq!(request_with_headers(address, "GET", "/healthz", "", &plain).await.0, "200 OK");

@@ -18,11 +18,11 @@ const SCENARIOS: [&str; 4] = ["dead_queue", "dead_run_retention", "queued_retrie
 const SHAPES: [&str; 17] = [
     "Dismiss(Dismiss { request: None, run: Id",
     "run: LastDead",
-    "of: Unresolved",
+    "target: Unresolved",
     "actor: Some",
     "dead_runs_max",
     "Unchanged(",
-    "Acted(Dismissed",
+    "Operation(Dismissed",
     "AlreadyRetried",
     "AlreadyDismissed",
     "NotDead",
@@ -30,7 +30,7 @@ const SHAPES: [&str; 17] = [
     "planned: Some(Timestamp(1000)), retried_by",
     "dismissed: true",
     "retry_withdrawn",
-    "act: Dismissed",
+    "operation: Dismissed",
     "}, Replaced(",
     "DeadRun(",
 ];
