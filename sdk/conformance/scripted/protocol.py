@@ -10,7 +10,7 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
 from .values import Json, encoded, milliseconds, span
 
-DESCRIPTORS = Path(__file__).parents[3] / "src/wire/generated/descriptors.bin"
+DESCRIPTORS = Path(__file__).parents[3] / "src/protocol/generated/descriptors.bin"
 PACKAGE = "raftsman.v1."
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # Numbers that are text in JSON, since JavaScript rounds them.
