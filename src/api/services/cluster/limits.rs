@@ -88,9 +88,37 @@ fn limits_to_wire(limits: &Limits) -> Vec<pb::Limit> {
         value: field.get(limits),
         default_value: field.get(&Limits::default()),
         unit: unit(field.unit).into(),
-        meaning: field.description.into(),
+        meaning: meaning(field).into(),
     };
     FIELDS.iter().map(show).collect()
+}
+
+/// Returns the text of `Limit.meaning`. The first release's texts are part of its JSON output, which
+/// tests/released/ compares exactly, so its limits keep them.
+fn meaning(field: &LimitField) -> &'static str {
+    match field.name {
+        "reclaims_max" => "a run that is reclaimed more often is dead",
+        "request_window" => "how long a request id is remembered",
+        "finished_kept" => "how long a finished run is kept",
+        "finished_runs_max" => "how many finished runs are kept in a node group",
+        "offline_kept" => "how long an offline TaskTracker is shown",
+        "client_kept" => "how long an unused client session is kept",
+        "biz_log_bytes_max" => "biz log bytes of one execution; what comes later is counted and dropped",
+        "feedback_max" => {
+            "how much feedback waits for a group of JobClients, and how many dead letters it has; more is dropped"
+        }
+        "feedback_kept" => "how long feedback is kept",
+        "feedback_tries_max" => "how many handlers may fail before feedback is a dead letter",
+        "job_log_kept" => "how long a written line of the job log is kept",
+        "job_log_bytes_max" => "what all written lines of the job log may take; the oldest go first",
+        "node_events_kept" => "how long an event in the history of nodes is kept",
+        "node_events_max" => "how many events the history of nodes keeps; the oldest go first",
+        "stats_kept" => "how long series are kept",
+        "stats_rows_max" => {
+            "how many rows the series have: one a minute for each node group, TaskTracker and JobTracker"
+        }
+        _ => field.description,
+    }
 }
 
 fn unit(unit: LimitUnit) -> pb::LimitUnit {

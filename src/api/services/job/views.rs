@@ -344,10 +344,10 @@ fn final_state_line(final_state: FinalState, error: &str) -> (pb::JobLogType, pb
 
 fn skip_text(reason: SkipReason) -> &'static str {
     match reason {
-        SkipReason::PreviousStillActive => "the previous run was still active",
+        SkipReason::PreviousStillActive => "the previous cycle was still live",
         SkipReason::Misfired => "the scheduled time was missed (misfire)",
         SkipReason::DeadlinePassed => "could not start before the start deadline",
-        SkipReason::Superseded => "a newer revision of the job replaced it",
+        SkipReason::Superseded => "a newer revision of the job came",
         SkipReason::TooManyActive => "the job had too many active runs",
         SkipReason::Suspended => "the job was suspended",
     }

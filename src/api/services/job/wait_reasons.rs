@@ -1,4 +1,6 @@
 //! Explains why a job is waiting, both as structured data and as a human-readable sentence.
+//!
+//! Releases returned these sentences in JSON, and tests/released/ compares some of them exactly.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -91,10 +93,9 @@ fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> 
     let effect = match active {
         Some(ActiveState::Executing { .. }) => "running executions continue, but no scheduled run starts",
         Some(ActiveState::Ready { .. } | ActiveState::Waiting { .. }) => "only manually started runs execute",
-        Some(ActiveState::Suspended { .. }) | None => "no run starts",
+        Some(ActiveState::Suspended { .. }) | None => "nothing of it runs",
     };
-    let sentence =
-        format!("it has been suspended since {since}: {effect} until `raftsman job resume {}`", view.id);
+    let sentence = format!("it is suspended since {since}: {effect} until `raftsman job resume {}`", view.id);
     WaitExplanation::new(pb::WaitReason::Suspended, sentence).since(since)
 }
 
@@ -102,8 +103,7 @@ fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> 
 fn between_runs(view: &JobView) -> Option<WaitExplanation> {
     Some(match view.periodic.as_ref()?.next_scheduled_time() {
         Some(at) => {
-            WaitExplanation::new(pb::WaitReason::NextInstant, format!("its next scheduled time is {at}"))
-                .until(at)
+            WaitExplanation::new(pb::WaitReason::NextInstant, format!("its next instant is {at}")).until(at)
         }
         None => WaitExplanation::new(
             pb::WaitReason::Planning,
@@ -119,7 +119,7 @@ fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, active: &ActiveRun) -> Result
     if let Some(Hold { since, by, reason }) = rows.paused(group)? {
         let paused_by = if by.is_empty() { String::new() } else { format!(" by {by}") };
         let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
-        let sentence = format!("node group {group} has been paused since {since}{paused_by}{why}");
+        let sentence = format!("node group {group} is paused since {since}{paused_by}{why}");
         let mut paused = WaitExplanation::new(pb::WaitReason::GroupPaused, sentence).since(since);
         (paused.details.by, paused.details.comment) = (by.to_string(), reason.to_string());
         return Ok(paused);
