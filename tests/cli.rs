@@ -140,7 +140,7 @@ fn what_nobody_answers_for_is_saved_seen_and_sent_later() {
         code == 9 && stdout.contains("t1") && stdout.contains("SAVED_LOCALLY"),
         "{code}: {stdout}{stderr}"
     );
-    assert!(stderr.contains("the cluster is unreachable or busy: saved in"), "{stderr}");
+    assert!(stderr.contains("the cluster is unreachable or busy, so the job was saved in"), "{stderr}");
     // What only the cluster can refuse.
     let (code, json, _) = away(&["--task-id", "t2", "--retries", "-1", "-o", "json"]);
     let json: serde_json::Value = serde_json::from_str(&json).expect("it is one JSON document");
@@ -153,7 +153,7 @@ fn what_nobody_answers_for_is_saved_seen_and_sent_later() {
     let (_, list, _) = dev.told(&["fail-store", "list", directory, "--no-headers"]);
     assert!(list.starts_with("0.0  WAITING  t1") && list.contains("\n1.0  WAITING  t2"), "{list}");
     let (code, _, stderr) = dev.told(&["fail-store", "replay", directory]);
-    assert!(code == 6 && stderr.contains("1 sent, 0 wait, 1 refused"), "{code}: {stderr}");
+    assert!(code == 6 && stderr.contains("1 sent, 0 waiting, 1 rejected"), "{code}: {stderr}");
     let (code, ..) = dev.told(&["job", "get", "--task-id", "t1"]);
     assert_eq!(code, 0, "it was sent");
     let (_, dead, _) = dev.told(&["fail-store", "list", directory, "--dead", "-o", "jsonl"]);
@@ -200,7 +200,7 @@ fn every_exit_code_tells_what_happened() {
     let (code, stdout, _) = dev.told(&["job", "cancel", id.trim()]);
     assert!(code == 0 && stdout.contains("CANCELLED"), "{code}: {stdout}");
     let (code, _, stderr) = dev.told(&["job", "cancel", id.trim()]);
-    assert!(code == 6 && stderr.contains("had ended as CANCELLED"), "{code}: {stderr}");
+    assert!(code == 6 && stderr.contains("already finished as CANCELLED"), "{code}: {stderr}");
     // 4: unavailable.
     let (code, _, stderr) = dev.told(&["job", "list", "--addr", &nobody(), "--patience", "300ms"]);
     assert!(code == 4 && stderr.contains("NO_JOBTRACKER"), "{code}: {stderr}");
@@ -215,8 +215,11 @@ fn who_waits_too_short_learns_that_the_job_goes_on() {
     let line = ["job", "submit", "sh", "--payload", "sleep 1; echo over", "--task-id", "slow", "--wait"];
     let (code, _, stderr) = dev.told(&[&line[..], &["--wait-timeout", "10ms"]].concat());
     let (_, id, _) = dev.told(&["job", "list", "-o", "id"]);
-    assert!(code == 4 && stderr.contains("has not ended within 10ms\n  It goes on"), "{code}: {stderr}");
-    assert!(!stderr.contains("nothing was done"), "{stderr}");
+    assert!(
+        code == 4 && stderr.contains("did not finish within 10ms\n  The job is still submitted"),
+        "{code}: {stderr}"
+    );
+    assert!(!stderr.contains("request not applied"), "{stderr}");
     // The command that it names is the one that works.
     let next = format!("job wait {}", id.trim());
     assert!(stderr.contains(&format!("`raftsman {next}`")), "{stderr}");
@@ -224,7 +227,7 @@ fn who_waits_too_short_learns_that_the_job_goes_on() {
     assert!(code == 0 && stdout.contains("over"), "{code}: {stdout}{stderr}");
     // Nothing runs this kind: who waits is told.
     let (code, _, stderr) = dev.told(&["job", "submit", "ech", "--wait", "--wait-timeout", "10ms"]);
-    assert!(code == 4 && stderr.contains("takes kind ech"), "{code}: {stderr}");
+    assert!(code == 4 && stderr.contains("accepts kind ech"), "{code}: {stderr}");
 }
 
 #[test]
@@ -294,7 +297,7 @@ fn lists_show_the_last_runs_and_say_that_there_are_more() {
     assert_eq!(numbers(&["-n", "5", "--newest"]).0, last.iter().rev().copied().collect::<Vec<_>>());
     let (shown, stderr) = numbers(&[]);
     assert!(
-        shown == all[all.len() - 50..] && stderr.contains("50 are shown of more: --all"),
+        shown == all[all.len() - 50..] && stderr.contains("showing only 50 rows; use --all"),
         "{shown:?}: {stderr}"
     );
 
@@ -312,7 +315,7 @@ fn a_time_without_an_offset_is_told_as_it_was_understood() {
     let line = ["job", "submit", "sh", "--at", "2031-04-05 06:07", "--task-id", "local", "-o", "id"];
     let local = raftsman(&line).env("RAFTSMAN_ADDR", &dev.address).env("TZ", "Asia/Shanghai").output();
     let (code, _, stderr) = told(local.expect("the binary is built"));
-    assert!(code == 0 && stderr.contains("(Asia/Shanghai), 2031-04-04T22:07:00.000Z"), "{code}: {stderr}");
+    assert!(code == 0 && stderr.contains("(Asia/Shanghai) as 2031-04-04T22:07:00.000Z"), "{code}: {stderr}");
     let (_, stdout, _) = dev.told(&["job", "get", "--task-id", "local"]);
     assert!(stdout.contains("2031-04-04T22:07:00.000Z"), "{stdout}");
 }
@@ -334,12 +337,12 @@ fn alarms_are_listed_silenced_and_tried() {
     assert_eq!(dev.told(&["alarm", "silences", "--no-headers"]).1, "");
     let (code, _, stderr) = dev.told(&["alarm", "silence", "dead"]);
     assert!(
-        code == 2 && stderr.contains("rule: \"dead\" is no rule; the rules are no_tasktracker"),
+        code == 2 && stderr.contains("rule: unknown rule \"dead\"; the rules are no_tasktracker"),
         "{stderr}"
     );
     let (code, _, stderr) = dev.told(&["alarm", "test", "ops"]);
     assert!(
-        code == 2 && stderr.contains("target: there is no target of this name; none is configured"),
+        code == 2 && stderr.contains("target: unknown alarm target; no targets are configured"),
         "{stderr}"
     );
 }
@@ -437,7 +440,7 @@ fn a_configuration_is_explained_and_checked() {
     for told in [
         "raft.election_timeout_min: is 500ms",
         "raft.heartbaet: is not a setting",
-        "tls.cert_file: is empty although TLS is on",
+        "tls.cert_file: is empty although TLS is enabled",
     ] {
         assert!(stderr.contains(told), "{stderr}");
     }

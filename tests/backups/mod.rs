@@ -27,11 +27,11 @@ fn a_snapshot_is_saved_checked_and_restored_and_what_is_none_is_refused() {
     damaged[good.len() / 2] ^= 1;
     let newer = b"raftsman snapshot 2 by 9.0.0\n".to_vec();
     let files: [(&str, &[u8], &str); 5] = [
-        ("damaged", &damaged, "is damaged: its checksum is wrong"),
-        ("cut", &good[..good.len() / 2], "it is cut off"),
-        ("foreign", b"PNG", "it is no snapshot of Raftsman"),
-        ("empty", b"", "it is empty"),
-        ("newer", &newer, "it has format 2, written by release 9.0.0"),
+        ("damaged", &damaged, "is damaged: checksum mismatch"),
+        ("cut", &good[..good.len() / 2], "the file is truncated"),
+        ("foreign", b"PNG", "the file is not a Raftsman snapshot"),
+        ("empty", b"", "the file is empty"),
+        ("newer", &newer, "has format 2, but this release reads only up to format 1; use release 9.0.0"),
     ];
     for (name, bytes, why) in files {
         fs::write(at(name), bytes).expect("there is room");
@@ -63,9 +63,9 @@ fn a_snapshot_is_saved_checked_and_restored_and_what_is_none_is_refused() {
     assert_ne!(restored["cluster_id"], saved["cluster_id"]);
     // This machine's disk may be full.
     let (code, stdout, stderr) = alone(&["doctor", "--data-dir", &data]);
-    assert!([0, 8].contains(&code) && stdout.contains("no contradiction"), "{stdout}{stderr}");
+    assert!([0, 8].contains(&code) && stdout.contains("no inconsistencies"), "{stdout}{stderr}");
     let (code, _, stderr) = alone(&restore);
-    assert!(code == 1 && stderr.contains("give an empty one"), "{stderr}");
+    assert!(code == 1 && stderr.contains("use an empty directory"), "{stderr}");
 }
 
 #[test]

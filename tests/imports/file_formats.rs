@@ -120,10 +120,10 @@ fn what_cannot_be_read_completely_is_rejected_with_its_line() {
         (";\nINSERT INTO xxl_job_info SELECT * FROM old;", "without VALUES"),
         (";\nINSERT INTO xxl_job_info SET id = 2;", "INSERT ... SET"),
         (";\nLOAD DATA INFILE 'more.csv' INTO TABLE xxl_job_info;", "LOAD DATA"),
-        (";\nCOPY xxl_job_info FROM stdin;\n2\t1\tBEAN\tb\n", "cut off"),
+        (";\nCOPY xxl_job_info FROM stdin;\n2\t1\tBEAN\tb\n", "is the file truncated?"),
         (";\nCOPY xxl_job_info FROM stdin WITH csv;\n2,1,BEAN,b\n\\.\n", "COPY with options"),
         (";\n(2, 1, 'BEAN', 'b');", "not part of a statement"),
-        (",\n", "cut off"),
+        (",\n", "is the file truncated?"),
         ("\nmysqldump: Error 2013: Lost connection", "mysqldump: Error 2013"),
     ] {
         let error = records(&format!("{first}{rest}"), QuoteStyle::Doubled).expect_err(rest);

@@ -105,7 +105,7 @@ fn every_valid_dkron_schedule_is_imported() {
         local,
     ]);
     let files = [("jobs.json", &*jobs.to_string())];
-    assert!(import(None, "dkron --one-node", &files).stderr.contains("--time-zone: is missing"));
+    assert!(import(None, "dkron --one-node", &files).stderr.contains("--time-zone: is required"));
     let imported = import(Some(&dev), "dkron --one-node --time-zone Europe/Berlin", &files);
     assert_eq!(imported.code, 0, "{}", imported.report);
     for (task_id, expected) in [
@@ -189,7 +189,7 @@ fn finding_no_job_is_an_error() {
         ),
     ] {
         let ImportOutput { code, stderr, .. } = import(None, line, &[file]);
-        assert!(code == 1 && stderr.contains("no job of"), "{line}: {stderr}");
+        assert!(code == 1 && stderr.contains("jobs were found in the files"), "{line}: {stderr}");
     }
 }
 

@@ -502,7 +502,10 @@ async fn a_program_without_a_token_hears_at_once_what_it_lacks() {
     let wrong = nowhere.expect_err("there is no such file");
     assert!(matches!(&wrong, ClientError::Wrong(field) if field.field == "token"), "{wrong}");
     let wrong = ask(&cluster, Method::GET, "/v1/jobs", Some("rft_a_b"), Value::Null).await;
-    assert!(told(wrong).await.to_string().contains("this is no token"), "it is not called missing");
+    assert!(
+        told(wrong).await.to_string().contains("invalid token; a token starts with"),
+        "it is not called missing"
+    );
     assert_eq!(refused.reason(), Some(Reason::Unauthenticated));
     cluster.stop().await;
 }

@@ -239,7 +239,7 @@ async fn a_mail_tells_of_an_alarm_and_another_of_its_end() {
     for header in ["Message-ID: <", "MIME-Version: 1.0", "charset=utf-8"] {
         assert!(mail.contains(header), "{header} in {mail}");
     }
-    assert!(mail.contains("CRITICAL no_tasktracker trade: 1 runs are ready"), "{mail}");
+    assert!(mail.contains("CRITICAL no_tasktracker trade: node group trade has 1 ready runs"), "{mail}");
     let _tracker = RawTracker::attach(cluster.channel(0).await, "trade", 4).await;
     let ends = |mail: &String| mail.contains("Subject: [raftsman] RECOVERED no_tasktracker trade");
     received.wait_for("the mail about its end", ends).await;

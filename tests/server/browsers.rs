@@ -66,7 +66,7 @@ async fn no_web_page_of_somebody_else_reaches_a_jobtracker() {
     ] {
         let (status, why) = ask(address, &line, &headers, &submit()).await;
         assert_eq!(status, 403, "{line}\n{headers}\n{why}");
-        assert!(why.starts_with("refused: "), "{why}");
+        assert!(why.starts_with("rejected: "), "{why}");
     }
     assert_eq!(jobs(&cluster).await, 0);
     cluster.stop().await;

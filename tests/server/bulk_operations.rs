@@ -90,8 +90,10 @@ async fn what_is_refused_is_named_and_holds_up_nothing() {
     let told: Vec<_> =
         answer.refused.iter().map(|one| (&one.id, &one.outcome[..], &one.message[..])).collect();
     assert_eq!(answer.done, 3);
-    let expected =
-        [(&jobs[1], "ALREADY_FINISHED", "had ended before"), (&unknown, "NOT_FOUND", "is not known")];
+    let expected = [
+        (&jobs[1], "ALREADY_FINISHED", "had already finished"),
+        (&unknown, "NOT_FOUND", "does not exist or has expired"),
+    ];
     assert_eq!(told, expected);
 
     let wrong = async |answer: Result<tonic::Response<pb::ActOnJobsResponse>, tonic::Status>| {

@@ -109,7 +109,7 @@ async fn an_unknown_field_gets_the_nearest_one_suggested() {
     let body = json!({ "nodeGroup": "trade", "cron": { "timezone": "UTC" }, "colour": 1 });
     assert_eq!(
         post(address, "/v1/jobs", &body).await.json()["error"]["message"],
-        "colour: is unknown; cron.timezone: is unknown; did you mean time_zone?; nodeGroup: is unknown; did you mean node_group?"
+        "colour: is unknown; remove it or check its spelling; cron.timezone: is unknown; did you mean time_zone?; nodeGroup: is unknown; did you mean node_group?"
     );
     let query = get(address, "/v1/jobs?state=DEAD").await.json();
     assert_eq!(query["error"]["message"], "state: is unknown; did you mean states?");

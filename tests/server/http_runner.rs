@@ -88,7 +88,7 @@ fn check(way: &str, ended: &pb::WaitResponse) {
     let run = ended.run.as_ref().expect("it ran");
     let result = String::from_utf8(run.result.to_vec()).expect("no character is cut");
     let (state, error) = match way {
-        "moved" => (pb::JobState::Dead, "status 302 Found: it redirects to /login, which is not followed"),
+        "moved" => (pb::JobState::Dead, "status 302 Found: the redirect to /login is not followed"),
         "broken" => (pb::JobState::Dead, "status 500 Internal Server Error: it broke"),
         "wrong" => (pb::JobState::Failed, "status 422 Unprocessable Entity: no such order"),
         "hangs" => (pb::JobState::Dead, "ran longer than its run timeout: cancelled"),

@@ -206,6 +206,6 @@ async fn a_wrong_filter_of_the_job_log_is_named() {
     assert!(told.contains("filter.run_id"), "{told}");
     let filter = pb::LogFilter::default();
     let told = client.tail_logs(filter, "nonsense").next().await.expect_err("it is no token").to_string();
-    assert!(told.contains("no token of a followed log"), "{told}");
+    assert!(told.contains("is not a valid tail token"), "{told}");
     cluster.stop().await;
 }

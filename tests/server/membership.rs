@@ -45,7 +45,7 @@ async fn a_transfer_to_the_leader_itself_changes_nothing_and_one_to_a_dead_node_
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
     }
     let refused = client.transfer_leader(request(dead)).await.expect_err("nobody is there");
-    assert!(refused.message().contains("does not answer"), "{refused}");
+    assert!(refused.message().contains("does not respond"), "{refused}");
     cluster.jobs(first).await.submit(submit).await.expect("it still takes writes");
     let anybody = pb::TransferLeaderRequest::default();
     let moved = client.transfer_leader(anybody).await.expect("there is one").into_inner();

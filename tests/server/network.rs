@@ -147,7 +147,7 @@ async fn leadership_is_not_transferred_to_a_follower_that_is_stopping() {
     let mut admin = ClusterServiceClient::new(cluster.channel(leader).await);
     let named = pb::TransferLeaderRequest { node: stopping.name().into(), term: 0 };
     let rejected = admin.transfer_leader(named).await.expect_err("it has stopped");
-    assert!(rejected.message().contains("cannot take over"), "{rejected}");
+    assert!(rejected.message().contains("cannot transfer the leadership to"), "{rejected}");
     raft.transfer_before_shutdown().await;
     assert_eq!(raft.metrics().leader, Some(live.raft().id()));
     cluster.stop().await;

@@ -62,7 +62,7 @@ async fn restore(file: &Path, summary: &SnapshotSummary, missed: MissedPolicy) -
     assert_ne!(restored.cluster_id, summary.head.cluster_id);
     let again = backup::restore(file, summary, &options, (SystemClock.wall(), missed)).await;
     let refused = again.expect_err("there is a node").to_string();
-    assert!(refused.contains("is a JobTracker's data directory already"), "{refused}");
+    assert!(refused.contains("is already a JobTracker data directory"), "{refused}");
     let cluster = Cluster::on(dir, "r1").await;
     cluster.leader().await;
     cluster

@@ -48,7 +48,7 @@ async fn an_upgrade_is_not_finished_while_a_member_is_away() {
     let mut client = ClusterServiceClient::new(cluster.channel(leader).await);
     let refused =
         client.finish_upgrade(pb::FinishUpgradeRequest {}).await.expect_err("who knows what it runs");
-    assert!(refused.message().contains(&format!("n{} does not answer", away + 1)), "{refused}");
+    assert!(refused.message().contains(&format!("n{} is not reachable", away + 1)), "{refused}");
     let status = client.status(pb::StatusRequest {}).await.expect("it answers").into_inner();
     assert_eq!(status.feature_level, 1);
     cluster.stop().await;

@@ -108,7 +108,8 @@ async fn cluster_recover_changes_only_the_named_directory_and_only_once() {
     let recovered = Cluster::on(dir, "n1").await;
     recovered.leader().await;
     let scene = Fixture::on(recovered).await;
-    assert!(cli.fail(&format!("{recover} --yes {new_id}")).contains("cannot be used"), "the node runs");
+    let error = cli.fail(&format!("{recover} --yes {new_id}"));
+    assert!(error.contains("cannot recover from"), "the node runs: {error}");
     assert_eq!(changed(&before, &scene.snapshot().await), names(&[]));
     scene.cluster.stop().await;
 }
