@@ -1,17 +1,26 @@
 // Runs the console tests in a real browser against real clusters. `make test-console` starts this file.
 import { after, test } from 'node:test'
-import { stopAll } from './cluster.mjs'
-import { closeBrowser } from './browser.mjs'
+
+// Command-line arguments select among these parts.
+const PARTS = ['demo', 'common-tasks', 'failover', 'general', 'feature-parity', 'login', 'access', 'data-fidelity', 'counts-and-drafts', 'pages',
+  'proxy', 'operations', 'destructive', 'links', 'translations']
+const requested = process.argv.slice(2)
+const unknown = requested.filter((part) => !PARTS.includes(part))
+if (unknown.length > 0) {
+  console.error(`unknown part: ${unknown.join(', ')}\nThe parts are: ${PARTS.join(', ')}`)
+  process.exit(2)
+}
+
+// Imported after the check, because they create a temporary directory and launch the browser.
+const { stopAll } = await import('./cluster.mjs')
+const { closeBrowser } = await import('./browser.mjs')
 
 after(async () => {
   await closeBrowser()
   await stopAll()
 })
 
-// Command-line arguments select among these parts.
-const PARTS = ['demo', 'common-tasks', 'failover', 'general', 'feature-parity', 'login', 'access', 'data-fidelity', 'counts-and-drafts', 'pages',
-  'proxy', 'operations', 'destructive', 'links', 'translations']
-for (const part of PARTS.filter((part) => process.argv.length < 3 || process.argv.includes(part))) {
+for (const part of PARTS.filter((part) => requested.length === 0 || requested.includes(part))) {
   // Without this handler, a part that fails to load would silently skip the later parts, and no test would fail.
   await import(`./${part}.mjs`).catch((error) => void test(`${part} can be loaded`, () => Promise.reject(error)))
 }
