@@ -134,7 +134,7 @@ fn a_node_logs_more_for_a_while_and_then_what_it_did() {
     let changed = node.run("node log-level raftsman=debug,h2=debug --for 1s --node n1");
     assert!(changed.status.success(), "{changed:?}");
     node.until(|line| line["level"] == "DEBUG");
-    node.until(|line| line["fields"]["message"] == "the log is again as it was configured");
+    node.until(|line| line["fields"]["message"] == "restored the configured log filter");
     assert_eq!(node.level(), configured);
 
     assert!(node.run("node log-level warn --for 1h").status.success());
