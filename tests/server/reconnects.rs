@@ -2,7 +2,7 @@
 //! already seen.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use raftsman::protocol::pb;
@@ -11,6 +11,7 @@ use raftsman::protocol::pb::task_tracker_service_server::{TaskTrackerService, Ta
 use raftsman::tasktracker::TaskTracker;
 use raftsman::{JobContext, JobResult, Payload};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
