@@ -148,7 +148,7 @@ mod tests {
     fn topic_resolves_to_a_page_reason_or_command() {
         assert!(page_text(&words("metrics")).unwrap().starts_with("# Metrics"));
         assert!(
-            page_text(&words("no_leader")).unwrap().starts_with("NO_LEADER\n\nThe cluster has no leader")
+            page_text(&words("no_leader")).unwrap().starts_with("NO_LEADER\n\nThe cluster currently has no")
         );
         let mut command = super::super::command();
         command.build();
