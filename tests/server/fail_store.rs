@@ -88,10 +88,8 @@ async fn while_every_jobtracker_is_away_nothing_is_lost_or_doubled_and_the_order
     };
     let first = client(&addresses, saves.path()).expect("it opens");
     for number in 0..20 {
-        // A busy machine can take longer than `save_after`, and the job is then sent from the FailStore.
-        submit(&first, number).await;
+        assert_eq!(submit(&first, number).await, SubmitOutcome::Accepted);
     }
-    first.fail_store_drained().await;
     began.subscribe().wait_for(|began| *began == 8).await.expect("the tracker lives");
 
     open.send_replace(false);

@@ -30,17 +30,7 @@ async fn send(server: &Server, token: &str, path: &str, body: Vec<u8>) -> String
     let is_grpc = path.starts_with("/raftsman.") || path.starts_with("/grpc.");
     let media_type = if is_grpc { "application/grpc" } else { "application/json" };
     let request = http().post(format!("http://{}{path}", server.address)).header("content-type", media_type);
-    let request = request.bearer_auth(token).body(body);
-    // The server can reject a request and close the connection during the upload. The client then sometimes
-    // reports the failed write instead of the response.
-    let mut attempts = 0;
-    let response = loop {
-        attempts += 1;
-        match request.try_clone().expect("the body is in memory").send().await {
-            Ok(response) => break response,
-            Err(error) => assert!(attempts < 10, "{path} does not respond: {error:?}"),
-        }
-    };
+    let response = request.bearer_auth(token).body(body).send().await.expect("it responds");
     if let Some(status) = tonic::Status::from_header_map(response.headers()) {
         return RpcError::from(status).reason.to_string();
     }
