@@ -19,9 +19,9 @@ mod etcd;
 mod jobs;
 mod measure;
 mod nats;
-mod raftsman_benches;
 mod postgres;
 mod rabbitmq;
+mod raftsman_benches;
 mod report;
 mod server;
 

@@ -8,8 +8,8 @@ use anyhow::Context as _;
 use tokio::task::JoinSet;
 
 use crate::clock::monotonic_ns;
-use crate::percentiles::Times;
 use crate::jobs::{Counted, Jobs, Pace};
+use crate::percentiles::Times;
 use crate::server::tree_cpu_us;
 use crate::usage::machine_busy_us;
 
