@@ -81,9 +81,9 @@ const LAYERS: &[(&str, &[&str])] = &[
         "common", "forwarding", "auth", "streams", "long_poll", "services", "console", "rest", "mod.rs", "fuzz",
     ]),
     ("jobtracker", &[
-        "dispatch", "session", "leader", "caller_context", "forward_tickets", "group_status", "log_tail",
-        "progress", "tasktracker_info", "waiters", "node_state", "node", "auth", "alarm", "backup", "metrics",
-        "traces", "background", "config", "startup", "mod.rs",
+        "dispatch", "session_messages", "leader", "caller_context", "forward_tickets", "group_status",
+        "log_tail", "progress", "tasktracker_info", "waiters", "node_state", "node", "auth", "alarm", "backup",
+        "metrics", "traces", "background", "config", "startup", "mod.rs",
     ]),
 ];
 

@@ -13,8 +13,8 @@ mod paths {
     use raftsman::client::{CancelAnswer, UntilDeadline, UpdateAnswer, Via};
     use raftsman::dispatch::{client_notifier, planner};
     use raftsman::domain::Who;
-    use raftsman::jobtracker::introductions;
     use raftsman::jobtracker::leader::lanes;
+    use raftsman::jobtracker::{introductions, session};
     use raftsman::link::{Access, Line, View, identity, mode};
     use raftsman::machine::{
         Command, alarm, audit, codec, command, command_table, extension, guard, level, limits, reply, row,

@@ -12,7 +12,7 @@ use super::services::cluster::log_entry_json as log_export;
 use super::services::job::{listing, logs, service};
 use super::streams::session_messages;
 use crate::domain::{ExecutionId, JobId, RunId, Timestamp};
-use crate::jobtracker::session::FromTracker;
+use crate::jobtracker::session_messages::FromTracker;
 use crate::protocol::pb;
 use crate::protocol::pb::session_request::Message as FromTaskTracker;
 use crate::state_machine::schema::codec;

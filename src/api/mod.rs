@@ -109,7 +109,7 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .layer(from_fn_with_state(tracker.clone(), auth::middleware::authorize))
         .layer(from_fn_with_state(tracker.clone(), services::cluster::init::guard))
         .layer(axum::middleware::map_request(common::request_limits::limit_messages))
-        .layer(from_fn(common::grpc_requests::require_grpc));
+        .layer(from_fn(common::require_grpc::require_grpc));
     let hosts = allowed_hosts(&tracker);
     let call_metrics = CallMetrics::new();
     let over_http = transcoding::routes(call_metrics.instrument(calls.clone(), Transport::Http));

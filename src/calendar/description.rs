@@ -8,10 +8,10 @@ mod chinese;
 
 use std::borrow::Cow;
 
+use super::cron_crates::CronFields;
 use super::expression::Form;
 use super::field::{Dialect, SpecialDay};
 use super::local_pattern::{LocalPattern, Years};
-use super::parsers::CronFields;
 use super::prepared::PreparedCron;
 use crate::domain::{CronSchedule, FieldError, Millis, Timestamp};
 

@@ -7,9 +7,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+use super::cron_crates::CronFields;
 use super::field::{Dialect, Field, Unit};
 use super::local_pattern::LocalPattern;
-use super::parsers::CronFields;
 use crate::domain::limits::{EXPRESSION_BYTES_MAX, SPAN_MS_MAX};
 use crate::domain::{FieldError, Millis};
 

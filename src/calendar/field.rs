@@ -2,7 +2,7 @@
 //!
 //! Names become numbers, a wrapping range (`FRI-MON`, `22-2`) becomes a list, an open step (`5/15`) gets an
 //! end, and a bare `L` weekday becomes Saturday as in Quartz. Every error suggests a fix. The `cron` and
-//! `croner` crates then evaluate the rewritten field (see `parsers`), except for days counted from the end of
+//! `croner` crates then evaluate the rewritten field (see `cron_crates`), except for days counted from the end of
 //! the month (`L-2`), which neither supports.
 
 /// The first year that an expression may list.

@@ -6,7 +6,7 @@
 //! 28 such month shapes, so any day rule is precomputed as 28 masks. A search then tests a whole month with
 //! one mask, and a range can be counted without listing it.
 //!
-//! Parsing is in `field` and `parsers`. Time zones are in `zone` and `prepared`.
+//! Parsing is in `field` and `cron_crates`. Time zones are in `zone` and `prepared`.
 
 use jiff::civil::Date;
 use jiff::tz::Offset;

@@ -4,7 +4,7 @@
 //! gives the same times on every node of one version. The state machine never calls it: the leader computes
 //! the scheduled times and proposes them in a command.
 //!
-//! `expression` splits the text, `field` validates and rewrites each field, and `parsers` passes the result
+//! `expression` splits the text, `field` validates and rewrites each field, and `cron_crates` passes the result
 //! to the `cron` or `croner` crate. `local_pattern` searches the resulting [pattern of local times](wall::Wall),
 //! `zone` finds the offset transitions, and [`PreparedCron`] combines the two into UTC times.
 //!
@@ -14,6 +14,7 @@
 //! Misfires and repeat jobs are handled in `machine`, and the planning horizon in `jobtracker::dispatch::planner`. See
 //! `docs/decisions/cron-dialects.md` for the rationale.
 
+mod cron_crates;
 mod description;
 mod expression;
 mod field;
@@ -21,7 +22,6 @@ mod field;
 pub(crate) mod fuzz;
 mod input;
 mod local_pattern;
-mod parsers;
 mod prepared;
 mod zone;
 

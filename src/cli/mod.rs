@@ -33,16 +33,15 @@ mod health_check;
 mod help;
 mod import;
 mod job;
-mod job_log_level;
 #[cfg(feature = "server")]
 mod jobtracker;
 mod limits;
-mod log;
 mod log_level;
 mod monitor;
 mod node;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod raft_log;
 #[cfg(feature = "server")]
 mod recover;
 #[cfg(test)]
@@ -142,7 +141,7 @@ enum Command {
     Debug(debug::DebugCommand),
     #[command(visible_alias = "alarms")]
     Alarm(alarm::AlarmCommand),
-    Log(log::LogCommand),
+    Log(raft_log::LogCommand),
     Import(import::ImportCommand),
     FailStore(fail_store::FailStoreCommand),
     Tls(tls::TlsCommand),

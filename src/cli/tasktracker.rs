@@ -8,9 +8,9 @@ use clap::{Subcommand, ValueEnum};
 
 use super::common::connect::ConnectOptions;
 use super::common::failure::{CommandResult, Failure};
+use super::common::job_log_level::Level;
 use super::common::logging::{self, LogStyle};
 use super::common::shutdown::register_shutdown_signal;
-use super::job_log_level::Level;
 use super::{GlobalOptions, dispatch_control, node};
 use crate::domain::{FieldError, Millis};
 use crate::net::tls::Mode;

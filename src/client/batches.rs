@@ -8,10 +8,10 @@ use futures_util::future::join_all;
 use prost::Message as _;
 
 use super::ClientError;
-use super::caller::RetryingCaller;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, PendingResult};
-use super::sequences::{Sequences, is_busy, mutate, mutate_unless_busy};
+use super::retry::RetryingCaller;
+use super::session::{Sequences, is_busy, mutate, mutate_unless_busy};
 use crate::protocol::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::batches::BatchSender;
-use super::caller::RetryingCaller;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, replay};
 use super::limiter::Limiter;
-use super::sequences::Sequences;
+use super::retry::RetryingCaller;
+use super::session::Sequences;
 use super::submitter::Submitter;
 use super::{ClientError, FailStoreOptions, Inner, JobClient};
 use crate::connection::{self, Access, ClusterConnection, load_identity};

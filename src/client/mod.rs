@@ -17,7 +17,6 @@
 mod actions;
 mod batches;
 mod builder;
-mod caller;
 mod counters;
 mod error;
 mod fail_store;
@@ -25,7 +24,8 @@ mod handle;
 mod limiter;
 mod listen;
 mod log_tail;
-mod sequences;
+mod retry;
+mod session;
 mod submit;
 mod submitter;
 #[cfg(test)]
@@ -55,20 +55,20 @@ pub use update::{JobUpdate, UpdateResult};
 // Names from earlier releases; see `compat.rs`.
 #[doc(hidden)]
 pub use self::{
-    actions::JobAction as Act, caller::CallChannel as Via, caller::DeadlineInterceptor as UntilDeadline,
-    handle::CancelResult as CancelAnswer, update::UpdateResult as UpdateAnswer,
+    actions::JobAction as Act, handle::CancelResult as CancelAnswer, retry::CallChannel as Via,
+    retry::DeadlineInterceptor as UntilDeadline, update::UpdateResult as UpdateAnswer,
 };
 
 use crate::connection::{ClusterView, MESSAGE_BYTES_MAX};
 use crate::protocol::{Payload, Reason, RpcError, duration, pb};
 use batches::{BatchSender, split_into_batches};
-pub use caller::{CallChannel, DeadlineInterceptor};
-use caller::{RetryingCaller, Route};
 use counters::AtomicCounters;
 use fail_store::FailStoreHandle;
 use limiter::Limiter;
 use pb::job_service_client::JobServiceClient;
-use sequences::{Sequences, mutate};
+pub use retry::{CallChannel, DeadlineInterceptor};
+use retry::{RetryingCaller, Route};
+use session::{Sequences, mutate};
 use submitter::Submitter;
 
 /// The maximum duration of one long poll in [`JobClient::wait`].

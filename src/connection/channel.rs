@@ -6,7 +6,7 @@ use tonic::codegen::StdError;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
-use super::access::Bearer;
+use super::security::Bearer;
 use super::{Address, ConnectConfig};
 use crate::net::tls::Connector;
 use crate::protocol::FRAME_BYTES;

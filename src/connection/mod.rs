@@ -5,14 +5,14 @@
 //! unresponsive one is detected within three seconds of waiting for a response. The `client` and
 //! `tasktracker` modules decide which requests to send and retry.
 
-mod access;
 mod backoff;
 mod channel;
 mod cluster_check;
 mod fail_store;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
-mod roster;
+mod leader_selection;
+mod security;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,20 +25,20 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Code, Status, Streaming};
 
-pub(crate) use access::Token;
-pub use access::{Access, Bearer, parse_tls_mode};
 pub use backoff::Backoff;
 pub use channel::{GrpcChannel, MESSAGE_BYTES_MAX};
 pub use fail_store::{FailStore, FailStoreError, load_identity};
-pub use roster::{Address, Leader};
+pub use leader_selection::{Address, Leader};
+pub(crate) use security::Token;
+pub use security::{Access, Bearer, parse_tls_mode};
 
 use crate::domain::FieldError;
 use crate::net::tls::{ConnectionSecurityError, Dialer};
 use crate::protocol::{Reason, RpcError, pb};
-use access::TokenError;
 use cluster_check::{ClusterCheck, Configured};
+use leader_selection::Roster;
 use pb::leadership_service_client::LeadershipServiceClient;
-use roster::Roster;
+use security::TokenError;
 
 /// The JobTracker address that is used if none is configured.
 const ADDRESS_DEFAULT: &str = "127.0.0.1:5870";

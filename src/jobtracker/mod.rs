@@ -4,7 +4,7 @@
 //! From the bottom up, in the order that `tests/architecture.rs` checks:
 //!
 //! 1. `dispatch`: the pure dispatcher, which also builds without the rest of this folder.
-//! 2. `session` and `leader`: the leader's loop and the messages that it exchanges.
+//! 2. `session_messages` and `leader`: the leader's loop and the messages that it exchanges.
 //! 3. `caller_context`, `forward_tickets`, `group_status`, `log_tail`, `progress`, `tasktracker_info`,
 //!    `waiters` and `node_state`: the state and helpers of a node, which do not depend on its handle.
 //! 4. `node`: the [`JobTracker`] handle.
@@ -31,7 +31,7 @@ pub mod metrics;
 mod node;
 mod node_state;
 pub mod progress;
-pub mod session;
+pub mod session_messages;
 mod startup;
 pub mod tasktracker_info;
 #[cfg(feature = "server")]
@@ -54,10 +54,12 @@ pub use node::{
 #[cfg(feature = "server")]
 pub use node_state::auth::ADMIN_TOKEN_FILE;
 #[cfg(feature = "server")]
-pub use node_state::token::TokenText;
+pub use node_state::token_format::TokenText;
 pub use waiters::JobWatcher;
 
-// The name in earlier releases; see `compat.rs`.
+// The names in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use session_messages as session;
 #[doc(hidden)]
 pub use tasktracker_info as introductions;
 

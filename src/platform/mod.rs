@@ -11,8 +11,7 @@
 #[cfg(target_os = "linux")]
 mod cgroup;
 mod directory_lock;
-mod file_shares;
-mod json;
+mod fd_budget;
 #[cfg(target_os = "linux")]
 mod linux;
 #[cfg(feature = "cli")]
@@ -20,6 +19,7 @@ mod log_filter;
 #[cfg(feature = "cli")]
 mod old_log_targets;
 pub(crate) mod permissions;
+mod process_json;
 mod runtime;
 #[cfg(not(target_os = "linux"))]
 mod unsupported;
@@ -29,7 +29,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub use directory_lock::DirectoryLock;
-pub use file_shares::FileShares;
+pub use fd_budget::FileShares;
 #[cfg(target_os = "linux")]
 use linux as system;
 #[cfg(feature = "cli")]

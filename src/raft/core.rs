@@ -21,7 +21,7 @@ use openraft::storage::{RaftStateMachine, Snapshot};
 use openraft::{ChangeMembers, Raft, ReadPolicy};
 use tokio::sync::watch;
 
-use super::transport::snapshot::{SnapshotReceiver, SnapshotSink};
+use super::transport::snapshot_traits::{SnapshotReceiver, SnapshotSink};
 use crate::storage::{LogId, Node, NodeId, Proposal, SnapshotChunk, SnapshotMeta, Types, Vote};
 
 pub(super) type RaftStopped = Fatal<Types>;

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::transport::{convert, snapshot};
+use super::transport::{convert, snapshot_traits};
 use super::{forward, pb};
 use crate::state_machine::schema::codec;
 use crate::storage::encoding;
@@ -88,8 +88,9 @@ fn snapshot_part(data: &[u8]) {
             assert_eq!(decoded, Ok((vote, meta)), "the header must round-trip");
         }
         Some(part) => {
-            let chunk = snapshot::chunk_in(part.clone()).expect("every part except the header is a chunk");
-            assert_eq!(snapshot::part_out(chunk), part, "the chunk must round-trip");
+            let chunk =
+                snapshot_traits::chunk_in(part.clone()).expect("every part except the header is a chunk");
+            assert_eq!(snapshot_traits::part_out(chunk), part, "the chunk must round-trip");
         }
         None => {}
     }

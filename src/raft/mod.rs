@@ -70,4 +70,4 @@ pub use status::{NodeMetrics, PeerStatus, Role};
 pub(crate) use transport::dial::TlsDial;
 pub use transport::dial::{Dial, DialError, DialFuture, Socket, TcpDial};
 pub use transport::peers::CallError;
-pub use transport::snapshot::{SendableSnapshot, SnapshotReceiver, SnapshotSink};
+pub use transport::snapshot_traits::{SendableSnapshot, SnapshotReceiver, SnapshotSink};

@@ -43,7 +43,7 @@ use super::status::{self, NodeMetrics, PeerStatus};
 use super::transport::dial::Dial;
 use super::transport::network::Network;
 use super::transport::peers::{CallError, ConnectionKind, Peers};
-use super::transport::snapshot::{SendableSnapshot, SnapshotSink};
+use super::transport::snapshot_traits::{SendableSnapshot, SnapshotSink};
 use crate::domain::{Actor, Clock, Timestamp};
 use crate::state_machine::schema::command::RequestKey;
 use crate::state_machine::{Command, LogEntry};

@@ -21,7 +21,7 @@ use super::log::{FlushedIndex, LogError, LogStore};
 use super::salvage::Salvage;
 use super::state::{DurableIndex, StateError, StateStore, load_state};
 use super::types::{LogId, Membership, Node, NodeId, Payload, StoredMembership, Vote, log_id};
-use super::{RocksEngines, StateOptions, StoreError, open_intact, repair};
+use super::{RocksEngines, StateOptions, StoreError, open_intact, startup_repair};
 use crate::domain::Timestamp;
 use crate::state_machine::{BaseError, IdFloor, Inventory, NoIdsLeft, RawRow, StateMachine};
 
@@ -145,7 +145,7 @@ impl StoppedNode {
         let repair = match open_stopped(&data_dir) {
             Ok((log, state)) => return Ok(StoppedNode { state, log, salvage: None, data_dir }),
             Err(error) if error.is_damage() => {
-                data_dir.repair().unwrap_or_else(|| repair::required_repair(&data_dir, &error))
+                data_dir.repair().unwrap_or_else(|| startup_repair::required_repair(&data_dir, &error))
             }
             Err(error) => return Err(error.into()),
         };

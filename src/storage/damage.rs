@@ -1,7 +1,7 @@
 //! Detects damaged files in a data directory. `docs/decisions/disk-damage.md` has the design.
 //!
 //! Startup verifies the log, the state and the snapshot completely. Damage that is found while the node runs
-//! aborts the process, and the next startup handles it. This module only detects damage; `repair` decides how
+//! aborts the process, and the next startup handles it. This module only detects damage; `startup_repair` decides how
 //! to handle it.
 
 use std::fs;

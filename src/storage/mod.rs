@@ -20,8 +20,6 @@ pub mod log;
 pub mod mem;
 mod node_file;
 #[cfg(feature = "server")]
-mod repair;
-#[cfg(feature = "server")]
 mod rocks;
 #[cfg(feature = "server")]
 mod salvage;
@@ -30,6 +28,8 @@ mod seeded_runtime;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulated_disk;
 pub mod snapshot;
+#[cfg(feature = "server")]
+mod startup_repair;
 pub mod state;
 #[cfg(test)]
 #[cfg(feature = "server")]

@@ -9,7 +9,7 @@ use tonic::Status;
 use super::middleware;
 use crate::api::common::handler_support::storage_error;
 use crate::domain::{ExecutionId, Identity, NodeGroup, RunId, Scope};
-use crate::jobtracker::session::ExecutionResult;
+use crate::jobtracker::session_messages::ExecutionResult;
 use crate::jobtracker::{CallerContext, JobTracker};
 use crate::state_machine::StateMachine;
 

@@ -3,7 +3,6 @@
 
 pub(crate) mod call_metrics;
 pub(crate) mod decode_errors;
-pub(crate) mod grpc_requests;
 pub(crate) mod handler_support;
 pub(crate) mod http_errors;
 pub(crate) mod idempotency;
@@ -12,4 +11,5 @@ pub(crate) mod local_operations;
 pub(crate) mod pagination;
 pub(crate) mod readiness;
 pub(crate) mod request_limits;
+pub(crate) mod require_grpc;
 pub(crate) mod stream_errors;

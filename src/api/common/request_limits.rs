@@ -11,8 +11,8 @@ use bytes::BytesMut;
 use futures_util::{StreamExt as _, stream};
 use tonic::Status;
 
-use super::grpc_requests::is_grpc;
 use super::http_errors;
+use super::require_grpc::is_grpc;
 use crate::jobtracker::JobTracker;
 use crate::net::http_guard;
 use crate::net::listener::{ConnectionInfo, UploadGuard, client_address};

@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use tonic::Status;
 
 use crate::api::common::decode_errors;
-use crate::api::common::grpc_requests::is_grpc;
+use crate::api::common::require_grpc::is_grpc;
 use crate::api::console;
 
 const NOT_FOUND_TEXT: &str = "no route matches this path. The HTTP API is at /v1 and is documented at /docs. /livez, \

@@ -31,7 +31,7 @@ use crate::api::streams::feedback_messages::{
 };
 use crate::domain::NodeGroup;
 use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
-use crate::jobtracker::session::ToClient;
+use crate::jobtracker::session_messages::ToClient;
 use crate::jobtracker::{CallerContext, Committed, JobTracker, Subscription};
 use crate::protocol::limits::SESSION_BYTES_MAX;
 use crate::protocol::pb;

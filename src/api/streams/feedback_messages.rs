@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::session_messages::missing_start_number;
 use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup, RunId, Timestamp};
-use crate::jobtracker::session::FromClient;
+use crate::jobtracker::session_messages::FromClient;
 use crate::jobtracker::{CallerContext, Subscription, WINDOW_DEFAULT, WINDOW_MAX};
 use crate::protocol::pb::feedback_selection::Which;
 use crate::protocol::pb::listen_request::Message;

@@ -8,7 +8,7 @@ use crate::domain::{
     limits,
 };
 use crate::jobtracker::SessionTimes;
-use crate::jobtracker::session::{
+use crate::jobtracker::session_messages::{
     ExecutionResult, FromTracker, Hello, LogLines, Sample, SessionRejection, ToTracker,
 };
 use crate::protocol::pb::session_request::Message as Request;

@@ -27,7 +27,7 @@ use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader, weight_of};
 use crate::jobtracker::progress::ProgressReporter;
-use crate::jobtracker::session::{FromTracker, LogLines, OUTBOX_MESSAGES_MAX, ToTracker};
+use crate::jobtracker::session_messages::{FromTracker, LogLines, OUTBOX_MESSAGES_MAX, ToTracker};
 use crate::jobtracker::tasktracker_info::{TaskTrackerInfo, TaskTrackerRegistration};
 use crate::protocol::pb::session_request::Message;
 use crate::protocol::{pb, truncate_utf8};

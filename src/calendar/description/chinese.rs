@@ -4,10 +4,10 @@ use super::{
     TIMES_SPELLED_MAX, YEARS_SPELLED_MAX, bits, collapse_runs, even_step, from_monday, interval_parts,
     plain_values, spelled_times, sunday_zero, zone,
 };
+use crate::calendar::cron_crates::CronFields;
 use crate::calendar::expression::Form;
 use crate::calendar::field::{Dialect, SpecialDay};
 use crate::calendar::local_pattern::{LocalPattern, Years};
-use crate::calendar::parsers::CronFields;
 use crate::calendar::prepared::PreparedCron;
 
 const WEEKDAYS: [&str; 7] = ["星期日", "星期一", "星期二", "星期三", "星期四", "星期五", "星期六"];

@@ -11,6 +11,7 @@ pub(crate) mod fencing_floor;
 pub(crate) mod http_get;
 #[cfg(target_os = "linux")]
 pub(crate) mod init_process;
+pub(crate) mod job_log_level;
 pub(crate) mod json;
 pub(crate) mod logging;
 pub(crate) mod output;

@@ -7,11 +7,11 @@ use prost::Message as _;
 
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::job_log_level::Level;
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Format, Output, Row, Shape, column, print_stderr, wide};
 use super::super::common::pagination::{page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
-use super::super::job_log_level::Level;
 use super::NODE_GROUP_DEFAULT;
 use super::target::job_or_run_id;
 use crate::client::{JobClient, JobRef};

@@ -17,7 +17,7 @@ mod readings;
 mod rules;
 #[cfg(feature = "server")]
 mod targets;
-mod tokens;
+mod token_expiry;
 mod view;
 #[cfg(feature = "server")]
 mod webhook;

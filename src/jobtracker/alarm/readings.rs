@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
-use super::tokens::{self, ExpiringToken};
+use super::token_expiry::{self, ExpiringToken};
 use crate::domain::{Identity, Millis, NodeGroup, RunId, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::state_machine::schema::command::OfflineReason;
@@ -73,7 +73,7 @@ impl ClusterReadings {
         let mut readings = tracker.read_rows(heads, read).await?;
         readings.now = tracker.now();
         readings.time_paused_for = tracker.time_paused_for();
-        readings.tokens = tracker.with_state(tokens::expiring);
+        readings.tokens = tracker.with_state(token_expiry::expiring);
         readings.add_jobtrackers(tracker);
         Ok(readings)
     }

@@ -15,7 +15,7 @@ use crate::domain::{Millis, Principal, Right, Role, Scope, Timestamp, TokenId};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::node::queue_of;
 use crate::jobtracker::node_state::auth::{ADMIN_TOKEN_ID, Credential};
-use crate::jobtracker::node_state::token::TokenText;
+use crate::jobtracker::node_state::token_format::TokenText;
 use crate::state_machine::Command;
 use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::token::SetToken;

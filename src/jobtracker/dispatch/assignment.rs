@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::accepts_kind;
-use super::roster::Roster;
+use super::tasktrackers::Roster;
 use crate::domain::{Kind, NodeGroup, SessionId};
 
 /// The number of ready runs of each kind for which no `Dispatch` has been proposed yet.

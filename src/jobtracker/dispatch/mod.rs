@@ -9,14 +9,14 @@
 mod assignment;
 pub mod client_notifier;
 pub mod planner;
-mod roster;
+mod tasktrackers;
 mod timeouts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 pub use assignment::ReadyCounts;
-pub use roster::{Attachment, Roster};
+pub use tasktrackers::{Attachment, Roster};
 pub use timeouts::{OverdueAction, RunTimeouts};
 
 use crate::domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};

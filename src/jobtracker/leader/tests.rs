@@ -17,7 +17,7 @@ use crate::domain::{
     RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
 };
 use crate::jobtracker::dispatch::DispatchConfig;
-use crate::jobtracker::session::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
+use crate::jobtracker::session_messages::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
 use crate::state_machine::schema::command::{Cancel, JobRef, RaiseLevel, RequestKey, SetLimits, Submit};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::Limits;

@@ -13,7 +13,7 @@ use super::leader_changes::{LEADER_POLL, LeaderChanges};
 use crate::domain::{Actor, JobSpec};
 use crate::jobtracker::leader::admission::messages;
 use crate::jobtracker::leader::admission::queues::{group_of, weight};
-use crate::jobtracker::leader::admission::quotas::QuotaExceeded;
+use crate::jobtracker::leader::admission::rate_limits::QuotaExceeded;
 use crate::jobtracker::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
 use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
 use crate::state_machine::schema::command::RequestKey;

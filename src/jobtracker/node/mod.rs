@@ -27,7 +27,7 @@ use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::forward_tickets::ForwardTickets;
-use super::leader::admission::quotas::Quotas;
+use super::leader::admission::rate_limits::Quotas;
 use super::leader::{LeaderContext, LeaderHandle, SlowEntries};
 use super::log_tail::{LogTail, LogTailError};
 use super::node_state::alarms::Alarms;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::member_secrets::MemberSecrets;
-use super::token::TokenText;
+use super::token_format::TokenText;
 use crate::domain::{Timestamp, TokenId};
 use crate::state_machine::schema::token::SecretHash;
 

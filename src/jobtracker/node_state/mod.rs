@@ -14,4 +14,4 @@ pub(super) mod group_labels;
 #[cfg(feature = "server")]
 pub(super) mod member_secrets;
 #[cfg(feature = "server")]
-pub(super) mod token;
+pub(super) mod token_format;

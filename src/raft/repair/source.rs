@@ -19,7 +19,7 @@ use super::super::node::RaftNode;
 use super::super::pb;
 use super::super::transport::network::Network;
 use super::super::transport::peers::{CallError, ConnectionKind};
-use super::super::transport::snapshot::SendableSnapshot;
+use super::super::transport::snapshot_traits::SendableSnapshot;
 use crate::storage::{NodeId, Types};
 
 /// How often the leader checks for unresponsive members, and for the completion of its snapshot.

@@ -7,4 +7,4 @@ pub(crate) mod network;
 pub(crate) mod peers;
 pub(crate) mod round_trips;
 pub mod server;
-pub(crate) mod snapshot;
+pub(crate) mod snapshot_traits;

@@ -31,7 +31,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::commit_notification;
 use super::convert::{self, MalformedMessage};
 use super::peers::{CallError, ConnectionKind, PeerClient, Peers};
-use super::snapshot::{SendableSnapshot, part_out};
+use super::snapshot_traits::{SendableSnapshot, part_out};
 use crate::raft::error::Member;
 use crate::raft::pb;
 use crate::storage::{Node, NodeId, Types, Vote, blocking};

@@ -24,7 +24,7 @@ use super::convert::{self, MalformedMessage};
 use super::peers::{
     CONNECTION_WINDOW_BYTES, KEEPALIVE, KEEPALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_WINDOW_BYTES,
 };
-use super::snapshot::chunk_in;
+use super::snapshot_traits::chunk_in;
 use crate::net::listener::{self, ConnectionLimiter, TrackedService};
 use crate::net::tls::Port;
 use crate::protocol::FRAME_BYTES;

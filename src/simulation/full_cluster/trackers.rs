@@ -18,7 +18,7 @@ use super::world::{SimEvent, World};
 use crate::domain::{Action, ExecutionId, Millis, Outcome};
 use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::leader::{LeaderHandle, ToLeader, weight_of};
-use crate::jobtracker::session::{
+use crate::jobtracker::session_messages::{
     self, ExecutionResult, FromTracker as Said, LogLines, OUTBOX_MESSAGES_MAX, Outbox, ToTracker as Tells,
 };
 use crate::state_machine::schema::command::{Completion, ReclaimReason};
@@ -402,9 +402,9 @@ impl World {
     }
 }
 
-fn convert_hello(hello: Hello, stream_number: u64) -> session::Hello {
+fn convert_hello(hello: Hello, stream_number: u64) -> session_messages::Hello {
     let Hello { node_group, identity, start, capacity, kinds, running, unacked, draining } = hello;
-    session::Hello {
+    session_messages::Hello {
         node_group,
         identity,
         start,

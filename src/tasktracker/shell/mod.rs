@@ -2,7 +2,7 @@
 //! stdin or the script itself, and the job's metadata is in the environment.
 //!
 //! Each output line becomes a business log line, and stdout is the result. A stopped run ends only after all
-//! its processes have exited, including those that left its process group (see `processes`). The built-in
+//! its processes have exited, including those that left its process group (see `spawn`). The built-in
 //! agent uses supervisors to ensure this even if the agent is killed (see `supervisor`).
 //!
 //! A run that is not stopped ends with its main process. Its background processes are named in the job log
@@ -15,9 +15,9 @@ mod leftovers;
 mod marker;
 mod output;
 mod process_tree;
-mod processes;
 mod run;
 mod script;
+mod spawn;
 #[cfg(target_os = "linux")]
 mod supervisor;
 #[cfg(target_os = "linux")]
@@ -36,9 +36,9 @@ use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
 #[cfg(target_os = "linux")]
 pub(super) use leftovers::stop_leftovers;
 use output::{CapturedOutput, OutputReader, Streams};
-use processes::{LaunchOptions, Processes};
 use run::CommandRun;
 use script::Program;
+use spawn::{LaunchOptions, Processes};
 #[cfg(target_os = "linux")]
 pub(crate) use supervisor::run_supervisor_if_requested;
 #[cfg(target_os = "linux")]

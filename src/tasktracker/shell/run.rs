@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use super::Background;
 use super::output::OutputReader;
 use super::process_tree::describe_processes;
-use super::processes::Processes;
+use super::spawn::Processes;
 use crate::tasktracker::{BizLogger, JobContext};
 
 /// How long the output may stay open after the command has ended.

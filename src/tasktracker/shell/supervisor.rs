@@ -265,8 +265,8 @@ mod tests {
 
     use super::*;
     use crate::tasktracker::shell::output::Streams;
-    use crate::tasktracker::shell::processes::{LaunchOptions, Processes};
     use crate::tasktracker::shell::script::Program;
+    use crate::tasktracker::shell::spawn::{LaunchOptions, Processes};
     use crate::tasktracker::shell::supervisor_pool::SupervisorPool;
 
     /// The entry point when a test starts this binary as a supervisor. It does nothing in a normal test run.

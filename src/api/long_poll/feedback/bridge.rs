@@ -14,7 +14,7 @@ use crate::api::forwarding::leader_location::not_leader;
 use crate::api::streams::feedback_messages::{FeedbackPoll, OUTBOX_MESSAGES_MAX, weight};
 use crate::api::streams::session_stream::HEARTBEATS_MISSED;
 use crate::jobtracker::leader::{AdmissionQueue, LeaderHandle, ToLeader};
-use crate::jobtracker::session::{FromClient, ToClient};
+use crate::jobtracker::session_messages::{FromClient, ToClient};
 use crate::jobtracker::{CallerContext, JobTracker, Subscription};
 use crate::protocol::{Reason, RpcError, pb};
 use crate::state_machine::schema::row::{FeedbackRow, FeedbackState};

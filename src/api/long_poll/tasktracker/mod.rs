@@ -24,7 +24,7 @@ use crate::api::streams::session_messages::from_tracker;
 use crate::domain::{ExecutionId, FieldError, Identity, NodeGroup};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
-use crate::jobtracker::session::FromTracker;
+use crate::jobtracker::session_messages::FromTracker;
 use crate::protocol::pb::session_request::Message;
 use crate::protocol::{Reason, RpcError, pb};
 

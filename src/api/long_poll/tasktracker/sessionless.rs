@@ -12,7 +12,7 @@ use crate::api::common::handler_support::{invalid_argument, mismatch_status, pro
 use crate::api::streams::session_messages::{from_tracker, result_ack};
 use crate::domain::ExecutionId;
 use crate::jobtracker::JobTracker;
-use crate::jobtracker::session::{ExecutionResult, FromTracker, LogLines};
+use crate::jobtracker::session_messages::{ExecutionResult, FromTracker, LogLines};
 use crate::protocol::pb;
 use crate::protocol::pb::session_request::Message;
 use crate::state_machine::schema::command::{BizLog, Complete, Completion, ExecutionLines, Return};

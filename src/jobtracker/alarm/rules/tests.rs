@@ -250,7 +250,7 @@ fn feedback_backlog_raises_before_feedback_is_dropped() {
 #[test]
 fn a_token_raises_an_alarm_from_a_week_before_it_expires_until_a_day_after() {
     use crate::domain::TokenId;
-    use crate::jobtracker::alarm::tokens::ExpiringToken;
+    use crate::jobtracker::alarm::token_expiry::ExpiringToken;
 
     let day = |days: u64| Timestamp::from_millis(days * 86_400_000);
     let text = |today: u64| {

@@ -1,5 +1,5 @@
 //! The error messages for a full admission queue and for low disk space. Those for the rate limits and the
-//! limit on waiting runs are in `quotas`.
+//! limit on waiting runs are in `rate_limits`.
 
 use std::time::Duration;
 

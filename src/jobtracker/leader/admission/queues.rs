@@ -7,11 +7,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::backlog_pacing::SubmitThrottle;
 use super::controller::AdmissionQueue;
 use super::fair_queue::FairQueue;
-use super::submit_throttle::SubmitThrottle;
 use crate::domain::{JobSpec, NodeGroup};
-use crate::jobtracker::session::{ExecutionResult, FromTracker};
+use crate::jobtracker::session_messages::{ExecutionResult, FromTracker};
 use crate::state_machine::Command;
 use crate::state_machine::schema::codec::encoded_len;
 

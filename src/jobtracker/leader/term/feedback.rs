@@ -15,7 +15,7 @@ use super::proposal::Origin;
 use crate::domain::{NodeGroup, RunId, Scope, Timestamp};
 use crate::jobtracker::dispatch::client_notifier::{ClientNotifier, Subscription};
 use crate::jobtracker::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
-use crate::jobtracker::session::{ClientOutbox, FromClient, ToClient};
+use crate::jobtracker::session_messages::{ClientOutbox, FromClient, ToClient};
 use crate::state_machine::schema::command::{AckFeedback, FeedbackFailed, FeedbackFailure};
 use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
 use crate::state_machine::schema::row::FeedbackRow;

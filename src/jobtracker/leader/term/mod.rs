@@ -27,7 +27,7 @@ use crate::fault_injection::failpoint::failpoint;
 use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::dispatch::planner::UnplannedJob;
 use crate::jobtracker::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts};
-use crate::jobtracker::session::{SessionRejection, ToTracker};
+use crate::jobtracker::session_messages::{SessionRejection, ToTracker};
 use crate::state_machine::schema::command::{OfflineReason, Plan, Reclaim, ReclaimReason};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::PLAN_JOBS_MAX;

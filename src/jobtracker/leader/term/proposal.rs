@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
 use crate::jobtracker::dispatch::client_notifier::Subscription;
 use crate::jobtracker::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
-use crate::jobtracker::session::{ClientOutbox, FromClient, FromTracker, Hello, Outbox};
+use crate::jobtracker::session_messages::{ClientOutbox, FromClient, FromTracker, Hello, Outbox};
 use crate::state_machine::schema::command::{JobPlan, OfflineReason, Purge};
 use crate::state_machine::{Applied, Command, LogEntry, Reply};
 

@@ -16,7 +16,7 @@ use crate::fault_injection::failpoint::failpoint;
 use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::dispatch::{Attachment, Event};
 use crate::jobtracker::leader::admission::controller::{AdmissionPermit, AdmissionQueue};
-use crate::jobtracker::session::{
+use crate::jobtracker::session_messages::{
     ExecutionResult, FromTracker, Hello, LogLines, Outbox, Sample, SessionRejection, ToTracker,
 };
 use crate::state_machine::schema::command::{

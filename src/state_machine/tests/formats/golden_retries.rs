@@ -64,5 +64,5 @@ fn the_first_sample_of_each_shape_has_its_released_bytes() {
         bytes.iter().for_each(|byte| write!(text, "{byte:02x}").unwrap());
         text += "\n";
     }
-    expect_file!["../../testdata/golden_reruns.txt"].assert_eq(&text);
+    expect_file!["../../testdata/golden_retries.txt"].assert_eq(&text);
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tonic::{Response, Status};
 
 use super::ClientError;
-use super::caller::{CallChannel, RetryingCaller, Route};
+use super::retry::{CallChannel, RetryingCaller, Route};
 use crate::connection::Backoff;
 use crate::domain::Identity;
 use crate::protocol::{Reason, pb};

@@ -6,7 +6,7 @@ use crate::domain::BizLogLevel;
 use crate::protocol::pb;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Level {
+pub(crate) enum Level {
     Debug,
     Info,
     #[value(alias = "warning")]
