@@ -137,7 +137,7 @@ pub(crate) fn affects_all_kinds(service: &str, method: &str) -> bool {
     service == "NodeService" && requirement_of(service, method) != Requirement::Right(Right::See)
 }
 
-/// Whether the call checks each job when it reaches it: commands through `state_machine::apply::scope_guard`, other calls by
+/// Whether the call checks each job when it reaches it: commands through `state_machine::apply::common::scope_guard`, other calls by
 /// filtering. For these calls, a job that no longer exists must not fail the whole call or its retry.
 pub(crate) fn checks_each_job(service: &str, method: &str) -> bool {
     matches!(

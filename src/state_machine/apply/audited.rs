@@ -1,6 +1,6 @@
 //! Applies the wrapped command unchanged, then writes an audit record with the caller's identity.
 
-use super::audit_records::PendingAudit;
+use super::common::audit_records::PendingAudit;
 use crate::state_machine::schema::command::Audited;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::tables::base_store::BaseError;

@@ -2,7 +2,7 @@
 //! deduplication.
 
 use crate::domain::ClientId;
-use crate::state_machine::apply::idempotency;
+use crate::state_machine::apply::common::idempotency;
 use crate::state_machine::schema::command::ClientOpen;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::ClientRow;

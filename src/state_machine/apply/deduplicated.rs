@@ -1,7 +1,7 @@
 //! Deduplicates a command that has no request key of its own. As for a submit, the request id is stored with
 //! the first response.
 
-use super::idempotency;
+use super::common::idempotency;
 use crate::state_machine::schema::command::{Deduplicated, RequestKey};
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::StoredReply;

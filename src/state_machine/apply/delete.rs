@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use crate::domain::{JobId, RunId};
-use crate::state_machine::apply::{cancel, idempotency, job_lookup};
+use crate::state_machine::apply::cancel;
+use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::end;
 use crate::state_machine::schema::command::JobOperation;
 use crate::state_machine::schema::effect::Effect;

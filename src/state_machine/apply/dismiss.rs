@@ -2,7 +2,7 @@
 
 use crate::domain::RunId;
 use crate::state_machine::Resolution;
-use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::dead_queue;
 use crate::state_machine::schema::command::{Dismiss, RunRef};
 use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply};

@@ -1,14 +1,14 @@
 //! Routes each command to the module that is named after it.
 //!
-//! `audit_records`, `idempotency`, `job_lookup` and `scope_guard` are not commands; several commands share them.
+//! `common` is not a command; it holds the code that several commands share.
 
 mod ack_feedback;
 mod alarms_notified;
-mod audit_records;
 mod audited;
 mod biz_log;
 mod cancel;
 mod client_open;
+mod common;
 mod complete;
 mod deduplicated;
 mod delete;
@@ -20,8 +20,6 @@ mod feedback_drop;
 mod feedback_failed;
 mod feedback_retry;
 mod guarded;
-mod idempotency;
-mod job_lookup;
 mod pause_queue;
 mod plan;
 mod raise_level;
@@ -30,7 +28,6 @@ mod resume;
 mod resume_queue;
 mod retry;
 mod return_;
-mod scope_guard;
 mod set_alarms;
 mod set_limits;
 mod set_slots;

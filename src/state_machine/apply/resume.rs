@@ -3,7 +3,7 @@
 //! counted here; for a cron job the leader's next plan reports them.
 
 use crate::domain::{JobId, JobSpec};
-use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::is_active;
 use crate::state_machine::lifecycle::{end, occurrences, suspension};
 use crate::state_machine::schema::command::JobOperation;

@@ -6,7 +6,7 @@
 
 use crate::domain::{JobId, RunId};
 use crate::state_machine::Resolution;
-use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::is_active;
 use crate::state_machine::lifecycle::{manual_retry, manual_run};
 use crate::state_machine::schema::command::{Retry, RetryTarget};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::domain::{JobId, JobSpec, OnConflict};
 use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::apply::{audit_records, idempotency};
+use crate::state_machine::apply::common::{audit_records, idempotency};
 use crate::state_machine::lifecycle::end::{self, RunEnd};
 use crate::state_machine::lifecycle::{active, occurrences, revision, start};
 use crate::state_machine::schema::command::Submit;

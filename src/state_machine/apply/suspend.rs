@@ -7,7 +7,7 @@
 
 use crate::domain::JobId;
 use crate::fault_injection::planted::{self, Bug};
-use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::is_active;
 use crate::state_machine::lifecycle::{occurrences, suspension};
 use crate::state_machine::schema::command::JobOperation;

@@ -1,7 +1,7 @@
 //! Stops the execution of one run. The TaskTracker asks the user code to stop, waits for a grace period, and
 //! then kills it. The run gets no further attempt. Later occurrences of the job are not affected.
 
-use crate::state_machine::apply::idempotency;
+use crate::state_machine::apply::common::idempotency;
 use crate::state_machine::schema::command::Terminate;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::reply::{Rejection, Reply};

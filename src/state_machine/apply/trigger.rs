@@ -4,7 +4,7 @@
 //! a manual retry. An active one-shot job has only one run, so that run is made ready now.
 
 use crate::domain::{JobId, RunId};
-use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::{manual_retry, manual_run};
 use crate::state_machine::schema::command::JobOperation;
 use crate::state_machine::schema::effect::Effect;

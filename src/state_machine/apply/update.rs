@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::domain::{
     JobId, JobPatch, JobSpec, JobType, PatchError, RepeatSchedule, RunId, Schedule, TaskId, Timestamp,
 };
-use crate::state_machine::apply::{idempotency, job_lookup};
+use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::{self, is_active};
 use crate::state_machine::lifecycle::{end, occurrences, revision, start, suspension};
 use crate::state_machine::schema::command::Update;

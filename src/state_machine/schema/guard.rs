@@ -1,4 +1,4 @@
-//! The scope that a `Guarded` command carries. `apply::scope_guard` checks commands against it.
+//! The scope that a `Guarded` command carries. `apply::common::scope_guard` checks commands against it.
 
 use serde::{Deserialize, Serialize};
 

@@ -49,7 +49,7 @@ impl Rows<'_> {
 }
 
 /// Replays the response to a duplicate request. Executes a new request and stores its response.
-pub(super) fn deduplicate(
+pub(in crate::state_machine::apply) fn deduplicate(
     change: &mut Change<'_>,
     request: &RequestKey,
     execute: impl FnOnce(&mut Change<'_>) -> Result<StoredReply, BaseError>,
@@ -116,7 +116,7 @@ fn slide_window(change: &mut Change<'_>, client: ClientId, from: u64, to: u64) -
     (first..last).try_for_each(|sequence| change.delete(Key::SessionReply(client, sequence)))
 }
 
-pub(super) fn round_to_minute(at: Timestamp) -> Timestamp {
+pub(in crate::state_machine::apply) fn round_to_minute(at: Timestamp) -> Timestamp {
     Timestamp::from_millis(at.as_millis() / LAST_USED_STEP.get() * LAST_USED_STEP.get())
 }
 

@@ -15,13 +15,16 @@ use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
 /// The state that an audit record needs. It is captured before the operation, which may delete or change it.
-pub(super) struct PendingAudit {
+pub(in crate::state_machine::apply) struct PendingAudit {
     job: Option<AuditedJob>,
     limits: Limits,
 }
 
 impl PendingAudit {
-    pub(super) fn capture(change: &Change<'_>, command: &Command) -> Result<PendingAudit, BaseError> {
+    pub(in crate::state_machine::apply) fn capture(
+        change: &Change<'_>,
+        command: &Command,
+    ) -> Result<PendingAudit, BaseError> {
         let id = match command.innermost() {
             Command::Cancel(cancel) => resolve_job(change, &cancel.job)?,
             Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
@@ -49,7 +52,13 @@ impl PendingAudit {
     }
 
     /// Writes an audit record if the operation changed anything.
-    pub(super) fn write(self, change: &mut Change<'_>, actor: &Actor, command: &Command, reply: &Reply) {
+    pub(in crate::state_machine::apply) fn write(
+        self,
+        change: &mut Change<'_>,
+        actor: &Actor,
+        command: &Command,
+        reply: &Reply,
+    ) {
         let command = command.innermost();
         let Some(event) = self.event(change, command, reply) else { return };
         let (signed_by, reason) = signer_and_reason(command);
@@ -136,7 +145,7 @@ impl PendingAudit {
 }
 
 /// Records that a submit replaced a job, which now has this revision.
-pub(super) fn write_replacement(
+pub(in crate::state_machine::apply) fn write_replacement(
     change: &mut Change<'_>,
     actor: &Actor,
     (id, spec): (JobId, &JobSpec),

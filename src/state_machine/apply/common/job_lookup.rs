@@ -11,10 +11,13 @@ use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
 /// The target job, or the response that explains why the command cannot be applied.
-pub(super) type JobLookup = Result<(JobId, Arc<JobRow>), StoredReply>;
+pub(in crate::state_machine::apply) type JobLookup = Result<(JobId, Arc<JobRow>), StoredReply>;
 
 /// Resolves a job reference. A task key resolves to the job that holds it or held it last.
-pub(super) fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {
+pub(in crate::state_machine::apply) fn find(
+    change: &Change<'_>,
+    job: &JobRef,
+) -> Result<Option<JobId>, BaseError> {
     match job {
         JobRef::Id(job) => Ok(Some(*job)),
         JobRef::Key(group, task) => change.task_key(group, task),
@@ -22,7 +25,7 @@ pub(super) fn find(change: &Change<'_>, job: &JobRef) -> Result<Option<JobId>, B
 }
 
 /// Returns the last dead run of a job. The command must not have written anything yet.
-pub(super) fn last_dead_run(
+pub(in crate::state_machine::apply) fn last_dead_run(
     change: &Change<'_>,
     job: &JobRef,
 ) -> Result<Result<RunId, Rejection>, BaseError> {
@@ -34,7 +37,7 @@ pub(super) fn last_dead_run(
 }
 
 /// Returns the command's target job if it exists and has the expected revision.
-pub(super) fn find_with_revision(
+pub(in crate::state_machine::apply) fn find_with_revision(
     change: &Change<'_>,
     command: &JobOperation,
 ) -> Result<JobLookup, BaseError> {
@@ -48,7 +51,10 @@ pub(super) fn find_with_revision(
 }
 
 /// Whether the job was cancelled but still has an executing run.
-pub(super) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Result<bool, BaseError> {
+pub(in crate::state_machine::apply) fn is_being_cancelled(
+    change: &Change<'_>,
+    id: JobId,
+) -> Result<bool, BaseError> {
     if let Some(row) = change.periodic(id)? {
         return Ok(matches!(row.recurrence, Recurrence::Stopped { restart: false }));
     }
@@ -56,7 +62,10 @@ pub(super) fn is_being_cancelled(change: &Change<'_>, id: JobId) -> Result<bool,
 }
 
 /// Returns the final state of the job's last run.
-pub(super) fn last_final_state(change: &Change<'_>, job: JobId) -> Result<FinalState, BaseError> {
+pub(in crate::state_machine::apply) fn last_final_state(
+    change: &Change<'_>,
+    job: JobId,
+) -> Result<FinalState, BaseError> {
     let number = change.job(job)?.map_or(0, |row| row.next_number.saturating_sub(1));
     let last = first_final_state_from(change, RunId { job, number })?;
     // Runs are purged in the order in which they ended. If runs overlapped, an earlier run can therefore

@@ -1,0 +1,6 @@
+//! Code that several commands share: audit records, idempotency, job lookups and the scope check.
+
+pub(super) mod audit_records;
+pub(super) mod idempotency;
+pub(super) mod job_lookup;
+mod scope_guard;
