@@ -3,13 +3,21 @@
 mod bulk;
 mod bulk_preview;
 mod bulk_targets;
-mod cancel_retry;
+mod cancel;
+mod common_flags;
+mod delete;
+mod dismiss;
 mod logs;
-mod manage;
+mod outcome;
+mod resume;
+mod retry;
 mod run_counts;
 mod show;
 mod submit;
+mod suspend;
 mod target;
+mod terminate;
+mod trigger;
 mod update;
 mod wait;
 
@@ -39,14 +47,14 @@ enum Subcommands {
     Runs(show::Runs),
     Wait(wait::Wait),
     Update(Box<update::Update>),
-    Cancel(cancel_retry::Cancel),
-    Terminate(cancel_retry::Terminate),
-    Retry(cancel_retry::Retry),
-    Dismiss(cancel_retry::Dismiss),
-    Suspend(manage::Suspend),
-    Resume(manage::Resume),
-    Trigger(manage::Trigger),
-    Delete(manage::Delete),
+    Cancel(cancel::Cancel),
+    Terminate(terminate::Terminate),
+    Retry(retry::Retry),
+    Dismiss(dismiss::Dismiss),
+    Suspend(suspend::Suspend),
+    Resume(resume::Resume),
+    Trigger(trigger::Trigger),
+    Delete(delete::Delete),
     Bulk(Box<bulk::Bulk>),
     Logs(logs::Logs),
 }

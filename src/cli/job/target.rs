@@ -91,6 +91,19 @@ pub(super) fn job_or_run_id(text: &str) -> Result<String, String> {
     Err("expected an id such as 42.0; to select a job by its task id, use --task-id and -g".into())
 }
 
+/// Converts a [`Target`] to the `target` field of a request. The caller imports `JobRef` and `pb`.
+macro_rules! target {
+    ($of:ident, $target:expr) => {
+        Some(match $target.job_ref() {
+            JobRef::Id(id) => pb::$of::Target::JobId(id),
+            JobRef::Task { node_group, task_id } => {
+                pb::$of::Target::Task(pb::TaskKey { node_group, task_id })
+            }
+        })
+    };
+}
+pub(super) use target;
+
 #[cfg(test)]
 mod tests {
     use clap::Parser;

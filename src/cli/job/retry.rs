@@ -1,0 +1,76 @@
+//! `raftsman job retry`. It prints the exact outcome and maps it to an exit code.
+
+use super::super::GlobalOptions;
+use super::super::common::connect::{jobs, new_idempotency};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::{enum_name, run_state};
+use super::outcome::print;
+use super::target::RunTarget;
+use crate::protocol::pb;
+
+/// Retry a finished run as a new run of the same job
+///
+/// The new run keeps the original scheduled time. Given a job id, the job's last dead run is
+/// retried, unless it has already been retried or dismissed.
+///
+/// Example:
+///   raftsman job list --state dead -o id | xargs -rn1 raftsman job retry
+#[derive(Debug, clap::Args)]
+#[command(verbatim_doc_comment)]
+pub(super) struct Retry {
+    #[command(flatten)]
+    target: RunTarget,
+    /// Reason to record in the job log
+    #[arg(long, default_value = "", hide_default_value = true)]
+    reason: String,
+}
+
+impl Retry {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let client = global.connect.client().await?;
+        let id = self.target.id(&client).await?;
+        let mut request = pb::RetryRequest {
+            reason: self.reason,
+            idempotency: new_idempotency(),
+            ..pb::RetryRequest::default()
+        };
+        if id.contains('/') {
+            request.run_id.clone_from(&id);
+        } else {
+            request.last_dead_of = Some(pb::retry_request::LastDeadOf::JobId(id.clone()));
+        }
+        let response = client.call(request, async |via, request| jobs(via).retry(request).await).await?;
+        let (outcome, state) = (response.outcome(), run_state(response.state()));
+        let run = if response.run_id.is_empty() { &id } else { &response.run_id };
+        print(global, &response, run, enum_name(outcome.as_str_name(), "RETRY_OUTCOME_"), state)?;
+        retry_result(outcome, &id)
+    }
+}
+
+fn retry_result(outcome: pb::RetryOutcome, id: &str) -> CommandResult {
+    match outcome {
+        pb::RetryOutcome::Accepted => Ok(()),
+        pb::RetryOutcome::NotDead if id.contains('/') => {
+            Err(Failure::Conflict(format!("run {id} or its job has not finished; nothing changed")))
+        }
+        pb::RetryOutcome::NotDead => Err(Failure::Conflict(format!(
+            "job {id} has no dead run, or its last one was already retried or dismissed; `raftsman job trigger {id}` runs it now"
+        ))),
+        pb::RetryOutcome::NotFound | pb::RetryOutcome::Unspecified => {
+            Err(Failure::NotFound(format!("{id} was not found; see `raftsman job runs`")))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::outcome::code;
+    use super::*;
+
+    #[test]
+    fn each_outcome_has_its_exit_code() {
+        use pb::RetryOutcome;
+        let retries = [RetryOutcome::Accepted, RetryOutcome::NotDead, RetryOutcome::NotFound];
+        assert_eq!(retries.map(|outcome| code(retry_result(outcome, "42.0/3"))), [0, 6, 3]);
+    }
+}

@@ -1,0 +1,76 @@
+//! `raftsman job suspend`. It prints the exact outcome and maps it to an exit code.
+
+use super::super::GlobalOptions;
+use super::super::common::connect::{jobs, new_idempotency};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::{enum_name, job_state, to_json};
+use super::common_flags::CommonFlags;
+use super::outcome::{OutcomeRow, job_not_found};
+use super::target::{Target, target};
+use crate::client::JobRef;
+use crate::protocol::pb;
+
+/// Suspend a job until it is resumed
+///
+/// Running executions finish, but nothing new is dispatched. A one-time job keeps its pending
+/// run; a cron or repeat job creates no runs. Submitting the job again does not resume it.
+/// Exits 6 if the job has finished or was cancelled, or 3 if it does not exist.
+///
+/// Examples:
+///   raftsman job suspend 42.0 --reason 'database migration'
+///   raftsman job suspend --task-id nightly -g reports
+#[derive(Debug, clap::Args)]
+#[command(verbatim_doc_comment)]
+pub(super) struct Suspend {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    flags: CommonFlags,
+}
+
+impl Suspend {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let client = global.connect.client().await?;
+        let CommonFlags { expected_revision, reason } = self.flags;
+        let target = target!(suspend_request, self.target);
+        let request =
+            pb::SuspendRequest { target, expected_revision, reason, idempotency: new_idempotency() };
+        let response = client.call(request, async |via, request| jobs(via).suspend(request).await).await?;
+        let (outcome, final_state) = (response.outcome(), job_state(response.finished_as()));
+        if outcome != pb::SuspendOutcome::NotFound {
+            let outcome = enum_name(outcome.as_str_name(), "SUSPEND_OUTCOME_");
+            let detail = ("state", final_state.to_owned());
+            OutcomeRow { job_id: response.job_id.clone(), outcome, detail, json: to_json(&response) }
+                .print(global)?;
+        }
+        suspend_result(outcome, &response.job_id, final_state)
+    }
+}
+
+fn suspend_result(outcome: pb::SuspendOutcome, job_id: &str, final_state: &str) -> CommandResult {
+    use pb::SuspendOutcome::{
+        AlreadyFinished, AlreadySuspended, CancelRequested, Ended, NotFound, Suspended, Unspecified,
+    };
+    match outcome {
+        Suspended | AlreadySuspended | Ended => Ok(()),
+        CancelRequested => Err(Failure::Conflict(format!("job {job_id} was cancelled; nothing changed"))),
+        AlreadyFinished => {
+            Err(Failure::Conflict(format!("job {job_id} already finished as {final_state}; nothing changed")))
+        }
+        NotFound | Unspecified => job_not_found(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::outcome::code;
+    use super::*;
+
+    #[test]
+    fn each_outcome_has_its_exit_code() {
+        let suspends = (1..=6).map(|n| pb::SuspendOutcome::try_from(n).expect("an outcome"));
+        let suspends: Vec<u8> =
+            suspends.map(|outcome| code(suspend_result(outcome, "42.0", "DEAD"))).collect();
+        assert_eq!(suspends, [0, 0, 0, 6, 6, 3]);
+    }
+}
