@@ -1,6 +1,6 @@
-// Language selection and translation. The messages are in `words/`.
+// Language selection and translation. The messages are in `locales/`.
 import { signal } from '@preact/signals'
-import en from '../words/en.js'
+import en from '../locales/en.js'
 
 /** @typedef {keyof typeof en} MessageKey */
 /** @typedef {{field: string, description: string}} Violation */
@@ -10,7 +10,7 @@ export const LANGUAGES = { en: 'English', 'zh-CN': '简体中文' }
 
 /**
  * The active language. `server` translates the English texts that the API returns.
- * @type {import('@preact/signals').Signal<{language: keyof typeof LANGUAGES, messages: Record<MessageKey, string>, server?: typeof import('../words/zh-said.js')}>}
+ * @type {import('@preact/signals').Signal<{language: keyof typeof LANGUAGES, messages: Record<MessageKey, string>, server?: typeof import('../locales/zh-server-messages.js')}>}
  */
 const locale = signal({ language: 'en', messages: en })
 
@@ -18,7 +18,7 @@ const locale = signal({ language: 'en', messages: en })
 export async function setLanguage(language, save = true) {
   if (save) localStorage.setItem(LANGUAGE_KEY, language)
   const chinese = language.startsWith('zh')
-  const [zh, server] = chinese ? await Promise.all([import('../words/zh.js'), import('../words/zh-said.js')]) : []
+  const [zh, server] = chinese ? await Promise.all([import('../locales/zh.js'), import('../locales/zh-server-messages.js')]) : []
   locale.value = { language: chinese ? 'zh-CN' : 'en', messages: zh?.default ?? en, server }
   document.documentElement.lang = locale.value.language
 }

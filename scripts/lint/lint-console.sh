@@ -30,12 +30,12 @@ cat > "$TOOLS/tsconfig.json" << END
     "types": [], "skipLibCheck": true,
     "paths": { $(types preact), $(types preact/hooks), $(types @preact/signals), $(types htm) }
   },
-  "include": ["$PWD/console/app", "$PWD/console/pages", "$PWD/console/components", "$PWD/console/words"]
+  "include": ["$PWD/console/app", "$PWD/console/pages", "$PWD/console/components", "$PWD/console/locales"]
 }
 END
 "$TOOLS/node_modules/.bin/tsc" -p "$TOOLS/tsconfig.json"
 echo "console types: ok"
 
 echo '{ "formatter": { "enabled": false }, "assist": { "enabled": false } }' > "$TOOLS/biome.json"
-"$TOOLS/node_modules/.bin/biome" lint --error-on-warnings --config-path="$TOOLS" console/{app,components,pages,words}
+"$TOOLS/node_modules/.bin/biome" lint --error-on-warnings --config-path="$TOOLS" console/{app,components,pages,locales}
 echo "console lint: ok"

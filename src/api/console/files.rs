@@ -39,12 +39,12 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/job-counts.js" "components/job-draft.js" "components/job-export.js" "components/log-tail.js"
     "components/login.js" "components/notifications.js" "components/permissions.js"
     "components/run-timeline.js" "components/schedule.js"
+    "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
     "pages/job-detail.js" "pages/job-form.js" "pages/jobs.js" "pages/logs.js" "pages/monitoring.js"
     "pages/node-groups.js" "pages/overview.js" "pages/tasktrackers.js"
     "vendor/README.md" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js" "vendor/signals-core.js"
     "vendor/signals.js"
-    "words/en.js" "words/zh-said.js" "words/zh.js"
 };
 
 /// One file, ready to be served.

@@ -371,7 +371,8 @@ mod tests {
     use crate::state_machine::schema::limits::FIELDS;
 
     /// The console's Chinese translations of the English texts that the API returns.
-    const CHINESE: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/words/zh-said.js"));
+    const CHINESE: &str =
+        include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/console/locales/zh-server-messages.js"));
 
     #[test]
     fn named_values_have_chinese_translations() {
