@@ -188,16 +188,16 @@ fuzz-http: build ## fuzz the HTTP API from its OpenAPI document; 3 min (SECONDS=
 
 bench: setup ## run the standard benchmarks
 	$(BENCH) --no-default-features --features machine --bench apply
-	$(ROCKS) $(BENCH) --features server --bench parts
+	$(ROCKS) $(BENCH) --features server --bench components
 	$(END_TO_END)
 	$(ROCKS) $(BENCH) --features server --bench failover
-	$(BENCH) --bench floor
+	$(BENCH) --bench lower_bound
 
 bench-e2e: setup ## measure end-to-end throughput, latency and CPU time per job (ARGS="--seconds 10")
 	$(END_TO_END) $(ARGS)
 
 bench-aged: setup ## measure sustained throughput and latency during retention cleanup; 5 min (ARGS="--rounds 60 --percent 100")
-	$(ROCKS) $(BENCH) --features server --bench aged -- $(ARGS)
+	$(ROCKS) $(BENCH) --features server --bench steady_state -- $(ARGS)
 
 bench-failover: setup ## measure the downtime after 50 killed, 20 frozen and 50 stopped leaders (ARGS=)
 	$(ROCKS) $(BENCH) --features server --bench failover -- $(ARGS)
@@ -212,7 +212,7 @@ bench-peers: setup ## run the same workload on RabbitMQ, NATS, etcd, PostgreSQL 
 bench-long: setup ## run millions of jobs, 10,000 TaskTrackers, and 30 min with a leader killed every minute
 	$(ROCKS) $(BENCH) --features server --bench scale
 	$(ROCKS) $(BENCH) --features server --bench sessions
-	$(ROCKS) $(BENCH) --features server --bench steady
+	$(ROCKS) $(BENCH) --features server --bench soak
 
 # Internal targets, which `make help` does not list.
 

@@ -1,4 +1,4 @@
-//! Runs Raftsman's own benchmarks (`end_to_end`, `calls` and `floor`) as child processes and parses their
+//! Runs Raftsman's own benchmarks (`end_to_end`, `single_submits` and `lower_bound`) as child processes and parses their
 //! JSON output.
 
 use std::path::Path;
@@ -49,8 +49,8 @@ is acknowledged submits"
     pub(crate) fn build(self) -> anyhow::Result<String> {
         let name = match self {
             Own::EndToEnd => "end_to_end",
-            Own::Calls => "calls",
-            Own::Floor => "floor",
+            Own::Calls => "single_submits",
+            Own::Floor => "lower_bound",
         };
         let mut script = Command::new(root().join("scripts/build/dist.sh"));
         script.args(["bench", name]).stderr(Stdio::inherit());

@@ -109,7 +109,7 @@ async fn bench() -> anyhow::Result<()> {
         "{{{},\"minutes\":{minutes},\"leaders_killed\":{minutes},\"acknowledged\":{},\
          \"lost\":{},\"doubled\":{unexplained},\"instants\":{},\"instants_missed\":{},\"instants_doubled\":{},\
          \"series\":{}}}",
-        harness::title("steady"),
+        harness::title("soak"),
         judged.acknowledged,
         judged.lost.len(),
         instants.ran,

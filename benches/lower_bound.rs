@@ -322,7 +322,7 @@ fn bench() -> anyhow::Result<()> {
     let dir = tempfile::Builder::new().prefix("raftsman-floor").tempdir()?;
     let mut floor = Floor::set(dir.path())?;
     let (seconds, window) = (option("--seconds", SECONDS)?, option("--window", WINDOW)?);
-    let mut json = vec!["\"bench\":\"floor\"".to_owned()];
+    let mut json = vec!["\"bench\":\"lower_bound\"".to_owned()];
     if !std::env::args().any(|arg| arg == "peak") {
         json.push(unloaded(&mut floor)?);
     }

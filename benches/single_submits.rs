@@ -51,7 +51,7 @@ async fn bench() -> anyhow::Result<()> {
     println!(
         "{{{},\"jobs\":{jobs},\"jobs_per_second\":{rate:.0},\"cpu_us_a_job\":{cpu:.1},\
          \"others_cores\":{others:.2},\"lost\":0,\"doubled\":0}}",
-        harness::title("calls")
+        harness::title("single_submits")
     );
     Ok(())
 }

@@ -52,7 +52,7 @@ async fn bench() -> anyhow::Result<()> {
     // Two builds are compared under the same load.
     let peak = harness::option("--peak", new.jobs_per_s)?;
     stage.pass(&load, GROUP, kept * 5 / 4).await?;
-    let mut json = vec![harness::title("aged"), format!("\"jobs_per_second\":{:.0}", new.jobs_per_s)];
+    let mut json = vec![harness::title("steady_state"), format!("\"jobs_per_second\":{:.0}", new.jobs_per_s)];
     for percent in percents {
         let rate = (percent != 100).then(|| peak * f64::from(percent) / 100.0);
         let (mut jobs_per_s, mut p50, mut p99) = (0.0, 0.0_f64, 0.0_f64);
