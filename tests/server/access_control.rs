@@ -17,9 +17,9 @@ use raftsman::protocol::pb::task_tracker_service_client::TaskTrackerServiceClien
 use reqwest::{Client, Method, Response, StatusCode};
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
 use crate::jobs::{hello, message};
 use crate::sdk::{Double, SdkTracker};
+use crate::support::cluster::Cluster;
 
 /// Speaks to the ports as any program would.
 pub(crate) fn http() -> Client {

@@ -7,8 +7,8 @@ use raftsman::protocol::pb::{self, Idempotency};
 use raftsman::protocol::{Reason, RpcError};
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::sdk::SdkTracker;
+use crate::support::cluster::Cluster;
 
 async fn nodes(cluster: &Cluster, node: usize) -> NodeServiceClient<Channel> {
     NodeServiceClient::new(cluster.channel(node).await)

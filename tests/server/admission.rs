@@ -8,8 +8,8 @@ use raftsman::state_machine::Command;
 use raftsman::state_machine::schema::command::SetLimits;
 use raftsman::state_machine::schema::limits::Limits;
 
-use crate::cluster::Cluster;
 use crate::jobs::job;
+use crate::support::cluster::Cluster;
 
 const POLL: Duration = Duration::from_millis(50);
 

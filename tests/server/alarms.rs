@@ -19,9 +19,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::health_and_metrics::get;
 use crate::jobs::{RawTracker, job};
+use crate::support::cluster::Cluster;
 
 /// Longer than any of this takes; only a test that fails waits for so long.
 const PATIENCE: Duration = Duration::from_secs(120);

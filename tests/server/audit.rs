@@ -8,7 +8,7 @@ use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 
 use crate::access_control::{closed, http, token};
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// From where these tests call; JobTrackers call each other from 127.0.0.1.
 const HERE: &str = "127.0.0.2";

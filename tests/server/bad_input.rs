@@ -3,8 +3,8 @@
 use raftsman::protocol::pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::cluster::Cluster;
 use crate::jobs::job;
+use crate::support::cluster::Cluster;
 
 async fn problems(cluster: &Cluster, change: impl FnOnce(&mut pb::Job)) -> String {
     let mut job = job("bad");

@@ -6,8 +6,8 @@ use raftsman::protocol::pb::{self, Idempotency, JobAct};
 use raftsman::protocol::{Reason, RpcError};
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::jobs::job;
+use crate::support::cluster::Cluster;
 
 type Selections = SelectionServiceClient<Channel>;
 

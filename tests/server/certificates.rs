@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, Issuer, KeyPair};
 use serde_json::Value;
 
-use crate::process_cluster::{Node, Processes};
+use crate::support::process_cluster::{Node, Processes};
 
 /// A directory with a CA.
 fn with_ca() -> Processes {

@@ -7,8 +7,8 @@ use raftsman::protocol::pb::leadership_service_client::LeadershipServiceClient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::cluster::Cluster;
 use crate::health_and_metrics::get;
+use crate::support::cluster::Cluster;
 
 async fn narrow(connections: usize, head: Duration) -> Cluster {
     let cluster = Cluster::with(1, |options| {

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
-use crate::tcp_proxy::TcpProxy;
+use crate::support::cluster::Cluster;
+use crate::support::tcp_proxy::TcpProxy;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Step(usize);

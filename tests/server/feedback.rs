@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Double {

@@ -9,9 +9,9 @@ use raftsman::protocol::pb::job_client_service_client::JobClientServiceClient;
 use raftsman::protocol::{Reason, RpcError};
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::jobs::job;
 use crate::sdk::SdkTracker;
+use crate::support::cluster::Cluster;
 
 type Client = JobClientServiceClient<Channel>;
 

@@ -7,8 +7,8 @@ use raftsman::client::{JobClient, JobRef, Submit};
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::protocol::{Reason, pb};
 
-use crate::child_process::Server;
 use crate::health_and_metrics::get;
+use crate::support::child_process::Server;
 
 /// The waiting runs at which a node group is full.
 const WAITING_MAX: usize = 300;

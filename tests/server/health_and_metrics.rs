@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 pub(crate) async fn get(address: std::net::SocketAddr, path: &str) -> (String, String) {
     let mut socket = tokio::net::TcpStream::connect(address).await.expect("it listens");

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::cluster::Cluster;
 use crate::jobs::RawTracker;
+use crate::support::cluster::Cluster;
 
 /// The status code, headers and body of an HTTP response.
 pub(crate) struct HttpResponse {

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
 use crate::http_api::{HttpResponse, JSON, ask, get, job, post};
+use crate::support::cluster::Cluster;
 
 const STRICT: &str = "prefer: wait=5, handling=strict\r\n";
 const TASK: &str = "/v1/groups/trade/tasks/t1";

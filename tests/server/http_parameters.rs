@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 
-use crate::cluster::Cluster;
 use crate::http_api::{JSON, ask, get, open, post};
+use crate::support::cluster::Cluster;
 
 /// The parsed OpenAPI document.
 struct OpenApiDocument(Value);

@@ -16,8 +16,8 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
 use crate::sdk::addresses;
+use crate::support::cluster::Cluster;
 
 /// How long the service keeps an idle connection. Jobs fall due just when it closes those of the jobs before them.
 const IDLE: Duration = Duration::from_secs(1);

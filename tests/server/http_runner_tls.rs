@@ -11,9 +11,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
 
-use crate::child_process::{Process, raftsman};
-use crate::cluster::Cluster;
 use crate::http_api::{get, post};
+use crate::support::child_process::{Process, raftsman};
+use crate::support::cluster::Cluster;
 
 /// Responds with 200 to every request without a body, with the certificate `shop` of this directory. Returns its URL.
 fn https_service(directory: &Path) -> String {

@@ -7,8 +7,8 @@ use serde_json::Value;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-use crate::cluster::Cluster;
 use crate::http_api::{get, job, open, post};
+use crate::support::cluster::Cluster;
 
 /// Reads the events of a stream as they arrive.
 struct EventReader {

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use tokio::io::AsyncReadExt as _;
 
 use crate::access_control::{closed, http};
-use crate::child_process::Server;
 use crate::http_api::{JSON, job, open};
+use crate::support::child_process::Server;
 
 const MIB: usize = 1 << 20;
 const OK: &str = "OK";

@@ -8,8 +8,8 @@ use raftsman::protocol::pb;
 use raftsman::state_machine::Command;
 use raftsman::state_machine::schema::command::ClientOpen;
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, job};
+use crate::support::cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_init_that_died_half_way_is_done_again() {

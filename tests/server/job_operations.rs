@@ -5,8 +5,8 @@ use raftsman::protocol::pb::job_service_client::JobServiceClient;
 use raftsman::protocol::pb::session_response::Message as Heard;
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, hello, job};
+use crate::support::cluster::Cluster;
 
 type Jobs = JobServiceClient<Channel>;
 

@@ -11,7 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// A JobTracker ends a stream on which nothing came for three of its heartbeats.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(1);

@@ -6,9 +6,9 @@ use std::time::Duration;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use raftsman::protocol::{Reason, RpcError, pb};
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, job};
 use crate::sdk::{Double, SdkTracker, client};
+use crate::support::cluster::Cluster;
 
 fn in_an_hour(task: &str) -> pb::Job {
     let delay = prost_types::Duration { seconds: 3_600, nanos: 0 };

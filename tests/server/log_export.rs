@@ -6,8 +6,8 @@ use serde_json::Value;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::jobs::job;
+use crate::support::cluster::Cluster;
 
 async fn export(
     cluster: &Cluster,

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use raftsman::protocol::pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// Status and JSON of a command; a form goes by POST.
 async fn ask(address: SocketAddr, path: &str, form: Option<&str>) -> (u16, serde_json::Value) {

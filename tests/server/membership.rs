@@ -5,8 +5,8 @@ use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::protocol::pb::leadership_service_client::LeadershipServiceClient;
 use raftsman::protocol::{Certainty, Reason, RpcError, pb};
 
-use crate::cluster::Cluster;
 use crate::health_and_metrics::get;
+use crate::support::cluster::Cluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_of_leadership_that_is_repeated_happens_once() {

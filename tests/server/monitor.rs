@@ -10,8 +10,8 @@ use raftsman::protocol::pb::session_request::Message as Said;
 use raftsman::protocol::pb::session_response::Message as Heard;
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, hello, job};
+use crate::support::cluster::Cluster;
 
 /// So that rows come within a test's patience.
 const EVERY: Duration = Duration::from_millis(50);

@@ -15,9 +15,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use crate::cluster::Cluster;
-use crate::process_cluster::{Node, Processes};
 use crate::sdk::Double;
+use crate::support::cluster::Cluster;
+use crate::support::process_cluster::{Node, Processes};
 
 /// Far longer than any of these waits takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -7,8 +7,8 @@ use raftsman::protocol::pb::session_response::Message as Heard;
 use tonic::transport::Channel;
 use tonic_types::StatusExt;
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, hello, job};
+use crate::support::cluster::Cluster;
 
 async fn nodes(cluster: &Cluster, node: usize) -> NodeServiceClient<Channel> {
     NodeServiceClient::new(cluster.channel(node).await)

@@ -13,8 +13,8 @@ use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::state_machine::schema::command::{JobIdRange, Purge, PurgedTaskKeys};
 use raftsman::state_machine::{Command, StateMachine};
 
-use crate::cluster::Cluster;
 use crate::sdk::{Double, SdkTracker, client};
+use crate::support::cluster::Cluster;
 
 const JOBS: u64 = 600;
 const KEPT: u64 = 100;

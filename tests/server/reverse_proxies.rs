@@ -3,8 +3,8 @@
 
 use raftsman::jobtracker::NodeOptions;
 
-use crate::cluster::Cluster;
 use crate::http_api::{HttpResponse, JSON, ask};
+use crate::support::cluster::Cluster;
 
 async fn uninitialised(change: impl Fn(NodeOptions) -> NodeOptions) -> Cluster {
     Cluster::unmade_with(1, |_, options| change(NodeOptions { tokens: true, ..options })).await

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Double {

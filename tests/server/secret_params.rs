@@ -8,7 +8,7 @@ use tonic::Request;
 
 use crate::access_control::{closed, token};
 use crate::audit::ask;
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 const SECRET: &str = "hunter2-9f1c";
 

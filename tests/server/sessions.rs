@@ -7,8 +7,8 @@ use raftsman::protocol::pb::session_request::Message as Said;
 use raftsman::protocol::pb::session_response::Message as Heard;
 use tonic::transport::Channel;
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, hello, message};
+use crate::support::cluster::Cluster;
 
 fn nth_stream(stream_number: u64) -> pb::Hello {
     pb::Hello { stream_number, ..hello("trade", 4) }

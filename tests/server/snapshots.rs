@@ -14,8 +14,8 @@ use raftsman::protocol::pb::access_service_client::AccessServiceClient;
 use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, job};
+use crate::support::cluster::Cluster;
 
 const AN_HOUR: prost_types::Duration = prost_types::Duration { seconds: 3600, nanos: 0 };
 

@@ -7,8 +7,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::cluster::Cluster;
 use crate::http_api::{JSON, get, open};
+use crate::support::cluster::Cluster;
 
 const GRPC: &str = "content-type: application/grpc\r\n";
 const PATIENCE: Duration = Duration::from_secs(60);

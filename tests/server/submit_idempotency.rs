@@ -3,8 +3,8 @@
 
 use raftsman::protocol::{Reason, RpcError, pb};
 
-use crate::cluster::Cluster;
 use crate::jobs::job;
+use crate::support::cluster::Cluster;
 
 fn batch(task: &str) -> pb::SubmitRequest {
     let expression = "0 0 0 31 2 ?".into();

@@ -11,8 +11,8 @@ use raftsman::protocol::{Reason, RpcError};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use crate::cluster::Cluster;
 use crate::jobs::job;
+use crate::support::cluster::Cluster;
 
 type Client = TaskTrackerServiceClient<Channel>;
 

@@ -16,8 +16,8 @@ use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, hello, job};
+use crate::support::cluster::Cluster;
 
 /// The field that the end of a stream names.
 async fn field_at_the_end<T>(mut hear: Streaming<T>) -> String {

@@ -11,8 +11,8 @@ use raftsman::protocol::json::{PROTOCOL, base64};
 use serde_json::{Value, json};
 
 use crate::access_control::{closed, closed_at_level, closed_with, http};
-use crate::cluster::Cluster;
-use crate::dynamic_client::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions};
+use crate::support::cluster::Cluster;
+use crate::support::dynamic_client::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions};
 
 /// The unary calls that never wait for an event. Every other call needs a case in [`long_calls`].
 const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlarms SilenceAlarm UnsilenceAlarm TestTarget \

@@ -7,8 +7,8 @@ use raftsman::state_machine::schema::level::NEWEST;
 use serde_json::{Value, json};
 
 use crate::access_control::{closed_at_level, http};
-use crate::cluster::Cluster;
-use crate::dynamic_client::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions, text};
+use crate::support::cluster::Cluster;
+use crate::support::dynamic_client::{DynamicClient, TIMEOUT, all_calls, eventually, long_sessions, text};
 
 /// In the params, results and log lines of all jobs outside the scope.
 const SECRET: &str = "classified";

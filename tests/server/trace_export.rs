@@ -12,8 +12,8 @@ use raftsman::jobtracker::traces::otlp::{ResourceSpans, Traces, Value};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use crate::child_process::Server;
 use crate::http_api::{JSON, ask, job};
+use crate::support::child_process::Server;
 
 struct Collector {
     endpoint: String,

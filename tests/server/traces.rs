@@ -13,8 +13,8 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::Cluster;
 use crate::sdk::addresses;
+use crate::support::cluster::Cluster;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const SUBMIT: &str = "00f067aa0ba902b7";

@@ -6,7 +6,7 @@ use raftsman::protocol::pb::cluster_service_client::ClusterServiceClient;
 use raftsman::protocol::pb::node_service_client::NodeServiceClient;
 use raftsman::state_machine::schema::level::NEWEST;
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 fn pause() -> pb::PauseGroupRequest {
     let idempotency = Some(pb::Idempotency { request_id: "p1".into(), ..Default::default() });

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, Snapshot, changed};
-use crate::cluster::Cluster;
-use crate::process_cluster::{Node, Processes};
-use crate::tcp_proxy::TcpProxy;
+use crate::support::cluster::Cluster;
+use crate::support::process_cluster::{Node, Processes};
+use crate::support::tcp_proxy::TcpProxy;
 
 /// A cluster with a live job, dead runs and feedback, none of which a command may touch.
 pub(super) async fn with_bystanders(nodes: usize) -> Fixture {

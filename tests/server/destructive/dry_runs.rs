@@ -5,8 +5,8 @@ use serde_json::json;
 
 use super::commands::reach;
 use super::fixture::{Fixture, one_shot, periodic};
-use crate::cluster::Cluster;
-use crate::process_cluster::Processes;
+use crate::support::cluster::Cluster;
+use crate::support::process_cluster::Processes;
 
 /// The ids that a dry run lists, after checking that the real command rejects or skips all other selected ids.
 fn predicted(scene: &Fixture, filter: &str, selected: usize) -> Vec<String> {

@@ -10,8 +10,8 @@ use reqwest::{Client, Method};
 use serde_json::{Value, json};
 
 use crate::access_control::http;
-use crate::cluster::Cluster;
 use crate::jobs::{RawTracker, message};
+use crate::support::cluster::Cluster;
 
 /// Objects by name. `task` is a job and `task/0` is its first run. Other names start with the object's type,
 /// such as `token ci`.

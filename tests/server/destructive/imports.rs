@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::commands::{reach, with_bystanders};
 use super::fixture::changed;
-use crate::child_process::Server;
-use crate::process_cluster::Processes;
-use crate::tcp_proxy::TcpProxy;
+use crate::support::child_process::Server;
+use crate::support::process_cluster::Processes;
+use crate::support::tcp_proxy::TcpProxy;
 
 /// Imports Dkron jobs with these names into the node group `trade`, and returns the report. `paused` is disabled.
 fn import(cli: &Processes, names: &[&str], flags: &str) -> Value {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use raftsman::protocol::pb;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 use fixture::{Fixture, changed, one_shot, periodic};
 
 /// The calls that may change something but neither delete, replace nor rerun.

@@ -14,7 +14,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Request, Status, Streaming};
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// Long enough for a busy machine, and shorter than any wait that a test asks a JobTracker for.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(45);

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use raftsman::protocol::pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::cluster::Cluster;
+use crate::support::cluster::Cluster;
 
 /// Status and body of a request with this head and this body.
 async fn ask(address: SocketAddr, line: &str, headers: &str, body: &[u8]) -> (u16, String) {
