@@ -7,7 +7,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 use crate::clients::logical_client::{JobHandle, timed};
-use crate::generator::responses;
+use crate::history::responses;
 
 /// An action that a client can perform on a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

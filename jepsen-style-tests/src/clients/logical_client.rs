@@ -17,10 +17,10 @@ use tonic::{Request, Response, Status};
 
 use crate::clients::job_actions::{ActionKind, ActionOutcome};
 use crate::cluster::admin::channel;
-use crate::generator::responses;
 use crate::generator::spec::to_json;
 use crate::history::format::{Event, EventKind};
 use crate::history::recorder::Recorder;
+use crate::history::responses;
 
 /// One try.
 const TRY_PATIENCE: Duration = Duration::from_secs(1);

@@ -1,6 +1,5 @@
 //! Seeded generators for jobs, operations and the fault schedule.
 
 pub(crate) mod explicit_fault;
-pub(crate) mod responses;
 pub(crate) mod schedule;
 pub(crate) mod spec;

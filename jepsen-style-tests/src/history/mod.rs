@@ -3,4 +3,5 @@
 pub(crate) mod format;
 pub(crate) mod log_export;
 pub(crate) mod recorder;
+pub(crate) mod responses;
 pub(crate) mod summary;

@@ -3,7 +3,7 @@
 use raftsman::protocol::{Reason, pb};
 use serde_json::{Value, json};
 
-use super::spec::time_text;
+use crate::generator::spec::time_text;
 
 pub(crate) fn submitted(result: &pb::SubmitResult) -> Value {
     match result.outcome() {
