@@ -8,7 +8,7 @@ use crate::domain::extension::Extension;
 use crate::state_machine::Command;
 
 macro_rules! command_table {
-    ($($name:ident $tag:literal $level:ident $lane:ident $deduplication:ident $audit:ident;)*) => {
+    ($($name:ident $tag:literal $level:ident $queue:ident $deduplication:ident $audit:ident;)*) => {
         /// A [`Command`] without its fields. The discriminant is the stored tag, which never changes.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[repr(u8)]
@@ -28,7 +28,7 @@ macro_rules! command_table {
                 match self {
                     $(CommandKind::$name => Properties {
                         level: $level,
-                        admission_queue: AdmissionQueue::$lane,
+                        admission_queue: AdmissionQueue::$queue,
                         deduplication: Deduplication::$deduplication,
                         audit: Audit::$audit,
                     },)*
@@ -47,55 +47,55 @@ macro_rules! command_table {
 }
 
 command_table! {
-    // command      tag  level       queue    deduplication  audit
-    ClientOpen      1    FIRST       Request  Unneeded       No;
+    // command      tag  level       queue       deduplication  audit
+    ClientOpen      1    FIRST       Request     Unneeded       No;
     // There are too many submits to audit each one; a job records its submitter.
-    Submit          2    FIRST       Request  OwnKey         No;
-    Cancel          3    FIRST       Request  OwnKey         Yes;
-    Terminate       4    FIRST       Request  OwnKey         Yes;
-    Retry           5    FIRST       Request  OwnKey         Yes;
-    TrackerOnline   6    FIRST       Completion    Unneeded       No;
-    TrackerOffline  7    FIRST       Completion    Unneeded       No;
-    Dispatch        8    FIRST       Completion    Unneeded       No;
-    Return          9    FIRST       Completion    Unneeded       No;
-    Complete        10   FIRST       Completion    Unneeded       No;
-    Reclaim         11   FIRST       Completion    Unneeded       No;
-    Plan            12   FIRST       Completion    Unneeded       No;
-    Tick            13   FIRST       Completion    Unneeded       No;
-    BizLog          14   FIRST       Log      Unneeded       No;
-    Expire          15   FIRST       Completion    Unneeded       No;
-    SetLimits       16   FIRST       Request  Wrapped        Yes;
-    Suspend         20   FIRST       Request  OwnKey         Yes;
-    Resume          21   FIRST       Request  OwnKey         Yes;
-    Trigger         22   FIRST       Request  OwnKey         Yes;
-    Delete          23   FIRST       Request  OwnKey         Yes;
-    AckFeedback   26   FIRST       Completion    Unneeded       No;
-    FeedbackFailed  27   FIRST       Completion    Unneeded       No;
-    FeedbackRetry   28   FIRST       Request  Wrapped        Yes;
-    FeedbackDrop    29   FIRST       Request  Wrapped        Yes;
-    DeleteGroup     30   FIRST       Request  Wrapped        Yes;
-    Stats           32   FIRST       Log      Unneeded       No;
-    Update          34   FIRST       Request  OwnKey         Yes;
-    PauseQueue      35   FIRST       Request  Wrapped        Yes;
-    ResumeQueue     36   FIRST       Request  Wrapped        Yes;
-    Drain           37   FIRST       Request  Wrapped        Yes;
-    Undrain         38   FIRST       Request  Wrapped        Yes;
-    SetSlots        39   FIRST       Request  Wrapped        Yes;
-    SetAlarms       40   FIRST       Completion    Unneeded       No;
-    AlarmsNotified      41   FIRST       Completion    Unneeded       No;
-    SilenceAlarm    42   FIRST       Request  Wrapped        Yes;
+    Submit          2    FIRST       Request     OwnKey         No;
+    Cancel          3    FIRST       Request     OwnKey         Yes;
+    Terminate       4    FIRST       Request     OwnKey         Yes;
+    Retry           5    FIRST       Request     OwnKey         Yes;
+    TrackerOnline   6    FIRST       Completion  Unneeded       No;
+    TrackerOffline  7    FIRST       Completion  Unneeded       No;
+    Dispatch        8    FIRST       Completion  Unneeded       No;
+    Return          9    FIRST       Completion  Unneeded       No;
+    Complete        10   FIRST       Completion  Unneeded       No;
+    Reclaim         11   FIRST       Completion  Unneeded       No;
+    Plan            12   FIRST       Completion  Unneeded       No;
+    Tick            13   FIRST       Completion  Unneeded       No;
+    BizLog          14   FIRST       Log         Unneeded       No;
+    Expire          15   FIRST       Completion  Unneeded       No;
+    SetLimits       16   FIRST       Request     Wrapped        Yes;
+    Suspend         20   FIRST       Request     OwnKey         Yes;
+    Resume          21   FIRST       Request     OwnKey         Yes;
+    Trigger         22   FIRST       Request     OwnKey         Yes;
+    Delete          23   FIRST       Request     OwnKey         Yes;
+    AckFeedback     26   FIRST       Completion  Unneeded       No;
+    FeedbackFailed  27   FIRST       Completion  Unneeded       No;
+    FeedbackRetry   28   FIRST       Request     Wrapped        Yes;
+    FeedbackDrop    29   FIRST       Request     Wrapped        Yes;
+    DeleteGroup     30   FIRST       Request     Wrapped        Yes;
+    Stats           32   FIRST       Log         Unneeded       No;
+    Update          34   FIRST       Request     OwnKey         Yes;
+    PauseQueue      35   FIRST       Request     Wrapped        Yes;
+    ResumeQueue     36   FIRST       Request     Wrapped        Yes;
+    Drain           37   FIRST       Request     Wrapped        Yes;
+    Undrain         38   FIRST       Request     Wrapped        Yes;
+    SetSlots        39   FIRST       Request     Wrapped        Yes;
+    SetAlarms       40   FIRST       Completion  Unneeded       No;
+    AlarmsNotified  41   FIRST       Completion  Unneeded       No;
+    SilenceAlarm    42   FIRST       Request     Wrapped        Yes;
     // Nodes look for this command before they apply an entry, so it is never wrapped. A node that cannot read it must stop.
-    RaiseLevel      43   FIRST       Request  Unneeded       No;
+    RaiseLevel      43   FIRST       Request     Unneeded       No;
     // `Deduplicated` is audited if the command that it wraps is.
-    Deduplicated            44   DEDUP        Request  OwnKey         No;
-    SetToken        45   TOKENS      Request  Wrapped        Yes;
-    Audited              46   AUDIT       Request  Unneeded       No;
-    Note            47   AUDIT       Request  Unneeded       Yes;
-    Purge          48   PURGE      Completion    Unneeded       No;
-    Dismiss         49   EXTENSIONS  Request  OwnKey         Yes;
+    Deduplicated    44   DEDUP       Request     OwnKey         No;
+    SetToken        45   TOKENS      Request     Wrapped        Yes;
+    Audited         46   AUDIT       Request     Unneeded       No;
+    Note            47   AUDIT       Request     Unneeded       Yes;
+    Purge           48   PURGE       Completion  Unneeded       No;
+    Dismiss         49   EXTENSIONS  Request     OwnKey         Yes;
     // `Guarded` is audited if the command that it wraps is.
-    Guarded         55   EXTENSIONS  Request  OwnKey         No;
-    DispatchOnly    60   EXTENSIONS  Completion    Unneeded       No;
+    Guarded         55   EXTENSIONS  Request     OwnKey         No;
+    DispatchOnly    60   EXTENSIONS  Completion  Unneeded       No;
 }
 
 /// The leader's admission queues, the most urgent first.
