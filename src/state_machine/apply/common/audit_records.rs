@@ -40,7 +40,41 @@ impl PendingAudit {
                 RunRef::Id(run) => Some(run.job),
                 RunRef::LastDead(job) => resolve_job(change, job)?,
             },
-            _ => None,
+            Command::ClientOpen(_)
+            | Command::Submit(_)
+            | Command::TrackerOnline(_)
+            | Command::TrackerOffline(_)
+            | Command::Dispatch(_)
+            | Command::DispatchOnly(_)
+            | Command::Return(_)
+            | Command::Complete(_)
+            | Command::Reclaim(_)
+            | Command::Plan(_)
+            | Command::Tick
+            | Command::BizLog(_)
+            | Command::Expire
+            | Command::SetLimits(_)
+            | Command::AckFeedback(_)
+            | Command::FeedbackFailed(_)
+            | Command::FeedbackRetry(_)
+            | Command::FeedbackDrop(_)
+            | Command::DeleteGroup(_)
+            | Command::PauseQueue(_)
+            | Command::ResumeQueue(_)
+            | Command::Drain(_)
+            | Command::Undrain(_)
+            | Command::SetSlots(_)
+            | Command::Stats(_)
+            | Command::SetAlarms(_)
+            | Command::AlarmsNotified(_)
+            | Command::SilenceAlarm(_)
+            | Command::RaiseLevel(_)
+            | Command::Deduplicated(_)
+            | Command::SetToken(_)
+            | Command::Audited(_)
+            | Command::Guarded(_)
+            | Command::Note(_)
+            | Command::Purge(_) => None,
         };
         let row = id.map(|id| change.job(id)).transpose()?.flatten();
         let job = id.zip(row).map(|(id, row)| AuditedJob {
@@ -74,73 +108,117 @@ impl PendingAudit {
 
     fn event(self, change: &Change<'_>, command: &Command, reply: &Reply) -> Option<AuditEvent> {
         let on_job = |event| Some(AuditEvent::Job(self.job.clone()?, event));
-        let on_group = |group: &NodeGroup, event| Some(AuditEvent::Group(group.clone(), event));
-        match (command, reply) {
-            (_, Reply::Cancelled(CancelReply::Cancelled(_))) => on_job(JobAuditEvent::Cancelled),
-            (_, Reply::Cancelled(CancelReply::CancelRequested(_))) => on_job(JobAuditEvent::CancelRequested),
-            (Command::Terminate(terminate), Reply::Terminating(_)) => {
-                on_job(JobAuditEvent::Terminated(terminate.run))
-            }
-            (_, Reply::Retried(run)) => on_job(JobAuditEvent::Retried(*run)),
-            (_, Reply::Updated(UpdateReply::Updated(_, revision))) => {
-                on_job(JobAuditEvent::Updated(*revision))
-            }
-            (_, Reply::Operation(OperationReply::Triggered(run))) => on_job(JobAuditEvent::Triggered(*run)),
-            (_, Reply::Operation(OperationReply::Deleted(_))) => on_job(JobAuditEvent::Deleted),
-            (_, Reply::Operation(OperationReply::Dismissed(run))) => on_job(JobAuditEvent::Dismissed(*run)),
+        let on_group = |group: &NodeGroup, event| AuditEvent::Group(group.clone(), event);
+        let is_changed = matches!(reply, Reply::Changed(true));
+        let is_done = matches!(reply, Reply::Done);
+        let moved = match reply {
+            Reply::FeedbackMoved(count) if *count > 0 => Some(*count),
+            _ => None,
+        };
+        match command {
+            Command::Cancel(_)
+            | Command::Retry(_)
+            | Command::Update(_)
+            | Command::Trigger(_)
+            | Command::Delete(_)
+            | Command::Dismiss(_) => on_job(job_event(reply)?),
+            Command::Terminate(terminate) => match reply {
+                Reply::Terminating(_) => on_job(JobAuditEvent::Terminated(terminate.run)),
+                _ => on_job(job_event(reply)?),
+            },
             // `Ended` means that the job had no runs left to start.
-            (
-                Command::Suspend(_),
-                Reply::Operation(OperationReply::Suspended(_) | OperationReply::Ended(_)),
-            ) => on_job(JobAuditEvent::Suspended),
-            (Command::Resume(_), Reply::Operation(OperationReply::Resumed(_) | OperationReply::Ended(_))) => {
-                on_job(JobAuditEvent::Resumed)
+            Command::Suspend(_) => match reply {
+                Reply::Operation(OperationReply::Suspended(_) | OperationReply::Ended(_)) => {
+                    on_job(JobAuditEvent::Suspended)
+                }
+                _ => on_job(job_event(reply)?),
+            },
+            Command::Resume(_) => match reply {
+                Reply::Operation(OperationReply::Resumed(_) | OperationReply::Ended(_)) => {
+                    on_job(JobAuditEvent::Resumed)
+                }
+                _ => on_job(job_event(reply)?),
+            },
+            Command::PauseQueue(it) => is_changed.then(|| on_group(&it.node_group, GroupAuditEvent::Paused)),
+            Command::ResumeQueue(it) => {
+                is_changed.then(|| on_group(&it.node_group, GroupAuditEvent::Resumed))
             }
-            (Command::PauseQueue(it), Reply::Changed(true)) => {
-                on_group(&it.node_group, GroupAuditEvent::Paused)
+            Command::DeleteGroup(it) => is_done.then(|| on_group(&it.node_group, GroupAuditEvent::Deleted)),
+            Command::FeedbackRetry(it) => {
+                Some(on_group(&it.client_group, GroupAuditEvent::FeedbackRetried(moved?)))
             }
-            (Command::ResumeQueue(it), Reply::Changed(true)) => {
-                on_group(&it.node_group, GroupAuditEvent::Resumed)
+            Command::FeedbackDrop(it) => {
+                Some(on_group(&it.client_group, GroupAuditEvent::FeedbackDropped(moved?)))
             }
-            (Command::DeleteGroup(it), Reply::Done) => on_group(&it.node_group, GroupAuditEvent::Deleted),
-            (Command::FeedbackRetry(it), Reply::FeedbackMoved(count)) if *count > 0 => {
-                on_group(&it.client_group, GroupAuditEvent::FeedbackRetried(*count))
-            }
-            (Command::FeedbackDrop(it), Reply::FeedbackMoved(count)) if *count > 0 => {
-                on_group(&it.client_group, GroupAuditEvent::FeedbackDropped(*count))
-            }
-            (Command::Drain(it), Reply::Changed(true)) => {
+            Command::Drain(it) => is_changed.then(|| {
                 let event = TaskTrackerAuditEvent::Drained { leave: it.leave };
-                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
-            }
-            (Command::Undrain(it), Reply::Changed(true)) => {
+                AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event)
+            }),
+            Command::Undrain(it) => is_changed.then(|| {
                 let event = TaskTrackerAuditEvent::Undrained;
-                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
-            }
-            (Command::SetSlots(it), Reply::Changed(true)) => {
+                AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event)
+            }),
+            Command::SetSlots(it) => is_changed.then(|| {
                 let event = TaskTrackerAuditEvent::Slots(it.slots);
-                Some(AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event))
-            }
-            (Command::SetToken(SetToken::Create(id, token)), Reply::Changed(true)) => {
+                AuditEvent::TaskTracker(it.node_group.clone(), it.identity.clone(), event)
+            }),
+            Command::SetToken(SetToken::Create(id, token)) => is_changed.then(|| {
                 let (name, role, scope) = (token.name.clone(), token.role, token.scope.clone());
                 let event = TokenAuditEvent::Created { name, role, scope, expires: token.expires };
-                Some(AuditEvent::Token(id.clone(), event))
-            }
-            (Command::SetToken(SetToken::Revoke(id)), Reply::Changed(true)) => {
+                AuditEvent::Token(id.clone(), event)
+            }),
+            Command::SetToken(SetToken::Revoke(id)) => {
                 // The indexes still show the state before this command.
-                let name = change.indexes().token(id)?.token.name.clone();
+                let name = change.indexes().token(id).filter(|_| is_changed)?.token.name.clone();
                 Some(AuditEvent::Token(id.clone(), TokenAuditEvent::Revoked { name }))
             }
-            (Command::SilenceAlarm(it), Reply::Done) => {
-                Some(AuditEvent::Alarm(it.rule, it.subject.clone(), it.until))
+            Command::SilenceAlarm(it) => {
+                is_done.then(|| AuditEvent::Alarm(it.rule, it.subject.clone(), it.until))
             }
-            (Command::SetLimits(set), Reply::Done) => {
+            Command::SetLimits(set) => {
                 let changed = changed(&self.limits, &set.limits);
-                (!changed.is_empty()).then_some(AuditEvent::Limits(changed))
+                (is_done && !changed.is_empty()).then_some(AuditEvent::Limits(changed))
             }
-            (Command::Note(note), Reply::Done) => Some(AuditEvent::Note(note.clone())),
-            _ => None,
+            Command::Note(note) => is_done.then(|| AuditEvent::Note(note.clone())),
+            Command::SetToken(SetToken::Used(_))
+            | Command::ClientOpen(_)
+            | Command::Submit(_)
+            | Command::TrackerOnline(_)
+            | Command::TrackerOffline(_)
+            | Command::Dispatch(_)
+            | Command::DispatchOnly(_)
+            | Command::Return(_)
+            | Command::Complete(_)
+            | Command::Reclaim(_)
+            | Command::Plan(_)
+            | Command::Tick
+            | Command::BizLog(_)
+            | Command::Expire
+            | Command::AckFeedback(_)
+            | Command::FeedbackFailed(_)
+            | Command::Stats(_)
+            | Command::SetAlarms(_)
+            | Command::AlarmsNotified(_)
+            | Command::RaiseLevel(_)
+            | Command::Deduplicated(_)
+            | Command::Audited(_)
+            | Command::Guarded(_)
+            | Command::Purge(_) => None,
         }
+    }
+}
+
+/// The event on a job that the reply alone identifies.
+fn job_event(reply: &Reply) -> Option<JobAuditEvent> {
+    match reply {
+        Reply::Cancelled(CancelReply::Cancelled(_)) => Some(JobAuditEvent::Cancelled),
+        Reply::Cancelled(CancelReply::CancelRequested(_)) => Some(JobAuditEvent::CancelRequested),
+        Reply::Retried(run) => Some(JobAuditEvent::Retried(*run)),
+        Reply::Updated(UpdateReply::Updated(_, revision)) => Some(JobAuditEvent::Updated(*revision)),
+        Reply::Operation(OperationReply::Triggered(run)) => Some(JobAuditEvent::Triggered(*run)),
+        Reply::Operation(OperationReply::Deleted(_)) => Some(JobAuditEvent::Deleted),
+        Reply::Operation(OperationReply::Dismissed(run)) => Some(JobAuditEvent::Dismissed(*run)),
+        _ => None,
     }
 }
 
@@ -184,7 +262,38 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         Command::PauseQueue(it) => (&it.by, &it.reason),
         Command::Drain(it) => (&it.by, &it.reason),
         Command::SilenceAlarm(it) => (it.by.as_str(), ""),
-        _ => ("", ""),
+        Command::ClientOpen(_)
+        | Command::Submit(_)
+        | Command::TrackerOnline(_)
+        | Command::TrackerOffline(_)
+        | Command::Dispatch(_)
+        | Command::DispatchOnly(_)
+        | Command::Return(_)
+        | Command::Complete(_)
+        | Command::Reclaim(_)
+        | Command::Plan(_)
+        | Command::Tick
+        | Command::BizLog(_)
+        | Command::Expire
+        | Command::SetLimits(_)
+        | Command::AckFeedback(_)
+        | Command::FeedbackFailed(_)
+        | Command::FeedbackRetry(_)
+        | Command::FeedbackDrop(_)
+        | Command::DeleteGroup(_)
+        | Command::ResumeQueue(_)
+        | Command::Undrain(_)
+        | Command::SetSlots(_)
+        | Command::Stats(_)
+        | Command::SetAlarms(_)
+        | Command::AlarmsNotified(_)
+        | Command::RaiseLevel(_)
+        | Command::Deduplicated(_)
+        | Command::SetToken(_)
+        | Command::Audited(_)
+        | Command::Guarded(_)
+        | Command::Note(_)
+        | Command::Purge(_) => ("", ""),
     }
 }
 

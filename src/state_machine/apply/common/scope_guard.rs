@@ -23,20 +23,104 @@ impl Guard {
                 let group = patch.node_group.as_ref().and_then(|group| self.check_group(group));
                 group.or_else(|| self.check_kind(patch.kind.as_ref()?))
             }
-            _ => None,
+            Command::Update(Update { patch: None, .. })
+            | Command::ClientOpen(_)
+            | Command::Cancel(_)
+            | Command::Terminate(_)
+            | Command::Retry(_)
+            | Command::Suspend(_)
+            | Command::Resume(_)
+            | Command::Trigger(_)
+            | Command::Delete(_)
+            | Command::TrackerOnline(_)
+            | Command::TrackerOffline(_)
+            | Command::Dispatch(_)
+            | Command::DispatchOnly(_)
+            | Command::Return(_)
+            | Command::Complete(_)
+            | Command::Reclaim(_)
+            | Command::Plan(_)
+            | Command::Tick
+            | Command::BizLog(_)
+            | Command::Expire
+            | Command::SetLimits(_)
+            | Command::AckFeedback(_)
+            | Command::FeedbackFailed(_)
+            | Command::FeedbackRetry(_)
+            | Command::FeedbackDrop(_)
+            | Command::DeleteGroup(_)
+            | Command::PauseQueue(_)
+            | Command::ResumeQueue(_)
+            | Command::Drain(_)
+            | Command::Undrain(_)
+            | Command::SetSlots(_)
+            | Command::Stats(_)
+            | Command::SetAlarms(_)
+            | Command::AlarmsNotified(_)
+            | Command::SilenceAlarm(_)
+            | Command::RaiseLevel(_)
+            | Command::Deduplicated(_)
+            | Command::SetToken(_)
+            | Command::Audited(_)
+            | Command::Guarded(_)
+            | Command::Note(_)
+            | Command::Purge(_)
+            | Command::Dismiss(_) => None,
         }
     }
 
     /// Whether [`Guard::check_state`] can reject this command in some state.
     pub fn depends_on_state(&self, command: &Command) -> bool {
-        match command.innermost() {
+        let command = command.innermost();
+        match command {
             // The holder of a task id is in the node group that the request names.
             Command::Submit(submit) => {
                 let replaces = || submit.jobs.iter().any(|job| job.on_conflict == OnConflict::Replace);
                 !self.scope.kinds.is_empty() || !self.script_kinds.is_empty() && replaces()
             }
             Command::Update(_) => true,
-            other => !self.scope.is_all() && target(other).is_some(),
+            Command::ClientOpen(_)
+            | Command::Cancel(_)
+            | Command::Terminate(_)
+            | Command::Retry(_)
+            | Command::Suspend(_)
+            | Command::Resume(_)
+            | Command::Trigger(_)
+            | Command::Delete(_)
+            | Command::TrackerOnline(_)
+            | Command::TrackerOffline(_)
+            | Command::Dispatch(_)
+            | Command::DispatchOnly(_)
+            | Command::Return(_)
+            | Command::Complete(_)
+            | Command::Reclaim(_)
+            | Command::Plan(_)
+            | Command::Tick
+            | Command::BizLog(_)
+            | Command::Expire
+            | Command::SetLimits(_)
+            | Command::AckFeedback(_)
+            | Command::FeedbackFailed(_)
+            | Command::FeedbackRetry(_)
+            | Command::FeedbackDrop(_)
+            | Command::DeleteGroup(_)
+            | Command::PauseQueue(_)
+            | Command::ResumeQueue(_)
+            | Command::Drain(_)
+            | Command::Undrain(_)
+            | Command::SetSlots(_)
+            | Command::Stats(_)
+            | Command::SetAlarms(_)
+            | Command::AlarmsNotified(_)
+            | Command::SilenceAlarm(_)
+            | Command::RaiseLevel(_)
+            | Command::Deduplicated(_)
+            | Command::SetToken(_)
+            | Command::Audited(_)
+            | Command::Guarded(_)
+            | Command::Note(_)
+            | Command::Purge(_)
+            | Command::Dismiss(_) => !self.scope.is_all() && target(command).is_some(),
         }
     }
 
@@ -47,12 +131,56 @@ impl Guard {
     /// Fails if the disk fails.
     pub fn check_state(&self, rows: &Rows<'_>, command: &Command) -> Result<Option<Rejection>, BaseError> {
         let command = command.innermost();
-        let rejection = match (command, target(command)) {
-            (Command::Submit(submit), _) => {
+        let rejection = match command {
+            Command::Submit(submit) => {
                 submit.jobs.iter().find_map(|job| self.check_submit(rows, job).transpose()).transpose()?
             }
-            (_, Some(job)) => self.check_target(rows, &job, command)?,
-            (_, None) => None,
+            Command::Update(update) => self.check_target(rows, &update.job, Some(update))?,
+            Command::ClientOpen(_)
+            | Command::Cancel(_)
+            | Command::Terminate(_)
+            | Command::Retry(_)
+            | Command::Suspend(_)
+            | Command::Resume(_)
+            | Command::Trigger(_)
+            | Command::Delete(_)
+            | Command::TrackerOnline(_)
+            | Command::TrackerOffline(_)
+            | Command::Dispatch(_)
+            | Command::DispatchOnly(_)
+            | Command::Return(_)
+            | Command::Complete(_)
+            | Command::Reclaim(_)
+            | Command::Plan(_)
+            | Command::Tick
+            | Command::BizLog(_)
+            | Command::Expire
+            | Command::SetLimits(_)
+            | Command::AckFeedback(_)
+            | Command::FeedbackFailed(_)
+            | Command::FeedbackRetry(_)
+            | Command::FeedbackDrop(_)
+            | Command::DeleteGroup(_)
+            | Command::PauseQueue(_)
+            | Command::ResumeQueue(_)
+            | Command::Drain(_)
+            | Command::Undrain(_)
+            | Command::SetSlots(_)
+            | Command::Stats(_)
+            | Command::SetAlarms(_)
+            | Command::AlarmsNotified(_)
+            | Command::SilenceAlarm(_)
+            | Command::RaiseLevel(_)
+            | Command::Deduplicated(_)
+            | Command::SetToken(_)
+            | Command::Audited(_)
+            | Command::Guarded(_)
+            | Command::Note(_)
+            | Command::Purge(_)
+            | Command::Dismiss(_) => match target(command) {
+                Some(job) => self.check_target(rows, &job, None)?,
+                None => None,
+            },
         };
         let Some(rejection) = rejection else { return Ok(None) };
         let first_reply = command.request_key().map(|key| rows.first_reply(&key)).transpose()?.flatten();
@@ -71,16 +199,16 @@ impl Guard {
         &self,
         rows: &Rows<'_>,
         job: &JobRef,
-        command: &Command,
+        update: Option<&Update>,
     ) -> Result<Option<Rejection>, BaseError> {
         let id = match job {
             JobRef::Id(id) => Some(*id),
             JobRef::Key(group, task) => rows.find_job(group, task)?,
         };
         let row = id.map(|id| rows.job_row(id)).transpose()?.flatten();
-        match (row.filter(|row| self.scope.has_job(&row.spec)), command) {
-            (Some(row), Command::Update(update)) => self.check_update(rows, &row.spec, update),
-            (Some(_), _) => Ok(None),
+        match (row.filter(|row| self.scope.has_job(&row.spec)), update) {
+            (Some(row), Some(update)) => self.check_update(rows, &row.spec, update),
+            (Some(_), None) => Ok(None),
             (None, _) if self.scope.is_all() => Ok(None),
             (None, _) => Ok(Some(Rejection::NoJobInScope(match job {
                 JobRef::Id(id) => id.to_string(),
@@ -153,7 +281,41 @@ fn target(command: &Command) -> Option<JobRef> {
             on.job.clone()
         }
         Command::Update(update) => update.job.clone(),
-        _ => return None,
+        Command::ClientOpen(_)
+        | Command::Submit(_)
+        | Command::TrackerOnline(_)
+        | Command::TrackerOffline(_)
+        | Command::Dispatch(_)
+        | Command::DispatchOnly(_)
+        | Command::Return(_)
+        | Command::Complete(_)
+        | Command::Reclaim(_)
+        | Command::Plan(_)
+        | Command::Tick
+        | Command::BizLog(_)
+        | Command::Expire
+        | Command::SetLimits(_)
+        | Command::AckFeedback(_)
+        | Command::FeedbackFailed(_)
+        | Command::FeedbackRetry(_)
+        | Command::FeedbackDrop(_)
+        | Command::DeleteGroup(_)
+        | Command::PauseQueue(_)
+        | Command::ResumeQueue(_)
+        | Command::Drain(_)
+        | Command::Undrain(_)
+        | Command::SetSlots(_)
+        | Command::Stats(_)
+        | Command::SetAlarms(_)
+        | Command::AlarmsNotified(_)
+        | Command::SilenceAlarm(_)
+        | Command::RaiseLevel(_)
+        | Command::Deduplicated(_)
+        | Command::SetToken(_)
+        | Command::Audited(_)
+        | Command::Guarded(_)
+        | Command::Note(_)
+        | Command::Purge(_) => return None,
     })
 }
 
