@@ -198,6 +198,20 @@ async fn the_largest_legal_input_passes_and_the_smallest_illegal_one_is_rejected
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_that_reads_only_after_its_upload_receives_the_rejection() {
+    let (cluster, admin) = closed(1).await;
+    let headers = format!("content-type: application/grpc\r\nauthorization: Bearer {admin}\r\n");
+    // This is more than the socket buffers hold, so the upload ends only if the server reads it.
+    let body = padding(64 * MIB + 1);
+    for call in ["Complete", "Session"] {
+        let line = format!("POST /raftsman.v1.TaskTrackerService/{call}");
+        let response = crate::http_api::ask(cluster.nodes[0].client_addr(), &line, &headers, &body).await;
+        assert!(response.head.contains("grpc-status: 11"), "{call}: {}", response.head);
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rejection_takes_at_most_three_times_the_request_plus_16_mib() {
     let batch = |jobs: String| format!(r#"{{"jobs":[{jobs}]}}"#).into_bytes();
     let empty_jobs = || batch(repeated("{}", 1_000_000));

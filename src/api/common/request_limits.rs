@@ -41,7 +41,7 @@ pub(crate) async fn receive(State(tracker): State<JobTracker>, request: Request,
     let is_grpc = is_grpc(request.headers());
     // A stream is idle between its messages; sessions have their own timeouts.
     if is_grpc && CallLimits::of(request.uri().path()).is_stream {
-        return next.run(request).await;
+        return next.run(http_guard::drain_when_dropped(request, options.body_timeout)).await;
     }
     let origin = request.extensions().get::<ConnectionInfo>().cloned();
     let mut upload: Option<UploadGuard> = None;

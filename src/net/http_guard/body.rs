@@ -1,4 +1,4 @@
-//! Request bodies that time out when they stall, and that are drained when a handler responds without reading them.
+//! Request bodies that time out when they stall.
 //!
 //! The timeout is a minimum data rate, as in Apache's `mod_reqtimeout`: a slow upload that keeps moving succeeds, and one that
 //! sends a byte now and then does not. Time counts only from the moment that a handler starts to read.
@@ -10,19 +10,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum::body::{Body, BodyDataStream, Bytes, HttpBody as _};
+use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::Request;
-use axum::http::Version;
-use axum::http::header::EXPECT;
 use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::{Stream, StreamExt as _};
 use tokio::time::{Instant, Sleep};
 
+use super::drain::DrainingBody;
+
 /// The minimum upload rate.
 const BYTES_PER_SECOND_MIN: u32 = 1024;
-/// How much of an unread body is discarded before the connection is closed.
-const DRAIN_BYTES_MAX: usize = 64 << 20;
 
 /// The body fell further behind the minimum rate than the timeout allows.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
@@ -33,6 +31,7 @@ pub(crate) struct BodyTimeout(Duration);
 
 /// Runs a request with a timeout on its body. While the handler waits for data, `on_wait` receives the time
 /// since which the body has been behind the minimum rate. The callback is dropped when the body ends.
+/// What the handler leaves unread is drained.
 ///
 /// # Errors
 /// Fails if the body timed out. The handler's own response is then discarded.
@@ -46,18 +45,14 @@ pub(crate) async fn run_with_body_timeout(
         return Ok(next.run(request).await);
     }
     let timed_out = Arc::new(AtomicBool::new(false));
-    let (is_http1, awaits_continue) =
-        (request.version() < Version::HTTP_2, request.headers().contains_key(EXPECT));
-    let request = request.map(|body| {
+    let request = DrainingBody::wrap(request, timeout).map(|chunks| {
         Body::from_stream(TimedBody {
-            chunks: Some(body.into_data_stream()),
+            chunks: Some(chunks),
             timeout,
             behind_since: None,
             timer: None,
             on_wait: Some(Box::new(on_wait)),
             timed_out: Arc::clone(&timed_out),
-            is_http1,
-            awaits_continue,
         })
     });
     let response = next.run(request).await;
@@ -66,7 +61,7 @@ pub(crate) async fn run_with_body_timeout(
 
 struct TimedBody {
     /// `None` once the body has ended, failed or timed out.
-    chunks: Option<BodyDataStream>,
+    chunks: Option<DrainingBody>,
     timeout: Duration,
     /// The time since which the body has been behind the minimum rate. Each received byte moves it forward,
     /// but never past the present. `None` before the first read.
@@ -75,9 +70,6 @@ struct TimedBody {
     timer: Option<Pin<Box<Sleep>>>,
     on_wait: Option<Box<dyn FnMut(Instant) + Send>>,
     timed_out: Arc<AtomicBool>,
-    is_http1: bool,
-    /// The client sends no body before the first read, which triggers `100 Continue`.
-    awaits_continue: bool,
 }
 
 impl Stream for TimedBody {
@@ -105,33 +97,12 @@ impl Stream for TimedBody {
                     timer.as_mut().reset(deadline);
                 }
                 ready!(timer.as_mut().poll(context));
+                chunks.abandon();
                 body.timed_out.store(true, Ordering::Relaxed);
                 Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::TimedOut))))
             }
         };
         (body.chunks, body.on_wait) = (None, None);
         Poll::Ready(last)
-    }
-}
-
-/// Drains an unread body. Closing an HTTP/1 connection with unread data resets it, and a client that is still
-/// sending would lose the response.
-impl Drop for TimedBody {
-    fn drop(&mut self) {
-        let is_sending = self.is_http1 && (!self.awaits_continue || self.behind_since.is_some());
-        if let Some(chunks) = self.chunks.take().filter(|_| is_sending)
-            && let Ok(runtime) = tokio::runtime::Handle::try_current()
-        {
-            runtime.spawn(tokio::time::timeout(self.timeout, drain(chunks)));
-        }
-    }
-}
-
-async fn drain(mut chunks: BodyDataStream) {
-    let mut bytes = 0;
-    while bytes <= DRAIN_BYTES_MAX
-        && let Some(Ok(chunk)) = chunks.next().await
-    {
-        bytes += chunk.len();
     }
 }

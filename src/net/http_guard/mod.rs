@@ -8,6 +8,7 @@
 
 mod body;
 mod csrf;
+mod drain;
 mod hosts;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use axum::response::{IntoResponse, Response};
 
 pub(crate) use body::run_with_body_timeout;
 pub(crate) use csrf::OriginAccess;
+pub(crate) use drain::drain_when_dropped;
 pub(crate) use hosts::AllowedHosts;
 
 /// Puts all current routes of `router`, including its fallback, behind the origin check. Handlers receive the
