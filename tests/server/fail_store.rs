@@ -17,6 +17,11 @@ use tokio_util::sync::CancellationToken;
 use crate::support::cluster::Cluster;
 use crate::support::tcp_proxy::TcpProxy;
 
+/// The `save_after` for submits during the outage, which keeps the test quick.
+const SAVE_SOON: Duration = Duration::from_millis(300);
+/// The `save_after` for submits that must be accepted, however busy the machine is.
+const SAVE_LATE: Duration = Duration::from_secs(60);
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Step(usize);
 
@@ -44,15 +49,15 @@ async fn behind_gates() -> (Cluster, Arc<watch::Sender<bool>>, String) {
     (cluster, open, addresses.join(","))
 }
 
-fn client(addresses: &str, directory: &Path) -> Result<JobClient, ClientError> {
-    let options = FailStoreOptions::at(directory).save_after(Duration::from_millis(300));
+fn client(addresses: &str, directory: &Path, save_after: Duration) -> Result<JobClient, ClientError> {
+    let options = FailStoreOptions::at(directory).save_after(save_after);
     JobClient::builder().addresses(addresses).node_group("trade").fail_store(options).open()
 }
 
 /// A directory is free when the tasks of the client that had it have ended.
-async fn reopened(addresses: &str, directory: &Path) -> JobClient {
+async fn reopened(addresses: &str, directory: &Path, save_after: Duration) -> JobClient {
     loop {
-        match client(addresses, directory) {
+        match client(addresses, directory, save_after) {
             Ok(client) => return client,
             Err(error) if error.to_string().contains("in use") => tokio::task::yield_now().await,
             Err(error) => panic!("{error}"),
@@ -86,53 +91,60 @@ async fn while_every_jobtracker_is_away_nothing_is_lost_or_doubled_and_the_order
         let until = stop.clone();
         tokio::spawn(builder.concurrency(8).register::<Step, _>(step).run_until(until.cancelled_owned()))
     };
-    let first = client(&addresses, saves.path()).expect("it opens");
+    let setup = client(&addresses, saves.path(), SAVE_LATE).expect("it opens");
     for number in 0..20 {
-        assert_eq!(submit(&first, number).await, SubmitOutcome::Accepted);
+        assert_eq!(submit(&setup, number).await, SubmitOutcome::Accepted);
     }
     began.subscribe().wait_for(|began| *began == 8).await.expect("the tracker lives");
+    drop(setup);
+    let first = reopened(&addresses, saves.path(), SAVE_SOON).await;
+    // This job opens the connection and the client session, so that the next submits can be in flight.
+    submit(&first, 20).await;
+    first.fail_store_drained().await;
 
     open.send_replace(false);
     // Some are under way when the JobTrackers go; what was done of them is not known.
-    let racing: Vec<_> = (20..60).map(|n| first.submit(Step(n)).task_id(format!("t{n:04}"))).collect();
+    let racing: Vec<_> = (21..61).map(|n| first.submit(Step(n)).task_id(format!("t{n:04}"))).collect();
     for submitted in first.submit_all(racing).await {
         assert_eq!(submitted.expect("it is saved").outcome(), SubmitOutcome::SavedLocally);
     }
-    for number in 60..200 {
+    for number in 61..201 {
         assert_eq!(submit(&first, number).await, SubmitOutcome::SavedLocally);
     }
     // What executes ends now, and waits for a JobTracker too.
     release.add_permits(8);
     drop(first);
-    let second = reopened(&addresses, saves.path()).await;
+    let second = reopened(&addresses, saves.path(), SAVE_SOON).await;
     assert_eq!(second.fail_store_stats().expect("it has a store").waiting_jobs, 180);
-    for number in 200..250 {
+    for number in 201..251 {
         assert_eq!(submit(&second, number).await, SubmitOutcome::SavedLocally);
     }
 
     open.send_replace(true);
     second.fail_store_drained().await;
-    assert_eq!(submit(&second, 250).await, SubmitOutcome::Accepted);
+    drop(second);
+    let third = reopened(&addresses, saves.path(), SAVE_LATE).await;
+    assert_eq!(submit(&third, 251).await, SubmitOutcome::Accepted);
     release.add_permits(10_000);
     let request = pb::ListJobsRequest { page_size: 1000, ..Default::default() };
-    let jobs = second.list_jobs(request).await.expect("it answers").jobs;
+    let jobs = third.list_jobs(request).await.expect("it answers").jobs;
     let names: Vec<String> = jobs.iter().map(|job| job.spec.clone().unwrap_or_default().task_id).collect();
-    assert_eq!(names, (0..=250).map(|n| format!("t{n:04}")).collect::<Vec<_>>(), "each once, in order");
+    assert_eq!(names, (0..=251).map(|n| format!("t{n:04}")).collect::<Vec<_>>(), "each once, in order");
     let mut attempts = BTreeMap::new();
     for job in &jobs {
-        let ended = second.wait(&job.job_id, Some(Duration::from_secs(60))).await.expect("it ends");
+        let ended = third.wait(&job.job_id, Some(Duration::from_secs(60))).await.expect("it ends");
         assert_eq!(ended.state(), pb::JobState::Succeeded);
         *attempts.entry(ended.run.unwrap_or_default().attempts.len()).or_insert(0) += 1;
     }
-    assert_eq!(attempts, [(1, 251)].into(), "nothing ran twice");
+    assert_eq!(attempts, [(1, 252)].into(), "nothing ran twice");
     // What ended while nobody listened said so too.
     let request = pb::GetLogsRequest {
         target: Some(pb::get_logs_request::Target::JobId(jobs[0].job_id.clone())),
         ..Default::default()
     };
-    let log = second.logs(request).await.expect("it answers");
+    let log = third.logs(request).await.expect("it answers");
     assert!(format!("{log:?}").contains("step 0 is done"), "{log:?}");
-    assert!(second.dead_letters().await.expect("it can be read").is_empty());
+    assert!(third.dead_letters().await.expect("it can be read").is_empty());
     stop.cancel();
     tracker.await.expect("no panic").expect("it drains");
     cluster.stop().await;
