@@ -218,8 +218,8 @@ impl PreparedCron {
     }
 }
 
-/// A range of UTC seconds that is matched with one offset, or also with the previous offset directly after a
-/// shifted gap.
+/// A range of UTC seconds with one offset. Just after a DST gap, `shifted` holds the previous offset, so that
+/// skipped local times still match.
 #[derive(Clone, Copy, Debug)]
 struct Segment {
     from: i64,

@@ -192,7 +192,7 @@ impl GlobalOptions {
     }
 }
 
-/// Runs the command in this process's arguments and returns its exit code.
+/// Parses this process's arguments, runs the command and returns its exit code.
 pub fn main() -> ExitCode {
     #[cfg(target_os = "linux")]
     if let Some(code) = crate::tasktracker::run_supervisor_if_requested() {

@@ -1,8 +1,9 @@
-//! Measures the resource usage of this process and its host, the equivalent of LTS's JVM info. In a container
-//! or a service with limits, those limits replace the host's values.
+//! Operating system support: resource usage, the async runtime, file limits, directory locks and log filters.
 //!
-//! JobTrackers and TaskTrackers use the same [`Probe`]. It reads a few files in /proc, so a sample takes well
-//! under a millisecond and needs no background work. Values that the system does not provide are 0.
+//! [`Probe`] measures the resource usage of this process and its host, the equivalent of LTS's JVM info. In a
+//! container or a service with limits, those limits replace the host's values. JobTrackers and TaskTrackers
+//! both use it. It reads a few files in /proc, so a sample takes well under a millisecond and needs no
+//! background work. Values that the system does not provide are 0.
 //!
 //! This module also has [`runtime`], which creates the async runtime, [`FileShares`], which divides the file
 //! descriptor limit, [`DirectoryLock`], which keeps a second process out of a directory, and `LogFilter`,

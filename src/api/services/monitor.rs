@@ -194,7 +194,7 @@ fn node_not_found(name: &str) -> Status {
     .into()
 }
 
-/// Forwards the request to the JobTracker that it names (one hop).
+/// Asks `member` for its process information. The request is not forwarded again.
 async fn process_from_peer(
     tracker: &JobTracker,
     member: &Member,

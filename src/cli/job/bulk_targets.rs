@@ -120,7 +120,8 @@ async fn with_failed_runs(
     let filter = pb::ListJobsRequest { states: vec![failed], ..filter };
     let failed_jobs: BTreeSet<String> = select(client, filter.clone()).await?.ids.into_iter().collect();
     let runs = select(client, pb::ListJobsRequest { queue: pb::Queue::Finished.into(), ..filter }).await?;
-    // A job's runs come in ascending order, so its last one wins. A truncated selection may lack it.
+    // Runs are listed in ascending order, so the map keeps each job's last run. If the list is truncated,
+    // that run may be missing.
     let last: BTreeMap<&str, &String> = runs.ids.iter().map(|run| (job_of(run), run)).collect();
     let last_run = |id: String| match last.get(id.as_str()) {
         Some(run) if failed_jobs.contains(&id) && !runs.more => (*run).clone(),

@@ -215,7 +215,8 @@ impl Spool {
         {
             self.held.groups.extend(batch.jobs.iter().map(|job| job.node_group.clone()));
         }
-        // The key would leave the session's window while other groups are sent.
+        // Drop the idempotency key of a batch that was never applied: it would fall out of the deduplication
+        // window while other groups are sent.
         if batch.never_applied { self.drop_key(batch) } else { Ok(()) }
     }
 

@@ -175,7 +175,8 @@ impl ClientNotifier {
         }
     }
 
-    /// Records that the proposed responses were applied or lost. From now on the tables are authoritative.
+    /// Stops tracking these deliveries once the proposal with the client's responses is applied or lost. The
+    /// tables then decide whether they are sent again.
     pub fn proposal_finished(&mut self, group: &NodeGroup, runs: &[RunId]) {
         for run in runs {
             let states = self.states.get(group);

@@ -277,7 +277,7 @@ mod tests {
     }
 
     /// Without the backoff, a TaskTracker whose slots are occupied by reclaimed executions returns the same
-    /// runs a thousand times.
+    /// runs in a tight loop.
     #[test]
     fn session_that_returns_pushes_backs_off() {
         let (mut dispatcher, now, session, group) = dispatcher(2);

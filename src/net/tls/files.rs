@@ -135,7 +135,7 @@ impl<T> fmt::Debug for Reloadable<T> {
 }
 
 impl<T> Reloadable<T> {
-    /// Builds the initial value from the files.
+    /// Reads the files and calls `make` on them for the first time.
     ///
     /// # Errors
     /// Fails if `make` fails.

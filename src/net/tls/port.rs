@@ -31,7 +31,7 @@ const HTTP_2: &[u8] = b"PRI";
 /// The response to plain-text HTTP/1 on a port that requires TLS.
 const USE_HTTPS: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n\
     this port speaks TLS only; use https\n";
-/// The message for a client that uses plain-text HTTP/2 on such a port.
+/// The message for plain-text HTTP/2 on a port that requires TLS.
 const USE_TLS: &[u8] = b"this port speaks TLS only";
 
 /// The TLS configuration of a listener. Clones share their state.

@@ -2213,9 +2213,11 @@ pub enum TriggerOutcome {
     Unspecified = 0,
     /// A run of the job is now ready for dispatch.
     Triggered = 1,
-    /// The job is a one-shot job whose run was already ready. Nothing changed.
+    /// The run to trigger is already ready: the run of a one-shot job, or a run of an older revision that
+    /// blocks the newest. Nothing changed.
     AlreadyReady = 2,
-    /// The job is a one-shot job whose run is already executing. Nothing changed.
+    /// The run to trigger is already executing: the run of a one-shot job, or a run of an older revision that
+    /// blocks the newest. Nothing changed.
     AlreadyRunning = 3,
     /// The job does not exist.
     NotFound = 4,

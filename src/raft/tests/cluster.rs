@@ -251,7 +251,8 @@ impl Cluster {
         }));
     }
 
-    /// Waits for a leader that has applied the first entry of its term, and returns its index.
+    /// Waits for a leader that has applied the first entry of its term, and returns the leader's position in
+    /// `nodes`.
     pub(super) async fn leader(&self) -> usize {
         self.leader_among(|_| true).await
     }

@@ -142,7 +142,7 @@ impl History {
         }
     }
 
-    /// Returns the time up to which the job's occurrences must have final states if its revision ends now.
+    /// If the job's revision ended now, every occurrence up to the returned time would need a final state.
     pub(super) fn processed_until(&self, job: JobId) -> Timestamp {
         let suspended = self.suspended.get(&job).map(|suspension| suspension.settled_until);
         let unplanned = self.unplanned.get(&job).map(|resumed| resumed.settled_until);

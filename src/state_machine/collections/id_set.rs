@@ -159,7 +159,7 @@ impl IdSet {
         }
     }
 
-    /// Returns how many of `ids` come before the chunk that follows the one at `chunk_key`.
+    /// Returns how many of the sorted `ids` are below the first id of the chunk after the one at `chunk_key`.
     fn count_up_to_next(&self, chunk_key: Option<u64>, ids: &[u64]) -> usize {
         let next = chunk_key
             .and_then(|chunk_key| self.chunks.range((Bound::Excluded(chunk_key), Bound::Unbounded)).next());

@@ -62,7 +62,8 @@ impl Tables {
 }
 
 impl Rows<'_> {
-    /// Computes the queue depths from heads that were captured together with these rows.
+    /// Completes the queue depths with the time since which each group's first runs have been ready. `heads`
+    /// must come from the same state as these rows.
     ///
     /// # Errors
     /// Fails if the disk fails.

@@ -10,8 +10,8 @@ import java.util.Map;
 final class Batches {
     private static final int JOBS_MAX = 1_000;
     /**
-     * The maximum size of a batch as JSON. The cluster accepts 4 MiB per request, and by its count a job is never
-     * larger than its JSON.
+     * The maximum size of a batch as JSON. The cluster accepts 4 MiB per request, and the size that it counts
+     * for a job never exceeds the job's JSON.
      */
     private static final long BYTES_MAX = 3 << 20;
 
