@@ -143,7 +143,7 @@ const CRON_ERRORS = [
   ['is empty; give an expression such as `{cron}` or `{interval}`', '表达式不能为空，例如可写为 {cron} 或 {interval}'],
   ['has {count} field{plural}; write 5 (minute hour day-of-month month weekday), 6 (second first) or 7 (year last)', '表达式有 {count} 个字段；应为 5 个（分 时 日 月 星期）、6 个（开头加秒）或 7 个（末尾再加年）'],
   ['has {count} bytes; at most {max} are allowed', '表达式长度为 {count} 字节，不能超过 {max} 字节'],
-  ['contains {text}; write it on one line', '表达式包含控制字符 {text}；请写在同一行'],
+  ['contains the control character {text}; remove it', '表达式包含控制字符 {text}；请将其删除'],
   ["starts with a time zone; set the job's time zone instead", '表达式不能以时区开头；请在时区字段中设置'],
   ['is @reboot, but a cluster does not reboot; submit a real time job instead', '集群不支持 @reboot；请改为提交实时任务'],
   ['has the unknown alias {text}; the aliases are {aliases} and @every with an interval such as 90s', '未知的别名 {text}；可用的别名有 {aliases}，以及 @every 加间隔（如 90s）'],

@@ -214,8 +214,8 @@ fn special(day: SpecialDay, dialect: Dialect) -> String {
     let weekday = |number: u16| WEEKDAYS[sunday_zero(u32::from(number), dialect) as usize];
     let last = |back: u16| match back {
         0 => "the last day of the month".to_owned(),
-        1 => "the last day but one of the month".to_owned(),
-        back => format!("{back} days before the last of the month"),
+        1 => "the second-to-last day of the month".to_owned(),
+        back => format!("{back} days before the last day of the month"),
     };
     match day {
         SpecialDay::FromEnd { back, weekday: false } => last(back),
@@ -331,7 +331,7 @@ mod tests {
             ("30 15 10 * * ?", "at 10:15:30 (UTC)"),
             ("0 30 2,14 L * ?", "at 02:30 and 14:30, on the last day of the month (UTC)"),
             ("0 0 0 LW * ?", "at 00:00, on the last Monday-to-Friday day of the month (UTC)"),
-            ("0 0 0 L-2 * ?", "at 00:00, on 2 days before the last of the month (UTC)"),
+            ("0 0 0 L-2 * ?", "at 00:00, on 2 days before the last day of the month (UTC)"),
             (
                 "0 0 0 1,15W * ?",
                 "at 00:00, on day 1 of the month and the Monday-to-Friday day nearest to day 15 of the month (UTC)",

@@ -83,7 +83,7 @@ fn parse_form(text: &str) -> Result<Form, String> {
         return Err(format!("has {} bytes; at most {EXPRESSION_BYTES_MAX} are allowed", text.len()));
     }
     if let Some(invalid) = text.chars().find(|c| c.is_control() && *c != '\t') {
-        return Err(format!("contains {invalid:?}; write it on one line"));
+        return Err(format!("contains the control character {invalid:?}; remove it"));
     }
     let upper = text.to_ascii_uppercase();
     match upper.strip_prefix('@') {
@@ -343,7 +343,7 @@ mod tests {
         assert!(problem("@fortnightly").contains("\"@fortnightly\"; the aliases are @yearly"));
         assert!(problem("CRON_TZ=UTC 0 0 * * *").contains("set the job's time zone"));
         assert_eq!(problem(&"x".repeat(257)), "has 257 bytes; at most 256 are allowed");
-        assert_eq!(problem("0 0\n* * *"), "contains '\\n'; write it on one line");
+        assert_eq!(problem("0 0\n* * *"), "contains the control character '\\n'; remove it");
         assert_eq!(problem("0 0 25 * * ?"), "hour \"25\" has \"25\", which is not 0 to 23");
         assert!(problem("0 0 0 ? * ë").contains("weekday"));
     }

@@ -277,8 +277,8 @@ impl Restore {
             progress.finish_and_clear();
             restored = done.with_context(|| format!("nothing was restored into {data_dir}"))?.cluster_id;
             print_stderr(format!(
-                "start {} now as a single-node cluster, then add the other nodes with \
-                 `raftsman cluster add`, using empty data directories",
+                "Next, start {} as a single-node cluster. Then add the other nodes, with empty data \
+                 directories, using `raftsman cluster add`.",
                 options.name
             ));
         }

@@ -280,7 +280,7 @@ impl Listener {
                         return Err(ClientError::Refused(rpc_error));
                     }
                     if is_denial(&rpc_error) && !std::mem::replace(&mut self.denial_logged, true) {
-                        tracing::warn!(fault = %rpc_error, "listening for feedback was denied; retrying");
+                        tracing::warn!(fault = %rpc_error, "permission to listen for feedback was denied; retrying");
                     }
                     tracing::debug!(fault = %rpc_error, "the feedback stream ended");
                     self.pause().await;

@@ -215,7 +215,7 @@ impl JobSpec {
             if let Some(value) = value.filter(|value| !(min..=limits::SPAN_MS_MAX).contains(&value.get())) {
                 errors.push(FieldError::new(
                     field,
-                    format!("is {value}; between {} and ten years", Millis::new(min)),
+                    format!("is {value}; must be between {} and ten years", Millis::new(min)),
                 ));
             }
         };
@@ -225,17 +225,20 @@ impl JobSpec {
         if let Schedule::Repeat(repeat) = &self.schedule {
             check_duration("repeat.interval", Some(repeat.interval), 1);
             if repeat.count == Some(0) {
-                errors.push(FieldError::new("repeat.count", "is 0; at least 1, or unlimited"));
+                errors.push(FieldError::new("repeat.count", "is 0; must be at least 1, or unlimited"));
             }
         }
         if let MisfirePolicy::CatchUp(n) = self.misfire
             && !(1..=limits::CATCH_UP_MAX).contains(&n)
         {
-            errors
-                .push(FieldError::new("misfire.catch_up", format!("is {n}; 1 to {}", limits::CATCH_UP_MAX)));
+            errors.push(FieldError::new(
+                "misfire.catch_up",
+                format!("is {n}; must be between 1 and {}", limits::CATCH_UP_MAX),
+            ));
         }
         if self.need_feedback && self.submit_node_group.is_none() {
-            let problem = "is missing; need_feedback wants the group of JobClients that shall hear";
+            let problem =
+                "is required with need_feedback; name the JobClient group that receives the feedback";
             errors.push(FieldError::new("submit_node_group", problem));
         }
         if let Err(violations) = self.retry.check() {
@@ -286,12 +289,12 @@ mod tests {
             job.check().expect_err("the job is invalid").iter().map(ToString::to_string).collect();
         expect_test::expect![[r#"
             payload: has 2097153 bytes; at most 1048576 are allowed
-            run_timeout: is 0ms; between 1ms and ten years
-            repeat.interval: is 0ms; between 1ms and ten years
-            repeat.count: is 0; at least 1, or unlimited
-            misfire.catch_up: is 0; 1 to 1000
-            submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear
-            retry.retries_max: is 1000000; at most 10000"#]]
+            run_timeout: is 0ms; must be between 1ms and ten years
+            repeat.interval: is 0ms; must be between 1ms and ten years
+            repeat.count: is 0; must be at least 1, or unlimited
+            misfire.catch_up: is 0; must be between 1 and 1000
+            submit_node_group: is required with need_feedback; name the JobClient group that receives the feedback
+            retry.retries_max: is 1000000; must be at most 10000"#]]
         .assert_eq(&errors.join("\n"));
     }
 }

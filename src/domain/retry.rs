@@ -61,24 +61,27 @@ impl RetryPolicy {
         if self.retries_max > RETRIES_MAX {
             errors.push(FieldError::new(
                 "retries_max",
-                format!("is {}; at most {RETRIES_MAX}", self.retries_max),
+                format!("is {}; must be at most {RETRIES_MAX}", self.retries_max),
             ));
         }
         match self.backoff {
             Backoff::Fixed(delay) if delay > DELAY_MAX => {
-                errors.push(FieldError::new("delay", format!("is {delay}; at most {DELAY_MAX}")));
+                errors.push(FieldError::new("delay", format!("is {delay}; must be at most {DELAY_MAX}")));
             }
             Backoff::Exponential { initial, max, .. } if initial > max || max > DELAY_MAX => {
                 errors.push(FieldError::new(
                     "max",
-                    format!("is {max}; between initial ({initial}) and {DELAY_MAX}"),
+                    format!("is {max}; must be between initial ({initial}) and {DELAY_MAX}"),
                 ));
             }
             Backoff::Exponential { initial, .. } if initial.is_zero() => {
-                errors.push(FieldError::new("initial", "is 0; at least 1ms"));
+                errors.push(FieldError::new("initial", "is 0; must be at least 1ms"));
             }
             Backoff::Exponential { jitter_percent, .. } if jitter_percent > 100 => {
-                errors.push(FieldError::new("jitter_percent", format!("is {jitter_percent}; 0 to 100")));
+                errors.push(FieldError::new(
+                    "jitter_percent",
+                    format!("is {jitter_percent}; must be between 0 and 100"),
+                ));
             }
             Backoff::Fixed(_) | Backoff::Exponential { .. } => {}
         }
@@ -140,7 +143,10 @@ mod tests {
         let errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
         assert_eq!(
             errors,
-            ["retries_max: is 10001; at most 10000", "max: is 1ms; between initial (5ms) and 2592000s"]
+            [
+                "retries_max: is 10001; must be at most 10000",
+                "max: is 1ms; must be between initial (5ms) and 2592000s"
+            ]
         );
     }
 }

@@ -95,7 +95,7 @@ bugs! {
     ReplaceStartsNothing "replace_starts_nothing" guarantee 1 lts "W13" World "B1":
         "Replacing a job removes its old runs and creates no new ones.";
     ApplySeesLocalState "apply_sees_local_state" guarantee 1 lts "" World "A1":
-        "The rows that apply writes depend on how much this node has flushed to its own disk.";
+        "The rows written by `apply` depend on how much this node has flushed to its own disk.";
     RipensEarly "ripens_early" guarantee 2 lts "" World "K2":
         "A run becomes ready one second before it is due.";
     MisfiresAllRun "misfires_all_run" guarantee 2 lts "" World "K4":

@@ -144,7 +144,7 @@ fn cron_schedule(cron: pb::CronSchedule, violations: &mut Violations) -> CronSch
 
 fn repeat_schedule(repeat: pb::RepeatSchedule, violations: &mut Violations) -> RepeatSchedule {
     if repeat.interval.is_none() {
-        violations.add("repeat.interval", "is missing; give at least 1ms");
+        violations.add("repeat.interval", "is required and must be at least 1ms");
     }
     let count = match repeat.count {
         None | Some(-1) => None,
@@ -179,7 +179,7 @@ fn retry_policy(retry: pb::RetryPolicy, violations: &mut Violations) -> RetryPol
 
 fn exponential_backoff(exponential: pb::ExponentialBackoff, violations: &mut Violations) -> Backoff {
     if exponential.initial.is_none() {
-        violations.add("retry.exponential.initial", "is missing; give at least 1ms");
+        violations.add("retry.exponential.initial", "is required and must be at least 1ms");
     }
     let jitter_percent = u8::try_from(exponential.jitter_percent).unwrap_or_else(|_| {
         violations.add(
@@ -406,9 +406,9 @@ mod tests {
             misfire.catch_up: is -1; must be between 1 and 1000
             on_conflict: is 17, which this version does not support; use a known value or upgrade the JobTrackers
             payload: has 2097152 bytes; at most 1048576 are allowed
-            repeat.interval: is 0ms; between 1ms and ten years
-            submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear
-            retry.exponential.max: is 100000000s; between initial (1ms) and 2592000s"#]]
+            repeat.interval: is 0ms; must be between 1ms and ten years
+            submit_node_group: is required with need_feedback; name the JobClient group that receives the feedback
+            retry.exponential.max: is 100000000s; must be between initial (1ms) and 2592000s"#]]
         .assert_eq(&violations.join("\n"));
     }
 

@@ -152,7 +152,7 @@ reasons! {
         fix "Check the identity and the node group with `raftsman tasktracker list`."
     TaskTrackerOffline "TASKTRACKER_OFFLINE" FailedPrecondition 412 Never exit 6:
         "The TaskTracker is offline, so it cannot be asked to shut down."
-        fix "Drain it without asking it to leave. It then receives no runs when it starts again."
+        fix "Drain it without `--exit`. It then receives no runs when it starts again."
     IdentityInUse "IDENTITY_IN_USE" AlreadyExists 409 Never exit 6:
         "Another running TaskTracker process uses this identity."
         fix "Give each TaskTracker its own identity, or wait until the other process is offline."

@@ -74,26 +74,26 @@ impl RaftConfig {
                 self.election_timeout_min.get() >= shortest,
                 "raft.election_timeout_min",
                 format!(
-                    "must be at least {HEARTBEATS_PER_ELECTION_MIN} heartbeats, {}",
+                    "must be at least {HEARTBEATS_PER_ELECTION_MIN} heartbeats ({})",
                     Millis::new(shortest)
                 ),
             ),
             (
                 self.election_timeout_max > self.election_timeout_min,
                 "raft.election_timeout_max",
-                format!("must be greater than raft.election_timeout_min, {}", self.election_timeout_min),
+                format!("must be greater than raft.election_timeout_min ({})", self.election_timeout_min),
             ),
             (
                 self.snapshot_timeout >= self.election_timeout_max,
                 "raft.snapshot_timeout",
-                format!("must be at least raft.election_timeout_max, {}", self.election_timeout_max),
+                format!("must be at least raft.election_timeout_max ({})", self.election_timeout_max),
             ),
             (self.snapshot_entries > 0, "raft.snapshot_entries", "must be at least 1".to_owned()),
             (
                 !self.fast_failover_step.is_zero() && self.fast_failover_step < self.election_timeout_min,
                 "raft.fast_failover_step",
                 format!(
-                    "must be at least 1ms and less than raft.election_timeout_min, {}; \
+                    "must be at least 1ms and less than raft.election_timeout_min ({}); \
                      otherwise a normal election is faster",
                     self.election_timeout_min
                 ),

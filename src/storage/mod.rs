@@ -83,8 +83,9 @@ pub enum StoreError {
     #[error(transparent)]
     State(#[from] StateError),
     #[error(
-        "acknowledged entries are lost: the state has applied entry {applied}, but the log \
-         ends at {last:?}"
+        "acknowledged entries are lost: entry {applied} was applied, but the log {}; see \
+         `raftsman help backup` to repair this node",
+        describe_log_end(Option::as_ref(.last))
     )]
     LogBehindState { applied: LogId, last: Option<LogId> },
     #[error("the log is purged up to entry {purged}, but the state ends at {applied:?}")]
@@ -95,6 +96,10 @@ pub enum StoreError {
     DamageMarker(String),
     #[error("the node is waiting for a leader to repair it: {0}")]
     UnderRepair(String),
+}
+
+fn describe_log_end(last: Option<&LogId>) -> String {
+    last.map_or_else(|| "is empty".to_owned(), |last| format!("ends at entry {last}"))
 }
 
 impl Store {

@@ -66,7 +66,7 @@ impl Stream {
     /// Fails if the queue is full or the stream has ended. In both cases the stream must be replaced.
     pub(super) fn send(&self, message: ToCluster) -> Result<(), String> {
         let sent = self.queue.try_send(pb::SessionRequest { message: Some(message) });
-        sent.map_err(|error| format!("the session stream is stalled: {error}"))
+        sent.map_err(|error| format!("cannot send on the session stream: {error}"))
     }
 
     /// Sends the queued messages and waits until the cluster ends the stream.

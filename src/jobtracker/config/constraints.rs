@@ -150,7 +150,7 @@ fn raft(config: &Config) -> Vec<Constraint> {
             raft.election_timeout_min >= shortest,
             "raft.election_timeout_min",
             format!(
-                "is {}; must be at least {HEARTBEATS_BEFORE_ELECTION} x raft.heartbeat, {shortest}",
+                "is {}; must be at least {HEARTBEATS_BEFORE_ELECTION} x raft.heartbeat ({shortest})",
                 raft.election_timeout_min
             ),
         ),
@@ -158,7 +158,7 @@ fn raft(config: &Config) -> Vec<Constraint> {
             raft.election_timeout_max > raft.election_timeout_min,
             "raft.election_timeout_max",
             format!(
-                "is {}; must be more than raft.election_timeout_min, {}",
+                "is {}; must be more than raft.election_timeout_min ({})",
                 raft.election_timeout_max, raft.election_timeout_min
             ),
         ),
@@ -171,7 +171,7 @@ fn raft(config: &Config) -> Vec<Constraint> {
             !raft.fast_failover_step.is_zero() && raft.fast_failover_step < raft.election_timeout_min,
             "raft.fast_failover_step",
             format!(
-                "is {}; must be at least 1ms and less than raft.election_timeout_min, {}, or a \
+                "is {}; must be at least 1ms and less than raft.election_timeout_min ({}), or a \
                  normal election would be faster",
                 raft.fast_failover_step, raft.election_timeout_min
             ),
@@ -180,7 +180,7 @@ fn raft(config: &Config) -> Vec<Constraint> {
             raft.snapshot_timeout >= raft.election_timeout_max,
             "raft.snapshot_timeout",
             format!(
-                "is {}; must be at least raft.election_timeout_max, {}",
+                "is {}; must be at least raft.election_timeout_max ({})",
                 raft.snapshot_timeout, raft.election_timeout_max
             ),
         ),

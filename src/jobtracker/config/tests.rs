@@ -118,9 +118,9 @@ fn timer_constraints_are_enforced() {
     let file = "[raft]\nheartbeat = \"200ms\"\nelection_timeout_max = \"400ms\"\nfast_failover_step = \"600ms\"\n\
                 [scheduler]\nsession_heartbeat = \"3s\"\nreclaim_after = \"7s\"\n";
     expect_test::expect![[r#"
-        raft.election_timeout_min: is 500ms; must be at least 3 x raft.heartbeat, 600ms (default)
-        raft.election_timeout_max: is 400ms; must be more than raft.election_timeout_min, 500ms (raftsman.toml:3)
-        raft.fast_failover_step: is 600ms; must be at least 1ms and less than raft.election_timeout_min, 500ms, or a normal election would be faster (raftsman.toml:4)
+        raft.election_timeout_min: is 500ms; must be at least 3 x raft.heartbeat (600ms) (default)
+        raft.election_timeout_max: is 400ms; must be more than raft.election_timeout_min (500ms) (raftsman.toml:3)
+        raft.fast_failover_step: is 600ms; must be at least 1ms and less than raft.election_timeout_min (500ms), or a normal election would be faster (raftsman.toml:4)
         scheduler.stop_working_after: is 7s; must be at least 3 x scheduler.session_heartbeat, 9s (default)
         scheduler.reclaim_after: is 7s; must be at least 1s more than scheduler.stop_working_after, 8s, or a run could execute twice concurrently (raftsman.toml:7)"#]]
     .assert_eq(&errors_of(file));

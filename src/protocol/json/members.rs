@@ -64,7 +64,7 @@ impl<'de> Visitor<'de> for FirstMembers {
         while let Some((name, value)) = object.next_entry::<String, &RawValue>()? {
             if members.contains_key(&name) {
                 return Err(A::Error::custom(format_args!(
-                    "has {:?} twice; remove one of them",
+                    "has the field {:?} twice; remove one",
                     excerpt(&name)
                 )));
             }

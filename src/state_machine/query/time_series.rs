@@ -128,7 +128,7 @@ pub const SERIES: &[Series] = &[
         "skipped",
         Aggregation::GroupCount(|it| it.skipped),
         "count",
-        "occurrences skipped because of a policy of their job",
+        "occurrences that were skipped, for example by the misfire or overlap policy",
     ),
     group("retried", Aggregation::GroupCount(|it| it.retried), "count", "retries scheduled"),
     group("stale", Aggregation::GroupCount(|it| it.stale), "count", "ignored results of outdated executions"),

@@ -35,7 +35,8 @@ impl Program {
                 Ok(Program { program, arguments: argument.into_iter().collect(), script: Some(script) })
             }
             Some(_) | None if script.len() > ARGUMENT_BYTES_MAX => Err(JobError::fail(format!(
-                "the script has {} bytes; at most {ARGUMENT_BYTES_MAX} are allowed",
+                "the script has {} bytes, but /bin/sh -c accepts at most {ARGUMENT_BYTES_MAX}; shorten it, \
+                 or start it with a line such as #!/bin/bash",
                 script.len()
             ))),
             Some(_) | None => {

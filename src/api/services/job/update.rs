@@ -421,7 +421,7 @@ mod tests {
             kind: is empty; give 1 to 64 printable characters
             job.cron: is named in update_mask but missing; set it or remove it from the mask
             update_mask.repeat.interval: applies to repeat jobs, but this is a cron job; to change a job's type, submit it again with on_conflict REPLACE
-            submit_node_group: is missing; need_feedback wants the group of JobClients that shall hear"#]].assert_eq(&messages);
+            submit_node_group: is required with need_feedback; name the JobClient group that receives the feedback"#]].assert_eq(&messages);
     }
 
     #[test]

@@ -141,7 +141,7 @@ fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, active: &ActiveRun) -> Result
     let (slots, used) =
         capable.iter().fold((0, 0), |(slots, used), t| (slots + t.row.slots() as usize, used + t.executing));
     let ready = busy.ready(group);
-    let ahead = ready.map(|runs| format!(", {runs} runs are ready")).unwrap_or_default();
+    let ahead = ready.map(|runs| format!("; ready runs: {runs}")).unwrap_or_default();
     let sentence = format!("{used} of {slots} slots of node group {group} are busy{ahead}");
     let mut explanation = WaitExplanation::new(pb::WaitReason::SlotsBusy, sentence);
     (explanation.details.slots, explanation.details.busy_slots) = (slots as u64, used as u64);
