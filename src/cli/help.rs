@@ -27,6 +27,7 @@ macro_rules! pages {
 const PAGES: &[Page] = pages! {
     "alarms" "operations/alarms" "alarm rules, how to respond to them, and notifications"
     "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
+    "changing-jobs" "guides/changing-jobs" "updating and replacing active jobs"
     "configuration" "reference/configuration" "JobTracker settings and cluster limits"
     "cron" "guides/cron" "expressions, time zones and daylight saving"
     "errors" "reference/errors" "error reasons, their meanings and fixes"
@@ -41,6 +42,8 @@ const PAGES: &[Page] = pages! {
     "monitoring" "operations/monitoring" "Prometheus, alert runbooks, Grafana and logs"
     "operations" "operations/cluster" "starting a cluster, checking its health and replacing nodes"
     "performance" "reference/performance" "benchmarks and capacity planning"
+    "retries" "guides/retries" "retry policies, backoff and dead runs"
+    "runners" "guides/runners" "the shell and HTTP runners"
     "security" "operations/security" "TLS, API tokens and roles"
     "tasktracker" "guides/tasktracker" "running jobs as scripts or HTTP requests; fencing tokens"
     "troubleshooting" "operations/troubleshooting" "causes and fixes, by symptom"
