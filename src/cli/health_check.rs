@@ -24,7 +24,7 @@ impl Check {
             let response = health.check(HealthCheckRequest::default()).await;
             response.map_err(|status| unavailable(status.message()))
         };
-        let response = tokio::time::timeout(global.connect.patience.into(), check).await;
+        let response = tokio::time::timeout(global.connect.request_timeout.into(), check).await;
         let response = response
             .map_err(|_| unavailable("the JobTracker did not respond within --request-timeout"))??
             .into_inner();

@@ -62,11 +62,11 @@ pub struct BugInfo {
 }
 
 macro_rules! bugs {
-    ($($bug:ident $name:literal guarantee $promise:literal lts $lts:literal $lane:ident $checker:literal: $breaks:literal;)*) => {
+    ($($bug:ident $name:literal guarantee $guarantee:literal lts $lts:literal $suite:ident $checker:literal: $description:literal;)*) => {
         /// A bug that may be planted.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Bug {
-            $(#[doc = $breaks] $bug,)*
+            $(#[doc = $description] $bug,)*
         }
 
         /// All planted bugs, ordered by guarantee.
@@ -74,11 +74,11 @@ macro_rules! bugs {
         pub const ALL: &[BugInfo] = &[$(BugInfo {
             bug: Bug::$bug,
             name: $name,
-            guarantee: $promise,
+            guarantee: $guarantee,
             lts: $lts,
-            suite: Suite::$lane,
+            suite: Suite::$suite,
             checker: $checker,
-            description: $breaks,
+            description: $description,
         }),*];
     };
 }
@@ -179,7 +179,7 @@ bugs! {
     ReplayUnderANewKey "replay_under_a_new_key" guarantee 6 lts "W15" Sdk "F2":
         "A submission that may already have been applied is resent from the FailStore with a \
          new request id.";
-    UnknownToldAsNotApplied "unknown_told_as_not_applied" guarantee 6 lts "" Simulation "A2":
+    UnknownReportedAsNotApplied "unknown_told_as_not_applied" guarantee 6 lts "" Simulation "A2":
         "A command whose leader was deposed is reported as never proposed, although its \
          outcome is unknown.";
     ReadWithoutQuorum "read_without_quorum" guarantee 7 lts "" Process "A2":

@@ -138,7 +138,7 @@ fn hasty() -> AlarmOptions {
 fn tells_webhook(options: &mut NodeOptions, url: &str, secret: &Path) {
     let name = AlarmTarget::new("ops").expect("it is printable");
     let webhook =
-        WebhookOptions { name, url: url.to_owned(), secret_file: Some(secret.to_owned()), robot: None };
+        WebhookOptions { name, url: url.to_owned(), secret_file: Some(secret.to_owned()), bot: None };
     options.alarms = AlarmOptions { webhooks: vec![webhook], ..hasty() };
 }
 

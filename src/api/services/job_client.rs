@@ -38,7 +38,7 @@ use crate::protocol::pb;
 use crate::protocol::pb::job_client_service_client::JobClientServiceClient;
 use crate::protocol::pb::job_client_service_server::JobClientService;
 use crate::protocol::pb::listen_request::Message;
-use crate::protocol::pb::listen_response::Message as Told;
+use crate::protocol::pb::listen_response::Message as ResponseMessage;
 use crate::state_machine::schema::command::{FeedbackDrop, FeedbackRetry, FeedbackSelector};
 use crate::state_machine::schema::limits::FEEDBACK_BATCH_MAX;
 use crate::state_machine::schema::row::FeedbackGroupRow;
@@ -255,10 +255,10 @@ impl JobClientHandler {
 
 fn to_response(message: ToClient) -> pb::ListenResponse {
     let message = match message {
-        ToClient::Welcome { term } => Told::Welcome(pb::ListenWelcome { term }),
+        ToClient::Welcome { term } => ResponseMessage::Welcome(pb::ListenWelcome { term }),
         ToClient::Feedback(records) => {
             let feedback = records.iter().map(|(run, row)| feedback(*run, row)).collect();
-            Told::Feedback(pb::FeedbackBatch { feedback })
+            ResponseMessage::Feedback(pb::FeedbackBatch { feedback })
         }
     };
     pb::ListenResponse { message: Some(message) }

@@ -57,7 +57,7 @@ pub(crate) struct ConnectOptions {
         default_value = "10s",
         value_name = "DURATION"
     )]
-    pub(crate) patience: Millis,
+    pub(crate) request_timeout: Millis,
 }
 
 impl ConnectOptions {
@@ -90,12 +90,12 @@ impl ConnectOptions {
     /// # Errors
     /// Fails if the directory is unusable or another process is using it.
     pub(crate) fn client_with_fail_store(&self, directory: &Path) -> Result<JobClient, Failure> {
-        let options = FailStoreOptions::at(directory).save_after(self.patience.into());
+        let options = FailStoreOptions::at(directory).save_after(self.request_timeout.into());
         Ok(self.new_idempotency().fail_store(options).open()?)
     }
 
     fn new_idempotency(&self) -> JobClientBuilder {
-        let timeout: Duration = self.patience.into();
+        let timeout: Duration = self.request_timeout.into();
         let name = hostname::get().ok().and_then(|name| name.into_string().ok()).unwrap_or_default();
         let name: String = name.chars().filter(|c| !c.is_control()).take(50).collect();
         let builder = JobClient::builder().addresses(&self.addr).access(self.access());
@@ -138,7 +138,7 @@ impl ConnectOptions {
             .bearer()
             .map_err(|problem| ClientError::Wrong(FieldError::new("token", problem.to_string())))?;
         for address in addresses {
-            match connect(&dialer, address.as_str(), self.patience.into()).await {
+            match connect(&dialer, address.as_str(), self.request_timeout.into()).await {
                 Ok(channel) => return Ok(InterceptedService::new(channel, bearer)),
                 Err(error) => problem = format!("cannot connect to a JobTracker at {address}: {error}"),
             }
@@ -162,9 +162,10 @@ impl ConnectOptions {
         let channel =
             ConnectOptions { addr: format!("{scheme}{address}"), ..self.clone() }.direct_channel().await?;
         let mut client = ClusterServiceClient::new(channel.clone());
-        let status = tokio::time::timeout(self.patience.into(), client.status(pb::StatusRequest {})).await;
         let status =
-            status.map_err(|_| anyhow::anyhow!("{address} did not respond within {}", self.patience))?;
+            tokio::time::timeout(self.request_timeout.into(), client.status(pb::StatusRequest {})).await;
+        let status = status
+            .map_err(|_| anyhow::anyhow!("{address} did not respond within {}", self.request_timeout))?;
         let status = status.map_err(|status| ClientError::Refused(status.into()))?.into_inner();
         if status.node_id != node.node_id {
             let (name, cluster) = (&node.name, &status.cluster_id);

@@ -5,7 +5,7 @@ use super::arguments::Invocation;
 use super::time_args::TypedTime;
 
 /// The global flags that configure the connection to a cluster.
-const CONNECTION: [&str; 5] = ["addr", "tls", "ca_file", "token_file", "patience"];
+const CONNECTION: [&str; 5] = ["addr", "tls", "ca_file", "token_file", "request_timeout"];
 
 /// Commands that never connect to a cluster as a client, with all their subcommands.
 const LOCAL: [&str; 13] = [
@@ -119,7 +119,7 @@ impl Warnings<'_> {
     }
 
     fn tasktracker(&mut self) {
-        self.ignored(&["patience"], "on `tasktracker run`, which reconnects without a time limit");
+        self.ignored(&["request_timeout"], "on `tasktracker run`, which reconnects without a time limit");
         if self.line.value("runner") == "http" {
             let shell_flags = ["grace", "background", "exit_success", "exit_later", "exit_failed"];
             self.ignored(&shell_flags, "with --runner http");

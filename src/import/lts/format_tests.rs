@@ -30,13 +30,13 @@ fn dispositions(bytes: &[u8]) -> Vec<(usize, String, Disposition)> {
 }
 
 fn baseline() -> Vec<(usize, String, Disposition)> {
-    let fates = dispositions(&export("mysql_batch.csv"));
-    assert_eq!(fates.len(), 7);
+    let outcomes = dispositions(&export("mysql_batch.csv"));
+    assert_eq!(outcomes.len(), 7);
     assert!(
-        fates.iter().all(|(_, _, disposition)| matches!(disposition, Disposition::Import(_))),
-        "{fates:?}"
+        outcomes.iter().all(|(_, _, disposition)| matches!(disposition, Disposition::Import(_))),
+        "{outcomes:?}"
     );
-    fates
+    outcomes
 }
 
 #[test]
@@ -99,16 +99,16 @@ fn format_assumptions_are_reported() {
 
 #[test]
 fn corrupt_row_is_skipped_and_other_rows_are_imported() {
-    let fates = dispositions(&export("commas_by_sed.csv"));
-    let imported: Vec<&str> = fates
+    let outcomes = dispositions(&export("commas_by_sed.csv"));
+    let imported: Vec<&str> = outcomes
         .iter()
         .filter_map(|(_, task, disposition)| {
             matches!(disposition, Disposition::Import(_)).then_some(task.as_str())
         })
         .collect();
     assert_eq!(imported, ["import_feeds"], "its parameters have no comma");
-    let Disposition::Skipped(note) = &fates[0].2 else { panic!("{:?}", fates[0]) };
-    assert_eq!((fates[0].0, fates[0].1.as_str()), (1, "close_unpaid_orders"));
+    let Disposition::Skipped(note) = &outcomes[0].2 else { panic!("{:?}", outcomes[0]) };
+    assert_eq!((outcomes[0].0, outcomes[0].1.as_str()), (1, "close_unpaid_orders"));
     assert!(note.message.starts_with("the row has 24 cells for 23 columns"), "{}", note.message);
 }
 

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde_json::{Value, json};
 
-use super::ChatRobot;
+use super::ChatBot;
 use super::webhook::hmac;
 use crate::domain::Timestamp;
 use crate::protocol::truncate_utf8;
@@ -17,7 +17,7 @@ const TEXT_BYTES_MAX: usize = 2048;
 
 /// Returns the URL and the JSON body that post `text` to the bot.
 pub(super) fn message(
-    robot: ChatRobot,
+    bot: ChatBot,
     mut url: Url,
     secret: Option<&[u8]>,
     now: Timestamp,
@@ -25,8 +25,8 @@ pub(super) fn message(
 ) -> (Url, Value) {
     let text = truncate_utf8(text, TEXT_BYTES_MAX);
     let signed_at = |time: u64, secret: &[u8]| [format!("{time}\n").as_bytes(), secret].concat();
-    match robot {
-        ChatRobot::DingTalk => {
+    match bot {
+        ChatBot::DingTalk => {
             if let Some(secret) = secret {
                 let sign = STANDARD.encode(hmac(secret, &signed_at(now.as_millis(), secret)));
                 let time = now.as_millis().to_string();
@@ -34,8 +34,8 @@ pub(super) fn message(
             }
             (url, json!({ "msgtype": "text", "text": { "content": text } }))
         }
-        ChatRobot::WeCom => (url, json!({ "msgtype": "text", "text": { "content": text } })),
-        ChatRobot::Feishu => {
+        ChatBot::WeCom => (url, json!({ "msgtype": "text", "text": { "content": text } })),
+        ChatBot::Feishu => {
             let mut body = json!({ "msg_type": "text", "content": { "text": text } });
             if let Some(secret) = secret {
                 let seconds = now.as_millis() / 1000;
@@ -66,10 +66,10 @@ mod tests {
     #[test]
     fn each_robot_gets_its_own_shape_and_signature() {
         let now = Timestamp::from_millis(1_700_000_000_123);
-        let robots = [ChatRobot::DingTalk, ChatRobot::Feishu, ChatRobot::WeCom];
-        let messages = robots.map(|robot| {
+        let bots = [ChatBot::DingTalk, ChatBot::Feishu, ChatBot::WeCom];
+        let messages = bots.map(|bot| {
             let url = Url::parse("https://chat.example/send?key=k").expect("the URL is valid");
-            let (url, body) = message(robot, url, Some(b"SECs3cret"), now, "ops: 坏了".into());
+            let (url, body) = message(bot, url, Some(b"SECs3cret"), now, "ops: 坏了".into());
             format!("{url}\n{body}\n")
         });
         // The expected signatures were computed with a separate program, following each bot's signing

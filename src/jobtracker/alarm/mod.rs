@@ -28,7 +28,7 @@ use std::time::{Duration, Instant};
 use super::JobTracker;
 use super::leader::AdmissionQueue;
 pub use super::node_state::alarm_options::{
-    AlarmOptions, ChatRobot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
+    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
     default_severity,
 };
 use super::node_state::alarms::AlarmRows;

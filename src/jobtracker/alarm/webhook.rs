@@ -30,8 +30,8 @@ pub(super) async fn post(
     let url: Url = options.url.parse().context("invalid webhook URL")?;
     let client = client(&url, &Trust::System, ProxyPolicy::Never)?.timeout(timeout).build()?;
     let secret = options.secret_file.as_deref().map(secret).transpose()?;
-    let request = if let Some(robot) = options.robot {
-        let (url, body) = chat::message(robot, url, secret.as_deref(), SystemClock.wall(), message.text);
+    let request = if let Some(bot) = options.bot {
+        let (url, body) = chat::message(bot, url, secret.as_deref(), SystemClock.wall(), message.text);
         client.post(url).body(body.to_string())
     } else {
         let body = serde_json::to_vec(&message.body).context("cannot serialize the webhook body")?;
@@ -43,7 +43,7 @@ pub(super) async fn post(
     let response = request.header(CONTENT_TYPE, "application/json").send().await;
     let response = response.map_err(|error| anyhow!(error.without_url()))?;
     let status = response.status();
-    if status.is_success() && options.robot.is_some() {
+    if status.is_success() && options.bot.is_some() {
         let response_body = response.bytes().await.map_err(|error| anyhow!(error.without_url()))?;
         return chat::rejection(&response_body).map_or(Ok(()), |why| Err(anyhow!(why)));
     }

@@ -10,7 +10,7 @@ use super::constraints::Constraint;
 use super::{AlarmSettings, Config, SmtpSecurity};
 use crate::domain::{AlarmRule, AlarmSeverity, AlarmTarget};
 use crate::jobtracker::alarm::{
-    AlarmOptions, ChatRobot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
+    AlarmOptions, ChatBot, MAIL_TARGET, MailOptions, MailSecurity, Thresholds, WebhookOptions,
 };
 
 /// The maximum number of webhooks in a cluster.
@@ -63,11 +63,11 @@ fn webhooks(settings: &AlarmSettings) -> Vec<WebhookOptions> {
         .filter_map(|text| parse_named(text).ok())
         .map(|(name, file)| (name, PathBuf::from(file)))
         .collect();
-    let robots: BTreeMap<AlarmTarget, ChatRobot> =
-        settings.webhook_chats.iter().filter_map(|text| robot(text).ok()).collect();
+    let bots: BTreeMap<AlarmTarget, ChatBot> =
+        settings.webhook_chats.iter().filter_map(|text| bot(text).ok()).collect();
     let webhook = |(name, url): (AlarmTarget, &str)| WebhookOptions {
         secret_file: secrets.get(&name).cloned(),
-        robot: robots.get(&name).copied(),
+        bot: bots.get(&name).copied(),
         url: url.to_owned(),
         name,
     };
@@ -115,7 +115,7 @@ pub(super) fn check_list_entries(config: &Config) -> Vec<Constraint> {
     }
     for text in &settings.webhook_chats {
         let known = |(name, _)| check_target(&name, &targets);
-        report("alarms.webhook_chats", robot(text).and_then(known).err());
+        report("alarms.webhook_chats", bot(text).and_then(known).err());
     }
     if !config.smtp.host.is_empty() {
         targets.extend(AlarmTarget::new(MAIL_TARGET));
@@ -134,9 +134,9 @@ pub(super) fn check_list_entries(config: &Config) -> Vec<Constraint> {
     rules
 }
 
-fn robot(text: &str) -> Result<(AlarmTarget, ChatRobot), String> {
-    let (name, robot) = parse_named(text)?;
-    Ok((name, robot.parse()?))
+fn bot(text: &str) -> Result<(AlarmTarget, ChatBot), String> {
+    let (name, bot) = parse_named(text)?;
+    Ok((name, bot.parse()?))
 }
 
 /// Parses `NAME=VALUE`.

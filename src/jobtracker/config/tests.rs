@@ -186,7 +186,7 @@ fn alarm_settings_become_node_options() {
                 [smtp]\nhost = \"mail.example\"\nfrom = \"Raftsman <r@example.com>\"\nto = [\"ops@example.com\"]\n";
     let (_directory, layers) = sources(file, &[], &[]);
     let alarms = load(&layers).unwrap().config.node_options("n1").alarms;
-    expect_test::expect![[r#"{BacklogCount} {DeadRun: Critical} {DeadRun: {mail, ops}, DiskLow: {}} [WebhookOptions { name: ops, url: "https://ops.example/hook?a=b", secret_file: Some("/etc/s"), robot: Some(Feishu) }] Some(MailOptions { host: "mail.example", port: 587, security: StartTls, user: "", password_file: "", from: "Raftsman <r@example.com>", to: ["ops@example.com"], batch: 30s, timeout: 20s }) 1073741824"#]].assert_eq(&format!(
+    expect_test::expect![[r#"{BacklogCount} {DeadRun: Critical} {DeadRun: {mail, ops}, DiskLow: {}} [WebhookOptions { name: ops, url: "https://ops.example/hook?a=b", secret_file: Some("/etc/s"), bot: Some(Feishu) }] Some(MailOptions { host: "mail.example", port: 587, security: StartTls, user: "", password_file: "", from: "Raftsman <r@example.com>", to: ["ops@example.com"], batch: 30s, timeout: 20s }) 1073741824"#]].assert_eq(&format!(
         "{:?} {:?} {:?} {:?} {:?} {}",
         alarms.off,
         alarms.severities,

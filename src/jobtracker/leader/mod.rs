@@ -289,7 +289,7 @@ impl LeaderTerm<'_> {
 fn outcome_of(error: ProposeError) -> ProposalOutcome {
     match error {
         ProposeError::NotLeader { .. } | ProposeError::Stopped => ProposalOutcome::NotApplied,
-        ProposeError::Unknown if planted::is(Bug::UnknownToldAsNotApplied) => ProposalOutcome::NotApplied,
+        ProposeError::Unknown if planted::is(Bug::UnknownReportedAsNotApplied) => ProposalOutcome::NotApplied,
         ProposeError::Unknown => ProposalOutcome::Unknown,
     }
 }

@@ -278,7 +278,7 @@ fn not_applied(cause: NotApplied, error: &CommandError) -> ForwardError {
     ForwardError::NotApplied { cause, reason: error.to_string() }
 }
 
-/// The same as [`Command::lane`].
+/// The same as [`Command::admission_queue`].
 pub fn queue_of(command: &Command) -> AdmissionQueue {
     command.admission_queue()
 }

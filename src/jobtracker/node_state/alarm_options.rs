@@ -64,25 +64,25 @@ pub struct WebhookOptions {
     /// The file with the secret that signs request bodies.
     pub secret_file: Option<PathBuf>,
     /// The kind of chat bot behind the URL, if it is one.
-    pub robot: Option<ChatRobot>,
+    pub bot: Option<ChatBot>,
 }
 
 /// A bot that posts messages to a group chat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChatRobot {
+pub enum ChatBot {
     DingTalk,
     Feishu,
     WeCom,
 }
 
-impl FromStr for ChatRobot {
+impl FromStr for ChatBot {
     type Err = String;
 
-    fn from_str(text: &str) -> Result<ChatRobot, String> {
+    fn from_str(text: &str) -> Result<ChatBot, String> {
         match text.to_ascii_lowercase().as_str() {
-            "dingtalk" => Ok(ChatRobot::DingTalk),
-            "feishu" | "lark" => Ok(ChatRobot::Feishu),
-            "wecom" => Ok(ChatRobot::WeCom),
+            "dingtalk" => Ok(ChatBot::DingTalk),
+            "feishu" | "lark" => Ok(ChatBot::Feishu),
+            "wecom" => Ok(ChatBot::WeCom),
             _ => Err(format!("unknown chat service {text:?}; expected dingtalk, feishu or wecom")),
         }
     }

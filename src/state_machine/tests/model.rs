@@ -79,7 +79,7 @@ pub(super) struct Feedback {
 
 #[derive(Clone, Debug)]
 pub(super) struct FeedbackItem {
-    pub(super) fate: FinalState,
+    pub(super) final_state: FinalState,
     ended: Timestamp,
     pub(super) tries: u32,
     /// `None` for a dead letter.

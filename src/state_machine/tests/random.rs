@@ -1022,7 +1022,8 @@ fn view_of_model(model: &Model) -> String {
         let removed = (it.acknowledged, it.dropped, it.expired, it.discarded);
         writeln!(text, "feedback {group} {} {} {} {removed:?}", it.created, it.pending(), it.dead()).unwrap();
         for (run, it) in &it.items {
-            writeln!(text, "feedback {group} {run} {:?} {} {:?}", it.fate, it.tries, it.next_try).unwrap();
+            writeln!(text, "feedback {group} {run} {:?} {} {:?}", it.final_state, it.tries, it.next_try)
+                .unwrap();
         }
     }
     for (at, (group, identity), session, connected) in &model.events {

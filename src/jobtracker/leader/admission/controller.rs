@@ -69,7 +69,7 @@ struct QueueUsage {
 #[derive(Debug)]
 pub struct AdmissionPermit {
     used: Arc<QueueUsage>,
-    lane: AdmissionQueue,
+    queue: AdmissionQueue,
     bucket: Option<usize>,
     bytes: usize,
     admitted_at: Instant,
@@ -121,13 +121,7 @@ impl AdmissionControl {
     }
 
     fn permit(&self, queue: AdmissionQueue, bucket: Option<usize>, bytes: usize) -> AdmissionPermit {
-        AdmissionPermit {
-            used: Arc::clone(&self.used),
-            lane: queue,
-            bucket,
-            bytes,
-            admitted_at: Instant::now(),
-        }
+        AdmissionPermit { used: Arc::clone(&self.used), queue, bucket, bytes, admitted_at: Instant::now() }
     }
 
     fn reserve(&self, queue: AdmissionQueue, bytes: usize) -> Result<(), QueueFull> {
@@ -174,7 +168,7 @@ impl AdmissionPermit {
     pub(crate) fn for_part(&self) -> AdmissionPermit {
         AdmissionPermit {
             used: Arc::clone(&self.used),
-            lane: self.lane,
+            queue: self.queue,
             bucket: None,
             bytes: 0,
             admitted_at: self.admitted_at,
@@ -192,7 +186,7 @@ impl Drop for AdmissionPermit {
         if let Some(bucket) = self.bucket {
             self.used.group_bytes[bucket].fetch_sub(self.bytes, Ordering::SeqCst);
         }
-        self.used.bytes[self.lane as usize].fetch_sub(self.bytes, Ordering::SeqCst);
+        self.used.bytes[self.queue as usize].fetch_sub(self.bytes, Ordering::SeqCst);
         if self.used.waiting.load(Ordering::SeqCst) > 0 {
             self.used.released.notify_waiters();
         }

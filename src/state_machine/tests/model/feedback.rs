@@ -28,7 +28,7 @@ impl Model {
             feedback.dropped += 1;
             return self.coverage("feedback dropped");
         }
-        feedback.items.insert(id, FeedbackItem { fate: final_state, ended, tries: 0, next_try: Some(ended) });
+        feedback.items.insert(id, FeedbackItem { final_state, ended, tries: 0, next_try: Some(ended) });
     }
 
     pub(super) fn feedback_failed(&mut self, group: &NodeGroup, failure: &FeedbackFailure) {
