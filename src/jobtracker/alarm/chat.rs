@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_robot_gets_its_own_shape_and_signature() {
+    fn each_bot_gets_its_own_shape_and_signature() {
         let now = Timestamp::from_millis(1_700_000_000_123);
         let bots = [ChatBot::DingTalk, ChatBot::Feishu, ChatBot::WeCom];
         let messages = bots.map(|bot| {

@@ -193,7 +193,7 @@ fn all_violations_are_reported_together() {
     .assert_eq(&violations_of("SubmitRequest", job));
     assert!(
         violations_of("CancelRequest", r#"{"reason": "a", "reason": "b"}"#)
-            .starts_with("body: has \"reason\" twice")
+            .starts_with("body: has the field \"reason\" twice")
     );
     assert_eq!(violations_of("CancelRequest", "[]"), "body: is a list; expected an object\n");
     assert_eq!(
