@@ -1,6 +1,6 @@
 // Language selection and translation. The messages are in `locales/`.
 import { signal } from '@preact/signals'
-import en from '../locales/en.js'
+import en, { LIMIT_DESCRIPTIONS, REWORDED_MESSAGES } from '../locales/en.js'
 
 /** @typedef {keyof typeof en} MessageKey */
 /** @typedef {{field: string, description: string}} Violation */
@@ -42,6 +42,15 @@ export function serverText(key, english, values = {}) {
   const text = locale.value.server?.default[key]
   return text ? interpolate(text, values) : english
 }
+
+/** Returns a wait reason, a run's error or a job log message for display. Only the beginning of a clause is replaced. @param {string} message */
+export const displayMessage = (message = '') => message.split(': ').map((clause) => {
+  const old = Object.keys(REWORDED_MESSAGES).find((start) => clause.startsWith(start))
+  return old ? serverText(`line.${clause}`, REWORDED_MESSAGES[old] + clause.slice(old.length)) : clause
+}).join(': ')
+
+/** Describes a cluster limit. @param {{name: string, meaning: string}} limit */
+export const limitDescription = ({ name, meaning }) => serverText(`limit.${name}`, LIMIT_DESCRIPTIONS[name] ?? meaning)
 
 /**
  * Returns the text of an API error. Outside English, that is the translated reason followed by the server's message.

@@ -4,7 +4,7 @@ import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useStream } from '../app/live.js'
 import { dateTime, timeOfDay } from '../app/format.js'
-import { enumLabel, serverText, t } from '../app/i18n.js'
+import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
 import { errorDetails } from './notifications.js'
 
 const LINES_MAX = 1000
@@ -97,7 +97,7 @@ export function LogTail({ filter, stream, showTask = false }) {
 function textOf({ type, text = '', tasktracker }) {
   if (!text) return tasktracker ? `→ ${tasktracker}` : ''
   if (type === 'BIZ') return text
-  const [head, ...rest] = text.split(': ')
+  const [head, ...rest] = displayMessage(text).split(': ')
   return [serverText(`line.${head}`, head), ...rest].join(': ')
 }
 

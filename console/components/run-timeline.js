@@ -4,7 +4,7 @@ import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { queryParam, setQuery } from '../app/route.js'
 import { dateTime, duration, prettyJson, rawField, timeOfDay } from '../app/format.js'
-import { enumLabel, t } from '../app/i18n.js'
+import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { ActionButton } from './job-actions.js'
 import { Code, Icon, Properties, StateBadge, Table, Time } from './common.js'
 
@@ -115,7 +115,7 @@ function RunDetails({ run, group }) {
     ]} />
     ${run.progress && html`<label class="runs-progress">${t('progress')} <progress max=${run.progress.total || undefined} value=${run.progress.total ? run.progress.done : undefined}></progress> ${run.progress.done}${run.progress.total ? `/${run.progress.total}` : ''}</label>`}
     ${run.attempts?.length > 0 && html`<${Table} label=${t('attempts')} columns=${columns} rows=${run.attempts} keyOf=${(/** @type {any} */ row) => row.execution} />`}
-    ${run.error && html`<h3>${t('error')}</h3><${Code} text=${run.error} />`}
+    ${run.error && html`<h3>${t('error')}</h3><${Code} text=${displayMessage(run.error)} />`}
     ${data && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data)} />`}
   </div>`
 }

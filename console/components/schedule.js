@@ -2,7 +2,7 @@
 import { get } from '../app/api.js'
 import { html } from '../app/html.js'
 import { dateTime, duration, parseDuration } from '../app/format.js'
-import { language, serverText, t } from '../app/i18n.js'
+import { displayMessage, language, serverText, t } from '../app/i18n.js'
 import { Time } from './common.js'
 
 /** @param {{spec?: any}} props */
@@ -33,5 +33,5 @@ export function waitReason({ why_waiting = '', waiting = {}, spec }) {
   const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))
   const pause = [since, waiting.by, waiting.comment].filter(Boolean).join('，')
   const values = { group: spec.node_group, kind: spec.kind, since, until, pause, slots: waiting.slots ?? 0, busy: waiting.busy_slots ?? 0, ready: waiting.ready_runs || '–' }
-  return serverText(`wait.${waiting.reason}`, why_waiting, values)
+  return serverText(`wait.${waiting.reason}`, displayMessage(why_waiting), values)
 }

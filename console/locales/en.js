@@ -742,3 +742,36 @@ export default {
   'reclaim.TIMEOUT': 'the run timed out',
   'reclaim.LEFT': 'the TaskTracker shut down',
 }
+
+// Clearer wording for API texts that cannot change. A test in `src/protocol/display_texts.rs` checks that both have the same tables.
+
+/** The beginnings of wait reasons, skip reasons and stored run errors, and their replacements. @type {Record<string, string>} */
+export const REWORDED_MESSAGES = {
+  'its next instant is': 'its next scheduled time is',
+  'it is suspended since': 'it has been suspended since',
+  'nothing of it runs until': 'no run starts until',
+  'the previous cycle was still live': 'the previous run was still active',
+  'a newer revision of the job came': 'the job was replaced by a newer revision',
+  'it was due too long ago': 'the scheduled time was missed (misfire)',
+  'it was under way when the snapshot was made from which its cluster was restored': 'it had started when the snapshot was saved, and the cluster was restored from that snapshot',
+}
+
+/** The descriptions of the first release's limits, by their names in the API. @type {Record<string, string>} */
+export const LIMIT_DESCRIPTIONS = {
+  'reclaims_max': 'how many times a run may be reclaimed; one more reclaim makes it dead',
+  'request_window': 'how long a request id is remembered to deduplicate retries',
+  'finished_kept': 'how long a finished run is retained',
+  'finished_runs_max': 'maximum number of finished runs retained per node group; the oldest are purged first',
+  'offline_kept': 'how long an offline TaskTracker stays listed',
+  'client_kept': 'how long an unused client session is retained',
+  'biz_log_bytes_max': 'maximum size of the log output of one execution; further lines are counted and dropped',
+  'feedback_max': 'maximum number of pending feedback items, and of dead letters, per JobClient group; the excess is dropped',
+  'feedback_kept': 'how long unacknowledged feedback is retained',
+  'feedback_tries_max': 'number of handler failures after which feedback becomes a dead letter',
+  'job_log_kept': 'how long a stored job log line is retained',
+  'job_log_bytes_max': 'maximum total size of the stored job log lines; the oldest are purged first',
+  'node_events_kept': 'how long the record of a node connecting or disconnecting is retained',
+  'node_events_max': 'maximum number of records of nodes connecting or disconnecting; the oldest are purged first',
+  'stats_kept': 'how long per-minute statistics are retained',
+  'stats_rows_max': 'maximum number of statistics rows; each node group, TaskTracker and JobTracker adds one per minute',
+}

@@ -73,6 +73,12 @@ export default {
   'line.the TaskTracker resent the result': 'TaskTracker 重复上报了结果',
   'line.a late result from an earlier execution was ignored': '收到此前某次执行的过期结果，已忽略',
 
+  // Skip reasons and stored run errors, by their text in the API
+  'line.the previous cycle was still live': '上一个实例尚未结束',
+  'line.a newer revision of the job came': '任务已被新版本替换',
+  'line.it was due too long ago': '错过了触发时间',
+  'line.it was under way when the snapshot was made from which its cluster was restored': '保存快照时此实例已开始执行，之后集群从该快照恢复',
+
   // Errors, by reason
   'error.INVALID_ARGUMENT': '请求参数无效',
   'error.PAGE_TOKEN_INVALID': '分页已失效，请返回第一页',

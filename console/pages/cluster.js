@@ -3,7 +3,7 @@ import { encodeSegment, get, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { bytes, duration, inUnit, number, parseDuration } from '../app/format.js'
-import { enumLabel, serverText, t } from '../app/i18n.js'
+import { enumLabel, limitDescription, t } from '../app/i18n.js'
 import { Card, Heading, LoadError, Properties, StateBadge, Table } from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, perform } from '../components/notifications.js'
@@ -89,10 +89,9 @@ function Process({ node, onRemove }) {
 const limitName = (limit) => limit.name.replace(/_kept$/, '_retention')
 
 function Limits() {
-  const description = (/** @type {any} */ limit) => serverText(`limit.${limit.name}`, limit.meaning)
   const { data, error } = usePolling((signal) => read('/v1/limits', {}, signal), [], 10_000)
   const edit = async (/** @type {any} */ limit) => {
-    const confirmed = await confirm({ title: limitName(limit), text: description(limit), fields: [{ name: 'value', label: enumLabel('unit', limit.unit), type: 'number', value: String(limit.value), required: true, hint: t('default', { value: limit.default_value }) }], action: t('save') })
+    const confirmed = await confirm({ title: limitName(limit), text: limitDescription(limit), fields: [{ name: 'value', label: enumLabel('unit', limit.unit), type: 'number', value: String(limit.value), required: true, hint: t('default', { value: limit.default_value }) }], action: t('save') })
     if (confirmed) perform(limitName(limit), () => write('/v1/limits', { changes: [{ name: limit.name, value: Number(confirmed.value) }] }), () => ({ tone: 'good', text: t('limit.updated', { name: limitName(limit) }) }))
   }
   const columns = [

@@ -5,7 +5,7 @@ import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { isRestricted, queryParam, urlWith } from '../app/route.js'
 import { number, toTimestamp } from '../app/format.js'
-import { enumLabel, t } from '../app/i18n.js'
+import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { Card, DisplayOption, EmptyState, Filter, GroupFilter, Heading, Icon, LoadError, MoreFilters, Pager, StateBadge, Table, Tabs, Time, useGroups } from '../components/common.js'
 import { SelectionBar, selectMatching } from '../components/bulk-actions.js'
 import { countJobs, formatCount } from '../components/job-counts.js'
@@ -118,7 +118,7 @@ export default function Jobs() {
     queue === 'EXECUTING' && { label: t('started'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />` },
     queue !== 'WAITING' && queue !== 'READY' && { label: t('tasktracker'), class: 'secondary', cell: (/** @type {any} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '' },
     (ended || !queue) && { label: t('finished.at'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />` },
-    ended && { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.run?.error && html`<span title=${row.run.error}>${row.run.error.slice(0, 120)}</span>` },
+    ended && { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.run?.error && html`<span title=${displayMessage(row.run.error)}>${displayMessage(row.run.error).slice(0, 120)}</span>` },
   ]
   return html`
     <${Heading} title=${t('menu.jobs')}>${rows.length > 0 && html`<button type="button" disabled=${found > 0} onClick=${exportRows}>${found ? t('found', { count: number(found) }) : t('export')}</button>`}<a class="button primary" href="/jobs/new"><${Icon} name="plus" />${t('menu.new')}</a><//>
@@ -159,7 +159,7 @@ export default function Jobs() {
 function ErrorGroups({ rows, selected, onSelect }) {
   const byMessage = new Map()
   for (const row of rows) {
-    const error = (row.run?.error ?? '').split('\n')[0]
+    const error = displayMessage(row.run?.error).split('\n')[0]
     const key = `${row.spec.kind}\n${error.replace(/[0-9a-f]{8,}|\d+/gi, '#')}`
     const group = byMessage.get(key) ?? { key, error, kind: row.spec.kind, runs: [], last: row.run?.end_time, first: '' }
     group.runs.push(row.run.run_id)

@@ -6,7 +6,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::json::{JsonObject, to_json};
 use super::common::output::{Row, Shape, column, wide};
 use crate::domain::Millis;
-use crate::protocol::{is_limit_name, limit_display_name, pb};
+use crate::protocol::{display_limit_meaning, is_limit_name, limit_display_name, pb};
 
 /// The size suffixes. A number without a suffix is in bytes.
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
@@ -40,10 +40,11 @@ impl LimitsCommand {
 
 fn row(limit: &pb::Limit) -> Row<JsonObject> {
     let [value, default] = [limit.value, limit.default_value].map(|value| show(limit.unit(), value));
+    let meaning = display_limit_meaning(&limit.name, &limit.meaning);
     Row {
         id: limit.name.clone(),
         json: to_json(limit).with("value", value.as_str()).with("default", default.as_str()),
-        cells: vec![limit_display_name(&limit.name), value, default, limit.meaning.clone()],
+        cells: vec![limit_display_name(&limit.name), value, default, meaning.to_owned()],
     }
 }
 
@@ -103,6 +104,7 @@ mod tests {
         }
         let shown = row(&limits[0]);
         assert_eq!((shown.id.as_str(), shown.cells[0].as_str()), ("finished_kept", "finished_retention"));
+        assert_eq!(shown.cells[3], "how long a finished run is retained");
     }
 
     #[test]

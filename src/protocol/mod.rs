@@ -6,6 +6,8 @@
 //! Sockets and streams are in `link` and `rpc`.
 
 mod convert;
+#[cfg(feature = "cli")]
+mod display_texts;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod job;
@@ -24,6 +26,8 @@ mod time;
 pub(crate) mod unary;
 
 pub use convert::{line_to_wire, parse_id, parse_result, result_to_wire, truncate_utf8};
+#[cfg(feature = "cli")]
+pub(crate) use display_texts::{display_limit_meaning, display_message};
 pub use job::parse_job;
 #[cfg(feature = "cli")]
 pub(crate) use limit_names::{is_limit_name, limit_display_name};

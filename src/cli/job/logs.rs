@@ -15,7 +15,7 @@ use super::super::common::time_args::{TimeBound, time_range};
 use super::NODE_GROUP_DEFAULT;
 use super::target::job_or_run_id;
 use crate::client::{JobClient, JobRef};
-use crate::protocol::pb;
+use crate::protocol::{display_message, pb};
 
 /// Show the job log: lifecycle events and output from job code
 ///
@@ -255,6 +255,8 @@ fn dedup_key(entry: &pb::JobLogEntry) -> Vec<u8> {
 fn row(entry: &pb::JobLogEntry) -> Row<JsonObject> {
     let execution = if entry.execution == 0 { String::new() } else { entry.execution.to_string() };
     let subject = if entry.run_id.is_empty() { &entry.job_id } else { &entry.run_id };
+    let is_job_output = entry.r#type() == pb::JobLogType::Biz;
+    let text = if is_job_output { entry.text.clone() } else { display_message(&entry.text) };
     Row {
         id: subject.clone(),
         cells: vec![
@@ -263,7 +265,7 @@ fn row(entry: &pb::JobLogEntry) -> Row<JsonObject> {
             json::enum_name(entry.r#type().as_str_name(), "JOB_LOG_TYPE_").into(),
             entry.task_id.clone(),
             subject.clone(),
-            entry.text.clone(),
+            text,
             entry.node_group.clone(),
             entry.tasktracker.clone(),
             execution,
@@ -276,6 +278,16 @@ fn row(entry: &pb::JobLogEntry) -> Row<JsonObject> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn server_messages_are_reworded_and_job_output_is_not() {
+        let text = "the previous cycle was still live";
+        let shown = |line: pb::JobLogType| {
+            row(&pb::JobLogEntry { text: text.into(), r#type: line.into(), ..Default::default() }).cells
+        };
+        assert_eq!(shown(pb::JobLogType::Skipped)[5], "the previous run was still active");
+        assert_eq!(shown(pb::JobLogType::Biz)[5], text);
+    }
 
     #[test]
     fn finish_is_one_line_in_tables_and_two_in_json() {

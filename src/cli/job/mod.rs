@@ -27,7 +27,7 @@ use super::GlobalOptions;
 use super::common::failure::CommandResult;
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, column, wide};
-use crate::protocol::pb;
+use crate::protocol::{display_message, pb};
 
 /// The node group used when a command specifies none. `raftsman dev` runs a TaskTracker for it.
 pub(super) const NODE_GROUP_DEFAULT: &str = "default";
@@ -116,7 +116,7 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             json::time(job.create_time),
             spec.priority.unwrap_or(crate::domain::PRIORITY_DEFAULT).to_string(),
             ended.to_string(),
-            job.why_waiting.clone(),
+            display_message(&job.why_waiting),
         ],
         json: json::to_json(job),
     }
@@ -158,7 +158,7 @@ fn run_row(run: &pb::Run) -> Row<JsonObject> {
             json::time(run.end_time),
             shortened(&run.result),
             run.count.to_string(),
-            run.error.clone(),
+            display_message(&run.error),
         ],
         json: json::to_json(run),
     }

@@ -10,7 +10,7 @@ use super::shortened;
 use super::target::RunTarget;
 use crate::client::{ClientError, JobClient};
 use crate::domain::Millis;
-use crate::protocol::{Reason, pb};
+use crate::protocol::{Reason, display_message, pb};
 
 /// Wait for a job or run to finish; exits 7 if it does not succeed
 ///
@@ -78,7 +78,7 @@ impl Waiter<'_> {
                 print_stderr(format_args!(
                     "{id} finished as {}: {}",
                     json::run_state(run.state()),
-                    run.error
+                    display_message(&run.error)
                 ));
             }
         } else {
@@ -122,7 +122,7 @@ async fn print_wait_reason(client: &JobClient, id: &str) {
     let job = id.split('/').next().unwrap_or(id);
     let why = client.get(job).await.map(|job| job.why_waiting).unwrap_or_default();
     if !why.is_empty() {
-        print_stderr(format_args!("{id} is waiting: {why}"));
+        print_stderr(format_args!("{id} is waiting: {}", display_message(&why)));
     }
 }
 
@@ -145,7 +145,7 @@ fn row(id: &str, ended: &pb::WaitResponse) -> Row<JsonObject> {
             id.into(),
             state.into(),
             shortened(&run.result),
-            run.error.clone(),
+            display_message(&run.error),
             run.attempts.len().to_string(),
         ],
         json: json::to_json(ended)

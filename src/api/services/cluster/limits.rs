@@ -94,7 +94,8 @@ fn limits_to_wire(limits: &Limits) -> Vec<pb::Limit> {
 }
 
 /// Returns the text of `Limit.meaning`. The first release's texts are part of its JSON output, which
-/// tests/released/ compares exactly, so its limits keep them.
+/// tests/released/ compares exactly, so its limits keep them. The CLI and the console display
+/// [`LimitField::description`] instead; see `protocol/display_texts.rs`.
 fn meaning(field: &LimitField) -> &'static str {
     match field.name {
         "reclaims_max" => "a run that is reclaimed more often is dead",
@@ -132,6 +133,7 @@ fn unit(unit: LimitUnit) -> pb::LimitUnit {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::display_limit_meaning;
 
     fn change(name: &str, value: u64) -> Result<Limits, Vec<FieldError>> {
         apply_changes(Limits::default(), &[pb::LimitChange { name: name.into(), value }])
@@ -144,6 +146,13 @@ mod tests {
             assert_eq!(change(&limit_display_name(field.name), value), change(field.name, value));
         }
         assert_eq!(change("finished_retention", 5).unwrap().finished_kept.get(), 5);
+    }
+
+    #[test]
+    fn every_limit_is_displayed_with_its_documented_description() {
+        for field in FIELDS {
+            assert_eq!(display_limit_meaning(field.name, meaning(field)), field.description);
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Explains why a job is waiting, both as structured data and as a human-readable sentence.
 //!
 //! Releases returned these sentences in JSON, and tests/released/ compares some of them exactly.
+//! `protocol/display_texts.rs` rewords those for display.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
