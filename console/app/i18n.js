@@ -63,11 +63,11 @@ export function errorText({ reason, message, violations = [] }) {
   return violations.length && violations.every(translatedViolation) ? summary : `${summary}（${message}）`
 }
 
-/** Describes why a field is invalid. Cron errors are translated; other descriptions stay in English. @param {Violation} violation */
+/** Describes why a field is invalid. A description without a translation stays in English. @param {Violation} violation */
 export const violationText = (violation) => translatedViolation(violation) ?? violation.description
 
 /** @param {Violation} violation */
-const translatedViolation = ({ field, description }) => (/\bcron\./.test(field) ? locale.value.server?.cronError(description) : undefined)
+const translatedViolation = ({ field, description }) => locale.value.server?.fieldError(field, description)
 
 /**
  * Returns the label of an API enum value, such as `state.READY`. An unknown value from a newer server is shown in lower case.

@@ -208,21 +208,54 @@ const CRON_ERRORS = [
   ['{text} is not a supported offset; give an IANA name such as Asia/Shanghai', '不支持偏移量 {text}；请使用 IANA 时区名称，如 Asia/Shanghai'],
 ]
 
+/** The errors about the other fields of a job, in the same form. @type {[string, string][]} */
+const FIELD_ERRORS = [
+  ['is empty; give 1 to {max} printable characters', '不能为空；请输入 1 到 {max} 个可打印字符'],
+  ['has {count} characters; at most {max} are allowed', '长度为 {count} 个字符，不能超过 {max} 个'],
+  ['contains {text}; only printable characters are allowed', '包含 {text}；只能使用可打印字符'],
+  ['has {count} bytes; at most {max} are allowed', '大小为 {count} 字节，不能超过 {max} 字节'],
+  ['has {count} entries; at most {max} are allowed', '共有 {count} 项，不能超过 {max} 项'],
+  ['is required and must be at least {min}', '不能为空，且不能小于 {min}'],
+  ['is required with need_feedback; name the JobClient group that receives the feedback', '需要反馈时不能为空；请填写接收反馈的 JobClient 组'],
+  ['is {value}; must be between {min} and ten years', '当前为 {value}，应在 {min} 到十年之间'],
+  ['is {value}; must be between initial ({min}) and {max}', '当前为 {value}，应在初始间隔（{min}）到 {max} 之间'],
+  ['is {value}; must be between {min} and {max}', '当前为 {value}，应在 {min} 到 {max} 之间'],
+  ['is {value}; must be at least 1, or -1 for unlimited', '当前为 {value}，不能小于 1；-1 表示不限'],
+  ['is {value}; must be at least 1, or unlimited', '当前为 {value}，不能小于 1；留空表示不限'],
+  ['is {value}; must be at least {min}', '当前为 {value}，不能小于 {min}'],
+  ['is {value}; must be at most {max}', '当前为 {value}，不能超过 {max}'],
+  ["is {value}, which is not a number in this field's range", '{value} 不是此字段取值范围内的数字'],
+  ['is negative; give a duration of zero or more', '时长不能为负数'],
+  ['{text} is not a duration such as 250ms, 10s, 5m, 2h or 7d', '{text} 不是有效的时长，例如可写为 250ms、10s、5m、2h 或 7d'],
+  ['{text} has no unit: write {seconds}, {minutes} or {hours}', '{text} 缺少单位；请改为 {seconds}、{minutes} 或 {hours}'],
+  ['{text} is not an RFC 3339 time such as {example}', '{text} 不是有效的 RFC 3339 时间，例如可写为 {example}'],
+  ['{text} is before 1970', '{text} 早于 1970 年'],
+  ['is before 1970; give a time from 1970 to 9999', '时间不能早于 1970 年'],
+  ['is after the year 9999; give a time from 1970 to 9999', '时间不能晚于 9999 年'],
+]
+
 const PLACEHOLDER = /\{(\w+)\}/g
 
-const CRON_PATTERNS = CRON_ERRORS.map(([english, chinese]) => {
+/** @param {[string, string][]} errors */
+const compile = (errors) => errors.map(([english, chinese]) => {
   const escaped = english.replace(/[\\^$.*+?()[\]|]/g, '\\$&')
   const source = escaped.replace(PLACEHOLDER, (_, name) => `(?<${name}>${name === 'field' ? Object.keys(CRON_FIELDS).join('|') : '.*?'})`)
   return { pattern: new RegExp(`^${source}$`, 's'), chinese }
 })
 
-/** Translates an error about a cron expression or time zone, or returns undefined. @param {string} english @returns {string | undefined} */
-export function cronError(english) {
-  for (const { pattern, chinese } of CRON_PATTERNS) {
+const CRON_PATTERNS = compile(CRON_ERRORS)
+const FIELD_PATTERNS = compile(FIELD_ERRORS)
+
+/** Translates the error about a job's field, or returns undefined. @param {string} field @param {string} english */
+export const fieldError = (field, english) => translate(/\bcron\./.test(field) ? CRON_PATTERNS : FIELD_PATTERNS, english)
+
+/** @param {ReturnType<typeof compile>} patterns @param {string} english @returns {string | undefined} */
+function translate(patterns, english) {
+  for (const { pattern, chinese } of patterns) {
     const match = pattern.exec(english)
     if (!match) continue
     const { problem = '', field = '', range = '', ...values } = match.groups ?? {}
-    Object.assign(values, { problem: problem && (cronError(problem) ?? problem), field: CRON_FIELDS[field], range: CRON_RANGES[range] ?? range })
+    Object.assign(values, { problem: problem && (translate(patterns, problem) ?? problem), field: CRON_FIELDS[field], range: CRON_RANGES[range] ?? range })
     return chinese.replace(PLACEHOLDER, (_, name) => values[name])
   }
   return undefined

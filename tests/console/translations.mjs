@@ -1,4 +1,4 @@
-// Checks that cron errors appear in Chinese. The console translates them by matching the server's English text, so these tests fail
+// Checks that field errors appear in Chinese. The console translates them by matching the server's English text, so these tests fail
 // when that text changes. The translated alarm banner is tested in `operations.mjs`, whose cluster raises alarms quickly.
 import assert from 'node:assert/strict'
 import { scenario } from './browser.mjs'
@@ -42,4 +42,26 @@ scenario('every cron error of the server has a translation', async ({ page }) =>
   }, [script, crons])
   const hasEnglish = (text) => !/\p{Script=Han}/u.test(text) || /\b(has|is|write|to|for|undefined)\b/.test(text)
   assert.deepEqual(messages.filter(hasEnglish), [])
+}, CHINESE_FORM)
+
+/** Job fields that the form can send and the server rejects. */
+const INVALID_FIELDS = [
+  { kind: '' }, { kind: 'x'.repeat(65) }, { task_id: 'a\nb' }, { need_feedback: true }, { run_timeout: '0s' }, { run_timeout: 'soon' },
+  { repeat: {} }, { repeat: { interval: '1s', count: 0 } }, { repeat: { interval: '1s', count: -7 } }, { misfire: { catch_up: 0 } },
+  { retry: { retries_max: -1 } }, { retry: { retries_max: 10001 } }, { retry: { fixed: '31d' } },
+  { retry: { exponential: { initial: '0s' } } }, { retry: { exponential: { initial: '31d' } } }, { trigger_time: '1960-01-01T00:00:00Z' },
+]
+
+scenario('errors about the other job fields have a translation', async ({ page }) => {
+  const script = await page.locator('script[src]').evaluate((main) => new URL('i18n.js', main.src).href)
+  const messages = await page.evaluate(async ([script, invalid]) => {
+    const { violationText } = await import(script)
+    return Promise.all(invalid.map(async (fields) => {
+      const job = { task_id: 'invalid-field', node_group: 'default', kind: 'sh', ...fields }
+      const response = await fetch('/v1/jobs', { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(job) })
+      const [violation] = (await response.json()).error?.details?.flatMap((detail) => detail.field_violations ?? []) ?? []
+      return violation ? violationText(violation) : `no violation for ${JSON.stringify(fields)}`
+    }))
+  }, [script, INVALID_FIELDS])
+  assert.deepEqual(messages.filter((text) => !/\p{Script=Han}/u.test(text) || /\b(has|is|must|undefined)\b/.test(text)), [])
 }, CHINESE_FORM)
