@@ -97,7 +97,7 @@ function Limits() {
   const columns = [
     { label: t('name'), class: 'main-cell', cell: (/** @type {any} */ limit) => html`<code>${limitName(limit)}</code>` },
     { label: t('value'), class: 'number', cell: (/** @type {any} */ limit) => html`<span class=${limit.value !== limit.default_value ? 'strong' : ''} title=${t('default', { value: inUnit(limit.default_value, limit.unit) })}>${limit.unit === 'COUNT' ? number(limit.value) : inUnit(limit.value, limit.unit)}</span>` },
-    { label: t('description'), cell: description },
+    { label: t('description'), cell: limitDescription },
     { label: '', class: 'end', cell: (/** @type {any} */ limit) => html`<${Button} needs="ADMINISTER" class="ghost" aria-label=${`${t('edit')} ${limitName(limit)}`} onClick=${() => edit(limit)}>${t('edit')}<//>` },
   ]
   return html`<${Card} title=${t('limits')} note=${t('limits.about')}><${LoadError} error=${error} />
