@@ -3,7 +3,7 @@
 //! `pb` is the public protocol, `raftsman.v1`. A request is validated once, here, and lower layers trust the
 //! result. The generated Rust is checked in; `make proto` regenerates it with the crate in
 //! `proto/generator`.
-//! Sockets and streams are in `link` and `rpc`.
+//! Sockets and streams are in `connection` and `api`.
 
 mod convert;
 #[cfg(feature = "cli")]
