@@ -19,9 +19,9 @@ const ENTRIES_MAX: usize = 8;
 
 /// The jobs of each node group that count against the quota of the current entry.
 #[derive(Debug, Default)]
-pub(crate) struct SubmitThrottle(BTreeMap<NodeGroup, usize>);
+pub(crate) struct BacklogPacing(BTreeMap<NodeGroup, usize>);
 
-impl SubmitThrottle {
+impl BacklogPacing {
     pub(crate) fn is_throttled(&self, group: &NodeGroup) -> bool {
         self.0.get(group).is_some_and(|jobs| *jobs >= JOBS_PER_ENTRY)
     }

@@ -2,12 +2,12 @@
 //!
 //! Entries are filled in priority order, so that an overloaded cluster drains: completions and time updates,
 //! then client requests, then logs. Client requests wait in a [`FairQueue`] and are subject to the
-//! [`SubmitThrottle`]. `AdmissionControl` limits the size of the queues.
+//! [`BacklogPacing`]. `AdmissionControl` limits the size of the queues.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::backlog_pacing::SubmitThrottle;
+use super::backlog_pacing::BacklogPacing;
 use super::controller::AdmissionQueue;
 use super::fair_queue::FairQueue;
 use crate::domain::{JobSpec, NodeGroup};
@@ -63,13 +63,13 @@ pub(crate) struct CommandQueues<O> {
     /// The completion queue, which has the highest priority.
     drain: VecDeque<(Command, O)>,
     requests: FairQueue<(Command, O)>,
-    throttle: SubmitThrottle,
+    throttle: BacklogPacing,
     log: VecDeque<(Command, O)>,
 }
 
 impl<O> CommandQueues<O> {
     pub(crate) fn new() -> CommandQueues<O> {
-        let (requests, throttle) = (FairQueue::default(), SubmitThrottle::default());
+        let (requests, throttle) = (FairQueue::default(), BacklogPacing::default());
         CommandQueues { drain: VecDeque::new(), requests, throttle, log: VecDeque::new() }
     }
 
