@@ -1,0 +1,32 @@
+//! The conditions that raise an alarm for a job.
+
+use serde::{Deserialize, Serialize};
+
+use super::Millis;
+
+/// When a job notifies. By default, a failed run and the recovery from it notify.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct NotifyPolicy {
+    /// Whether a run that ends as failed or dead notifies.
+    pub on_failure: bool,
+    /// How many runs of a periodic job must fail in a row before it notifies.
+    pub failures_in_a_row: u32,
+    /// Whether the end of the job's alarms notifies.
+    pub on_recovery: bool,
+    /// Notifies when an execution has been running for longer than this.
+    pub running_longer_than: Option<Millis>,
+    /// Notifies when a periodic job has not succeeded for this long.
+    pub no_success_for: Option<Millis>,
+}
+
+impl Default for NotifyPolicy {
+    fn default() -> NotifyPolicy {
+        NotifyPolicy {
+            on_failure: true,
+            failures_in_a_row: 1,
+            on_recovery: true,
+            running_longer_than: None,
+            no_success_for: None,
+        }
+    }
+}

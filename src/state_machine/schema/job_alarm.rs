@@ -1,0 +1,29 @@
+//! The details of alarms that are about a job.
+
+use serde::{Deserialize, Serialize};
+
+use super::command::AlarmChange;
+use crate::domain::{JobId, Kind, NodeGroup, Owner, RunId, Tag, TaskId};
+
+/// The job and run that caused an alarm. It holds everything that routes need, because the job may be purged first.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct AlarmJob {
+    pub node_group: NodeGroup,
+    pub task_id: TaskId,
+    pub kind: Kind,
+    pub owner: Option<Owner>,
+    pub tags: Vec<Tag>,
+    pub job: JobId,
+    pub run: Option<RunId>,
+    /// At most [`super::run_summary::ERROR_EXCERPT_BYTES_MAX`] bytes.
+    pub error: String,
+    /// Whether the alarm's recovery notifies.
+    pub notify_recovery: bool,
+}
+
+/// Like [`SetAlarms`](super::command::SetAlarms), and also stores the job of each raised alarm.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetJobAlarms {
+    /// At most [`super::limits::ALARM_CHANGES_MAX`].
+    pub changes: Vec<(AlarmChange, Option<AlarmJob>)>,
+}
