@@ -65,6 +65,20 @@ pub struct Job {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// What the job is for. At most 1,024 bytes. Requires feature level 8, like the next three fields.
+    #[prost(string, tag = "24")]
+    pub description: ::prost::alloc::string::String,
+    /// The person or team that is responsible for the job: at most 64 printable characters. Notification targets can be
+    /// routed by owner.
+    #[prost(string, tag = "25")]
+    pub owner: ::prost::alloc::string::String,
+    /// Labels for searching and for routing notifications: at most 16, each of 1 to 64 printable characters. They are
+    /// stored sorted and without duplicates.
+    #[prost(string, repeated, tag = "26")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The conditions that raise an alarm for this job. By default, a failed run and the recovery from it notify.
+    #[prost(message, optional, tag = "27")]
+    pub notify: ::core::option::Option<NotifyPolicy>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
@@ -91,6 +105,43 @@ pub mod job {
         #[prost(message, tag = "12")]
         Repeat(super::RepeatSchedule),
     }
+}
+/// The conditions that raise an alarm for a job.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NotifyPolicy {
+    /// Whether a run that ends FAILED or DEAD notifies. Defaults to true.
+    #[prost(bool, optional, tag = "1")]
+    pub on_failure: ::core::option::Option<bool>,
+    /// How many runs of a periodic job must fail in a row before it notifies, from 1 to 10,000. Defaults to 1.
+    #[prost(int32, optional, tag = "2")]
+    pub failures_in_a_row: ::core::option::Option<i32>,
+    /// Whether the end of the job's alarms notifies. Defaults to true.
+    #[prost(bool, optional, tag = "3")]
+    pub on_recovery: ::core::option::Option<bool>,
+    /// Notifies when an execution has been running for longer than this. Unlike `run_timeout`, it does not stop the
+    /// execution.
+    #[prost(message, optional, tag = "4")]
+    pub running_longer_than: ::core::option::Option<::prost_types::Duration>,
+    /// Notifies when a periodic job has not succeeded for this long.
+    #[prost(message, optional, tag = "5")]
+    pub no_success_for: ::core::option::Option<::prost_types::Duration>,
+}
+/// Input that replaces the job's own for one run. At most 64 KiB in total.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RunOverrides {
+    /// Replaces the payload. If unset, the run uses the job's payload.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub payload: ::core::option::Option<::prost::bytes::Bytes>,
+    /// Replaces the media type of the payload. If empty, the run uses the job's media type.
+    #[prost(string, tag = "2")]
+    pub content_type: ::prost::alloc::string::String,
+    /// Parameters that are added to the job's `params`, replacing those with the same name. They cannot replace a secret
+    /// parameter.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A schedule that runs a job once, as soon as possible.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -989,7 +1040,7 @@ pub struct ResumeResponse {
     pub next_time: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// Request message for JobService.Trigger.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TriggerRequest {
     /// The call fails with REVISION_CONFLICT unless the job has this revision. 0 skips the check.
     #[prost(uint64, tag = "3")]
@@ -1000,6 +1051,9 @@ pub struct TriggerRequest {
     /// Makes the call safe to retry. A retry with the same value returns the original response.
     #[prost(message, optional, tag = "5")]
     pub idempotency: ::core::option::Option<Idempotency>,
+    /// Replaces the payload or parameters for this run only. Requires feature level 8.
+    #[prost(message, optional, tag = "6")]
+    pub overrides: ::core::option::Option<RunOverrides>,
     /// The job, identified by its id or its task key.
     #[prost(oneof = "trigger_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<trigger_request::Target>,
@@ -1151,6 +1205,9 @@ pub struct GetJobRequest {
     /// state. If unset, the call does not wait.
     #[prost(message, optional, tag = "4")]
     pub wait: ::core::option::Option<::prost_types::Duration>,
+    /// If set, a payload with more bytes than this is omitted. `StoredJob.payload_bytes` gives its size.
+    #[prost(uint32, optional, tag = "5")]
+    pub payload_bytes_max: ::core::option::Option<u32>,
     /// The job, identified by its id or its task key.
     #[prost(oneof = "get_job_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<get_job_request::Target>,
@@ -1226,6 +1283,19 @@ pub struct StoredJob {
     /// The machine-readable form of `why_waiting`.
     #[prost(message, optional, tag = "15")]
     pub waiting: ::core::option::Option<Waiting>,
+    /// The size of the payload in bytes, even if the payload is omitted.
+    #[prost(uint32, tag = "16")]
+    pub payload_bytes: u32,
+    /// The names of the job's secret parameters. Their values are never returned.
+    #[prost(string, repeated, tag = "17")]
+    pub secret_param_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The name of the job set whose files define this job. Empty if the job belongs to no set. Only GetJob and
+    /// ListSchedules return it.
+    #[prost(string, tag = "18")]
+    pub job_set: ::prost::alloc::string::String,
+    /// The recent results of a periodic job. Unset before its first finished run. Only GetJob and ListSchedules return it.
+    #[prost(message, optional, tag = "19")]
+    pub summary: ::core::option::Option<RunSummary>,
 }
 /// Explains why a waiting, ready or suspended job is not executing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1273,6 +1343,41 @@ pub struct RunCounts {
     /// The number of runs that were cancelled.
     #[prost(uint64, tag = "5")]
     pub cancelled: u64,
+}
+/// The recent results of a periodic job. Retention does not remove them while the job exists.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RunSummary {
+    /// The 20 most recently finished runs, newest first. Skipped occurrences are not included.
+    #[prost(message, repeated, tag = "1")]
+    pub recent_runs: ::prost::alloc::vec::Vec<RecentRun>,
+    /// The number of runs that ended FAILED or DEAD since the last success.
+    #[prost(uint32, tag = "2")]
+    pub failures_in_a_row: u32,
+    /// The end time of the last successful run. Unset if no run has succeeded.
+    #[prost(message, optional, tag = "3")]
+    pub last_success_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The last run that ended FAILED or DEAD. Unset if there is none.
+    #[prost(message, optional, tag = "4")]
+    pub last_failure: ::core::option::Option<RecentRun>,
+    /// The error of `last_failure`, truncated to 512 bytes.
+    #[prost(string, tag = "5")]
+    pub last_error: ::prost::alloc::string::String,
+}
+/// The result of a finished run.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecentRun {
+    /// The run id, such as `42.0/3`. Retention may have removed the run itself.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The run's final state.
+    #[prost(enumeration = "RunState", tag = "2")]
+    pub state: i32,
+    /// The time at which the run finished.
+    #[prost(message, optional, tag = "3")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The duration of the run's last execution. Unset if the run never started.
+    #[prost(message, optional, tag = "4")]
+    pub duration: ::core::option::Option<::prost_types::Duration>,
 }
 /// Request message for JobService.ListJobs.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1336,6 +1441,16 @@ pub struct ListJobsRequest {
     /// ready queues, or on finished runs, which are always listed newest first.
     #[prost(bool, tag = "19")]
     pub newest_first: bool,
+    /// Restricts the results to jobs whose task id, description, owner or tags contain this text, ignoring case. Each page
+    /// scans a bounded number of jobs.
+    #[prost(string, tag = "20")]
+    pub search: ::prost::alloc::string::String,
+    /// Restricts the results to jobs with this owner.
+    #[prost(string, tag = "21")]
+    pub owner: ::prost::alloc::string::String,
+    /// Restricts the results to jobs that have all of these tags.
+    #[prost(string, repeated, tag = "22")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A half-open time range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1565,6 +1680,9 @@ pub struct Run {
     /// True if the run is dead and an operator dismissed it.
     #[prost(bool, tag = "20")]
     pub dismissed: bool,
+    /// The input that replaced the job's own for this run. Unset unless the run was triggered with overrides.
+    #[prost(message, optional, tag = "21")]
+    pub overrides: ::core::option::Option<RunOverrides>,
 }
 /// The progress that a runner reports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5187,7 +5305,8 @@ pub struct ListAlarmsResponse {
     /// The silences that are in effect.
     #[prost(message, repeated, tag = "2")]
     pub silences: ::prost::alloc::vec::Vec<Silence>,
-    /// The notification targets that are configured on the responding JobTracker, with its delivery statistics.
+    /// The notification targets, including those in the responding JobTracker's configuration, with its delivery
+    /// statistics.
     #[prost(message, repeated, tag = "3")]
     pub targets: ::prost::alloc::vec::Vec<AlarmTarget>,
     /// The log position and cluster time at which the data was read.
@@ -5242,6 +5361,37 @@ pub struct Alarm {
     /// Identifies this occurrence of the alarm. It changes each time the alarm is raised.
     #[prost(string, tag = "15")]
     pub id: ::prost::alloc::string::String,
+    /// The job that the alarm is about. For grouped failures, the most recent job. Unset for other rules.
+    #[prost(message, optional, tag = "16")]
+    pub job: ::core::option::Option<AlarmJob>,
+}
+/// The job and run that caused an alarm.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AlarmJob {
+    /// The job's node group.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The job's task id.
+    #[prost(string, tag = "2")]
+    pub task_id: ::prost::alloc::string::String,
+    /// The job's kind.
+    #[prost(string, tag = "3")]
+    pub kind: ::prost::alloc::string::String,
+    /// The job's owner. Empty if it has none.
+    #[prost(string, tag = "4")]
+    pub owner: ::prost::alloc::string::String,
+    /// The job's tags.
+    #[prost(string, repeated, tag = "5")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The job id, such as `42.0`.
+    #[prost(string, tag = "6")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The run id, such as `42.0/3`. Empty if the alarm is not about a run.
+    #[prost(string, tag = "7")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The run's error, truncated to 512 bytes.
+    #[prost(string, tag = "8")]
+    pub error: ::prost::alloc::string::String,
 }
 /// The most recent notification about an alarm that was sent to one target.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5281,10 +5431,10 @@ pub struct Silence {
 /// A destination for alarm notifications.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AlarmTarget {
-    /// The target's name in the configuration.
+    /// The target's name.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The type of the target: `webhook` or `mail`.
+    /// The transport of the target: `webhook` or `mail`.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     /// The number of notifications that the responding JobTracker has sent to the target since it started.
@@ -5296,6 +5446,24 @@ pub struct AlarmTarget {
     /// The error of the last delivery attempt. Empty if that attempt succeeded.
     #[prost(string, tag = "5")]
     pub error: ::prost::alloc::string::String,
+    /// The message format.
+    #[prost(enumeration = "TargetFormat", tag = "6")]
+    pub format: i32,
+    /// True if the target is defined in the JobTracker's configuration, so that the API cannot change it.
+    #[prost(bool, tag = "7")]
+    pub configured: bool,
+    /// The alarms that the target receives.
+    #[prost(message, optional, tag = "8")]
+    pub route: ::core::option::Option<TargetRoute>,
+    /// The host of the target's URL. The rest of the URL is a secret and is never returned.
+    #[prost(string, tag = "9")]
+    pub host: ::prost::alloc::string::String,
+    /// True if the target has a secret.
+    #[prost(bool, tag = "10")]
+    pub has_secret: bool,
+    /// The recipients of an email target.
+    #[prost(string, repeated, tag = "11")]
+    pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Request message for AlarmService.SilenceAlarm.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5372,6 +5540,80 @@ pub struct TestTargetResponse {
     #[prost(string, tag = "3")]
     pub node: ::prost::alloc::string::String,
 }
+/// Selects the alarms that a target receives. An alarm must match every list that is not empty, and matches a list if it
+/// matches any entry. Each list has at most 64 entries.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TargetRoute {
+    /// Matches alarms about these node groups or their jobs.
+    #[prost(string, repeated, tag = "1")]
+    pub node_groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Matches alarms about jobs with one of these owners.
+    #[prost(string, repeated, tag = "2")]
+    pub owners: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Matches alarms about jobs with one of these tags.
+    #[prost(string, repeated, tag = "3")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Matches alarms of these rules, such as `job_failed`.
+    #[prost(string, repeated, tag = "4")]
+    pub rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Request message for AlarmService.SetTarget.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTargetRequest {
+    /// The name of the notification target: 1 to 64 printable characters.
+    #[prost(string, tag = "1")]
+    pub target: ::prost::alloc::string::String,
+    /// The message format.
+    #[prost(enumeration = "TargetFormat", tag = "2")]
+    pub format: i32,
+    /// The URL to which notifications are posted, at most 2,048 bytes. It is write-only. If empty, an existing target of the
+    /// same format keeps its URL, and a new PagerDuty target uses PagerDuty's endpoint.
+    #[prost(string, tag = "3")]
+    pub url: ::prost::alloc::string::String,
+    /// The signing secret or integration key, at most 1,024 bytes. It is write-only. If unset, an existing target keeps its
+    /// secret, unless its URL or format changes. An empty value removes the secret.
+    #[prost(string, optional, tag = "4")]
+    pub secret: ::core::option::Option<::prost::alloc::string::String>,
+    /// The addresses of an email target, at most 64.
+    #[prost(string, repeated, tag = "5")]
+    pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The alarms that the target receives. If unset, it receives all alarms.
+    #[prost(message, optional, tag = "6")]
+    pub route: ::core::option::Option<TargetRoute>,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "7")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for AlarmService.SetTarget.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTargetResponse {
+    /// True if the target did not exist before.
+    #[prost(bool, tag = "1")]
+    pub created: bool,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for AlarmService.DeleteTarget.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteTargetRequest {
+    /// The name of the notification target.
+    #[prost(string, tag = "1")]
+    pub target: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "2")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for AlarmService.DeleteTarget.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteTargetResponse {
+    /// True if the target existed.
+    #[prost(bool, tag = "1")]
+    pub deleted: bool,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
 /// The severity of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -5401,6 +5643,59 @@ impl AlarmSeverity {
             "ALARM_SEVERITY_UNSPECIFIED" => Some(Self::Unspecified),
             "ALARM_SEVERITY_WARNING" => Some(Self::Warning),
             "ALARM_SEVERITY_CRITICAL" => Some(Self::Critical),
+            _ => None,
+        }
+    }
+}
+/// The message format of a notification target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum TargetFormat {
+    /// Unspecified, or a value that this version does not recognize.
+    Unspecified = 0,
+    /// Raftsman's own JSON body. The secret signs it.
+    Webhook = 1,
+    /// A Slack incoming webhook.
+    Slack = 2,
+    /// The PagerDuty Events API v2. The secret is the integration key.
+    Pagerduty = 3,
+    /// A DingTalk group bot. The secret signs its messages.
+    Dingtalk = 4,
+    /// A Feishu group bot. The secret signs its messages.
+    Feishu = 5,
+    /// A WeCom group bot.
+    Wecom = 6,
+    /// An email, sent through the SMTP server in the JobTracker's configuration.
+    Mail = 7,
+}
+impl TargetFormat {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "TARGET_FORMAT_UNSPECIFIED",
+            Self::Webhook => "TARGET_FORMAT_WEBHOOK",
+            Self::Slack => "TARGET_FORMAT_SLACK",
+            Self::Pagerduty => "TARGET_FORMAT_PAGERDUTY",
+            Self::Dingtalk => "TARGET_FORMAT_DINGTALK",
+            Self::Feishu => "TARGET_FORMAT_FEISHU",
+            Self::Wecom => "TARGET_FORMAT_WECOM",
+            Self::Mail => "TARGET_FORMAT_MAIL",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "TARGET_FORMAT_UNSPECIFIED" => Some(Self::Unspecified),
+            "TARGET_FORMAT_WEBHOOK" => Some(Self::Webhook),
+            "TARGET_FORMAT_SLACK" => Some(Self::Slack),
+            "TARGET_FORMAT_PAGERDUTY" => Some(Self::Pagerduty),
+            "TARGET_FORMAT_DINGTALK" => Some(Self::Dingtalk),
+            "TARGET_FORMAT_FEISHU" => Some(Self::Feishu),
+            "TARGET_FORMAT_WECOM" => Some(Self::Wecom),
+            "TARGET_FORMAT_MAIL" => Some(Self::Mail),
             _ => None,
         }
     }
@@ -5594,6 +5889,55 @@ pub mod alarm_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.AlarmService", "TestTarget"));
             crate::protocol::unary::ask(&mut self.inner, req, path).await
         }
+        /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
+        /// targets. Requires feature level 8.
+        pub async fn set_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetTargetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/SetTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "SetTarget"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Deletes a notification target. Targets from configuration files cannot be deleted. Requires feature level 8.
+        pub async fn delete_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteTargetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.AlarmService/DeleteTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.AlarmService", "DeleteTarget"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5641,6 +5985,23 @@ pub mod alarm_service_server {
             request: tonic::Request<super::TestTargetRequest>,
         ) -> std::result::Result<
             tonic::Response<super::TestTargetResponse>,
+            tonic::Status,
+        >;
+        /// Creates a notification target, or replaces the settings of one that this call created earlier. ListAlarms lists the
+        /// targets. Requires feature level 8.
+        async fn set_target(
+            &self,
+            request: tonic::Request<super::SetTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetTargetResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a notification target. Targets from configuration files cannot be deleted. Requires feature level 8.
+        async fn delete_target(
+            &self,
+            request: tonic::Request<super::DeleteTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteTargetResponse>,
             tonic::Status,
         >;
     }
@@ -5886,6 +6247,96 @@ pub mod alarm_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::protocol::unary::Method::new(TestTargetSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.AlarmService/SetTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetTargetSvc<T: AlarmService>(pub Arc<T>);
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::SetTargetRequest>
+                    for SetTargetSvc<T> {
+                        type Response = super::SetTargetResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetTargetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AlarmService>::set_target(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(SetTargetSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.AlarmService/DeleteTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteTargetSvc<T: AlarmService>(pub Arc<T>);
+                    impl<
+                        T: AlarmService,
+                    > tonic::server::UnaryService<super::DeleteTargetRequest>
+                    for DeleteTargetSvc<T> {
+                        type Response = super::DeleteTargetResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteTargetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as AlarmService>::delete_target(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(DeleteTargetSvc(inner));
                         let codec = crate::protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -12300,6 +12751,1107 @@ pub mod node_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "raftsman.v1.NodeService";
     impl<T> tonic::server::NamedService for NodeServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Request message for ScheduleService.ApplyJobs.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyJobsRequest {
+    /// The name of the job set: 1 to 64 printable characters.
+    #[prost(string, tag = "1")]
+    pub job_set: ::prost::alloc::string::String,
+    /// The definitions. No two may have the same node group and task id.
+    #[prost(message, repeated, tag = "2")]
+    pub jobs: ::prost::alloc::vec::Vec<JobDefinition>,
+    /// If true, the call reports what it would do and changes nothing.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+    /// If true, jobs that belong to another set move to this one. Otherwise they are refused.
+    #[prost(bool, tag = "4")]
+    pub take_over: bool,
+    /// A human-readable reason, such as a commit id, recorded with each new revision. At most 256 printable characters.
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "6")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// The desired specification of one job.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobDefinition {
+    /// The job. `trigger_delay` is not allowed, because it means a different time on each call. `on_conflict` and `trace`
+    /// are ignored.
+    #[prost(message, optional, tag = "1")]
+    pub job: ::core::option::Option<Job>,
+    /// The names of secret parameters that keep their stored values. The job is refused if it has to be created or
+    /// updated and one of them has no stored value.
+    #[prost(string, repeated, tag = "2")]
+    pub stored_secret_params: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// Response message for ScheduleService.ApplyJobs.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyJobsResponse {
+    /// One result for each job, in request order. If any outcome is REFUSED, the others state what would have happened.
+    #[prost(message, repeated, tag = "1")]
+    pub results: ::prost::alloc::vec::Vec<ApplyResult>,
+    /// The log position at which the changes were committed. `log_index` is 0 if nothing was written.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// The result for one job definition.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ApplyResult {
+    /// The job's node group and task id. Unset if either is invalid.
+    #[prost(message, optional, tag = "1")]
+    pub task: ::core::option::Option<TaskKey>,
+    /// What happened to the job.
+    #[prost(enumeration = "ApplyOutcome", tag = "2")]
+    pub outcome: i32,
+    /// The id of the job. Empty if it was refused, or if a dry run would create it.
+    #[prost(string, tag = "3")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The job's revision after the call. In a dry run, its current revision.
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+    /// The fields in which the definition differs from the stored job. Set only in a dry run.
+    #[prost(message, repeated, tag = "5")]
+    pub changes: ::prost::alloc::vec::Vec<FieldChange>,
+    /// The revisions that were created by other means since the job was last applied, newest first and without `spec`. Set
+    /// only in a dry run.
+    #[prost(message, repeated, tag = "6")]
+    pub manual_revisions: ::prost::alloc::vec::Vec<Revision>,
+    /// True if the job is suspended. Applying a definition never resumes a job.
+    #[prost(bool, tag = "7")]
+    pub suspended: bool,
+    /// True if the job was not yet a member of this set.
+    #[prost(bool, tag = "8")]
+    pub joined: bool,
+    /// The reason for the refusal. Set only if the outcome is REFUSED.
+    #[prost(message, optional, tag = "9")]
+    pub refusal: ::core::option::Option<Refusal>,
+}
+/// A field that differs between two specifications of a job.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FieldChange {
+    /// The path of the field within the job, such as `cron.expression` or `params.region`.
+    #[prost(string, tag = "1")]
+    pub field: ::prost::alloc::string::String,
+    /// The old value for display, truncated to 1,024 bytes. Empty if the field was unset. A secret value is shown as
+    /// `(secret)`.
+    #[prost(string, tag = "2")]
+    pub before: ::prost::alloc::string::String,
+    /// The new value, in the same form.
+    #[prost(string, tag = "3")]
+    pub after: ::prost::alloc::string::String,
+}
+/// Request message for ScheduleService.PruneJobs.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PruneJobsRequest {
+    /// The name of the job set.
+    #[prost(string, tag = "1")]
+    pub job_set: ::prost::alloc::string::String,
+    /// The jobs to remove.
+    #[prost(message, repeated, tag = "2")]
+    pub tasks: ::prost::alloc::vec::Vec<TaskKey>,
+    /// A human-readable reason, recorded in the job log. At most 256 printable characters.
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "4")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for ScheduleService.PruneJobs.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PruneJobsResponse {
+    /// The jobs that were members of the set and have been removed.
+    #[prost(message, repeated, tag = "1")]
+    pub pruned: ::prost::alloc::vec::Vec<TaskKey>,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for ScheduleService.ListJobSet.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListJobSetRequest {
+    /// The name of the job set.
+    #[prost(string, tag = "1")]
+    pub job_set: ::prost::alloc::string::String,
+    /// The maximum number of results to return. 0 means 50. Values above 1,000 are treated as 1,000.
+    #[prost(int32, tag = "2")]
+    pub page_size: i32,
+    /// The `next_page_token` of the previous response, or empty for the first page. The filters must match the previous
+    /// request.
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
+    /// The consistency level of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "4")]
+    pub consistency: i32,
+}
+/// Response message for ScheduleService.ListJobSet.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListJobSetResponse {
+    /// One page of members. A page can be short or empty even if more pages follow; check `next_page_token`.
+    #[prost(message, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<JobSetMember>,
+    /// The `page_token` for the next page. Empty if this is the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The log position and cluster time at which the data was read.
+    #[prost(message, optional, tag = "3")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// A job that belongs to a job set.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobSetMember {
+    /// The job's node group and task id when it was last applied.
+    #[prost(message, optional, tag = "1")]
+    pub task: ::core::option::Option<TaskKey>,
+    /// The id of the job. Retention may have removed the job if it has ended.
+    #[prost(string, tag = "2")]
+    pub job_id: ::prost::alloc::string::String,
+    /// True if the job has not ended.
+    #[prost(bool, tag = "3")]
+    pub active: bool,
+}
+/// Request message for ScheduleService.ListRevisions.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListRevisionsRequest {
+    /// If not 0, returns only this revision, and includes its `spec`.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+    /// The consistency level of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "4")]
+    pub consistency: i32,
+    /// The job, identified by its id or its task key.
+    #[prost(oneof = "list_revisions_request::Target", tags = "1, 2")]
+    pub target: ::core::option::Option<list_revisions_request::Target>,
+}
+/// Nested message and enum types in `ListRevisionsRequest`.
+pub mod list_revisions_request {
+    /// The job, identified by its id or its task key.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Target {
+        /// The job id, such as `42.0`.
+        #[prost(string, tag = "1")]
+        JobId(::prost::alloc::string::String),
+        /// The task key. Selects the active job with this key or, if there is none, the most recent job that had it.
+        #[prost(message, tag = "2")]
+        Task(super::TaskKey),
+    }
+}
+/// Response message for ScheduleService.ListRevisions.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListRevisionsResponse {
+    /// The id of the job.
+    #[prost(string, tag = "1")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The revisions, newest first.
+    #[prost(message, repeated, tag = "2")]
+    pub revisions: ::prost::alloc::vec::Vec<Revision>,
+    /// The log position and cluster time at which the data was read.
+    #[prost(message, optional, tag = "3")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// One revision of a job.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Revision {
+    /// The number of the revision, starting at 1.
+    #[prost(uint64, tag = "1")]
+    pub revision: u64,
+    /// The time at which the revision was created. Unset if that is no longer known.
+    #[prost(message, optional, tag = "2")]
+    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The name of the token that created the revision. Empty if authentication was disabled or the name is not known.
+    #[prost(string, tag = "3")]
+    pub by: ::prost::alloc::string::String,
+    /// The reason that the caller gave.
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+    /// The job set whose files created the revision. Empty if it was created by other means.
+    #[prost(string, tag = "5")]
+    pub job_set: ::prost::alloc::string::String,
+    /// The fields that differ from the previous revision. Empty for the oldest retained revision.
+    #[prost(message, repeated, tag = "6")]
+    pub changes: ::prost::alloc::vec::Vec<FieldChange>,
+    /// The specification, without secret parameters. Set only if the request names this revision.
+    #[prost(message, optional, tag = "7")]
+    pub spec: ::core::option::Option<Job>,
+}
+/// Request message for ScheduleService.RollbackJob.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RollbackJobRequest {
+    /// The revision whose specification to restore.
+    #[prost(uint64, tag = "3")]
+    pub revision: u64,
+    /// The outcome is REVISION_CONFLICT unless the job has this revision. 0 skips the check.
+    #[prost(uint64, tag = "4")]
+    pub expected_revision: u64,
+    /// A human-readable reason, recorded with the new revision. At most 200 printable characters.
+    #[prost(string, tag = "5")]
+    pub reason: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "6")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+    /// The job, identified by its id or its task key.
+    #[prost(oneof = "rollback_job_request::Target", tags = "1, 2")]
+    pub target: ::core::option::Option<rollback_job_request::Target>,
+}
+/// Nested message and enum types in `RollbackJobRequest`.
+pub mod rollback_job_request {
+    /// The job, identified by its id or its task key.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Target {
+        /// The job id, such as `42.0`.
+        #[prost(string, tag = "1")]
+        JobId(::prost::alloc::string::String),
+        /// The task key. Selects the active job with this key or, if there is none, the most recent job that had it.
+        #[prost(message, tag = "2")]
+        Task(super::TaskKey),
+    }
+}
+/// Response message for ScheduleService.RollbackJob.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RollbackJobResponse {
+    /// The result of the update that restored the specification.
+    #[prost(message, optional, tag = "1")]
+    pub update: ::core::option::Option<UpdateResponse>,
+}
+/// Request message for ScheduleService.ListSchedules.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSchedulesRequest {
+    /// Restricts the results to this node group. Empty matches all node groups.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// Restricts the results to jobs whose task id, description, owner or tags contain this text, ignoring case.
+    #[prost(string, tag = "2")]
+    pub search: ::prost::alloc::string::String,
+    /// Restricts the results to jobs with this owner.
+    #[prost(string, tag = "3")]
+    pub owner: ::prost::alloc::string::String,
+    /// Restricts the results to jobs that have all of these tags.
+    #[prost(string, repeated, tag = "4")]
+    pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Restricts the results to jobs with a run that ended FAILED or DEAD at or after this time.
+    #[prost(message, optional, tag = "5")]
+    pub failed_since_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The maximum number of results to return. 0 means 50. Values above 1,000 are treated as 1,000.
+    #[prost(int32, tag = "6")]
+    pub page_size: i32,
+    /// The `next_page_token` of the previous response, or empty for the first page. The filters must match the previous
+    /// request.
+    #[prost(string, tag = "7")]
+    pub page_token: ::prost::alloc::string::String,
+    /// The consistency level of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "8")]
+    pub consistency: i32,
+}
+/// Response message for ScheduleService.ListSchedules.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSchedulesResponse {
+    /// One page of schedules. The server examines 10,000 periodic jobs at a time, and orders each such group by health,
+    /// node group and task id. A page can be short or empty even if more pages follow; check `next_page_token`.
+    #[prost(message, repeated, tag = "1")]
+    pub schedules: ::prost::alloc::vec::Vec<ScheduleStatus>,
+    /// The `page_token` for the next page. Empty if this is the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The log position and cluster time at which the data was read.
+    #[prost(message, optional, tag = "3")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// A periodic job and its health.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScheduleStatus {
+    /// The job, without its payload.
+    #[prost(message, optional, tag = "1")]
+    pub job: ::core::option::Option<StoredJob>,
+    /// Whether the job needs attention.
+    #[prost(enumeration = "ScheduleHealth", tag = "2")]
+    pub health: i32,
+}
+/// The result of applying a job definition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ApplyOutcome {
+    /// Unspecified, or a value that this version does not recognize.
+    Unspecified = 0,
+    /// A new job was created.
+    Created = 1,
+    /// The active job received the definition as its next revision.
+    Updated = 2,
+    /// The active job already matches the definition.
+    Unchanged = 3,
+    /// A job with this definition has finished or was cancelled, so it was not created again.
+    Ended = 4,
+    /// The definition is invalid or cannot be applied.
+    Refused = 5,
+}
+impl ApplyOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "APPLY_OUTCOME_UNSPECIFIED",
+            Self::Created => "APPLY_OUTCOME_CREATED",
+            Self::Updated => "APPLY_OUTCOME_UPDATED",
+            Self::Unchanged => "APPLY_OUTCOME_UNCHANGED",
+            Self::Ended => "APPLY_OUTCOME_ENDED",
+            Self::Refused => "APPLY_OUTCOME_REFUSED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "APPLY_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "APPLY_OUTCOME_CREATED" => Some(Self::Created),
+            "APPLY_OUTCOME_UPDATED" => Some(Self::Updated),
+            "APPLY_OUTCOME_UNCHANGED" => Some(Self::Unchanged),
+            "APPLY_OUTCOME_ENDED" => Some(Self::Ended),
+            "APPLY_OUTCOME_REFUSED" => Some(Self::Refused),
+            _ => None,
+        }
+    }
+}
+/// The health of a periodic job. The first value that applies is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ScheduleHealth {
+    /// Unspecified, or a value that this version does not recognize.
+    Unspecified = 0,
+    /// A run has ended FAILED or DEAD since the last success.
+    Failing = 1,
+    /// A run is late or is blocking later occurrences, or the job violates a time limit of its notification policy.
+    Overdue = 2,
+    /// The job is suspended, or its node group is paused.
+    Suspended = 3,
+    /// The job has no known problem.
+    Healthy = 4,
+}
+impl ScheduleHealth {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SCHEDULE_HEALTH_UNSPECIFIED",
+            Self::Failing => "SCHEDULE_HEALTH_FAILING",
+            Self::Overdue => "SCHEDULE_HEALTH_OVERDUE",
+            Self::Suspended => "SCHEDULE_HEALTH_SUSPENDED",
+            Self::Healthy => "SCHEDULE_HEALTH_HEALTHY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SCHEDULE_HEALTH_UNSPECIFIED" => Some(Self::Unspecified),
+            "SCHEDULE_HEALTH_FAILING" => Some(Self::Failing),
+            "SCHEDULE_HEALTH_OVERDUE" => Some(Self::Overdue),
+            "SCHEDULE_HEALTH_SUSPENDED" => Some(Self::Suspended),
+            "SCHEDULE_HEALTH_HEALTHY" => Some(Self::Healthy),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod schedule_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Applies job definitions, reads and restores their revisions, and lists schedules with their recent results. Every
+    /// JobTracker accepts every call. Calls that change something require feature level 8.
+    #[derive(Debug, Clone)]
+    pub struct ScheduleServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ScheduleServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ScheduleServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ScheduleServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ScheduleServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Creates or updates jobs so that they match their definitions, and records them as members of a job set. A call
+        /// holds at most 1,000 jobs and 4 MiB. If any job is refused, no job changes. Due runs, retries and suspensions are
+        /// left alone, and a job that has ended is not created again unless its definition has changed.
+        pub async fn apply_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ApplyJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ApplyJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ApplyJobs"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Removes jobs from a job set and ends their schedules. Runs that are due, executing or waiting for a retry finish,
+        /// and the history stays. Jobs of other sets are left alone. A call holds at most 1,000 jobs.
+        pub async fn prune_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PruneJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PruneJobsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/PruneJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "PruneJobs"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lists the members of a job set, ordered by node group and task id.
+        pub async fn list_job_set(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListJobSetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobSetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListJobSet",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListJobSet"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lists the retained revisions of a job, newest first. A job retains its last 20 changes.
+        pub async fn list_revisions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListRevisionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRevisionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListRevisions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListRevisions"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Updates an active job to the specification of an earlier revision, creating its next revision. Secret parameters
+        /// keep their current values.
+        pub async fn rollback_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RollbackJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RollbackJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/RollbackJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "RollbackJob"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lists active periodic jobs with their recent results. Failing and overdue jobs come first.
+        pub async fn list_schedules(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSchedulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.ScheduleService/ListSchedules",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.ScheduleService", "ListSchedules"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(any(test, feature = "node"))]
+pub mod schedule_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ScheduleServiceServer.
+    #[async_trait]
+    pub trait ScheduleService: std::marker::Send + std::marker::Sync + 'static {
+        /// Creates or updates jobs so that they match their definitions, and records them as members of a job set. A call
+        /// holds at most 1,000 jobs and 4 MiB. If any job is refused, no job changes. Due runs, retries and suspensions are
+        /// left alone, and a job that has ended is not created again unless its definition has changed.
+        async fn apply_jobs(
+            &self,
+            request: tonic::Request<super::ApplyJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApplyJobsResponse>,
+            tonic::Status,
+        >;
+        /// Removes jobs from a job set and ends their schedules. Runs that are due, executing or waiting for a retry finish,
+        /// and the history stays. Jobs of other sets are left alone. A call holds at most 1,000 jobs.
+        async fn prune_jobs(
+            &self,
+            request: tonic::Request<super::PruneJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PruneJobsResponse>,
+            tonic::Status,
+        >;
+        /// Lists the members of a job set, ordered by node group and task id.
+        async fn list_job_set(
+            &self,
+            request: tonic::Request<super::ListJobSetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListJobSetResponse>,
+            tonic::Status,
+        >;
+        /// Lists the retained revisions of a job, newest first. A job retains its last 20 changes.
+        async fn list_revisions(
+            &self,
+            request: tonic::Request<super::ListRevisionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListRevisionsResponse>,
+            tonic::Status,
+        >;
+        /// Updates an active job to the specification of an earlier revision, creating its next revision. Secret parameters
+        /// keep their current values.
+        async fn rollback_job(
+            &self,
+            request: tonic::Request<super::RollbackJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RollbackJobResponse>,
+            tonic::Status,
+        >;
+        /// Lists active periodic jobs with their recent results. Failing and overdue jobs come first.
+        async fn list_schedules(
+            &self,
+            request: tonic::Request<super::ListSchedulesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSchedulesResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Applies job definitions, reads and restores their revisions, and lists schedules with their recent results. Every
+    /// JobTracker accepts every call. Calls that change something require feature level 8.
+    #[derive(Debug)]
+    pub struct ScheduleServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ScheduleServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ScheduleServiceServer<T>
+    where
+        T: ScheduleService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/raftsman.v1.ScheduleService/ApplyJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct ApplyJobsSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ApplyJobsRequest>
+                    for ApplyJobsSvc<T> {
+                        type Response = super::ApplyJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ApplyJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::apply_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ApplyJobsSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/PruneJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct PruneJobsSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::PruneJobsRequest>
+                    for PruneJobsSvc<T> {
+                        type Response = super::PruneJobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PruneJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::prune_jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(PruneJobsSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/ListJobSet" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListJobSetSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListJobSetRequest>
+                    for ListJobSetSvc<T> {
+                        type Response = super::ListJobSetResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListJobSetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::list_job_set(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ListJobSetSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/ListRevisions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListRevisionsSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListRevisionsRequest>
+                    for ListRevisionsSvc<T> {
+                        type Response = super::ListRevisionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListRevisionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::list_revisions(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ListRevisionsSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/RollbackJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct RollbackJobSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::RollbackJobRequest>
+                    for RollbackJobSvc<T> {
+                        type Response = super::RollbackJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RollbackJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::rollback_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(RollbackJobSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.ScheduleService/ListSchedules" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSchedulesSvc<T: ScheduleService>(pub Arc<T>);
+                    impl<
+                        T: ScheduleService,
+                    > tonic::server::UnaryService<super::ListSchedulesRequest>
+                    for ListSchedulesSvc<T> {
+                        type Response = super::ListSchedulesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSchedulesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as ScheduleService>::list_schedules(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ListSchedulesSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ScheduleServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "raftsman.v1.ScheduleService";
+    impl<T> tonic::server::NamedService for ScheduleServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
