@@ -76,6 +76,24 @@ rules! {
     OpenPorts 15 "open_ports" "ports";
     /// A token that has been used expires soon, or has just expired.
     TokenExpiry 16 "token_expiry" "ms";
+    /// The most recent runs of a periodic job failed.
+    JobFailed 17 "job_failed" "runs";
+    /// One-shot jobs of the same node group and kind failed with the same error.
+    RunFailures 18 "run_failures" "runs";
+    /// An execution has been running for longer than its job's notification policy allows.
+    JobSlow 19 "job_slow" "ms";
+    /// A periodic job has not succeeded for longer than its notification policy allows.
+    JobStale 20 "job_stale" "ms";
+}
+
+impl AlarmRule {
+    /// Whether the rule's alarms name a job and follow its notification policy.
+    pub const fn is_about_jobs(self) -> bool {
+        matches!(
+            self,
+            AlarmRule::JobFailed | AlarmRule::RunFailures | AlarmRule::JobSlow | AlarmRule::JobStale
+        )
+    }
 }
 
 impl fmt::Display for AlarmRule {

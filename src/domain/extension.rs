@@ -8,6 +8,8 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::{NotifyPolicy, Owner, Tag};
+
 /// A set of tagged fields. Declare one with [`extension!`].
 pub trait Extension: Default {
     /// The lowest feature level that knows every field in use; 0 if all fields have their defaults.
@@ -126,10 +128,27 @@ extension! {
     pub struct JobExtension {
         /// The caller of a submit that may replace a job, for the audit log. It is not stored with the job.
         [tag 1, level 7] actor: Option<Box<super::Actor>> = None,
+        /// What the job does, at most [`DESCRIPTION_BYTES_MAX`](super::limits::DESCRIPTION_BYTES_MAX) bytes.
+        [tag 2, level 8] description: String = String::new(),
+        /// The person or team that is responsible for the job.
+        [tag 3, level 8] owner: Option<Owner> = None,
+        /// Sorted and unique, at most [`TAGS_MAX`](super::limits::TAGS_MAX).
+        [tag 4, level 8] tags: Vec<Tag> = Vec::new(),
+        /// The conditions that raise an alarm for the job.
+        [tag 5, level 8] notify: NotifyPolicy = NotifyPolicy::default(),
     }
 }
 
 extension! {
     /// Fields of a [`JobPatch`](super::JobPatch) from feature level 7 on.
-    pub struct PatchExtension {}
+    pub struct PatchExtension {
+        /// An empty text removes the description.
+        [tag 1, level 8] description: Option<String> = None,
+        /// `Some(None)` removes the owner.
+        [tag 2, level 8] owner: Option<Option<Owner>> = None,
+        /// Replaces all tags. The list must be sorted and unique.
+        [tag 3, level 8] tags: Option<Vec<Tag>> = None,
+        /// Replaces the whole notification policy.
+        [tag 4, level 8] notify: Option<NotifyPolicy> = None,
+    }
 }

@@ -39,6 +39,12 @@ pub mod limits {
     pub const SPAN_MS_MAX: u64 = 10 * 366 * 24 * 3600 * 1000;
     /// The longest trace header in bytes (W3C asks for at least 512).
     pub const TRACE_BYTES_MAX: usize = 1024;
+    /// The longest description of a job in bytes.
+    pub const DESCRIPTION_BYTES_MAX: usize = 1024;
+    /// The maximum number of tags of a job.
+    pub const TAGS_MAX: usize = 16;
+    /// The largest number of consecutive failures that a notification policy may wait for.
+    pub const FAILURES_IN_A_ROW_MAX: u32 = 10_000;
 }
 
 /// W3C trace context, carried from the submit to the runner and not interpreted.
@@ -211,6 +217,8 @@ impl JobSpec {
         if let Schedule::Cron(cron) = &self.schedule {
             at_most("cron.expression", cron.expression.len(), limits::EXPRESSION_BYTES_MAX, "bytes");
         }
+        at_most("description", self.extension.description.len(), limits::DESCRIPTION_BYTES_MAX, "bytes");
+        at_most("tags", self.extension.tags.len(), limits::TAGS_MAX, "entries");
         let mut check_duration = |field: &'static str, value: Option<Millis>, min: u64| {
             if let Some(value) = value.filter(|value| !(min..=limits::SPAN_MS_MAX).contains(&value.get())) {
                 errors.push(FieldError::new(
@@ -222,6 +230,8 @@ impl JobSpec {
         check_duration("run_timeout", self.run_timeout, 1);
         check_duration("start_deadline", self.start_deadline, 1);
         check_duration("misfire_after", Some(self.misfire_after), 0);
+        check_duration("notify.running_longer_than", self.extension.notify.running_longer_than, 1);
+        check_duration("notify.no_success_for", self.extension.notify.no_success_for, 1);
         if let Schedule::Repeat(repeat) = &self.schedule {
             check_duration("repeat.interval", Some(repeat.interval), 1);
             if repeat.count == Some(0) {
@@ -244,7 +254,36 @@ impl JobSpec {
         if let Err(violations) = self.retry.check() {
             errors.extend(violations.into_iter().map(|violation| violation.under("retry")));
         }
+        if !self.extension.tags.is_sorted_by(|one, next| one < next) {
+            errors.push(FieldError::new("tags", "are repeated or out of order; list each tag once, sorted"));
+        }
+        self.check_notify_policy(&mut errors);
         if errors.is_empty() { Ok(()) } else { Err(errors) }
+    }
+
+    fn check_notify_policy(&self, errors: &mut Vec<FieldError>) {
+        const PERIODIC_ONLY: &str = "applies only to cron and repeat jobs; remove it from this one-shot job";
+        let notify = &self.extension.notify;
+        let (failures, max) = (notify.failures_in_a_row, limits::FAILURES_IN_A_ROW_MAX);
+        if !(1..=max).contains(&failures) {
+            let problem = format!("is {failures}; must be between 1 and {max}");
+            errors.push(FieldError::new("notify.failures_in_a_row", problem));
+        } else if failures != 1 && !self.is_periodic() {
+            errors.push(FieldError::new("notify.failures_in_a_row", PERIODIC_ONLY));
+        }
+        if notify.no_success_for.is_some() && !self.is_periodic() {
+            errors.push(FieldError::new("notify.no_success_for", PERIODIC_ONLY));
+        }
+    }
+
+    /// Returns whether the task id, description, owner or a tag contains the text, ignoring case. The text must
+    /// already be in lower case.
+    pub fn matches_search(&self, lowercase_text: &str) -> bool {
+        let matches = |field: &str| field.to_lowercase().contains(lowercase_text);
+        matches(self.task_id.as_str())
+            || matches(&self.extension.description)
+            || self.extension.owner.as_ref().is_some_and(|owner| matches(owner.as_str()))
+            || self.extension.tags.iter().any(|tag| matches(tag.as_str()))
     }
 }
 
@@ -262,7 +301,7 @@ impl fmt::Display for JobType {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::RepeatSchedule;
+    use crate::domain::{Owner, RepeatSchedule, Tag};
 
     fn job() -> JobSpec {
         let name = "a name within the limits";
@@ -273,6 +312,50 @@ mod tests {
     fn job_with_defaults_is_valid() {
         assert_eq!(job().check(), Ok(()));
         assert_eq!(job().job_type(), JobType::RealTime);
+    }
+
+    #[test]
+    fn description_tags_and_notification_policy_are_validated() {
+        let mut job = job();
+        job.extension.description = "x".repeat(limits::DESCRIPTION_BYTES_MAX + 1);
+        job.extension.tags = vec![Tag::new("daily").unwrap(); limits::TAGS_MAX + 1];
+        job.extension.notify.failures_in_a_row = 3;
+        job.extension.notify.running_longer_than = Some(Millis::ZERO);
+        job.extension.notify.no_success_for = Some(Millis::from_secs(60));
+        let errors: Vec<String> = job.check().unwrap_err().iter().map(ToString::to_string).collect();
+        expect_test::expect![[r#"
+            description: has 1025 bytes; at most 1024 are allowed
+            tags: has 17 entries; at most 16 are allowed
+            notify.running_longer_than: is 0ms; must be between 1ms and ten years
+            tags: are repeated or out of order; list each tag once, sorted
+            notify.failures_in_a_row: applies only to cron and repeat jobs; remove it from this one-shot job
+            notify.no_success_for: applies only to cron and repeat jobs; remove it from this one-shot job"#]]
+        .assert_eq(&errors.join("\n"));
+    }
+
+    #[test]
+    fn periodic_job_may_wait_for_a_bounded_number_of_failures() {
+        let mut job = job();
+        job.schedule =
+            Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(1), count: None, first: None });
+        job.extension.notify.no_success_for = Some(Millis::from_secs(60));
+        for (failures, is_valid) in [(0, false), (1, true), (10_000, true), (10_001, false)] {
+            job.extension.notify.failures_in_a_row = failures;
+            assert_eq!(job.check().is_ok(), is_valid, "{failures}");
+        }
+    }
+
+    #[test]
+    fn search_matches_any_part_of_the_task_id_description_owner_and_tags() {
+        let mut job = job();
+        job.task_id = TaskId::new("Nightly-Report").unwrap();
+        job.extension.description = "Sends the ÜBERSICHT".into();
+        job.extension.owner = Some(Owner::new("Finance").unwrap());
+        job.extension.tags = vec![Tag::new("daily").unwrap(), Tag::new("SOX").unwrap()];
+        for text in ["ly-rep", "übersicht", "fin", "sox"] {
+            assert!(job.matches_search(text), "{text}");
+        }
+        assert!(!job.matches_search("within"), "the node group and the kind are not searched");
     }
 
     #[test]

@@ -65,6 +65,36 @@ pub enum PatchError {
 }
 
 impl JobPatch {
+    /// Returns the patch that sets every updatable field to its value in `spec`. The secret params stay unchanged,
+    /// because the revision history does not retain their values.
+    pub fn restoring(spec: &JobSpec) -> JobPatch {
+        JobPatch {
+            node_group: Some(spec.node_group.clone()),
+            kind: Some(spec.kind.clone()),
+            content_type: Some(spec.content_type.clone()),
+            payload: Some(spec.payload.clone()),
+            params: Some(spec.params.clone()),
+            priority: Some(spec.priority),
+            schedule: Some(SchedulePatch::restoring(&spec.schedule)),
+            retries_max: Some(spec.retry.retries_max),
+            backoff: Some(spec.retry.backoff),
+            run_timeout: Some(spec.run_timeout),
+            start_deadline: Some(spec.start_deadline),
+            rely_on_previous_cycle: Some(spec.rely_on_previous_cycle),
+            misfire: Some(spec.misfire),
+            misfire_after: Some(spec.misfire_after),
+            need_feedback: Some(spec.need_feedback),
+            submit_node_group: Some(spec.submit_node_group.clone()),
+            secret_params: None,
+            extension: PatchExtension {
+                description: Some(spec.extension.description.clone()),
+                owner: Some(spec.extension.owner.clone()),
+                tags: Some(spec.extension.tags.clone()),
+                notify: Some(spec.extension.notify),
+            },
+        }
+    }
+
     /// Returns a copy of `job` with the patch applied.
     ///
     /// # Errors
@@ -90,6 +120,10 @@ impl JobPatch {
         set(&mut job.misfire_after, self.misfire_after.as_ref());
         set(&mut job.need_feedback, self.need_feedback.as_ref());
         set(&mut job.submit_node_group, self.submit_node_group.as_ref());
+        set(&mut job.extension.description, self.extension.description.as_ref());
+        set(&mut job.extension.owner, self.extension.owner.as_ref());
+        set(&mut job.extension.tags, self.extension.tags.as_ref());
+        set(&mut job.extension.notify, self.extension.notify.as_ref());
         job.check().map_err(PatchError::Wrong)?;
         Ok(job)
     }
@@ -102,6 +136,23 @@ fn set<T: Clone>(field: &mut T, value: Option<&T>) {
 }
 
 impl SchedulePatch {
+    fn restoring(schedule: &Schedule) -> SchedulePatch {
+        match schedule {
+            Schedule::RealTime => SchedulePatch::RealTime,
+            Schedule::TriggerTime(at) => SchedulePatch::TriggerTime(*at),
+            Schedule::Cron(cron) => SchedulePatch::Cron {
+                expression: Some(cron.expression.clone()),
+                time_zone: Some(cron.time_zone.clone()),
+                dst: Some(cron.dst),
+            },
+            Schedule::Repeat(repeat) => SchedulePatch::Repeat {
+                interval: Some(repeat.interval),
+                count: Some(repeat.count),
+                first: Some(repeat.first),
+            },
+        }
+    }
+
     fn apply_to(&self, schedule: &mut Schedule) -> Result<(), PatchError> {
         match (self, schedule) {
             (SchedulePatch::RealTime, Schedule::RealTime) => {}
@@ -131,7 +182,7 @@ impl SchedulePatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{CronSchedule, TaskId};
+    use crate::domain::{CronSchedule, Owner, Tag, TaskId};
 
     fn cron() -> JobSpec {
         let name = "any";
@@ -154,6 +205,22 @@ mod tests {
         }
         assert_eq!(patch.applied_to(&cron()), Ok(expected));
         assert_eq!(JobPatch::default().applied_to(&cron()), Ok(cron()));
+    }
+
+    #[test]
+    fn restoring_undoes_changes_except_those_of_secret_params() {
+        let mut changed = cron();
+        let (expression, time_zone) = ("@hourly".into(), "UTC".into());
+        changed.schedule = Schedule::Cron(CronSchedule { expression, time_zone, dst: DstRule::Auto });
+        changed.run_timeout = Some(Millis::from_secs(5));
+        changed.extension.description = "Sends the report".into();
+        changed.extension.owner = Some(Owner::new("finance").unwrap());
+        changed.extension.tags = vec![Tag::new("daily").unwrap()];
+        changed.extension.notify.failures_in_a_row = 3;
+        assert_eq!(JobPatch::restoring(&changed).applied_to(&cron()).as_ref(), Ok(&changed));
+        changed.secret_params = SecretParams::new([("key".to_owned(), "rotated".to_owned())].into());
+        let expected = JobSpec { secret_params: changed.secret_params.clone(), ..cron() };
+        assert_eq!(JobPatch::restoring(&cron()).applied_to(&changed), Ok(expected));
     }
 
     #[test]

@@ -15,9 +15,11 @@ mod ids;
 mod job;
 mod job_patch;
 mod names;
+mod notify_policy;
 mod redact;
 mod resubmission;
 mod retry;
+mod run_overrides;
 mod schedule;
 mod secret_params;
 mod spelling;
@@ -34,10 +36,13 @@ pub use ids::{AlarmId, ClientId, ExecutionId, JobId, ParseIdError, Position, Run
 pub use job::{JobSpec, JobType, OnConflict, PRIORITY_DEFAULT, TraceContext, limits};
 pub use job_patch::{JobPatch, PatchError, SchedulePatch};
 pub use names::{
-    AlarmSubject, AlarmTarget, ContentType, Identity, Kind, NodeGroup, RequestId, TaskId, TokenId,
+    AlarmSubject, AlarmTarget, ContentType, Identity, JobSet, Kind, NodeGroup, Owner, RequestId, Tag, TaskId,
+    TokenId,
 };
+pub use notify_policy::NotifyPolicy;
 pub use redact::{id_of_token, redact_tokens};
 pub use retry::{Backoff, RetryPolicy};
+pub use run_overrides::RunOverrides;
 pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
 pub use secret_params::SecretParams;
 pub use spelling::{edit_distance, nearest_name};

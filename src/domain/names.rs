@@ -149,6 +149,18 @@ name!(
     /// The configured name of a recipient of alarm notifications.
     AlarmTarget, "target"
 );
+name!(
+    /// The person or team that is responsible for a job.
+    Owner, "owner"
+);
+name!(
+    /// A label by which jobs are searched and their alarms are routed.
+    Tag, "tags"
+);
+name!(
+    /// The name of a set of jobs that are defined in files and applied together.
+    JobSet, "set"
+);
 
 #[cfg(test)]
 mod tests {

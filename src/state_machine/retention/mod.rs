@@ -1,4 +1,7 @@
 //! Retention cleanup: finds and purges finished runs, ended jobs and other expired rows.
 
 pub(crate) mod expire;
+mod job_details;
 pub(crate) mod purge_search;
+
+pub(crate) use job_details::remove_job_details;

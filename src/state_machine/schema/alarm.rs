@@ -5,13 +5,17 @@
 //! delivery is at least once. Alarms that only one node can detect follow the same lifecycle in that node's
 //! memory.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
+use super::extension::AlarmExtension;
 use super::limits::{ALARM_NOTIFY_WITHIN, ALARM_TARGETS_MAX};
+use crate::domain::extension::Extension;
 use crate::domain::{AlarmId, AlarmSeverity, AlarmTarget, Millis, Timestamp};
 
 /// A raised or recovered alarm.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AlarmRow {
     /// Identifies this occasion on which the alarm was raised.
     pub id: AlarmId,
@@ -26,6 +30,22 @@ pub struct AlarmRow {
     pub silenced: bool,
     /// The last notification of each target, oldest first.
     pub notified: Vec<LastNotification>,
+    #[serde(skip)]
+    pub extension: AlarmExtension,
+}
+
+/// Omits an unused extension, because the golden files record this output for rows of earlier releases.
+impl fmt::Debug for AlarmRow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let AlarmRow { id, raised, recovered, seen, reading, silenced, notified, extension } = self;
+        let mut row = f.debug_struct("AlarmRow");
+        row.field("id", id).field("raised", raised).field("recovered", recovered).field("seen", seen);
+        row.field("reading", reading).field("silenced", silenced).field("notified", notified);
+        if !extension.is_empty() {
+            row.field("extension", extension);
+        }
+        row.finish()
+    }
 }
 
 /// The measurement that caused an alarm.
@@ -86,6 +106,7 @@ impl AlarmRow {
                 reading,
                 silenced: false,
                 notified: Vec::new(),
+                extension: AlarmExtension::default(),
             },
         }
     }
@@ -110,6 +131,19 @@ impl AlarmRow {
         transition: AlarmTransition,
         now: Timestamp,
     ) -> Option<AlarmRow> {
+        self.record_notification_of(id, target, transition, now, ALARM_TARGETS_MAX)
+    }
+
+    /// Like [`AlarmRow::record_notification`], but keeps the last notifications of up to `targets_max` targets.
+    #[must_use]
+    pub fn record_notification_of(
+        &self,
+        id: AlarmId,
+        target: &AlarmTarget,
+        transition: AlarmTransition,
+        now: Timestamp,
+        targets_max: usize,
+    ) -> Option<AlarmRow> {
         let before = self.notified.iter().find(|notified| notified.target == *target);
         if id != self.id || before.is_some_and(|notified| notified.transition > transition) {
             return None;
@@ -124,7 +158,7 @@ impl AlarmRow {
             at: now,
             times: times.saturating_add(1),
         });
-        let too_many = row.notified.len().saturating_sub(ALARM_TARGETS_MAX);
+        let too_many = row.notified.len().saturating_sub(targets_max);
         row.notified.drain(..too_many);
         Some(row)
     }
@@ -138,6 +172,7 @@ impl AlarmRow {
         repeat: Millis,
     ) -> Option<PendingNotification> {
         let notified = self.notified.iter().find(|notified| notified.target == *target);
+        let job = self.extension.job.as_deref();
         match (self.recovered, notified) {
             (None, None) => Some(PendingNotification { transition: AlarmTransition::Raised, times: 0 }),
             (None, Some(notified)) => {
@@ -149,12 +184,15 @@ impl AlarmRow {
             }
             (Some(_), Some(notified)) => {
                 let pending = PendingNotification { transition: AlarmTransition::Recovered, times: 0 };
-                (notified.transition == AlarmTransition::Raised).then_some(pending)
+                let is_wanted = job.is_none_or(|job| job.notify_recovery);
+                (is_wanted && notified.transition == AlarmTransition::Raised).then_some(pending)
             }
-            // The alarm recovered before the target was notified. Report the recovery only while it is
-            // recent.
+            // The alarm recovered before the target was notified. Report it only while it is recent. An alarm about a
+            // job is first reported as raised, so that the job's next success does not hide its failure.
             (Some(recovered), None) => {
-                let pending = PendingNotification { transition: AlarmTransition::Recovered, times: 0 };
+                let transition =
+                    if job.is_some() { AlarmTransition::Raised } else { AlarmTransition::Recovered };
+                let pending = PendingNotification { transition, times: 0 };
                 (!self.silenced && now.since(recovered) <= ALARM_NOTIFY_WITHIN).then_some(pending)
             }
         }
@@ -164,6 +202,8 @@ impl AlarmRow {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::domain::JobId;
+    use crate::state_machine::schema::job_alarm::AlarmJob;
 
     const REPEAT: Millis = Millis::from_secs(60);
 
@@ -247,6 +287,40 @@ mod tests {
         let recovered = row.recover(at(20), false).unwrap();
         assert_eq!(pending(&recovered, 21), Some(AlarmTransition::Recovered));
         assert_eq!(pending(&recovered, 21 + 3_600), None);
+    }
+
+    fn about_a_job(notify_recovery: bool) -> AlarmRow {
+        let mut row = raised(1, 10, None);
+        row.extension.job = Some(Box::new(AlarmJob {
+            node_group: "reports".parse().unwrap(),
+            task_id: "nightly".parse().unwrap(),
+            kind: "shell".parse().unwrap(),
+            owner: None,
+            tags: Vec::new(),
+            job: JobId::from_u64(1),
+            run: None,
+            error: "exit code 1".into(),
+            notify_recovery,
+        }));
+        row
+    }
+
+    #[test]
+    fn failure_of_a_job_is_notified_even_if_the_job_has_recovered() {
+        for (notify_recovery, next) in [(true, Some(AlarmTransition::Recovered)), (false, None)] {
+            let row = about_a_job(notify_recovery).recover(at(20), false).unwrap();
+            assert_eq!((pending(&row, 21), pending(&row, 21 + 3_600)), (Some(AlarmTransition::Raised), None));
+            let row = row.record_notification(row.id, &ops(), AlarmTransition::Raised, at(21)).unwrap();
+            assert_eq!(pending(&row, 22), next);
+        }
+        assert_eq!(pending(&about_a_job(true).recover(at(20), true).unwrap(), 21), None, "it was silenced");
+    }
+
+    #[test]
+    fn only_a_refreshed_alarm_keeps_its_job() {
+        let row = about_a_job(true);
+        assert_eq!(raised(2, 20, Some(&row)).extension, row.extension);
+        assert_eq!(raised(2, 30, row.recover(at(20), false).as_ref()).extension.job, None);
     }
 
     #[test]

@@ -8,8 +8,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::domain::{
-    Actor, AlarmRule, AlarmSubject, Identity, JobId, NodeGroup, Role, RunId, Scope, TaskId, Timestamp,
-    TokenId,
+    Actor, AlarmRule, AlarmSubject, AlarmTarget, Identity, JobId, JobSet, NodeGroup, Role, RunId, Scope,
+    TaskId, Timestamp, TokenId,
 };
 
 /// An audit record of an operation that changed something.
@@ -36,6 +36,24 @@ pub enum AuditEvent {
     Limits(Vec<AuditedLimitChange>),
     /// An operation that changes no table.
     Note(Note),
+    /// Job files were applied, which created and updated this many jobs.
+    JobsApplied {
+        set: JobSet,
+        created: u32,
+        updated: u32,
+    },
+    /// These jobs were removed from the set.
+    JobsPruned {
+        set: JobSet,
+        tasks: Vec<(NodeGroup, TaskId)>,
+    },
+    /// A notification target was created or replaced.
+    TargetSet {
+        name: AlarmTarget,
+    },
+    TargetDeleted {
+        name: AlarmTarget,
+    },
 }
 
 /// The identifiers of a job at the time of the operation. The job may have been purged since.
@@ -187,6 +205,10 @@ impl AuditEvent {
             AuditEvent::Alarm(_, _, None) => "alarm unsilence",
             AuditEvent::Limits(_) => "cluster limits",
             AuditEvent::Note(note) => note.kind.action_name(),
+            AuditEvent::JobsApplied { .. } => "apply",
+            AuditEvent::JobsPruned { .. } => "apply --prune",
+            AuditEvent::TargetSet { .. } => "alarm target set",
+            AuditEvent::TargetDeleted { .. } => "alarm target delete",
         }
     }
 
@@ -194,9 +216,14 @@ impl AuditEvent {
         match self {
             AuditEvent::Job(job, _) => Some(&job.node_group),
             AuditEvent::Group(group, _) | AuditEvent::TaskTracker(group, ..) => Some(group),
-            AuditEvent::Token(..) | AuditEvent::Alarm(..) | AuditEvent::Limits(_) | AuditEvent::Note(_) => {
-                None
-            }
+            AuditEvent::Token(..)
+            | AuditEvent::Alarm(..)
+            | AuditEvent::Limits(_)
+            | AuditEvent::Note(_)
+            | AuditEvent::JobsApplied { .. }
+            | AuditEvent::JobsPruned { .. }
+            | AuditEvent::TargetSet { .. }
+            | AuditEvent::TargetDeleted { .. } => None,
         }
     }
 
@@ -215,6 +242,8 @@ impl AuditEvent {
             AuditEvent::Alarm(rule, Some(subject), _) => format!("{rule} {subject}"),
             AuditEvent::Limits(_) => String::new(),
             AuditEvent::Note(note) => note.node.clone(),
+            AuditEvent::JobsApplied { set, .. } | AuditEvent::JobsPruned { set, .. } => set.to_string(),
+            AuditEvent::TargetSet { name } | AuditEvent::TargetDeleted { name } => name.to_string(),
         }
     }
 }

@@ -11,12 +11,16 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::alarm::{AlarmReading, AlarmTransition};
 use super::audit::Note;
 use super::guard::Guard;
+use super::job_alarm::SetJobAlarms;
+use super::job_set::{ApplyJobs, PruneJobs};
 use super::limits::{Limits, PURGE_MAX};
 use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
+use super::target::SetTarget;
 use super::token::SetToken;
 use crate::domain::{
     Actor, AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
-    JobPatch, JobSpec, Kind, Millis, NodeGroup, Outcome, RequestId, RunId, SessionId, TaskId, Timestamp,
+    JobPatch, JobSpec, Kind, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, SessionId, TaskId,
+    Timestamp,
 };
 
 /// One log entry: the cluster time that the leader confirmed, and a batch of commands that share one fsync.
@@ -73,6 +77,11 @@ pub enum Command {
     Note(Note),
     Purge(Purge),
     Dismiss(Dismiss),
+    ApplyJobs(ApplyJobs),
+    PruneJobs(PruneJobs),
+    TriggerWith(TriggerWith),
+    SetTarget(SetTarget),
+    SetJobAlarms(SetJobAlarms),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -194,6 +203,14 @@ pub struct JobOperation {
     pub expected_revision: u32,
     /// Written to the job log; at most [`super::limits::REASON_CHARS_MAX`] characters.
     pub reason: String,
+}
+
+/// Triggers a job with input that applies to this run only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TriggerWith {
+    pub operation: JobOperation,
+    /// At most [`RunOverrides::BYTES_MAX`] bytes.
+    pub overrides: Arc<RunOverrides>,
 }
 
 /// Changes fields of a job's specification. The change applies to all runs that have not been dispatched yet.

@@ -1,7 +1,7 @@
 //! The properties of every command, in one table. A command without a line does not compile.
 
-use super::command::{RequestKey, Retry, RetryTarget, SetAlarms, Update};
-use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, PURGE, TOKENS};
+use super::command::{RequestKey, RetryTarget, SetAlarms, Update};
+use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, JOB_SETS, PURGE, TOKENS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
 use crate::domain::extension::Extension;
@@ -96,6 +96,11 @@ command_table! {
     // `Guarded` is audited if the command that it wraps is.
     Guarded         55   EXTENSIONS  Request     OwnKey         No;
     DispatchOnly    60   EXTENSIONS  Completion  Unneeded       No;
+    ApplyJobs       61   JOB_SETS    Request     OwnKey         Yes;
+    PruneJobs       62   JOB_SETS    Request     OwnKey         Yes;
+    TriggerWith     63   JOB_SETS    Request     OwnKey         Yes;
+    SetTarget       64   JOB_SETS    Request     Wrapped        Yes;
+    SetJobAlarms    65   JOB_SETS    Completion  Unneeded       No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -159,10 +164,59 @@ impl Command {
                 notified.deliveries.iter().map(|notified| level_of_rule(notified.rule)).max().unwrap_or(FIRST)
             }
             Command::Guarded(guarded) => guarded.inner.level(),
-            Command::Retry(Retry { target: RetryTarget::Unresolved(_), .. }) => EXTENSIONS,
+            Command::Retry(retry) => match retry.target {
+                RetryTarget::Unresolved(_) => EXTENSIONS,
+                RetryTarget::Run(_) | RetryTarget::LastDead(_) => FIRST,
+            },
+            Command::ApplyJobs(apply) => {
+                apply.jobs.iter().map(|job| job.spec.extension.level()).max().unwrap_or(FIRST)
+            }
+            Command::SetJobAlarms(set) => {
+                set.changes.iter().map(|(change, _)| level_of_rule(change.rule)).max().unwrap_or(FIRST)
+            }
+            Command::SetTarget(set) => {
+                let rules = set.target.iter().flat_map(|target| &target.route.rules);
+                rules.copied().map(level_of_rule).max().unwrap_or(FIRST)
+            }
             Command::Deduplicated(deduplicated) => deduplicated.inner.level(),
             Command::Audited(audited) => audited.inner.level(),
-            _ => FIRST,
+            Command::Update(Update { patch: None, .. })
+            | Command::Tick
+            | Command::Expire
+            | Command::ClientOpen(_)
+            | Command::Cancel(_)
+            | Command::Terminate(_)
+            | Command::Suspend(_)
+            | Command::Resume(_)
+            | Command::Trigger(_)
+            | Command::Delete(_)
+            | Command::TrackerOnline(_)
+            | Command::TrackerOffline(_)
+            | Command::Dispatch(_)
+            | Command::DispatchOnly(_)
+            | Command::Return(_)
+            | Command::Complete(_)
+            | Command::Reclaim(_)
+            | Command::Plan(_)
+            | Command::BizLog(_)
+            | Command::AckFeedback(_)
+            | Command::FeedbackFailed(_)
+            | Command::FeedbackRetry(_)
+            | Command::FeedbackDrop(_)
+            | Command::DeleteGroup(_)
+            | Command::PauseQueue(_)
+            | Command::ResumeQueue(_)
+            | Command::Drain(_)
+            | Command::Undrain(_)
+            | Command::SetSlots(_)
+            | Command::Stats(_)
+            | Command::RaiseLevel(_)
+            | Command::SetToken(_)
+            | Command::Note(_)
+            | Command::Purge(_)
+            | Command::Dismiss(_)
+            | Command::PruneJobs(_)
+            | Command::TriggerWith(_) => FIRST,
         };
         self.kind().properties().level.max(of_fields)
     }
@@ -176,6 +230,9 @@ impl Command {
             Command::Retry(it) => &it.request,
             Command::Dismiss(it) => &it.request,
             Command::Update(it) => &it.request,
+            Command::ApplyJobs(it) => &it.request,
+            Command::PruneJobs(it) => &it.request,
+            Command::TriggerWith(it) => &it.operation.request,
             Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
                 &it.request
             }
@@ -220,7 +277,9 @@ impl Command {
 
 /// The feature level from which every node knows the alarm rule.
 fn level_of_rule(rule: AlarmRule) -> u32 {
-    if rule >= AlarmRule::TokenExpiry {
+    if rule >= AlarmRule::JobFailed {
+        JOB_SETS
+    } else if rule >= AlarmRule::TokenExpiry {
         EXTENSIONS
     } else if rule >= AlarmRule::OpenPorts {
         AUDIT

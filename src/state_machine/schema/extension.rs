@@ -1,8 +1,11 @@
 //! The fields that rows and limits gained from feature level 7 on. To add one, add a line to its block, and set it only
 //! when the cluster has reached the line's level. The blocks of jobs and patches are in [`crate::domain::extension`].
 
+use std::sync::Arc;
+
+use super::job_alarm::AlarmJob;
 use crate::domain::extension::extension;
-use crate::domain::{Millis, Timestamp};
+use crate::domain::{Millis, RunOverrides, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
@@ -11,6 +14,8 @@ extension! {
         [tag 1, level 7] planned: Option<Timestamp> = None,
         /// The number of the run that this one resolves, provided that it starts.
         [tag 2, level 7] resolves: Option<u64> = None,
+        /// The input that replaces the job's own for this run.
+        [tag 3, level 8] overrides: Option<Arc<RunOverrides>> = None,
     }
 }
 
@@ -25,6 +30,16 @@ extension! {
         [tag 3, level 7] dismissed: bool = false,
         /// A retry ended without having started, so the job log's record of a retry does not count.
         [tag 4, level 7] retry_withdrawn: bool = false,
+        /// The input that replaced the job's own for this run.
+        [tag 5, level 8] overrides: Option<Arc<RunOverrides>> = None,
+    }
+}
+
+extension! {
+    /// Further fields of an [`AlarmRow`](super::alarm::AlarmRow).
+    pub struct AlarmExtension {
+        /// The job that the alarm is about.
+        [tag 1, level 8] job: Option<Box<AlarmJob>> = None,
     }
 }
 

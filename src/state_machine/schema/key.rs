@@ -5,8 +5,8 @@
 //! control characters). A tag never changes its meaning and is never reused.
 
 use crate::domain::{
-    AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, TaskId,
-    Timestamp, TokenId,
+    AlarmRule, AlarmSubject, AlarmTarget, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId,
+    TaskId, Timestamp, TokenId,
 };
 
 /// The key of a row. Each variant is one table, and the variants are in the order of their tags.
@@ -60,6 +60,14 @@ pub enum Key {
     /// A dead run that has its own retention limits, keyed by end time. While it is here, it is not in
     /// [`Key::Finished`].
     DeadRun(NodeGroup, Timestamp, RunId),
+    /// What a job set last applied under a task key.
+    SetMember(NodeGroup, TaskId),
+    /// A notification target that is managed at run time.
+    Target(AlarmTarget),
+    /// The change that created this revision of a job.
+    Revision(JobId, u32),
+    /// The recent results of a periodic job.
+    RunSummary(JobId),
 }
 
 /// The stored tag of each table.
@@ -95,6 +103,10 @@ pub(crate) mod tag {
     pub(crate) const TOKEN: u8 = 38;
     pub(crate) const AUDIT: u8 = 39;
     pub(crate) const DEAD_RUN: u8 = 40;
+    pub(crate) const SET_MEMBER: u8 = 41;
+    pub(crate) const TARGET: u8 = 42;
+    pub(crate) const REVISION: u8 = 43;
+    pub(crate) const RUN_SUMMARY: u8 = 44;
 }
 
 impl Key {
@@ -131,6 +143,10 @@ impl Key {
             Key::Token(_) => tag::TOKEN,
             Key::Audit(_) => tag::AUDIT,
             Key::DeadRun(..) => tag::DEAD_RUN,
+            Key::SetMember(..) => tag::SET_MEMBER,
+            Key::Target(_) => tag::TARGET,
+            Key::Revision(..) => tag::REVISION,
+            Key::RunSummary(_) => tag::RUN_SUMMARY,
         }
     }
 
@@ -146,12 +162,14 @@ impl Key {
         match self {
             Key::RaftMeta(slot) => out.push(*slot),
             Key::Meta => {}
-            Key::Job(job) | Key::Periodic(job) | Key::Deleted(job) => number(out, job.as_u64()),
-            Key::OldSpec(job, revision) => {
+            Key::Job(job) | Key::Periodic(job) | Key::Deleted(job) | Key::RunSummary(job) => {
+                number(out, job.as_u64())
+            }
+            Key::OldSpec(job, revision) | Key::Revision(job, revision) => {
                 number(out, job.as_u64());
                 out.extend_from_slice(&revision.to_be_bytes());
             }
-            Key::TaskKey(group, task) => {
+            Key::TaskKey(group, task) | Key::SetMember(group, task) => {
                 name(out, group.as_str());
                 name(out, task.as_str());
             }
@@ -214,6 +232,7 @@ impl Key {
             }
             Key::Token(id) => name(out, id.as_str()),
             Key::Audit(count) => number(out, *count),
+            Key::Target(target) => name(out, target.as_str()),
         }
     }
 
@@ -253,7 +272,7 @@ impl Key {
                 (Key::first_feedback(), Key::first_feedback_group()),
                 (Key::first_paused(), Key::alarms().0),
                 Key::tokens(),
-                (Key::DeadRun(first_group_name(), Timestamp::ZERO, RunId::default()), Key::end()),
+                (Key::DeadRun(first_group_name(), Timestamp::ZERO, RunId::default()), Key::set_members().0),
             ],
         ]
     }
@@ -332,8 +351,24 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        let last = NodeGroup::new("\u{10ffff}".repeat(64)).expect("64 printable characters are a valid name");
-        Key::DeadRun(last, Timestamp::MAX, RunId::default())
+        Key::RunSummary(JobId(Position::MAX))
+    }
+
+    /// Returns the half-open key range of the members of all job sets.
+    pub fn set_members() -> (Key, Key) {
+        let task = TaskId::new("\u{20}").expect("a space is printable");
+        (Key::SetMember(first_group_name(), task), Key::targets().0)
+    }
+
+    /// Returns the half-open key range of all stored notification targets.
+    pub fn targets() -> (Key, Key) {
+        let first = AlarmTarget::new("\u{20}").expect("a space is printable");
+        (Key::Target(first), Key::Revision(JobId(Position::MIN), 0))
+    }
+
+    /// Returns the half-open key range of a job's revision history.
+    pub fn revisions(job: JobId) -> (Key, Key) {
+        (Key::Revision(job, 0), Key::Revision(job, u32::MAX))
     }
 
     /// Returns the half-open key range of a rule's alarms.
@@ -408,6 +443,12 @@ impl Key {
             tag::AUDIT => Key::Audit(rest.number()?),
             tag::DEAD_RUN => Key::DeadRun(NodeGroup::new(rest.name()?).ok()?, rest.time()?, rest.run_id()?),
             tag::TOKEN => Key::Token(TokenId::new(rest.name()?).ok()?),
+            tag::SET_MEMBER => {
+                Key::SetMember(NodeGroup::new(rest.name()?).ok()?, TaskId::new(rest.name()?).ok()?)
+            }
+            tag::TARGET => Key::Target(AlarmTarget::new(rest.name()?).ok()?),
+            tag::REVISION => Key::Revision(JobId::from_u64(rest.number()?), rest.revision()?),
+            tag::RUN_SUMMARY => Key::RunSummary(JobId::from_u64(rest.number()?)),
             _ => return None,
         };
         rest.0.is_empty().then_some(key)
@@ -547,6 +588,12 @@ mod tests {
             (any_rule(), any_name()).prop_map(|(rule, s)| Key::Alarm(rule, AlarmSubject::new(s).unwrap())),
             (any_rule(), proptest::option::of(any_name()))
                 .prop_map(|(rule, s)| Key::Silence(rule, s.map(|s| AlarmSubject::new(s).unwrap()))),
+            (any_name(), any_name())
+                .prop_map(|(g, t)| Key::SetMember(NodeGroup::new(g).unwrap(), TaskId::new(t).unwrap())),
+            any_name().prop_map(|name| Key::Target(AlarmTarget::new(name).unwrap())),
+            (any::<u64>(), any::<u32>())
+                .prop_map(|(id, revision)| Key::Revision(JobId::from_u64(id), revision)),
+            any::<u64>().prop_map(|id| Key::RunSummary(JobId::from_u64(id))),
         ]
     }
 
@@ -559,6 +606,13 @@ mod tests {
         #[test]
         fn encoded_keys_sort_like_keys(a in any_key(), b in any_key()) {
             prop_assert_eq!(a.to_bytes().cmp(&b.to_bytes()), a.cmp(&b));
+        }
+
+        #[test]
+        fn ranges_of_set_members_and_targets_contain_exactly_their_tables(key in any_key()) {
+            let contains = |(from, to): (Key, Key)| (from..to).contains(&key);
+            prop_assert_eq!(contains(Key::set_members()), key.tag() == tag::SET_MEMBER);
+            prop_assert_eq!(contains(Key::targets()), key.tag() == tag::TARGET);
         }
 
         #[test]

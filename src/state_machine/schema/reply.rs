@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::job_set::AppliedJob;
 use super::limits::{ACTIVE_RUNS_MAX, DEAD_RUN_LOOKBACK};
 use super::row::FinalState;
+use super::target::TARGETS_MAX;
 use crate::domain::{
     ClientId, ExecutionId, FieldError, Identity, JobId, JobSpec, NodeGroup, RunId, SessionId, Timestamp,
 };
@@ -38,6 +40,10 @@ pub enum Reply {
     Rejected(Rejection),
     /// The original reply to a retried request. The retry itself changed nothing.
     Duplicate(Box<Reply>),
+    /// One result per job definition, in request order.
+    Applied(Vec<AppliedJob>),
+    /// For each task, in request order, whether it was removed from the set.
+    Pruned(Vec<bool>),
 }
 
 impl Reply {
@@ -229,6 +235,10 @@ pub enum Rejection {
     NotDead(RunId),
     AlreadyRetried(RunId),
     AlreadyDismissed(RunId),
+    /// The overrides of a trigger cannot be used; the text explains why.
+    InvalidOverrides(String),
+    /// The cluster already stores the maximum number of notification targets.
+    TooManyTargets,
 }
 
 impl fmt::Display for Rejection {
@@ -278,6 +288,10 @@ impl fmt::Display for Rejection {
                 write!(f, "job {job} already has the maximum of {ACTIVE_RUNS_MAX} active runs")
             }
             Rejection::InvalidLimits(problem) => write!(f, "invalid limits: {problem}"),
+            Rejection::InvalidOverrides(problem) => write!(f, "invalid overrides: {problem}"),
+            Rejection::TooManyTargets => {
+                write!(f, "the cluster already has the maximum of {TARGETS_MAX} targets; delete one first")
+            }
             Rejection::LimitsChanged => {
                 f.write_str("the limits were changed by another request; read them again and retry")
             }

@@ -11,9 +11,13 @@ use super::alarm::{AlarmRow, SilenceRow};
 use super::audit::{AuditRange, AuditRow};
 use super::command::{Fingerprint, OfflineReason, ReclaimReason, RequestKey};
 use super::extension::{ActiveRunExtension, HistoryExtension, MetaExtension};
+use super::job_set::{AppliedJob, SetMemberRow};
 use super::limits::{AddedLimits, Limits};
 use super::reply::{CancelReply, OperationReply, Rejection, SubmitReply, UpdateReply};
+use super::revision::RevisionRow;
+use super::run_summary::RunSummaryRow;
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
+use super::target::TargetRow;
 use super::token::TokenRow;
 use crate::domain::{
     Action, BizLogLevel, ClientId, ExecutionId, Identity, JobId, JobSpec, JobType, Kind, Millis, NodeGroup,
@@ -64,6 +68,10 @@ pub enum Row {
     Token(Box<TokenRow>),
     Audit(Box<AuditRow>),
     DeadRun,
+    SetMember(Box<SetMemberRow>),
+    Target(Box<TargetRow>),
+    Revision(Arc<RevisionRow>),
+    RunSummary(Arc<RunSummaryRow>),
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");
@@ -123,6 +131,12 @@ pub(crate) struct JobHead {
 }
 
 impl JobRow {
+    /// Whether the job may have revisions, a run summary or a pruned set member. The first revision of a one-shot job
+    /// never has any, so retention can purge it without reading it.
+    pub fn may_have_details(&self) -> bool {
+        self.revision > 1 || self.spec.is_periodic()
+    }
+
     pub(crate) fn head(&self) -> JobHead {
         JobHead {
             revision: self.revision,
@@ -615,6 +629,9 @@ pub enum StoredReply {
     Done,
     Changed(bool),
     FeedbackMoved(u32),
+    /// This variant and the following one exist from feature level 8 on.
+    Applied(Vec<AppliedJob>),
+    Pruned(Vec<bool>),
 }
 
 /// A stored reply, keyed by client session and sequence number.

@@ -127,6 +127,10 @@ fn table_name(table: u8) -> String {
         tag::FEEDBACK => "feedback",
         tag::ALARM => "alarms",
         tag::PAUSED => "paused_groups",
+        tag::SET_MEMBER => "set_members",
+        tag::TARGET => "targets",
+        tag::REVISION => "revisions",
+        tag::RUN_SUMMARY => "run_summaries",
         other => return format!("table_{other}"),
     }
     .to_owned()

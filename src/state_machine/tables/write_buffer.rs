@@ -270,7 +270,14 @@ fn payload_bytes(row: &Row) -> usize {
     match row {
         Row::Job(job) => job.spec.payload.len(),
         Row::OldSpec(old) => old.spec.payload.len(),
-        Row::History(history) => history.result.len() + history.error.len(),
+        Row::History(history) => {
+            history.result.len()
+                + history.error.len()
+                + history.extension.overrides.as_ref().map_or(0, |overrides| overrides.bytes())
+        }
+        Row::Active(run) => run.extension.overrides.as_ref().map_or(0, |overrides| overrides.bytes()),
+        Row::Revision(revision) => revision.previous.payload.len() + revision.reason.len(),
+        Row::RunSummary(summary) => size_of_val(summary.recent.as_slice()) + summary.last_error.len(),
         Row::JobLog(line) => match &line.kind {
             crate::state_machine::schema::row::JobLogKind::Biz { text, .. } => text.len(),
             crate::state_machine::schema::row::JobLogKind::Operation { requester, .. } => {
@@ -281,6 +288,10 @@ fn payload_bytes(row: &Row) -> usize {
         },
         Row::SessionReply(row) => match &row.reply {
             crate::state_machine::schema::row::StoredReply::Submitted(results) => results.len() * 16,
+            crate::state_machine::schema::row::StoredReply::Applied(results) => {
+                size_of_val(results.as_slice())
+            }
+            crate::state_machine::schema::row::StoredReply::Pruned(results) => results.len(),
             crate::state_machine::schema::row::StoredReply::Cancelled(_)
             | crate::state_machine::schema::row::StoredReply::Terminating(_)
             | crate::state_machine::schema::row::StoredReply::Retried(_)
@@ -295,7 +306,6 @@ fn payload_bytes(row: &Row) -> usize {
         Row::Audit(row) => row.reason.len() + row.signed_by.len(),
         Row::Feedback(row) => row.result.len() + row.error.len() + row.handler_error.len(),
         Row::TaskKey(_)
-        | Row::Active(_)
         | Row::Periodic(_)
         | Row::Tracker(_)
         | Row::Group(_)
@@ -303,6 +313,8 @@ fn payload_bytes(row: &Row) -> usize {
         | Row::Request(_)
         | Row::RequestAge
         | Row::DeadRun
+        | Row::SetMember(_)
+        | Row::Target(_)
         | Row::Deleted(_)
         | Row::NodeEvent(_)
         | Row::LogAge(_)

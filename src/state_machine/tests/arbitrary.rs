@@ -455,7 +455,8 @@ fn alarm_row() -> BoxedStrategy<Row> {
         vec(notified, 0..3),
     );
     let alarm = alarm.prop_map(|(id, raised, recovered, seen, reading, silenced, notified)| {
-        Row::Alarm(Box::new(AlarmRow { id, raised, recovered, seen, reading, silenced, notified }))
+        let extension = Default::default();
+        Row::Alarm(Box::new(AlarmRow { id, raised, recovered, seen, reading, silenced, notified, extension }))
     });
     let silence = (timestamp(), timestamp(), identity())
         .prop_map(|(since, until, by)| Row::Silence(Box::new(SilenceRow { since, until, by })));

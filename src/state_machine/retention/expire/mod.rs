@@ -13,6 +13,7 @@ mod range_deletes;
 
 use std::collections::BTreeMap;
 
+use super::remove_job_details;
 use crate::domain::{ClientId, JobId, Millis, NodeGroup, Position, RequestId, RunId, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::lifecycle::node_history;
@@ -284,6 +285,7 @@ fn purge_job_if_empty(
     if may_have_lines && !change.scan(&from, &to, 1)?.is_empty() {
         change.put_deleted(id, job.spec.node_group.clone())?;
     }
+    remove_job_details(change, id, &job)?;
     change.delete(Key::Job(id))
 }
 

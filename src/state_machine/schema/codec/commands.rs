@@ -1,5 +1,7 @@
 //! Encodes and decodes the body of each command. The tags come from the command table.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::extension_block::{frame_tag, put_extended};
@@ -11,10 +13,12 @@ use crate::state_machine::schema::command::{
 };
 use crate::state_machine::schema::command_table::CommandKind as Kind;
 use crate::state_machine::schema::guard::Guard;
+use crate::state_machine::schema::job_set::ApplyJobs;
 use crate::state_machine::schema::limits::AddedLimits;
 
 /// The commands that have a second frame version.
-const V2_TAGS: &[u8] = &[Kind::Submit as u8, Kind::Update as u8, Kind::SetLimits as u8];
+const V2_TAGS: &[u8] =
+    &[Kind::Submit as u8, Kind::Update as u8, Kind::SetLimits as u8, Kind::ApplyJobs as u8];
 
 pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
     let tag = command.kind() as u8;
@@ -79,7 +83,19 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         }
         Command::Note(c) => put_frame(out, tag, c, &[]),
         Command::Purge(c) => put_frame(out, tag, c, &[]),
+        Command::ApplyJobs(c) => put_extended(out, c, |out| put_apply_jobs(out, tag, c)),
+        Command::PruneJobs(c) => put_frame(out, tag, c, &[]),
+        Command::TriggerWith(c) => put_frame(out, tag, c, &[]),
+        Command::SetTarget(c) => put_frame(out, tag, c, &[]),
+        Command::SetJobAlarms(c) => put_frame(out, tag, c, &[]),
     }
+}
+
+fn put_apply_jobs(out: &mut impl Sink, tag: u8, apply: &ApplyJobs) {
+    let ApplyJobs { request, set, take_over, reason, jobs } = apply;
+    let specs: Vec<_> = jobs.iter().map(|job| Arc::clone(&job.spec)).collect();
+    let jobs: Vec<_> = jobs.iter().map(|job| (&job.spec, &job.stored_secrets)).collect();
+    put_frame(out, tag, &(request, set, take_over, reason, jobs), &specs);
 }
 
 pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result<Command, CodecError> {
@@ -169,6 +185,11 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
             Command::Guarded(Guarded { guard, inner: Box::new(decode_command(act)?) })
         }
         Kind::Note => Command::Note(frame.body()?),
+        Kind::ApplyJobs => Command::ApplyJobs(frame.apply_jobs(source)?),
+        Kind::PruneJobs => Command::PruneJobs(frame.body()?),
+        Kind::TriggerWith => Command::TriggerWith(frame.body()?),
+        Kind::SetTarget => Command::SetTarget(frame.body()?),
+        Kind::SetJobAlarms => Command::SetJobAlarms(frame.body()?),
     })
 }
 

@@ -14,7 +14,9 @@ use super::CodecError;
 use super::frame::{Sink, decode_within, expect_end, length, need, put_value};
 use crate::domain::JobSpec;
 use crate::domain::extension::{Extension, FieldReader, FieldWriter};
+use crate::state_machine::schema::alarm::AlarmRow;
 use crate::state_machine::schema::command::{SetLimits, Submit, Update};
+use crate::state_machine::schema::job_set::ApplyJobs;
 use crate::state_machine::schema::row::{ActiveRun, HistoryRow, MetaRow};
 
 /// No command, reply or row has this tag.
@@ -155,6 +157,16 @@ impl Extended for Submit {
     }
 }
 
+impl Extended for ApplyJobs {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        self.jobs.iter().for_each(|job| job.spec.visit(visitor));
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        self.jobs.iter_mut().try_for_each(|job| job.spec.fill(block))
+    }
+}
+
 impl Extended for Update {
     fn visit(&self, visitor: &mut impl Visitor) {
         self.patch.iter().for_each(|patch| visitor.section(&patch.extension));
@@ -188,6 +200,16 @@ impl Extended for ActiveRun {
 }
 
 impl Extended for HistoryRow {
+    fn visit(&self, visitor: &mut impl Visitor) {
+        visitor.section(&self.extension);
+    }
+
+    fn fill(&mut self, block: &mut BlockReader<'_>) -> Result<(), CodecError> {
+        block.section(&mut self.extension)
+    }
+}
+
+impl Extended for AlarmRow {
     fn visit(&self, visitor: &mut impl Visitor) {
         visitor.section(&self.extension);
     }

@@ -12,6 +12,8 @@ use super::CodecError;
 use super::extension_block::{self, Extended};
 use crate::domain::{JobSpec, SecretParams};
 use crate::state_machine::schema::command::Submit;
+use crate::state_machine::schema::job_set::{ApplyJobs, JobDefinition};
+use crate::state_machine::schema::revision::RevisionRow;
 use crate::state_machine::schema::row::{JobRow, OldSpecRow};
 
 /// The format version of an entry and of its frames.
@@ -192,6 +194,21 @@ impl<'a> Frame<'a> {
         let mut old: OldSpecRow = self.decode()?;
         self.fill(std::iter::once(&mut old.spec), source)?;
         extension_block::fill(&mut old.spec, self.tag, self.extensions).map(|()| old)
+    }
+
+    pub(super) fn apply_jobs(self, source: &Bytes) -> Result<ApplyJobs, CodecError> {
+        let (request, set, take_over, reason, jobs): (_, _, _, _, Vec<(_, _)>) = self.decode()?;
+        let jobs = jobs.into_iter().map(|(spec, stored_secrets)| JobDefinition { spec, stored_secrets });
+        let mut apply = ApplyJobs { request, set, take_over, reason, jobs: jobs.collect() };
+        self.fill(apply.jobs.iter_mut().map(|job| &mut job.spec), source)?;
+        extension_block::fill(&mut apply, self.tag, self.extensions).map(|()| apply)
+    }
+
+    pub(super) fn revision(self, source: &Bytes) -> Result<RevisionRow, CodecError> {
+        let (at, by, reason, set, changed_secrets, previous) = self.decode()?;
+        let mut row = RevisionRow { at, by, reason, set, changed_secrets, previous };
+        self.fill(std::iter::once(&mut row.previous), source)?;
+        extension_block::fill(&mut row.previous, self.tag, self.extensions).map(|()| row)
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<T, CodecError> {

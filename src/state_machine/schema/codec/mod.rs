@@ -17,10 +17,12 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
+use super::alarm::AlarmRow;
 use super::command::{Command, LogEntry};
 use super::command_table::CommandKind;
 use super::key::tag;
 use super::reply::Reply;
+use super::revision::RevisionRow;
 use super::row::{
     ActiveRun, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, Row,
 };
@@ -66,6 +68,8 @@ mod reply_tag {
     pub(super) const FEEDBACK_MOVED: u8 = 26;
     pub(super) const UPDATED: u8 = 34;
     pub(super) const CHANGED: u8 = 35;
+    pub(super) const APPLIED: u8 = 61;
+    pub(super) const PRUNED: u8 = 62;
 }
 
 /// Encodes an entry for the log and for replication.
@@ -168,6 +172,8 @@ pub fn encode_reply(reply: &Reply) -> Bytes {
         Reply::FeedbackMoved(r) => put_frame(&mut out, t::FEEDBACK_MOVED, r, &[]),
         Reply::Updated(r) => put_frame(&mut out, t::UPDATED, r, &[]),
         Reply::Changed(r) => put_frame(&mut out, t::CHANGED, r, &[]),
+        Reply::Applied(r) => put_frame(&mut out, t::APPLIED, r, &[]),
+        Reply::Pruned(r) => put_frame(&mut out, t::PRUNED, r, &[]),
         Reply::Duplicate(first) => put_frame(&mut out, t::DUPLICATE, &encode_reply(first), &[]),
     }
     out.freeze()
@@ -194,6 +200,8 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
         t::FEEDBACK_MOVED => Reply::FeedbackMoved(frame.body()?),
         t::UPDATED => Reply::Updated(frame.body()?),
         t::CHANGED => Reply::Changed(frame.body()?),
+        t::APPLIED => Reply::Applied(frame.body()?),
+        t::PRUNED => Reply::Pruned(frame.body()?),
         t::DUPLICATE => match decode_reply(frame.body()?)? {
             Reply::Duplicate(_) => {
                 return Err(CodecError::Body {
@@ -247,7 +255,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::GroupStats(r) => put_frame(out, tag::GROUP_STATS, r.as_ref(), &[]),
         Row::TrackerStats(r) => put_frame(out, tag::TRACKER_STATS, r.as_ref(), &[]),
         Row::JobTrackerStats(r) => put_frame(out, tag::JOBTRACKER_STATS, r.as_ref(), &[]),
-        Row::Alarm(r) => put_frame(out, tag::ALARM, r.as_ref(), &[]),
+        Row::Alarm(r) => put_extended(out, r.as_ref(), |out| put_frame(out, tag::ALARM, r.as_ref(), &[])),
         Row::Silence(r) => put_frame(out, tag::SILENCE, r.as_ref(), &[]),
         Row::Token(r) => put_frame(out, tag::TOKEN, r.as_ref(), &[]),
         Row::Audit(r) => put_frame(out, tag::AUDIT, r.as_ref(), &[]),
@@ -258,7 +266,17 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::RaftMeta(r) => put_frame(out, tag::RAFT_META, r, &[]),
         Row::Feedback(r) => put_frame(out, tag::FEEDBACK, r, &[]),
         Row::FeedbackGroup(r) => put_frame(out, tag::FEEDBACK_GROUP, r.as_ref(), &[]),
+        Row::SetMember(r) => put_frame(out, tag::SET_MEMBER, r.as_ref(), &[]),
+        Row::Target(r) => put_frame(out, tag::TARGET, r.as_ref(), &[]),
+        Row::Revision(r) => put_revision(out, r),
+        Row::RunSummary(r) => put_frame(out, tag::RUN_SUMMARY, r, &[]),
     }
+}
+
+fn put_revision(out: &mut BytesMut, row: &RevisionRow) {
+    let RevisionRow { at, by, reason, set, changed_secrets, previous } = row;
+    let body = (at, by, reason, set, changed_secrets, previous);
+    put_extended(out, previous, |out| put_frame(out, tag::REVISION, &body, std::slice::from_ref(previous)));
 }
 
 /// Decodes a row.
@@ -266,7 +284,7 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
 /// # Errors
 /// Fails unless the bytes are exactly one row that this version knows.
 pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
-    let frame = Frame::only(&bytes, &[tag::META, tag::JOB, tag::OLD_SPEC])?;
+    let frame = Frame::only(&bytes, &[tag::META, tag::JOB, tag::OLD_SPEC, tag::REVISION])?;
     Ok(match frame.tag {
         tag::JOB => Row::Job(Arc::new(frame.job(&bytes)?)),
         tag::OLD_SPEC => Row::OldSpec(frame.old_spec(&bytes)?),
@@ -292,7 +310,7 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::GROUP_STATS => Row::GroupStats(Box::new(frame.body()?)),
         tag::TRACKER_STATS => Row::TrackerStats(Box::new(frame.body()?)),
         tag::JOBTRACKER_STATS => Row::JobTrackerStats(Box::new(frame.body()?)),
-        tag::ALARM => Row::Alarm(Box::new(frame.body()?)),
+        tag::ALARM => Row::Alarm(Box::new(frame.extended(Frame::body::<AlarmRow>)?)),
         tag::SILENCE => Row::Silence(Box::new(frame.body()?)),
         tag::TOKEN => Row::Token(Box::new(frame.body()?)),
         tag::AUDIT => Row::Audit(Box::new(frame.body()?)),
@@ -300,6 +318,10 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::RAFT_META => Row::RaftMeta(frame.body()?),
         tag::FEEDBACK => Row::Feedback(Arc::new(frame.body()?)),
         tag::FEEDBACK_GROUP => Row::FeedbackGroup(Box::new(frame.body()?)),
+        tag::SET_MEMBER => Row::SetMember(Box::new(frame.body()?)),
+        tag::TARGET => Row::Target(Box::new(frame.body()?)),
+        tag::REVISION => Row::Revision(Arc::new(frame.revision(&bytes)?)),
+        tag::RUN_SUMMARY => Row::RunSummary(Arc::new(frame.body()?)),
         unknown => return Err(CodecError::Tag(unknown)),
     })
 }

@@ -14,10 +14,11 @@ use super::job_log;
 use super::read_cache::ReadCache;
 use super::row_reader::Rows;
 use super::state::Tables;
+use super::typed_rows::{named_target, wrong_table};
 use super::write_set::{Write, WriteSet};
 use crate::domain::{
-    AlarmRule, AlarmSubject, ClientId, Identity, JobId, JobSpec, Millis, NodeGroup, Position, RequestId,
-    RunId, SessionId, TaskId, Timestamp, TokenId,
+    AlarmRule, AlarmSubject, AlarmTarget, ClientId, Identity, JobId, JobSpec, Millis, NodeGroup, Position,
+    RequestId, RunId, SessionId, TaskId, Timestamp, TokenId,
 };
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::index::active::Indexes;
@@ -26,14 +27,18 @@ use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
 use crate::state_machine::schema::audit::{AuditRange, AuditRow};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::finished_index::FinishedBatch;
+use crate::state_machine::schema::job_set::SetMemberRow;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::limits::{JOB_LINES_MAX, Limits};
+use crate::state_machine::schema::revision::RevisionRow;
 use crate::state_machine::schema::row::{
     ActiveRun, ClientRow, FeedbackGroupRow, FeedbackRow, GroupRow, HistoryRow, Hold, JobLogKind, JobLogRow,
     JobRow, LoggedOperation, MetaRow, OldSpecRow, PeriodicRow, RequestRow, Requester, Row, SessionReplyRow,
     TrackerRow,
 };
+use crate::state_machine::schema::run_summary::RunSummaryRow;
 use crate::state_machine::schema::stats::GroupStats;
+use crate::state_machine::schema::target::TargetRow;
 use crate::state_machine::schema::token::TokenRow;
 
 /// Generates the ids of one log entry from its index plus the id base, and an ordinal that counts the ids
@@ -70,6 +75,7 @@ pub(crate) struct Change<'a> {
     finished: Option<usize>,
     /// The position in the write set of the most recently changed group counters.
     counters_position: Option<usize>,
+    caller: String,
 }
 
 impl<'a> Change<'a> {
@@ -89,6 +95,7 @@ impl<'a> Change<'a> {
             meta: *tables.meta(),
             finished: None,
             counters_position: None,
+            caller: String::new(),
         }
     }
 
@@ -119,6 +126,15 @@ impl<'a> Change<'a> {
 
     pub(crate) fn set_feature_level(&mut self, level: u32) {
         self.meta.feature_level = level;
+    }
+
+    /// The name of the command's caller, for the revision history. It is empty unless a wrapper has set it.
+    pub(crate) fn caller(&self) -> &str {
+        &self.caller
+    }
+
+    pub(crate) fn set_caller(&mut self, name: String) {
+        self.caller = name;
     }
 
     /// The session at which the last `Expire` stopped scanning for expired client sessions.
@@ -295,14 +311,6 @@ impl<'a> Change<'a> {
     }
 }
 
-/// The error for a row that is stored under a key of a different table.
-fn wrong_table(key: &Key) -> BaseError {
-    BaseError::Corrupt {
-        key: format!("{key:?}"),
-        problem: "the row belongs to a different table than its key".to_owned(),
-    }
-}
-
 /// Defines a typed getter for one table.
 macro_rules! table {
     ($row:ty as $variant:ident, get $get:ident($($arg:ident: $type:ty),*) by $key:expr) => {
@@ -345,6 +353,43 @@ impl Change<'_> {
 
     table!(Arc<FeedbackRow> as Feedback, get feedback(group: &NodeGroup, run: RunId) by Key::Feedback(group.clone(), run));
     table!(Box<FeedbackGroupRow> as FeedbackGroup, get feedback_group(group: &NodeGroup) by Key::FeedbackGroup(group.clone()));
+
+    table!(Box<SetMemberRow> as SetMember, get set_member(group: &NodeGroup, task: &TaskId) by Key::SetMember(group.clone(), task.clone()));
+    table!(Box<TargetRow> as Target, get target(name: &AlarmTarget) by Key::Target(name.clone()));
+    table!(Arc<RevisionRow> as Revision, get revision(job: JobId, revision: u32) by Key::Revision(job, revision));
+    table!(Arc<RunSummaryRow> as RunSummary, get run_summary(job: JobId) by Key::RunSummary(job));
+
+    /// Returns the stored notification targets, sorted by name.
+    pub(crate) fn targets(&self) -> Result<Vec<(AlarmTarget, TargetRow)>, BaseError> {
+        let (from, to) = Key::targets();
+        self.scan(&from, &to, usize::MAX)?.into_iter().map(named_target).collect()
+    }
+
+    pub(crate) fn put_set_member(
+        &mut self,
+        group: &NodeGroup,
+        task: &TaskId,
+        row: SetMemberRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::SetMember(group.clone(), task.clone()), Row::SetMember(Box::new(row)))
+    }
+
+    pub(crate) fn put_target(&mut self, name: &AlarmTarget, row: TargetRow) -> Result<(), BaseError> {
+        self.put(Key::Target(name.clone()), Row::Target(Box::new(row)))
+    }
+
+    pub(crate) fn put_revision(
+        &mut self,
+        job: JobId,
+        revision: u32,
+        row: RevisionRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::Revision(job, revision), Row::Revision(Arc::new(row)))
+    }
+
+    pub(crate) fn put_run_summary(&mut self, job: JobId, row: RunSummaryRow) -> Result<(), BaseError> {
+        self.put(Key::RunSummary(job), Row::RunSummary(Arc::new(row)))
+    }
 
     pub(crate) fn put_job(&mut self, job: JobId, row: JobRow) -> Result<(), BaseError> {
         self.put(Key::Job(job), Row::Job(Arc::new(row)))

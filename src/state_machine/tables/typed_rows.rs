@@ -1,0 +1,71 @@
+//! Typed reads of set members, notification targets, revisions and run summaries outside a transaction.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::base_store::BaseError;
+use super::row_reader::Rows;
+use crate::domain::{AlarmTarget, JobId, NodeGroup, TaskId};
+use crate::state_machine::schema::job_set::SetMemberRow;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::revision::RevisionRow;
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::schema::run_summary::RunSummaryRow;
+use crate::state_machine::schema::target::TargetRow;
+
+impl Rows<'_> {
+    /// Returns what a job set last applied under this task key.
+    ///
+    /// # Errors
+    /// Fails if the disk fails, as do all other reads in this file.
+    pub fn set_member(
+        &self,
+        group: &NodeGroup,
+        task: &TaskId,
+    ) -> Result<Option<Box<SetMemberRow>>, BaseError> {
+        let key = Key::SetMember(group.clone(), task.clone());
+        self.typed(&key, |row| if let Row::SetMember(row) = row { Some(row) } else { None })
+    }
+
+    /// Returns the change that created this revision of the job, if it is retained.
+    pub fn revision(&self, job: JobId, revision: u32) -> Result<Option<Arc<RevisionRow>>, BaseError> {
+        let key = Key::Revision(job, revision);
+        self.typed(&key, |row| if let Row::Revision(row) = row { Some(row) } else { None })
+    }
+
+    pub fn run_summary(&self, job: JobId) -> Result<Option<Arc<RunSummaryRow>>, BaseError> {
+        self.typed(&Key::RunSummary(job), |row| if let Row::RunSummary(row) = row { Some(row) } else { None })
+    }
+
+    pub fn target(&self, name: &AlarmTarget) -> Result<Option<Box<TargetRow>>, BaseError> {
+        self.typed(
+            &Key::Target(name.clone()),
+            |row| if let Row::Target(row) = row { Some(row) } else { None },
+        )
+    }
+
+    /// Returns the stored notification targets, sorted by name.
+    pub fn targets(&self) -> Result<Vec<(AlarmTarget, TargetRow)>, BaseError> {
+        let (from, to) = Key::targets();
+        self.scan(Bound::Included(&from), &to).map(|row| named_target(row?)).collect()
+    }
+
+    fn typed<T>(&self, key: &Key, unpack: impl FnOnce(Row) -> Option<T>) -> Result<Option<T>, BaseError> {
+        self.get(key)?.map(|row| unpack(row).ok_or_else(|| wrong_table(key))).transpose()
+    }
+}
+
+pub(super) fn named_target(entry: (Key, Row)) -> Result<(AlarmTarget, TargetRow), BaseError> {
+    match entry {
+        (Key::Target(name), Row::Target(row)) => Ok((name, *row)),
+        (key, _) => Err(wrong_table(&key)),
+    }
+}
+
+/// The error for a row that is stored under a key of a different table.
+pub(super) fn wrong_table(key: &Key) -> BaseError {
+    BaseError::Corrupt {
+        key: format!("{key:?}"),
+        problem: "the row belongs to a different table than its key".to_owned(),
+    }
+}
