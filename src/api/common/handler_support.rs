@@ -79,7 +79,9 @@ pub(crate) fn rejection_error(rejection: &Rejection) -> RpcError {
         }
         Rejection::KeyTaken(_) => Reason::JobExists,
         Rejection::PlanOutdated(_) => Reason::Internal,
-        Rejection::InvalidLimits(_) => Reason::InvalidArgument,
+        Rejection::InvalidLimits(_) | Rejection::InvalidOverrides(_) | Rejection::TooManyTargets => {
+            Reason::InvalidArgument
+        }
         Rejection::RevisionDiffers { .. } => Reason::RevisionConflict,
         Rejection::UnknownJob | Rejection::NoJobInScope(_) => Reason::JobNotFound,
         Rejection::OutOfScope(_) => Reason::PermissionDenied,

@@ -5,7 +5,7 @@ use tonic::{Request, Response, Status};
 use super::job::listing::FilterErrors;
 use crate::api::common::handler_support::{read_rows, require_level};
 use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::domain::{Millis, NodeGroup, Principal, Role, Scope, Timestamp};
+use crate::domain::{Millis, NodeGroup, Principal, Role, Scope, TaskId, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::protocol::pb::audit_service_server::AuditService;
 use crate::protocol::{pb, timestamp};
@@ -15,6 +15,9 @@ use crate::state_machine::schema::audit::{
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::{FIELDS, LimitUnit};
 use crate::state_machine::{AuditFilter, AuditView, Rows};
+
+/// How many jobs the description of a prune names.
+const PRUNED_JOBS_SHOWN_MAX: usize = 20;
 
 pub(crate) struct AuditHandler(pub(crate) JobTracker);
 
@@ -121,6 +124,18 @@ fn outcome(event: &AuditEvent) -> String {
         AuditEvent::Alarm(_, _, None) => String::new(),
         AuditEvent::Limits(set) => set.iter().map(describe_limit_change).collect::<Vec<_>>().join(", "),
         AuditEvent::Note(note) => note.detail.clone(),
+        AuditEvent::JobsApplied { created, updated, .. } => format!("{created} created, {updated} updated"),
+        AuditEvent::JobsPruned { tasks, .. } => describe_pruned_jobs(tasks),
+        AuditEvent::TargetSet { .. } | AuditEvent::TargetDeleted { .. } => String::new(),
+    }
+}
+
+fn describe_pruned_jobs(tasks: &[(NodeGroup, TaskId)]) -> String {
+    let (shown, others) = tasks.split_at(tasks.len().min(PRUNED_JOBS_SHOWN_MAX));
+    let names: Vec<String> = shown.iter().map(|(group, task)| format!("{group}/{task}")).collect();
+    match others.len() {
+        0 => format!("removed {}", names.join(", ")),
+        more => format!("removed {} and {more} more", names.join(", ")),
     }
 }
 

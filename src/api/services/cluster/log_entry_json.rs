@@ -7,6 +7,7 @@
 
 use serde_json::{Map, Value, json};
 
+use super::log_job_set_json;
 use crate::domain::{
     Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, Principal, RunId,
     Schedule, SchedulePatch,
@@ -195,6 +196,11 @@ fn command(command: &Command) -> Value {
             SetToken::Revoke(id) => json!({"revoke": {"id": text(id)}}),
             SetToken::Used(id) => json!({"used": {"id": text(id)}}),
         }}),
+        Command::ApplyJobs(apply) => log_job_set_json::apply_jobs(apply),
+        Command::PruneJobs(prune) => log_job_set_json::prune_jobs(prune),
+        Command::TriggerWith(trigger) => log_job_set_json::trigger_with(trigger),
+        Command::SetTarget(set) => log_job_set_json::set_target(set),
+        Command::SetJobAlarms(set) => log_job_set_json::set_job_alarms(set),
         Command::RaiseLevel(raise) => json!({"raise_level": {"to": raise.to}}),
         Command::Deduplicated(once) => json!({"once": {
             "request": {"id": text(&once.id)}, "act": self::command(&once.inner),
@@ -232,7 +238,7 @@ fn actor(actor: &Actor) -> Value {
     json!({"who": text(&actor.who), "token": token, "role": role, "from": actor.from})
 }
 
-fn alarm_change(change: &AlarmChange) -> Value {
+pub(super) fn alarm_change(change: &AlarmChange) -> Value {
     let to = match &change.to {
         AlarmState::Raised(reading) => json!({"raised": {
             "severity": text(reading.severity), "value": reading.value, "threshold": reading.threshold,
@@ -276,6 +282,10 @@ fn reply(reply: &Reply) -> Value {
             json!({"completed": results.iter().copied().map(complete_result).collect::<Vec<_>>()})
         }
         Reply::FeedbackMoved(count) => json!({"feedback_moved": count}),
+        Reply::Applied(jobs) => {
+            json!({"applied": jobs.iter().map(log_job_set_json::applied_job).collect::<Vec<_>>()})
+        }
+        Reply::Pruned(removed) => json!({"pruned": removed}),
         Reply::Rejected(rejected) => json!({"refused": self::rejection(rejected)}),
         // A replayed reply is exported as the original reply. The request key in the command identifies it as
         // a retry.
@@ -283,7 +293,7 @@ fn reply(reply: &Reply) -> Value {
     }
 }
 
-fn on_job(operation: &JobOperation) -> Value {
+pub(super) fn on_job(operation: &JobOperation) -> Value {
     json!({
         "request": request(&operation.request), "job": job_ref(&operation.job),
         "expected_revision": operation.expected_revision, "reason": operation.reason,
@@ -311,7 +321,7 @@ fn operation_result(result: &OperationReply) -> Value {
     }
 }
 
-fn request(key: &RequestKey) -> Value {
+pub(super) fn request(key: &RequestKey) -> Value {
     match key {
         RequestKey::None => Value::Null,
         RequestKey::Session { client, sequence, .. } => json!({"client": text(client), "sequence": sequence}),
@@ -327,7 +337,7 @@ fn job_ref(job: &JobRef) -> Value {
 }
 
 /// Exports all submitted fields of a job. The payload is replaced by its size.
-fn job(spec: &JobSpec) -> Value {
+pub(super) fn job(spec: &JobSpec) -> Value {
     let mut fields = json!({
         "node_group": text(&spec.node_group), "task_id": text(&spec.task_id), "kind": text(&spec.kind),
         "content_type": text(&spec.content_type), "payload": {"bytes": spec.payload.len()},
@@ -343,7 +353,9 @@ fn job(spec: &JobSpec) -> Value {
         "trace": spec.trace.as_ref().map(|trace| trace.traceparent.as_str()),
     });
     let Value::Object(schedule) = schedule(&spec.schedule) else { return fields };
-    let add = |fields: &mut Map<String, Value>| fields.extend(schedule);
+    let add = |fields: &mut Map<String, Value>| {
+        fields.extend(schedule.into_iter().chain(log_job_set_json::job_details(spec)))
+    };
     fields.as_object_mut().map(add);
     fields
 }
@@ -478,6 +490,11 @@ fn patch(patch: &JobPatch) -> Value {
     add("misfire_after_ms", patch.misfire_after.map(|duration| duration.get().into()));
     add("need_feedback", patch.need_feedback.map(Value::from));
     add("submit_node_group", patch.submit_node_group.as_ref().map(|group| json!(group.as_ref().map(text))));
+    let details = &patch.extension;
+    add("description", details.description.as_ref().map(|description| json!(description)));
+    add("owner", details.owner.as_ref().map(|owner| json!(owner)));
+    add("tags", details.tags.as_ref().map(|tags| json!(tags)));
+    add("notify", details.notify.map(log_job_set_json::notify_policy));
     Value::Object(fields)
 }
 
@@ -539,6 +556,8 @@ fn rejection(rejected: &Rejection) -> Value {
         Rejection::InvalidLimits(problem) => json!({"reason": "bad_limits", "problem": problem}),
         Rejection::OutOfScope(problem) => json!({"reason": "out_of_scope", "problem": problem}),
         Rejection::NoJobInScope(job) => json!({"reason": "no_job_in_scope", "job": job}),
+        Rejection::InvalidOverrides(problem) => json!({"reason": "invalid_overrides", "problem": problem}),
+        Rejection::TooManyTargets => json!({"reason": "too_many_targets"}),
         Rejection::LimitsChanged => json!({"reason": "limits_changed"}),
         Rejection::UnknownGroup(group) => json!({"reason": "unknown_group", "node_group": text(group)}),
         Rejection::GroupInUse { node_group, active, retained, online } => json!({
@@ -658,6 +677,6 @@ fn execution(id: ExecutionId) -> String {
     id.as_u64().to_string()
 }
 
-fn text(value: impl ToString) -> String {
+pub(super) fn text(value: impl ToString) -> String {
     value.to_string()
 }

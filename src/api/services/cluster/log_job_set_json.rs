@@ -1,0 +1,173 @@
+//! Converts the commands and fields of feature level 8 to the JSON of the log export.
+//!
+//! The export never contains the values of secret params, or the URL, secret or recipients of a target.
+
+use serde_json::{Map, Value, json};
+
+use super::log_entry_json::{alarm_change, job, on_job, request, text};
+use crate::domain::{JobSpec, Millis, NotifyPolicy};
+use crate::state_machine::schema::command::{AlarmChange, TriggerWith};
+use crate::state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
+use crate::state_machine::schema::job_set::{
+    AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs,
+};
+use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRow};
+
+/// Returns those of the job's description, owner, tags and notification policy that are set.
+pub(super) fn job_details(spec: &JobSpec) -> Map<String, Value> {
+    let details = &spec.extension;
+    let fields = [
+        ("description", (!details.description.is_empty()).then(|| json!(details.description))),
+        ("owner", details.owner.as_ref().map(|owner| json!(owner))),
+        ("tags", (!details.tags.is_empty()).then(|| json!(details.tags))),
+        ("notify", (details.notify != NotifyPolicy::default()).then(|| notify_policy(details.notify))),
+    ];
+    fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+pub(super) fn notify_policy(policy: NotifyPolicy) -> Value {
+    json!({
+        "on_failure": policy.on_failure, "failures_in_a_row": policy.failures_in_a_row,
+        "on_recovery": policy.on_recovery,
+        "running_longer_than_ms": policy.running_longer_than.map(Millis::get),
+        "no_success_for_ms": policy.no_success_for.map(Millis::get),
+    })
+}
+
+pub(super) fn apply_jobs(apply: &ApplyJobs) -> Value {
+    let definition = |definition: &JobDefinition| {
+        let mut fields = job(&definition.spec);
+        fields["stored_secrets"] = json!(definition.stored_secrets);
+        fields
+    };
+    let jobs: Vec<Value> = apply.jobs.iter().map(definition).collect();
+    json!({"apply_jobs": {
+        "request": request(&apply.request), "set": apply.set, "take_over": apply.take_over,
+        "reason": apply.reason, "jobs": jobs,
+    }})
+}
+
+pub(super) fn applied_job(applied: &AppliedJob) -> Value {
+    let outcome = match &applied.outcome {
+        ApplyOutcome::Created => json!("created"),
+        ApplyOutcome::Updated => json!("updated"),
+        ApplyOutcome::Unchanged => json!("unchanged"),
+        ApplyOutcome::Ended => json!("ended"),
+        ApplyOutcome::Refused(reason) => json!({"refused": refusal(reason)}),
+    };
+    json!({
+        "outcome": outcome, "job": applied.job.map(text), "revision": applied.revision,
+        "suspended": applied.suspended, "joined": applied.joined,
+    })
+}
+
+fn refusal(refusal: &ApplyRefusal) -> Value {
+    match refusal {
+        ApplyRefusal::OtherSet(set) => json!({"reason": "other_set", "set": set}),
+        ApplyRefusal::MissingSecret(name) => json!({"reason": "missing_secret", "name": name}),
+        ApplyRefusal::TypeChangeWhileBusy => json!({"reason": "type_change_while_busy"}),
+        ApplyRefusal::BeingCancelled => json!({"reason": "being_cancelled"}),
+        ApplyRefusal::Invalid(problem) => json!({"reason": "invalid", "problem": problem}),
+    }
+}
+
+pub(super) fn prune_jobs(prune: &PruneJobs) -> Value {
+    let jobs = prune.tasks.iter().map(|(group, task)| json!({"node_group": group, "task_id": task}));
+    let jobs: Vec<Value> = jobs.collect();
+    json!({"prune_jobs": {
+        "request": request(&prune.request), "set": prune.set, "reason": prune.reason, "jobs": jobs,
+    }})
+}
+
+pub(super) fn trigger_with(trigger: &TriggerWith) -> Value {
+    let overrides = &trigger.overrides;
+    let payload = overrides.payload.as_ref().map(|payload| json!({"bytes": payload.len()}));
+    let mut fields = on_job(&trigger.operation);
+    fields["overrides"] =
+        json!({"payload": payload, "content_type": overrides.content_type, "params": overrides.params});
+    json!({"trigger_with": fields})
+}
+
+pub(super) fn set_target(set: &SetTarget) -> Value {
+    json!({"set_target": {"name": set.name, "target": set.target.as_deref().map(target)}})
+}
+
+fn target(target: &TargetRow) -> Value {
+    let format = match target.format {
+        TargetFormat::Webhook => "webhook",
+        TargetFormat::Slack => "slack",
+        TargetFormat::PagerDuty => "pagerduty",
+        TargetFormat::DingTalk => "dingtalk",
+        TargetFormat::Feishu => "feishu",
+        TargetFormat::WeCom => "wecom",
+        TargetFormat::Mail => "mail",
+    };
+    let route = &target.route;
+    let rules: Vec<String> = route.rules.iter().map(text).collect();
+    json!({
+        "format": format, "node_groups": route.node_groups, "owners": route.owners, "tags": route.tags,
+        "rules": rules,
+    })
+}
+
+pub(super) fn set_job_alarms(set: &SetJobAlarms) -> Value {
+    let change = |(change, job): &(AlarmChange, Option<AlarmJob>)| {
+        let mut fields = alarm_change(change);
+        fields["job"] = job.as_ref().map_or(Value::Null, alarm_job);
+        fields
+    };
+    let changes: Vec<Value> = set.changes.iter().map(change).collect();
+    json!({"set_job_alarms": {"changes": changes}})
+}
+
+fn alarm_job(job: &AlarmJob) -> Value {
+    json!({"id": text(job.job), "node_group": job.node_group, "task_id": job.task_id, "run": job.run.map(text)})
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::domain::{AlarmRule, SecretParams};
+    use crate::state_machine::schema::command::RequestKey;
+    use crate::state_machine::schema::target::{TargetRoute, WriteOnly};
+
+    #[test]
+    fn target_is_exported_without_its_url_and_secret() {
+        let target = TargetRow {
+            format: TargetFormat::Slack,
+            url: WriteOnly::new("https://chat.example/hunter2".into()),
+            secret: WriteOnly::new("hunter2".into()),
+            recipients: Vec::new(),
+            route: TargetRoute { rules: vec![AlarmRule::JobFailed], ..TargetRoute::default() },
+        };
+        let set = SetTarget { name: "ops".parse().unwrap(), target: Some(Box::new(target)) };
+        let target =
+            json!({"format": "slack", "node_groups": [], "owners": [], "tags": [], "rules": ["job_failed"]});
+        assert_eq!(set_target(&set), json!({"set_target": {"name": "ops", "target": target}}));
+        assert!(!format!("{set:?}").contains("hunter2"));
+    }
+
+    #[test]
+    fn applied_job_is_exported_with_its_details_and_without_secret_values() {
+        let mut spec =
+            JobSpec::new("reports".parse().unwrap(), "nightly".parse().unwrap(), "shell".parse().unwrap());
+        assert_eq!(job_details(&spec), Map::new());
+        spec.secret_params = SecretParams::new([("password".to_owned(), "hunter2".to_owned())].into());
+        spec.extension.owner = Some("finance".parse().unwrap());
+        spec.extension.notify.on_recovery = false;
+        let apply = ApplyJobs {
+            request: RequestKey::None,
+            set: "billing".parse().unwrap(),
+            take_over: false,
+            reason: String::new(),
+            jobs: vec![JobDefinition { spec: Arc::new(spec), stored_secrets: vec!["token".into()] }],
+        };
+        let exported = apply_jobs(&apply);
+        let job = &exported["apply_jobs"]["jobs"][0];
+        assert_eq!((&job["owner"], &job["stored_secrets"]), (&json!("finance"), &json!(["token"])));
+        assert_eq!(job["notify"]["on_recovery"], json!(false));
+        assert!(!format!("{exported} {apply:?}").contains("hunter2"));
+    }
+}
