@@ -12,7 +12,7 @@ use super::deduplication::Proposal;
 use super::leader_changes::{LEADER_POLL, LeaderChanges};
 use crate::domain::{Actor, JobSpec};
 use crate::jobtracker::leader::admission::messages;
-use crate::jobtracker::leader::admission::queues::{group_of, weight};
+use crate::jobtracker::leader::admission::queues::{group_of, jobs_of, weight};
 use crate::jobtracker::leader::admission::rate_limits::QuotaExceeded;
 use crate::jobtracker::leader::{AdmissionPermit, AdmissionQueue, LeaderHandle, ProposalOutcome, ToLeader};
 use crate::raft::{Digest, ForwardError, ForwardTarget, Forwarded, Leadership, NotApplied};
@@ -167,12 +167,13 @@ impl JobTracker {
         queue: AdmissionQueue,
         command: &Command,
     ) -> Result<AdmissionPermit, CommandError> {
-        if self.lacks_disk_space() && matches!(command.innermost(), Command::Submit(_) | Command::BizLog(_)) {
+        let adds_jobs = matches!(command.innermost(), Command::Submit(_) | Command::ApplyJobs(_));
+        if self.lacks_disk_space() && (adds_jobs || matches!(command.innermost(), Command::BizLog(_))) {
             let message = messages::disk_low(self.shared.options.disk_free_min_percent);
             return Err(CommandError::DiskLow { message });
         }
-        if let Command::Submit(submit) = command.innermost() {
-            let jobs = submit.jobs.iter().map(|job| &**job);
+        if adds_jobs {
+            let jobs = jobs_of(command);
             let taken = self.quotas().charge(tokio::time::Instant::now(), jobs, |job| self.is_active(job));
             taken.map_err(|QuotaExceeded { retry_after, message }| CommandError::Busy {
                 retry_after,

@@ -14,6 +14,7 @@ use crate::domain::{JobSpec, NodeGroup};
 use crate::jobtracker::session_messages::{ExecutionResult, FromTracker};
 use crate::state_machine::Command;
 use crate::state_machine::schema::codec::encoded_len;
+use crate::state_machine::schema::job_set::JobDefinition;
 
 /// The maximum number of commands in one entry.
 const ENTRY_COMMANDS_MAX: usize = 4096;
@@ -50,6 +51,8 @@ pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
 pub fn weight(command: &Command) -> usize {
     let items = match command.innermost() {
         Command::Submit(submit) => submit.jobs.len(),
+        Command::ApplyJobs(apply) => apply.jobs.len(),
+        Command::PruneJobs(prune) => prune.tasks.len(),
         Command::Complete(complete) => complete.results.len(),
         Command::BizLog(log) => log.lines.iter().map(|of| of.lines.len()).sum(),
         _ => 0,
@@ -124,7 +127,7 @@ impl<O> CommandQueues<O> {
             }
             let Some((command, origin)) = self.requests.pop() else { break };
             if let Some(group) = group_of(&command).filter(|group| has_backlog(group)) {
-                self.throttle.count(group, jobs_of(&command).len());
+                self.throttle.count(group, jobs_of(&command).count());
             }
             entry.taken.push((command, origin));
         }
@@ -162,17 +165,20 @@ impl<O> EntryBuilder<O> {
     }
 }
 
-/// Returns the node group under which a request is queued. A batch submission uses the group of its first
-/// job. All other requests return `None` and share one queue.
+/// Returns the node group under which a request is queued. A batch of submitted or applied jobs uses the group
+/// of its first job. All other requests return `None` and share one queue.
 pub fn group_of(command: &Command) -> Option<&NodeGroup> {
-    jobs_of(command).first().map(|job| &job.node_group)
+    jobs_of(command).next().map(|job| &job.node_group)
 }
 
-fn jobs_of(command: &Command) -> &[Arc<JobSpec>] {
-    match command.innermost() {
-        Command::Submit(submit) => &submit.jobs,
-        _ => &[],
-    }
+/// Returns the jobs that a command may create. Quotas and pacing count them.
+pub(crate) fn jobs_of(command: &Command) -> impl Iterator<Item = &JobSpec> + Clone {
+    let (submitted, applied): (&[Arc<JobSpec>], &[JobDefinition]) = match command.innermost() {
+        Command::Submit(submit) => (submit.jobs.as_slice(), &[]),
+        Command::ApplyJobs(apply) => (&[], apply.jobs.as_slice()),
+        _ => (&[], &[]),
+    };
+    submitted.iter().chain(applied.iter().map(|job| &job.spec)).map(|spec| &**spec)
 }
 
 #[cfg(test)]
@@ -180,6 +186,7 @@ mod tests {
     use super::*;
     use crate::domain::{Kind, TaskId};
     use crate::state_machine::schema::command::{BizLog, RequestKey, Return, Submit};
+    use crate::state_machine::schema::job_set::ApplyJobs;
 
     fn command(n: usize) -> Command {
         match n % 2 {
@@ -220,6 +227,22 @@ mod tests {
         let sizes: Vec<_> =
             std::iter::from_fn(|| Some(queues.take_entry(|_| false).len()).filter(|len| *len > 0)).collect();
         assert_eq!(sizes, [4096, 4096, 1808]);
+    }
+
+    #[test]
+    fn applied_jobs_are_queued_and_weighed_like_submitted_jobs() {
+        let Command::Submit(submit) = submit("trade", 100) else { unreachable!() };
+        let definition = |spec| JobDefinition { spec, stored_secrets: Vec::new() };
+        let apply = Command::ApplyJobs(ApplyJobs {
+            request: RequestKey::None,
+            set: "billing".parse().unwrap(),
+            take_over: false,
+            reason: String::new(),
+            jobs: submit.jobs.iter().cloned().map(definition).collect(),
+        });
+        assert_eq!(group_of(&apply).map(NodeGroup::as_str), Some("trade"));
+        assert_eq!(jobs_of(&apply).count(), 100);
+        assert!(weight(&apply) >= weight(&Command::Submit(submit)));
     }
 
     fn submit(group: &str, jobs: usize) -> Command {
