@@ -1,5 +1,7 @@
 //! Proptest strategies for every job specification, command, reply and row that the codec can store.
 
+pub(super) mod job_sets;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

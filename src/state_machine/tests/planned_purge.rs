@@ -1,6 +1,8 @@
 //! Tests purges that the leader's search plans: they save reads on the replicas, and all replicas purge the
 //! same rows whatever happens before the command is applied.
 
+mod job_details;
+
 use std::ops::Bound;
 use std::sync::Arc;
 

@@ -23,7 +23,7 @@ use crate::state_machine::schema::codec::{
 use crate::state_machine::schema::command::Return;
 use crate::state_machine::schema::row::Row;
 use crate::state_machine::tests::arbitrary;
-use crate::state_machine::{Command, Key};
+use crate::state_machine::{Command, Key, Reply};
 
 /// The number of values from which samples are chosen. It is large enough to include every nested variant.
 const CANDIDATES: usize = 4000;
@@ -32,8 +32,10 @@ const SIZE_CLASS_BYTES: usize = 60;
 const GOLDEN_FILE: &str = include_str!("../../testdata/golden_bytes.txt");
 
 /// One kind of frame in the golden file.
-struct Golden<T> {
+struct Golden<'a, T> {
     name: &'static str,
+    /// The current content of the golden file.
+    recorded: &'a str,
     encode: fn(&T) -> Bytes,
     decode: fn(Bytes) -> Result<T, CodecError>,
 }
@@ -42,24 +44,31 @@ struct Golden<T> {
 /// existing line must never change. If `UPDATE_EXPECT=1` changes one, the format is broken.
 #[test]
 fn golden_bytes_are_unchanged() {
-    let command = Golden { name: "command", encode: |it| encode_command(it), decode: decode_command };
-    let reply = Golden { name: "reply", encode: |it| encode_reply(it), decode: decode_reply };
-    let row = Golden { name: "row", encode: |it| encode_row(it), decode: decode_row };
-    let mut text = String::new();
-    text += &command.lines(arbitrary::command());
-    text += &reply.lines(arbitrary::reply());
-    text += &row.lines(arbitrary::row());
-    text += &keys();
+    let text = samples(GOLDEN_FILE, arbitrary::command(), arbitrary::reply(), arbitrary::row()) + &keys();
     expect_file!["../../testdata/golden_bytes.txt"].assert_eq(&text);
 }
 
-impl<T: Debug + PartialEq> Golden<T> {
+/// Returns the samples that a golden file has `recorded`, followed by samples of the features that it lacks.
+pub(super) fn samples(
+    recorded: &str,
+    commands: BoxedStrategy<Command>,
+    replies: BoxedStrategy<Reply>,
+    rows: BoxedStrategy<Row>,
+) -> String {
+    let command =
+        Golden { name: "command", recorded, encode: |it| encode_command(it), decode: decode_command };
+    let reply = Golden { name: "reply", recorded, encode: |it| encode_reply(it), decode: decode_reply };
+    let row = Golden { name: "row", recorded, encode: |it| encode_row(it), decode: decode_row };
+    [command.lines(commands), reply.lines(replies), row.lines(rows)].concat()
+}
+
+impl<T: Debug + PartialEq> Golden<'_, T> {
     /// Decodes and re-encodes the file's samples, then adds samples for features that the file does not cover
     /// yet.
     fn lines(&self, any: impl Strategy<Value = T>) -> String {
         let mut seen = BTreeSet::new();
         let mut text = String::new();
-        for hex in GOLDEN_FILE.lines().filter_map(|line| line.strip_prefix(self.name)?.strip_prefix(' ')) {
+        for hex in self.recorded.lines().filter_map(|line| line.strip_prefix(self.name)?.strip_prefix(' ')) {
             let value = (self.decode)(from_hex(hex)).unwrap_or_else(|error| panic!("{hex}: {error}"));
             seen.extend(self.features(&value));
             text += &self.line(&value);
@@ -82,7 +91,7 @@ impl<T: Debug + PartialEq> Golden<T> {
     }
 }
 
-impl<T: Debug> Golden<T> {
+impl<T: Debug> Golden<'_, T> {
     /// Returns the features that a value covers: the names of its variants and its size classes.
     fn features(&self, value: &T) -> BTreeSet<String> {
         let mut features = type_names(value);
@@ -160,8 +169,11 @@ fn keys() -> String {
         Key::Silence(AlarmRule::DeadRun, Some(subject)),
         Key::Audit(46),
     ];
-    let line = |key: &Key| format!("key {}\n    {key:?}\n", hex(&key.to_bytes()));
-    keys.iter().map(line).collect()
+    keys.iter().map(key_line).collect()
+}
+
+pub(super) fn key_line(key: &Key) -> String {
+    format!("key {}\n    {key:?}\n", hex(&key.to_bytes()))
 }
 
 proptest! {
@@ -256,7 +268,7 @@ proptest! {
     }
 }
 
-fn corrupt(bytes: &Bytes, flips: &[(prop::sample::Index, u8)]) -> Bytes {
+pub(super) fn corrupt(bytes: &Bytes, flips: &[(prop::sample::Index, u8)]) -> Bytes {
     let mut bytes = bytes.to_vec();
     for (at, byte) in flips {
         let at = at.index(bytes.len());

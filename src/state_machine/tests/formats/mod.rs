@@ -2,4 +2,5 @@
 
 mod codec;
 mod golden_retries;
+mod job_sets;
 pub(super) mod released;

@@ -1,0 +1,138 @@
+//! Tests that revisions, run summaries and pruned set members are removed with their job on every path, and that a
+//! restore keeps them.
+
+use std::sync::Arc;
+
+use super::{Cluster, Replica, ascending};
+use crate::domain::Timestamp;
+use crate::state_machine::schema::command::RequestKey;
+use crate::state_machine::schema::job_set::{ApplyJobs, JobDefinition, PruneJobs};
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::state_machine::tests::script::{self, Names};
+use crate::state_machine::{Command, Key, LogEntry, MissedPolicy, Reply, Restore, StateMachine};
+
+/// Returns the rows of the tables that feature level 8 added.
+fn details(replica: &Replica) -> Vec<(Key, Row)> {
+    let first = Key::set_members().0;
+    replica.rows().into_iter().filter(|(key, _)| *key >= first).collect()
+}
+
+fn detail_keys(replica: &Replica) -> Vec<String> {
+    details(replica).iter().map(|(key, _)| format!("{key:?}")).collect()
+}
+
+fn parse(replica: &Replica, line: &str) -> LogEntry {
+    let mut names = Names::default();
+    names.sessions.insert("w1".into(), "2.0".parse().unwrap());
+    script::entry(line, &names, replica.machine.tables().meta().limits)
+}
+
+fn play(replica: &mut Replica, line: &str) -> Vec<Reply> {
+    let entry = parse(replica, line);
+    replica.machine.apply(replica.machine.applied_index() + 1, &entry).unwrap().replies
+}
+
+fn apply(replica: &mut Replica, command: Command) {
+    replica.apply(&LogEntry { at: replica.machine.now(), commands: vec![command] });
+}
+
+/// Returns a replica with two periodic jobs of a set that have run, were updated and have ended. Job 3.0 is still a member,
+/// and job 3.1 was pruned.
+fn with_ended_members() -> Replica {
+    let mut replica = Replica::new();
+    play(&mut replica, "at 1000 level 8");
+    play(&mut replica, "at 1000 online w1 trade 9");
+    let entry = parse(&replica, "at 1000 submit kept trade every=60000 , pruned trade every=60000");
+    let Command::Submit(submit) = &entry.commands[0] else { panic!("{entry:?}") };
+    let definition = |spec| JobDefinition { spec, stored_secrets: Vec::new() };
+    let jobs = ApplyJobs {
+        request: RequestKey::None,
+        set: "billing".parse().unwrap(),
+        take_over: false,
+        reason: String::new(),
+        jobs: submit.jobs.iter().cloned().map(definition).collect(),
+    };
+    apply(&mut replica, Command::ApplyJobs(jobs));
+    let replies = play(&mut replica, "at 1000 tick + dispatch w1 9");
+    let Reply::Dispatched(dispatched) = &replies[1] else { panic!("{replies:?}") };
+    for push in &dispatched.pushes {
+        play(&mut replica, &format!("at 1001 complete {} success of={}", push.execution, push.run));
+    }
+    play(&mut replica, "at 1002 update 3.0 priority=5 + update 3.1 priority=5 + cancel 3.0");
+    let prune = PruneJobs {
+        request: RequestKey::None,
+        set: "billing".parse().unwrap(),
+        reason: String::new(),
+        tasks: vec![("trade".parse().unwrap(), "pruned".parse().unwrap())],
+    };
+    apply(&mut replica, Command::PruneJobs(prune));
+    let expected = [
+        "SetMember(trade, kept)",
+        "SetMember(trade, pruned)",
+        "Revision(3.0, 2)",
+        "Revision(3.1, 2)",
+        "RunSummary(3.0)",
+        "RunSummary(3.1)",
+    ];
+    assert_eq!(detail_keys(&replica), expected);
+    replica
+}
+
+#[test]
+fn purging_or_deleting_jobs_leaves_only_the_members_of_sets() {
+    for removal in ["at 9000 limits kept=1", "at 9000 delete 3.0 + delete 3.1"] {
+        let mut replica = with_ended_members();
+        replica.flush();
+        play(&mut replica, removal);
+        play(&mut replica, "at 9001 expire + expire");
+        assert!(!replica.rows().iter().any(|(key, _)| matches!(key, Key::Job(_))), "{removal}");
+        assert_eq!(detail_keys(&replica), ["SetMember(trade, kept)"], "{removal}");
+    }
+}
+
+#[test]
+fn range_deletes_and_planned_purges_remove_the_revisions_of_a_job_between_simple_jobs() {
+    const JOBS: usize = 40;
+    let (leader, verifier, baseline) = (Replica::new(), Replica::new(), Replica::new());
+    let mut cluster = Cluster { leader, verifier, baseline, names: Names::default() };
+    cluster.play("level 8");
+    cluster.play("limits runs=2");
+    cluster.play(&format!("online w1 trade {JOBS}"));
+    cluster.names.sessions.insert("w1".into(), "3.0".parse().unwrap());
+    let jobs: Vec<String> = (0..JOBS).map(|n| format!("{} trade", ascending(n))).collect();
+    cluster.play(&format!("submit {}", jobs.join(" , ")));
+    cluster.play("update 4.10 priority=5");
+    cluster.play(&format!("dispatch w1 {JOBS}"));
+    (0..JOBS).for_each(|n| cluster.play(&format!("complete 6.{n} success")));
+    assert_eq!(detail_keys(&cluster.leader), ["Revision(4.10, 2)"]);
+    let plan = cluster.search();
+    assert!(cluster.apply_plan(plan));
+    cluster.assert_matches_baseline("a job with a revision");
+    assert_eq!(details(&cluster.leader), []);
+    let is_detail = |key: &Key| *key >= Key::set_members().0;
+    let lookups: Vec<Key> = cluster.verifier.base.take_lookups().into_iter().filter(is_detail).collect();
+    let is_of_updated_job = |key: &Key| ["4.10", "t010"].iter().any(|name| format!("{key:?}").contains(name));
+    assert!(lookups.iter().all(is_of_updated_job), "simple jobs need no further reads: {lookups:?}");
+}
+
+#[test]
+fn restore_keeps_sets_revisions_summaries_and_targets() {
+    let mut replica = with_ended_members();
+    let target = TargetRow {
+        format: TargetFormat::Webhook,
+        url: WriteOnly::new("https://ops.example/hook".into()),
+        secret: WriteOnly::new("signing key".into()),
+        recipients: Vec::new(),
+        route: TargetRoute::default(),
+    };
+    let set = SetTarget { name: "ops".parse().unwrap(), target: Some(Box::new(target.clone())) };
+    apply(&mut replica, Command::SetTarget(set));
+    let before = details(&replica);
+    replica.flush();
+    replica.machine = StateMachine::open(Arc::clone(&replica.base) as _).unwrap();
+    let mut restore = Restore::new(Timestamp::from_millis(9000), MissedPolicy::Skip);
+    while restore.step(&mut replica.machine).unwrap() {}
+    assert_eq!(details(&replica), before);
+    assert_eq!(replica.machine.tables().targets().unwrap(), [("ops".parse().unwrap(), target)]);
+}
