@@ -73,6 +73,7 @@ pub(crate) enum Command {
     /// Series: no job is touched.
     Stats {},
     SetAlarms(Value),
+    SetJobAlarms(Value),
     AlarmsTold(Value),
     SilenceAlarm(Value),
     RaiseLevel(Value),

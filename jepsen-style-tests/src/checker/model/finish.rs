@@ -159,6 +159,7 @@ impl Model {
         let is_cut_short = fate == FinalState::Failed && run.is_retry && run.stop == Stop::No;
         let fate = if is_cut_short { FinalState::Dead } else { fate };
         run.state = State::Ended(fate);
+        self.ids.unsure |= self.is_level_8 && matches!(fate, FinalState::Failed | FinalState::Dead);
         let job = self.jobs.get_mut(&at.job).expect("it has the run");
         job.live -= 1;
         job.last_ended = Some(fate);

@@ -48,6 +48,8 @@ pub(crate) struct Model {
     reclaims_max: Option<u64>,
     /// The feature level is 7 or higher: unchanged jobs are not replaced, and retries wait for earlier runs.
     is_level_7: bool,
+    /// The feature level is 8 or higher: a run that fails may raise an alarm, which takes an id.
+    is_level_8: bool,
     ids: IdAllocator,
 }
 
@@ -325,13 +327,15 @@ impl Model {
                 recorded.cloned().unwrap_or(Reply::FeedbackMoved(0))
             }
             // Alarms change nothing of a job; those that begin take ids.
-            Command::SetAlarms(_) => {
+            Command::SetAlarms(_) | Command::SetJobAlarms(_) => {
                 self.ids.unsure = true;
                 Reply::Done {}
             }
             Command::AlarmsTold(_) | Command::SilenceAlarm(_) | Command::Note(_) => Reply::Done {},
             Command::RaiseLevel(raise) => {
-                self.is_level_7 |= raise.get("to").and_then(Value::as_u64).is_some_and(|to| to >= 7);
+                let level = raise.get("to").and_then(Value::as_u64).unwrap_or_default();
+                self.is_level_7 |= level >= 7;
+                self.is_level_8 |= level >= 8;
                 recorded.cloned().unwrap_or(Reply::Switched(true))
             }
             Command::Once { act, .. } => self.perform(act, recorded)?,
