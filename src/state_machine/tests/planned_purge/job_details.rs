@@ -107,6 +107,7 @@ fn range_deletes_and_planned_purges_remove_the_revisions_of_a_job_between_simple
     (0..JOBS).for_each(|n| cluster.play(&format!("complete 6.{n} success")));
     assert_eq!(detail_keys(&cluster.leader), ["Revision(4.10, 2)"]);
     let plan = cluster.search();
+    let _ = cluster.verifier.base.take_lookups();
     assert!(cluster.apply_plan(plan));
     cluster.assert_matches_baseline("a job with a revision");
     assert_eq!(details(&cluster.leader), []);
