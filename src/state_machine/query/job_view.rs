@@ -91,7 +91,7 @@ impl Rows<'_> {
         Ok(runs)
     }
 
-    fn first_active_run(&self, job: JobId) -> Result<Option<RunView>, BaseError> {
+    pub(super) fn first_active_run(&self, job: JobId) -> Result<Option<RunView>, BaseError> {
         let (from, to) = (Key::Active(RunId { job, number: 0 }), Key::Active(RunId::of_whole(job)));
         let first = self.scan(Bound::Included(&from), &to).next().transpose()?;
         Ok(first.and_then(RunView::of))

@@ -191,20 +191,24 @@ impl Rows<'_> {
         }
     }
 
-    /// The specification that an execution of this run uses.
+    /// The specification that an execution of this run uses, including the run's overrides.
     pub fn spec_of(
         &self,
         run: RunId,
         active: &ActiveRun,
     ) -> Result<Option<Arc<crate::domain::JobSpec>>, BaseError> {
         let newest = self.job_row(run.job)?;
-        if let Some(job) = newest.filter(|job| job.revision == active.revision) {
-            return Ok(Some(Arc::clone(&job.spec)));
-        }
-        match self.get(&Key::OldSpec(run.job, active.revision))? {
-            Some(Row::OldSpec(old)) => Ok(Some(old.spec)),
-            Some(_) | None => Ok(None),
-        }
+        let spec = match newest.filter(|job| job.revision == active.revision) {
+            Some(job) => Arc::clone(&job.spec),
+            None => match self.get(&Key::OldSpec(run.job, active.revision))? {
+                Some(Row::OldSpec(old)) => old.spec,
+                Some(_) | None => return Ok(None),
+            },
+        };
+        Ok(Some(match &active.extension.overrides {
+            Some(overrides) => Arc::new(overrides.applied_to(&spec)),
+            None => spec,
+        }))
     }
 
     /// Returns a page of a job's active and finished runs after `after`, ordered by run number.

@@ -1,11 +1,13 @@
 //! Read-only views of the tables: lookups, listings, queue depths and time series.
 
 pub(crate) mod job_log_feed;
+pub mod job_set;
 pub(crate) mod job_view;
 pub(crate) mod listing;
 pub(crate) mod lookup;
 pub(crate) mod overdue;
 pub(crate) mod queue_depth;
 pub(crate) mod resolution;
+pub(crate) mod revisions;
 pub(crate) mod stop_reason;
 pub mod time_series;

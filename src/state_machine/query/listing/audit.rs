@@ -93,7 +93,11 @@ fn has_target(event: &AuditEvent, target: &str) -> bool {
                 rule.to_string() == target
                     || subject.as_ref().is_some_and(|subject| subject.as_str() == target)
             }
-            AuditEvent::Group(..)
+            AuditEvent::JobsPruned { tasks, .. } => tasks.iter().any(|(_, task)| task.as_str() == target),
+            AuditEvent::JobsApplied { .. }
+            | AuditEvent::TargetSet { .. }
+            | AuditEvent::TargetDeleted { .. }
+            | AuditEvent::Group(..)
             | AuditEvent::TaskTracker(..)
             | AuditEvent::Limits(_)
             | AuditEvent::Note(_) => false,

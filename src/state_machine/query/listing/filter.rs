@@ -1,6 +1,6 @@
 //! The filter of a job listing.
 
-use crate::domain::{Identity, JobId, JobType, Kind, NodeGroup, TaskId, Timestamp};
+use crate::domain::{Identity, JobId, JobType, Kind, NodeGroup, Owner, Tag, TaskId, Timestamp};
 use crate::state_machine::query::job_view::JobState;
 use crate::state_machine::schema::row::JobRow;
 
@@ -34,6 +34,11 @@ pub struct JobFilter {
     pub node_group: Option<NodeGroup>,
     pub task_id: Option<TaskId>,
     pub task_id_prefix: String,
+    /// Lower-case text that the task id, description, owner or a tag contains.
+    pub search: String,
+    pub owner: Option<Owner>,
+    /// A job must have all of these tags.
+    pub tags: Vec<Tag>,
     pub job_type: Option<JobType>,
     /// An empty list matches every kind.
     pub kinds: Vec<Kind>,
@@ -88,6 +93,9 @@ impl JobFilter {
             && self.priority_max.is_none_or(|most| spec.priority <= most)
             && self.created.contains(row.created)
             && self.updated.contains(row.updated)
+            && (self.owner.is_none() || self.owner == spec.extension.owner)
+            && self.tags.iter().all(|tag| spec.extension.tags.contains(tag))
+            && (self.search.is_empty() || spec.matches_search(&self.search))
     }
 
     /// Checks the conditions that depend on the entry's state and run.

@@ -1,4 +1,5 @@
-//! Paginated listings: queues, node groups, node history, the audit log and the job log.
+//! Paginated listings: queues, schedules, job sets, node groups, node history, the audit log and the job
+//! log.
 //!
 //! Listings use keyset pagination: a page continues after the last key that was examined, never at an offset.
 //! A row that does not change therefore appears on exactly one page, whatever happens to other rows. Each
@@ -20,6 +21,8 @@ mod index_snapshot;
 mod job_log_search;
 mod jobs;
 mod nodes;
+pub(crate) mod schedules;
+pub(crate) mod set_members;
 
 pub use audit::{AuditFilter, AuditView};
 pub use counts::{CountsSnapshot, LoadSnapshot, TrackerView};

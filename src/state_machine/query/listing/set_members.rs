@@ -1,0 +1,81 @@
+//! Lists the members of a job set, ordered by node group and task id.
+
+use std::fmt;
+use std::ops::Bound;
+use std::str::FromStr;
+
+use super::SCANNED_MAX;
+use super::cursor::{ParseCursorError, parse_field};
+use crate::domain::{JobId, JobSet, NodeGroup, Scope, TaskId};
+use crate::state_machine::query::job_view::JobState;
+use crate::state_machine::query::lookup::Page;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::row_reader::Rows;
+
+/// The node group and task id of a member. It also serves as the cursor of the listing.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct MemberKey(pub(crate) NodeGroup, pub(crate) TaskId);
+
+#[derive(Clone, Debug)]
+pub(crate) struct MemberView {
+    pub(crate) key: MemberKey,
+    pub(crate) job: JobId,
+    pub(crate) is_active: bool,
+}
+
+impl Rows<'_> {
+    /// Returns a page of the members within `scope`. The cursor contains a task id, so a page never ends at a
+    /// row outside the scope, even if the scan has reached its limit.
+    pub(crate) fn members_of_set(
+        &self,
+        set: &JobSet,
+        scope: &Scope,
+        after: Option<MemberKey>,
+        limit: usize,
+    ) -> Result<Page<MemberView, MemberKey>, BaseError> {
+        let (first, end) = Key::set_members();
+        let after = after.map(|MemberKey(group, task)| Key::SetMember(group, task));
+        let from = after.as_ref().map_or(Bound::Included(&first), Bound::Excluded);
+        let mut rows = self.scan(from, &end).enumerate().peekable();
+        let mut page = Page { rows: Vec::new(), next: None };
+        while let Some((scanned, row)) = rows.next() {
+            let (Key::SetMember(group, task), Row::SetMember(member)) = row? else { continue };
+            let (is_member, is_at_limit) = (member.set.as_ref() == Some(set), scanned >= SCANNED_MAX);
+            if !(scope.has_group(&group) && (is_member || is_at_limit)) {
+                continue;
+            }
+            let view = self.job_view(member.job)?;
+            // The kind of a purged job is unknown.
+            if !view.as_ref().map_or(scope.kinds.is_empty(), |view| scope.has_job(&view.row.spec)) {
+                continue;
+            }
+            let key = MemberKey(group, task);
+            if is_member {
+                let is_active = view.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));
+                page.rows.push(MemberView { key: key.clone(), job: member.job, is_active });
+            }
+            if is_at_limit || page.rows.len() == limit {
+                page.next = rows.peek().is_some().then_some(key);
+                break;
+            }
+        }
+        Ok(page)
+    }
+}
+
+/// Names are printable, so a line break separates them.
+impl fmt::Display for MemberKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}\n{}", self.0, self.1)
+    }
+}
+
+impl FromStr for MemberKey {
+    type Err = ParseCursorError;
+    fn from_str(text: &str) -> Result<MemberKey, ParseCursorError> {
+        let (group, task) = text.split_once('\n').ok_or(ParseCursorError)?;
+        Ok(MemberKey(parse_field(group)?, parse_field(task)?))
+    }
+}

@@ -1,0 +1,39 @@
+//! Reconstructs the retained revisions of a job. The row of each revision holds the specification of the one
+//! before it, so the history is read backwards from the job's own row.
+
+use std::sync::Arc;
+
+use crate::domain::{JobId, JobSpec};
+use crate::state_machine::schema::revision::RevisionRow;
+use crate::state_machine::schema::row::JobRow;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::row_reader::Rows;
+
+/// One revision of a job.
+#[derive(Clone, Debug)]
+pub(crate) struct RevisionView {
+    pub(crate) number: u32,
+    pub(crate) spec: Arc<JobSpec>,
+    /// The change that created the revision. `None` for the oldest retained revision.
+    pub(crate) change: Option<Arc<RevisionRow>>,
+}
+
+impl Rows<'_> {
+    /// Returns the retained revisions whose number is at least `oldest`, newest first.
+    pub(crate) fn revisions_since(
+        &self,
+        id: JobId,
+        job: &JobRow,
+        oldest: u32,
+    ) -> Result<Vec<RevisionView>, BaseError> {
+        let mut revisions = Vec::new();
+        let mut next_spec = Some(Arc::clone(&job.spec));
+        for number in (oldest.max(1)..=job.revision).rev() {
+            let Some(spec) = next_spec.take() else { break };
+            let change = self.revision(id, number)?;
+            next_spec = change.as_ref().map(|change| Arc::clone(&change.previous));
+            revisions.push(RevisionView { number, spec, change });
+        }
+        Ok(revisions)
+    }
+}
