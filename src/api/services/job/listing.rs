@@ -1,6 +1,5 @@
 //! `JobService.ListJobs` and `JobService.CountJobs`, and the validation of list filters.
 
-use bytes::Bytes;
 use tonic::{Request, Response, Status};
 
 use super::run_progress;
@@ -9,7 +8,8 @@ use super::wait_reasons::WaitExplainer;
 use crate::api::auth::middleware;
 use crate::api::common::handler_support::{invalid_argument, read_rows};
 use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::domain::{FieldError, Identity, Kind, NodeGroup, TaskId};
+use crate::domain::limits::{DESCRIPTION_BYTES_MAX, TAGS_MAX};
+use crate::domain::{FieldError, Identity, Kind, NodeGroup, Owner, Tag, TaskId};
 use crate::jobtracker::{CallerContext, JobTracker};
 use crate::protocol::{parse_id, pb, read_timestamp};
 use crate::state_machine::{
@@ -77,9 +77,7 @@ fn job(
     entry: &ListEntry,
 ) -> Result<pb::StoredJob, crate::state_machine::BaseError> {
     let mut job = views::job(reasons, &entry.view)?;
-    if let Some(spec) = &mut job.spec {
-        spec.payload = Bytes::new();
-    }
+    views::omit_payload(&mut job);
     Ok(job)
 }
 
@@ -97,6 +95,9 @@ pub(crate) fn filter(request: &pb::ListJobsRequest) -> Result<(Queue, JobFilter)
     filter.kinds = errors.name("kind", &request.kind, Kind::new).into_iter().collect();
     filter.task_id = errors.name("task_id", &request.task_id, TaskId::new);
     filter.tracker = errors.name("tasktracker", &request.tasktracker, Identity::new);
+    filter.search = errors.search(&request.search);
+    filter.owner = errors.name("owner", &request.owner, Owner::new);
+    filter.tags = errors.tags(&request.tags);
     filter.job_type = request.job_type().to_domain();
     (filter.priority_min, filter.priority_max) = (request.priority_min, request.priority_max);
     if request.job_ids.len() > IDS_MAX {
@@ -240,6 +241,24 @@ impl FilterErrors {
             return None;
         }
         new(text.to_owned()).map_err(|problem| self.add(field, problem.problem)).ok()
+    }
+
+    /// Parses a search text into lower case. No field that is searched is longer than a description.
+    pub(crate) fn search(&mut self, text: &str) -> String {
+        if text.len() > DESCRIPTION_BYTES_MAX {
+            self.add(
+                "search",
+                format!("has {} bytes; at most {DESCRIPTION_BYTES_MAX} are allowed", text.len()),
+            );
+        }
+        text.to_lowercase()
+    }
+
+    pub(crate) fn tags(&mut self, tags: &[String]) -> Vec<Tag> {
+        if tags.len() > TAGS_MAX {
+            self.add("tags", format!("has {} tags; at most {TAGS_MAX} are allowed", tags.len()));
+        }
+        tags.iter().take(TAGS_MAX).filter_map(|tag| self.name("tags", tag, Tag::new)).collect()
     }
 
     pub(crate) fn time_range(&mut self, field: &'static str, range: Option<pb::TimeSpan>) -> TimeRange {

@@ -1,6 +1,8 @@
 //! Handlers for manual operations on jobs and runs: terminate, retry, dismiss, suspend, resume, trigger and
 //! delete.
 
+use std::sync::Arc;
+
 use tonic::Status;
 
 use super::service::{parse_reason, reply_error};
@@ -10,11 +12,11 @@ use crate::api::common::handler_support::{
     rejection_status, request_key, require_level,
 };
 use crate::calendar::PreparedCron;
-use crate::domain::{FieldError, JobId, RunId, Schedule, Timestamp};
+use crate::domain::{FieldError, JobId, RunId, RunOverrides, Schedule, Timestamp};
 use crate::jobtracker::{Committed, JobTracker};
 use crate::protocol::{parse_id, pb, timestamp};
 use crate::state_machine::schema::command::{
-    Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate,
+    Dismiss, JobOperation, JobRef, Retry, RetryTarget, RunRef, Terminate, TriggerWith,
 };
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::reply::{OperationReply, Rejection};
@@ -274,7 +276,17 @@ pub(crate) async fn trigger(
     request: pb::TriggerRequest,
 ) -> Result<pb::TriggerResponse, Status> {
     use pb::TriggerOutcome as Outcome;
-    let done = propose_command(tracker, Command::Trigger(trigger_of(request)?)).await?;
+    let overrides = request.overrides.clone().filter(|overrides| *overrides != pb::RunOverrides::default());
+    let overrides = overrides.map(RunOverrides::try_from).transpose().map_err(invalid_argument)?;
+    let operation = trigger_of(request)?;
+    let command = match overrides {
+        Some(overrides) => {
+            require_level(tracker, level::JOB_SETS, "a trigger with overrides")?;
+            Command::TriggerWith(TriggerWith { operation, overrides: Arc::new(overrides) })
+        }
+        None => Command::Trigger(operation),
+    };
+    let done = propose_command(tracker, command).await?;
     let (outcome, run) = match operation_result(&done)? {
         OperationReply::Triggered(run) => (Outcome::Triggered, Some(run)),
         OperationReply::AlreadyReady(run) => (Outcome::AlreadyReady, Some(run)),

@@ -88,6 +88,9 @@ impl JobService for JobHandler {
         if request.jobs.iter().any(|job| !job.secret_params.is_empty()) {
             require_level(&self.0, level::AUDIT, "secret params")?;
         }
+        if request.jobs.iter().any(uses_level_8_fields) {
+            require_level(&self.0, level::JOB_SETS, "a job's description, owner, tags or notify policy")?;
+        }
         let (now, by) = (self.0.now(), submitter(&self.0));
         let parsed: Vec<_> = request
             .jobs
@@ -338,6 +341,9 @@ impl JobHandler {
         };
         let mut job = found.ok_or_else(|| not_found::job(&self.0, &job))?;
         run_progress::add(&self.0, job.run.as_mut());
+        if request.payload_bytes_max.is_some_and(|max| job.payload_bytes > max) {
+            views::omit_payload(&mut job);
+        }
         Ok(pb::GetJobResponse { job: Some(job), read: mark })
     }
 
@@ -366,20 +372,10 @@ impl JobHandler {
         Ok(pb::ListRunsResponse { runs, next_page_token, read: mark })
     }
 
-    /// Returns the stored cron schedule of the existing job with the same task id. Services resubmit their
-    /// cron jobs at every start.
+    /// Takes the state machine's lock only for a cron job, because most submitted jobs have no schedule.
     fn existing_cron(&self, job: &pb::Job) -> Option<CronSchedule> {
         let Some(pb::job::Schedule::Cron(_)) = &job.schedule else { return None };
-        let (group, task) =
-            (NodeGroup::new(job.node_group.as_str()).ok()?, TaskId::new(job.task_id.as_str()).ok()?);
-        let found = self.0.with_state(|machine| match machine.tables().find_job(&group, &task)? {
-            Some(id) => machine.tables().job_row(id),
-            None => Ok(None),
-        });
-        match &found.ok()??.spec.schedule {
-            Schedule::Cron(cron) => Some(cron.clone()),
-            Schedule::RealTime | Schedule::TriggerTime(_) | Schedule::Repeat(_) => None,
-        }
+        self.0.with_state(|machine| stored_cron(machine.tables(), job))
     }
 
     async fn read_stale<T>(
@@ -390,9 +386,25 @@ impl JobHandler {
     }
 }
 
+/// Returns the stored cron schedule of the existing job with the same task id. Services resubmit their cron
+/// jobs at every start.
+pub(crate) fn stored_cron(rows: &Rows<'_>, job: &pb::Job) -> Option<CronSchedule> {
+    let (group, task) =
+        (NodeGroup::new(job.node_group.as_str()).ok()?, TaskId::new(job.task_id.as_str()).ok()?);
+    let id = rows.find_job(&group, &task).ok()??;
+    match &rows.job_row(id).ok()??.spec.schedule {
+        Schedule::Cron(cron) => Some(cron.clone()),
+        Schedule::RealTime | Schedule::TriggerTime(_) | Schedule::Repeat(_) => None,
+    }
+}
+
+fn uses_level_8_fields(job: &pb::Job) -> bool {
+    !job.description.is_empty() || !job.owner.is_empty() || !job.tags.is_empty() || job.notify.is_some()
+}
+
 /// Returns the token name to record as the job's submitter. It is empty while the cluster may include a
 /// release that cannot read the field.
-fn submitter(tracker: &JobTracker) -> String {
+pub(crate) fn submitter(tracker: &JobTracker) -> String {
     match CallerContext::current().map(|context| context.who) {
         Some(Principal::Token { name, .. })
             if tracker.with_state(StateMachine::feature_level) >= level::AUDIT =>
@@ -542,6 +554,8 @@ pub(crate) fn reply_error(done: &Committed) -> Status {
         | Reply::FeedbackMoved(_)
         | Reply::Operation(_)
         | Reply::Updated(_)
+        | Reply::Applied(_)
+        | Reply::Pruned(_)
         | Reply::Changed(_)
         | Reply::Online(_)
         | Reply::Dispatched(_)
@@ -560,7 +574,7 @@ fn view(rows: &Rows<'_>, job: &JobRef, scope: &Scope) -> Result<Option<JobView>,
 /// Converts a job to its wire form, with the counts of its runs' final states.
 fn stored_job(rows: &Rows<'_>, busy: &LoadSnapshot, view: &JobView) -> Result<pb::StoredJob, BaseError> {
     let counts = Some(views::counts(&rows.final_state_counts(view.id)?));
-    Ok(pb::StoredJob { counts, ..views::job(&WaitExplainer::new(rows, busy), view)? })
+    Ok(pb::StoredJob { counts, ..views::job_with_details(rows, &WaitExplainer::new(rows, busy), view)? })
 }
 
 pub(crate) fn resolve(rows: &Rows<'_>, job: &JobRef) -> Result<Option<JobId>, BaseError> {

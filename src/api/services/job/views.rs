@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use super::wait_reasons::WaitExplainer;
-use crate::domain::{ExecutionId, JobSpec, RunId, Timestamp};
-use crate::protocol::{pb, timestamp};
+use crate::domain::{ExecutionId, JobId, JobSpec, RunId, Timestamp};
+use crate::protocol::{duration, pb, timestamp};
 use crate::state_machine::schema::command::ReclaimReason;
 use crate::state_machine::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, FinalState, HistoryRow, LoggedOperation, Requester,
     SkipReason, StopReason,
 };
-use crate::state_machine::{BaseError, JobState, JobView, LogEvent, LogView, RunState, RunView};
+use crate::state_machine::schema::run_summary::{RecentRun, RunSummaryRow};
+use crate::state_machine::{BaseError, JobState, JobView, LogEvent, LogView, Rows, RunState, RunView};
 
 pub(crate) fn final_job_state(final_state: FinalState) -> pb::JobState {
     match final_state {
@@ -110,6 +113,7 @@ fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
         attempts,
         stop_requested: active.stop.is_some(),
         manual: active.manual,
+        overrides: active.extension.overrides.as_deref().map(pb::RunOverrides::from),
         ..pb::Run::default()
     }
 }
@@ -146,6 +150,7 @@ fn ended_run(id: RunId, row: &HistoryRow) -> pb::Run {
             .map(|number| RunId { number, ..id }.to_string())
             .unwrap_or_default(),
         dismissed: row.extension.dismissed,
+        overrides: row.extension.overrides.as_deref().map(pb::RunOverrides::from),
         ..pb::Run::default()
     }
 }
@@ -213,7 +218,48 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         waiting: waiting.map(|waiting| waiting.details),
         suspend_time: view.row.suspended.map(timestamp),
         submitted_by: spec.submitted_by.clone(),
+        payload_bytes: u32::try_from(spec.payload.len()).unwrap_or(u32::MAX),
+        secret_param_names: spec.secret_params.reveal().keys().cloned().collect(),
+        job_set: String::new(),
+        summary: None,
     })
+}
+
+/// Like [`job`], with the job's set and run summary, which take two more reads.
+pub(crate) fn job_with_details(
+    rows: &Rows<'_>,
+    reasons: &WaitExplainer<'_>,
+    view: &JobView,
+) -> Result<pb::StoredJob, BaseError> {
+    let spec = &view.row.spec;
+    let member = rows.set_member(&spec.node_group, &spec.task_id)?.filter(|member| member.job == view.id);
+    Ok(pb::StoredJob {
+        job_set: member.and_then(|member| member.set).map(|set| set.to_string()).unwrap_or_default(),
+        summary: rows.run_summary(view.id)?.map(|row| run_summary(view.id, &row)),
+        ..job(reasons, view)?
+    })
+}
+
+pub(crate) fn omit_payload(job: &mut pb::StoredJob) {
+    if let Some(spec) = &mut job.spec {
+        spec.payload = Bytes::new();
+    }
+}
+
+fn run_summary(job: JobId, row: &RunSummaryRow) -> pb::RunSummary {
+    let recent_run = |run: &RecentRun| pb::RecentRun {
+        run_id: RunId { job, number: run.number }.to_string(),
+        state: final_run_state(run.final_state).into(),
+        end_time: Some(timestamp(run.ended)),
+        duration: run.duration.map(duration),
+    };
+    pb::RunSummary {
+        recent_runs: row.recent.iter().map(recent_run).collect(),
+        failures_in_a_row: row.failures_in_a_row,
+        last_success_time: row.last_success.map(timestamp),
+        last_failure: row.last_failure.as_ref().map(recent_run),
+        last_error: row.last_error.clone(),
+    }
 }
 
 /// Converts the number of occurrences in each final state to its wire form.
