@@ -57,6 +57,7 @@ use crate::protocol::pb::job_service_server::JobServiceServer;
 use crate::protocol::pb::leadership_service_server::LeadershipServiceServer;
 use crate::protocol::pb::monitor_service_server::MonitorServiceServer;
 use crate::protocol::pb::node_service_server::NodeServiceServer;
+use crate::protocol::pb::schedule_service_server::ScheduleServiceServer;
 use crate::protocol::pb::selection_service_server::SelectionServiceServer;
 use crate::protocol::pb::task_tracker_service_server::TaskTrackerServiceServer;
 
@@ -89,6 +90,10 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         JobClientServiceServer::new(services::job_client::JobClientHandler::of(&tracker))
             .max_decoding_message_size(request_bytes_max)
             .max_encoding_message_size(SESSION_BYTES_MAX),
+    )
+    .add_service(
+        ScheduleServiceServer::new(services::schedule::ScheduleHandler(tracker.clone()))
+            .max_decoding_message_size(request_bytes_max),
     )
     .add_service(LeadershipServiceServer::new(services::leadership::LeadershipHandler(tracker.clone())))
     .add_service(ClusterServiceServer::new(services::cluster::service::ClusterHandler::of(&tracker)))

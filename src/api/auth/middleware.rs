@@ -147,7 +147,10 @@ async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (
                     .extensions()
                     .get::<AuthError>()
                     .is_some_and(|why| !matches!(why, AuthError::Missing))
-                && matches!(call, Some(("JobService" | "JobClientService" | "TaskTrackerService", _))) =>
+                && matches!(
+                    call,
+                    Some(("JobService" | "ScheduleService" | "JobClientService" | "TaskTrackerService", _))
+                ) =>
         {
             return Err((request, handler_support::command_error(CommandError::NotInitialized)));
         }
@@ -287,6 +290,11 @@ pub(crate) fn check_unscoped(tracker: &JobTracker) -> Result<(), Status> {
         "the token is limited to some node groups or kinds; use an unscoped token to query a \
          JobTracker",
     ))
+}
+
+/// Checks that the caller has `right`. Used by handlers whose requirement depends on the request.
+pub(crate) fn check_caller_right<T>(request: &tonic::Request<T>, right: Right) -> Result<(), RpcError> {
+    request.extensions().get::<Caller>().map_or(Ok(()), |caller| check_right(caller, right))
 }
 
 /// Checks that the caller's scope includes `group`. Used by handlers that do their own scope check.

@@ -39,6 +39,8 @@ pub(crate) fn shape_of(path: &str) -> Option<CallShape> {
                     (Requirement::Public, _) => None,
                     _ if call.is_client_streaming() => Some(CallShape::Bidirectional),
                     _ if call.is_server_streaming() => Some(CallShape::ServerStream),
+                    // It is open to viewers for its dry runs, but it may also commit.
+                    (_, "ApplyJobs") => Some(CallShape::Short),
                     // Every read may wait, if only for a leader.
                     (Requirement::Right(Right::See), _) | (_, "Poll" | "Hear") => Some(CallShape::LongPoll),
                     _ => Some(CallShape::Short),
@@ -69,6 +71,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         | ("CalendarService", "PreviewCron")
         | ("AccessService", "GetCaller") => Token,
         ("AccessService", "CreateToken" | "ListTokens" | "RevokeToken")
+        | ("AlarmService", "SetTarget" | "DeleteTarget")
         | ("MonitorService", "SetLogLevel")
         | (
             "ClusterService",
@@ -90,6 +93,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "Trigger" | "Delete" | "Update" | "DismissRun",
         )
         | ("SelectionService", "ActOnJobs")
+        | ("ScheduleService", "PruneJobs" | "RollbackJob")
         | ("JobClientService", "Listen" | "Hear") => submit,
         ("TaskTrackerService", "Session" | "Poll" | "Report" | "Complete" | "Return") => work,
         ("AlarmService", "ListAlarms")
@@ -100,6 +104,8 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "TailLogs",
         )
         | ("SelectionService", "SelectJobs")
+        // The handler of `ApplyJobs` requires the right to submit unless the call is a dry run.
+        | ("ScheduleService", "ApplyJobs" | "ListJobSet" | "ListRevisions" | "ListSchedules")
         | ("JobClientService", "ListFeedback" | "ListFeedbackGroups")
         | ("ClusterService", "Status" | "Digest" | "GetLimits")
         | (
@@ -124,7 +130,10 @@ pub(crate) fn is_about_no_group(service: &str, method: &str) -> bool {
 /// Whether the call can expose all node groups even with a filter for one, so that a scoped token may not
 /// make it.
 pub(crate) fn is_about_all_groups(service: &str, method: &str) -> bool {
-    matches!((service, method), ("AuditService", "ListAudit"))
+    matches!(
+        (service, method),
+        ("AuditService", "ListAudit") | ("AlarmService", "SetTarget" | "DeleteTarget")
+    )
 }
 
 /// Whether the call returns jobs of all kinds unless it names a job.
@@ -155,15 +164,21 @@ pub(crate) fn checks_each_job(service: &str, method: &str) -> bool {
                 | "Update"
                 | "ListJobs"
         ) | ("SelectionService", "SelectJobs" | "ActOnJobs")
+            | ("ScheduleService", "PruneJobs" | "RollbackJob")
             | ("TaskTrackerService", "Complete")
             | ("JobClientService", "RetryFeedback" | "DropFeedback")
     )
 }
 
-/// Whether the handler checks the node group itself. This applies to streams and to calls that may name runs
-/// of any group.
+/// Whether the handler checks the node group itself. This applies to streams, to calls that may name runs of
+/// any group, and to listings that omit the groups outside the scope.
 pub(crate) fn checks_group_in_handler(service: &str, method: &str) -> bool {
-    matches!((service, method), ("TaskTrackerService", "Session") | ("JobClientService", "Listen" | "Hear"))
+    matches!(
+        (service, method),
+        ("TaskTrackerService", "Session")
+            | ("JobClientService", "Listen" | "Hear")
+            | ("ScheduleService", "ListJobSet" | "ListSchedules")
+    )
 }
 
 #[cfg(test)]

@@ -14,4 +14,5 @@ pub(crate) mod leadership;
 pub(crate) mod log_level;
 pub(crate) mod monitor;
 pub(crate) mod node;
+pub(crate) mod schedule;
 pub(crate) mod task_tracker;

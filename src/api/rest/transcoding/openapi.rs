@@ -176,7 +176,9 @@ fn operation(rule: &Rule, id: &str, in_path: &[(String, String)], types: &mut Sc
             "description": "The job's ETag. Returns 412 if the job has another revision. Implies `Prefer: handling=strict`.",
         }));
     }
-    if call.output().get_field_by_name("outcome").is_some() && call.name() != "SubmitJob" {
+    let has_outcome =
+        ["outcome", "update"].iter().any(|name| call.output().get_field_by_name(name).is_some());
+    if has_outcome && call.name() != "SubmitJob" {
         parameters.push(json!({
             "name": "Prefer", "in": "header", "schema": { "type": "string", "examples": ["handling=strict"] },
             "description": "`handling=strict` returns 404 or 409 instead of 200 if the operation could not take effect.",

@@ -65,11 +65,14 @@ impl Handling {
 
     pub(super) fn response(self, message: &DynamicMessage) -> Response {
         let is_strict = self.has_if_match || self.prefers_strict;
-        let mut response = match is_strict.then(|| self.unmet(message)).flatten() {
+        // A rollback reports its outcome and revision in the response of its update.
+        let update = message.get_field_by_name("update");
+        let result = update.as_ref().and_then(|update| update.as_message()).unwrap_or(message);
+        let mut response = match is_strict.then(|| self.unmet(result)).flatten() {
             Some(unmet) => responses::unmet(message, &unmet),
             None => responses::message(message),
         };
-        if let Some(revision) = revision(message).filter(|_| response.status().is_success()) {
+        if let Some(revision) = revision(result).filter(|_| response.status().is_success()) {
             response.headers_mut().insert(
                 ETAG,
                 format!("\"{revision}\"").parse().expect("a quoted number is a valid header value"),

@@ -1,0 +1,126 @@
+//! `ScheduleService.ApplyJobs`: plans the definitions on a linearizable read, and proposes only those that
+//! need a write. A dry run, a refusal and a call that changes nothing add no log entry.
+
+use std::collections::BTreeMap;
+
+use tonic::{Request, Status};
+
+use super::apply_plan::{Plan, Planned, Planner};
+use super::{apply_results, check_job_count, parse_set};
+use crate::api::auth::middleware;
+use crate::api::common::handler_support::{
+    commit_info, mismatch_status, propose_command, read_rows, request_key, require_level,
+};
+use crate::api::services::job::service::{parse_reason, reply_error, submitter};
+use crate::domain::{JobId, Right};
+use crate::jobtracker::{CallerContext, Committed, JobTracker};
+use crate::protocol::{Reason, RpcError, pb};
+use crate::state_machine::schema::command::RequestKey;
+use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome};
+use crate::state_machine::schema::level;
+use crate::state_machine::{Command, Reply, Rows};
+
+pub(super) async fn apply_jobs(
+    tracker: &JobTracker,
+    request: Request<pb::ApplyJobsRequest>,
+) -> Result<pb::ApplyJobsResponse, Status> {
+    let right = middleware::check_caller_right(&request, Right::Submit);
+    let mut request = request.into_inner();
+    if !request.dry_run {
+        right.clone().map_err(|denial| middleware::denied(tracker, denial.message))?;
+        require_level(tracker, level::JOB_SETS, "applying a job set")?;
+    }
+    let (set, reason) = (parse_set(&request.job_set)?, parse_reason(&request.reason)?);
+    check_job_count(request.jobs.len())?;
+    let key = request_key(request.idempotency.take(), "apply_jobs", &request)?;
+    let planner = Planner {
+        request: &request,
+        set: &set,
+        guard: CallerContext::current().and_then(|context| context.guard).unwrap_or_default(),
+        may_apply: right.is_ok(),
+        submitter: submitter(tracker),
+        now: tracker.now(),
+    };
+    let stored_key = if request.dry_run { &RequestKey::None } else { &key };
+    let (mut plan, first_attempt) = read_plan(tracker, &planner, stored_key).await?;
+    if let Some(done) = first_attempt {
+        return replay(plan, &done);
+    }
+    let writes: Vec<_> = plan.iter().filter_map(|job| job.write.clone()).collect();
+    if request.dry_run || writes.is_empty() || plan.iter().any(Planned::is_refused) {
+        return Ok(response(plan, Some(pb::Committed::default())));
+    }
+    let count = writes.len();
+    let apply = ApplyJobs {
+        request: key.clone(),
+        set: set.clone(),
+        take_over: request.take_over,
+        reason,
+        jobs: writes,
+    };
+    let done = propose_command(tracker, Command::ApplyJobs(apply)).await?;
+    if done.replayed {
+        // The first attempt was committed after the plan was read.
+        return replay(read_plan(tracker, &planner, &key).await?.0, &done);
+    }
+    let Reply::Applied(results) = &done.reply else { return Err(reply_error(&done)) };
+    if results.len() != count {
+        return Err(mismatch_status(&done));
+    }
+    for (job, result) in plan.iter_mut().filter(|job| job.write.is_some()).zip(results) {
+        job.result = apply_results::result(job.result.task.take(), result);
+    }
+    let is_refused = plan.iter().any(Planned::is_refused);
+    Ok(response(plan, if is_refused { Some(pb::Committed::default()) } else { commit_info(&done) }))
+}
+
+/// Returns the plan, and the stored reply if the request is a retry.
+async fn read_plan(
+    tracker: &JobTracker,
+    planner: &Planner<'_>,
+    key: &RequestKey,
+) -> Result<(Vec<Planned>, Option<Committed>), Status> {
+    let read = |rows: &Rows<'_>, ()| Ok((planner.plan(rows)?, rows.first_reply(key)?, rows.meta().applied));
+    let ((plan, first_reply, index), _) =
+        read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
+    let jobs = match plan {
+        Plan::Jobs(jobs) => jobs,
+        Plan::Denied(text) => return Err(middleware::denied(tracker, text)),
+    };
+    let term = tracker.leadership().borrow().term;
+    let first_attempt = first_reply.map(|reply| match reply {
+        Reply::Duplicate(first) => Committed { index, term, reply: *first, replayed: true },
+        reply => Committed { index, term, reply, replayed: false },
+    });
+    Ok((jobs, first_attempt))
+}
+
+/// Rebuilds the response of the first attempt. Its stored reply covers only the definitions that needed a
+/// write, so they are matched by job id. The other definitions were left as they were.
+fn replay(mut plan: Vec<Planned>, done: &Committed) -> Result<pb::ApplyJobsResponse, Status> {
+    let Reply::Applied(results) = &done.reply else { return Err(reply_error(done)) };
+    let mut written: BTreeMap<Option<JobId>, &AppliedJob> =
+        results.iter().map(|result| (result.job, result)).collect();
+    for job in &mut plan {
+        match job.member_job.and_then(|id| written.remove(&Some(id))) {
+            Some(result) => job.result = apply_results::result(job.result.task.take(), result),
+            None if job.write.is_some() || job.is_refused() => return Err(outdated_retry()),
+            None => {}
+        }
+    }
+    let was_refused = results.iter().any(|result| matches!(result.outcome, ApplyOutcome::Refused(_)));
+    if was_refused || !written.is_empty() {
+        return Err(outdated_retry());
+    }
+    Ok(response(plan, commit_info(done)))
+}
+
+fn outdated_retry() -> Status {
+    let text = "the first attempt of this request was refused, or its jobs have changed since; send it again \
+                with a new idempotency key";
+    RpcError::unknown(Reason::IdempotencyMismatch, text).into()
+}
+
+fn response(plan: Vec<Planned>, committed: Option<pb::Committed>) -> pb::ApplyJobsResponse {
+    pb::ApplyJobsResponse { results: plan.into_iter().map(|job| job.result).collect(), committed }
+}

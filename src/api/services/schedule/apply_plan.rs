@@ -1,0 +1,201 @@
+//! Validates the definitions of an `ApplyJobs` call, checks them against the caller's scope, and predicts the
+//! result of each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::field_changes::{changed_secrets, field_changes};
+use super::{apply_results, list_revisions, task_key};
+use crate::api::services::job::service::{normalize_cron, parse, stored_cron};
+use crate::domain::limits::PARAMS_MAX;
+use crate::domain::{FieldError, JobId, JobSet, JobSpec, NodeGroup, SecretParams, TaskId, Timestamp};
+use crate::protocol::{RpcError, parse_job, pb};
+use crate::state_machine::query::job_set::{JobPlan, plan_job};
+use crate::state_machine::schema::command::{RequestKey, Submit};
+use crate::state_machine::schema::guard::Guard;
+use crate::state_machine::schema::job_set::{ApplyOutcome, ApplyRefusal, JobDefinition};
+use crate::state_machine::{BaseError, Command, Rows};
+
+/// A request and the facts about its caller.
+pub(super) struct Planner<'a> {
+    pub(super) request: &'a pb::ApplyJobsRequest,
+    pub(super) set: &'a JobSet,
+    pub(super) guard: Arc<Guard>,
+    /// False for a caller who may only read.
+    pub(super) may_apply: bool,
+    pub(super) submitter: String,
+    pub(super) now: Timestamp,
+}
+
+pub(super) enum Plan {
+    /// One entry for each definition, in request order.
+    Jobs(Vec<Planned>),
+    /// A definition is outside the caller's scope, for this reason.
+    Denied(String),
+}
+
+/// The prediction for one definition.
+pub(super) struct Planned {
+    pub(super) result: pb::ApplyResult,
+    /// The definition, if applying it writes anything.
+    pub(super) write: Option<JobDefinition>,
+    /// The job that was last applied under this task key.
+    pub(super) member_job: Option<JobId>,
+}
+
+impl Planned {
+    pub(super) fn is_refused(&self) -> bool {
+        self.result.outcome() == pb::ApplyOutcome::Refused
+    }
+}
+
+impl Planner<'_> {
+    pub(super) fn plan(&self, rows: &Rows<'_>) -> Result<Plan, BaseError> {
+        let (mut jobs, mut keys) = (Vec::new(), BTreeSet::new());
+        for wanted in &self.request.jobs {
+            // An apply has its own rule for conflicts, and a definition belongs to no trace.
+            let job = pb::Job { on_conflict: 0, trace: None, ..wanted.job.clone().unwrap_or_default() };
+            let key = NodeGroup::new(&job.node_group).ok().zip(TaskId::new(&job.task_id).ok());
+            let task = key.as_ref().map(|(group, task)| task_key(group, task));
+            let mut violations = definition_violations(&job, &wanted.stored_secret_params);
+            if key.is_some_and(|key| !keys.insert(key)) {
+                let problem = "is defined more than once for this node group; remove one definition";
+                violations.push(FieldError::new("task_id", problem));
+            }
+            let (spec, parse_violations) = self.parse(rows, job);
+            let is_well_formed = violations.is_empty();
+            violations.extend(parse_violations);
+            let mut planned = None;
+            if let Some(spec) = spec.filter(|_| is_well_formed) {
+                let stored_secrets = wanted.stored_secret_params.clone();
+                let definition = JobDefinition { spec: Arc::new(spec), stored_secrets };
+                let plan = self.plan_definition(rows, &definition)?;
+                if let Some(text) = self.denial(&definition, &plan) {
+                    return Ok(Plan::Denied(text));
+                }
+                let is_kept = matches!(plan.result.outcome, ApplyOutcome::Unchanged | ApplyOutcome::Ended);
+                if violations.is_empty() || is_kept {
+                    planned = Some(self.describe(rows, definition, &plan)?);
+                }
+            }
+            let mut planned = planned.unwrap_or_else(|| Planned {
+                result: apply_results::refused(task, RpcError::invalid_fields(violations)),
+                write: None,
+                member_job: None,
+            });
+            apply_results::fit(&mut planned.result, self.request.jobs.len());
+            jobs.push(planned);
+        }
+        Ok(Plan::Jobs(jobs))
+    }
+
+    /// Validates a job as a submit does. A cron schedule that has no occurrence left yields both a violation
+    /// and the job, because its definition stays acceptable as long as it changes nothing.
+    fn parse(&self, rows: &Rows<'_>, mut job: pb::Job) -> (Option<JobSpec>, Vec<FieldError>) {
+        let existing = stored_cron(rows, &job);
+        let (spec, violations) = match parse(existing.as_ref(), job.clone(), self.now) {
+            Ok(spec) => (Some(spec), Vec::new()),
+            Err(violations) => {
+                let has_valid_cron = match &mut job.schedule {
+                    Some(pb::job::Schedule::Cron(cron)) => normalize_cron(cron, existing.as_ref()).is_ok(),
+                    Some(_) | None => false,
+                };
+                (parse_job(job, self.now).ok().filter(|_| has_valid_cron), violations)
+            }
+        };
+        (spec.map(|spec| JobSpec { submitted_by: self.submitter.clone(), ..spec }), violations)
+    }
+
+    /// Plans one definition. For a caller who may only read, the plan does not depend on the stored secret
+    /// values, so a dry run can neither confirm a guess nor measure a value.
+    fn plan_definition(&self, rows: &Rows<'_>, definition: &JobDefinition) -> Result<JobPlan, BaseError> {
+        let plan = plan_job(rows, self.set, definition, self.request.take_over)?;
+        let Some(stored) = plan.stored.clone().filter(|_| !self.may_apply) else { return Ok(plan) };
+        let given = definition.spec.secret_params.reveal().clone().into_iter();
+        let (guessed, new): (BTreeMap<String, String>, BTreeMap<String, String>) =
+            given.partition(|(name, _)| stored.spec.secret_params.reveal().contains_key(name));
+        let spec = JobSpec { secret_params: SecretParams::new(new), ..JobSpec::clone(&definition.spec) };
+        let stored_secrets = definition.stored_secrets.iter().cloned().chain(guessed.into_keys()).collect();
+        let masked = JobDefinition { spec: Arc::new(spec), stored_secrets };
+        let mut plan = plan_job(rows, self.set, &masked, self.request.take_over)?;
+        if matches!(plan.result.outcome, ApplyOutcome::Refused(ApplyRefusal::Invalid(_))) {
+            // The size limit counts the stored values, so plan as if they were empty.
+            let empty = masked.stored_secrets.iter().map(|name| (name.clone(), String::new()));
+            let secrets = empty.chain(masked.spec.secret_params.reveal().clone()).collect();
+            let spec = JobSpec { secret_params: SecretParams::new(secrets), ..JobSpec::clone(&masked.spec) };
+            let emptied = JobDefinition { spec: Arc::new(spec), stored_secrets: Vec::new() };
+            plan = plan_job(rows, self.set, &emptied, self.request.take_over)?;
+        }
+        Ok(plan)
+    }
+
+    /// Checks the scope even if nothing is written, because the result describes the stored job. The
+    /// middleware has checked the node group and kind of the definition.
+    fn denial(&self, definition: &JobDefinition, plan: &JobPlan) -> Option<String> {
+        let spec = &definition.spec;
+        if self.may_apply {
+            let submit =
+                Submit { request: RequestKey::None, jobs: vec![Arc::clone(spec)], rejected: Vec::new() };
+            if let Some(rejection) = self.guard.check_request(&Command::Submit(submit)) {
+                return Some(rejection.to_string());
+            }
+        }
+        let stored = &plan.stored.as_ref()?.spec;
+        let is_script = self.may_apply && self.guard.script_kinds.contains(&stored.kind);
+        (is_script || !self.guard.scope.has_job(stored)).then(|| {
+            format!(
+                "task id {} in node group {} belongs to a job that the token is not for; use another task id",
+                spec.task_id, spec.node_group
+            )
+        })
+    }
+
+    fn describe(
+        &self,
+        rows: &Rows<'_>,
+        definition: JobDefinition,
+        plan: &JobPlan,
+    ) -> Result<Planned, BaseError> {
+        let task = task_key(&definition.spec.node_group, &definition.spec.task_id);
+        let mut result = apply_results::result(Some(task), &plan.result);
+        if self.request.dry_run {
+            if let Some(stored) =
+                plan.stored.as_ref().filter(|_| plan.result.outcome != ApplyOutcome::Unchanged)
+            {
+                let secrets =
+                    if self.may_apply { changed_secrets(&stored.spec, &plan.desired) } else { Vec::new() };
+                result.changes = field_changes(&stored.spec, &plan.desired, &secrets);
+            }
+            result.manual_revisions = self.manual_revisions(rows, plan)?;
+        }
+        let member_job = plan.member.as_ref().map(|member| member.job);
+        Ok(Planned { result, write: plan.needs_write.then_some(definition), member_job })
+    }
+
+    fn manual_revisions(&self, rows: &Rows<'_>, plan: &JobPlan) -> Result<Vec<pb::Revision>, BaseError> {
+        let Some(member) = &plan.member else { return Ok(Vec::new()) };
+        let job = rows.job_row(member.job)?.filter(|job| self.guard.scope.has_job(&job.spec));
+        let Some(job) = job else { return Ok(Vec::new()) };
+        let revisions = rows.revisions_since(member.job, &job, member.revision.saturating_add(1))?;
+        Ok(revisions.iter().map(|view| list_revisions::revision(&job, view)).collect())
+    }
+}
+
+/// Checks the rules that apply to a definition but not to a submitted job.
+fn definition_violations(job: &pb::Job, stored_secrets: &[String]) -> Vec<FieldError> {
+    let mut violations = Vec::new();
+    if matches!(job.schedule, Some(pb::job::Schedule::TriggerDelay(_))) {
+        let problem = "means a different time on each apply; use trigger_time instead";
+        violations.push(FieldError::new("trigger_delay", problem));
+    }
+    if stored_secrets.len() > PARAMS_MAX {
+        let problem = format!("has {} names; at most {PARAMS_MAX} are allowed", stored_secrets.len());
+        violations.push(FieldError::new("stored_secret_params", problem));
+    }
+    if let Some(name) = stored_secrets.iter().find(|name| job.secret_params.contains_key(*name)) {
+        let problem =
+            format!("names {name:.64}, which also has a value in secret_params; remove one of them");
+        violations.push(FieldError::new("stored_secret_params", problem));
+    }
+    violations
+}

@@ -1,0 +1,34 @@
+//! `ScheduleService.ListJobSet`: lists the members of a job set that are within the caller's scope.
+
+use tonic::Status;
+
+use super::{parse_set, task_key};
+use crate::api::common::handler_support::read_rows;
+use crate::api::common::pagination::{self, FilterFingerprint};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::protocol::pb;
+use crate::state_machine::Rows;
+use crate::state_machine::query::listing::set_members::{MemberKey, MemberView};
+
+pub(super) async fn list_job_set(
+    tracker: &JobTracker,
+    request: pb::ListJobSetRequest,
+) -> Result<pb::ListJobSetResponse, Status> {
+    let set = parse_set(&request.job_set)?;
+    let without_paging = pb::ListJobSetRequest { job_set: request.job_set, ..Default::default() };
+    let filters = FilterFingerprint::of("job_set", &without_paging);
+    let after: Option<MemberKey> = filters.parse_cursor(&request.page_token)?;
+    let (scope, limit) = (CallerContext::scope(), pagination::size(request.page_size));
+    let read = |rows: &Rows<'_>, ()| rows.members_of_set(&set, &scope, after, limit);
+    let (page, mark) = read_rows(tracker, request.consistency, |_| (), read).await?;
+    let member = |view: &MemberView| pb::JobSetMember {
+        task: Some(task_key(&view.key.0, &view.key.1)),
+        job_id: view.job.to_string(),
+        active: view.is_active,
+    };
+    Ok(pb::ListJobSetResponse {
+        members: page.rows.iter().map(member).collect(),
+        next_page_token: page.next.map(|cursor| filters.token(&cursor)).unwrap_or_default(),
+        read: mark,
+    })
+}

@@ -1,0 +1,87 @@
+//! `ScheduleService`: job sets, revisions and the overview of periodic jobs. Each call has its own file, and
+//! the other files hold the planning and the conversions that the calls use.
+
+mod apply_jobs;
+mod apply_plan;
+mod apply_results;
+mod field_changes;
+mod list_job_set;
+mod list_revisions;
+mod list_schedules;
+mod prune_jobs;
+mod rollback_job;
+
+use tonic::{Request, Response, Status};
+
+use crate::api::common::handler_support::invalid_argument;
+use crate::domain::{FieldError, JobSet, NodeGroup, TaskId};
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb::schedule_service_server::ScheduleService;
+use crate::protocol::{Reason, RpcError, pb};
+use crate::state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
+
+pub(crate) struct ScheduleHandler(pub(crate) JobTracker);
+
+#[tonic::async_trait]
+impl ScheduleService for ScheduleHandler {
+    async fn apply_jobs(
+        &self,
+        request: Request<pb::ApplyJobsRequest>,
+    ) -> Result<Response<pb::ApplyJobsResponse>, Status> {
+        apply_jobs::apply_jobs(&self.0, request).await.map(Response::new)
+    }
+
+    async fn prune_jobs(
+        &self,
+        request: Request<pb::PruneJobsRequest>,
+    ) -> Result<Response<pb::PruneJobsResponse>, Status> {
+        prune_jobs::prune_jobs(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_job_set(
+        &self,
+        request: Request<pb::ListJobSetRequest>,
+    ) -> Result<Response<pb::ListJobSetResponse>, Status> {
+        list_job_set::list_job_set(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_revisions(
+        &self,
+        request: Request<pb::ListRevisionsRequest>,
+    ) -> Result<Response<pb::ListRevisionsResponse>, Status> {
+        list_revisions::list_revisions(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn rollback_job(
+        &self,
+        request: Request<pb::RollbackJobRequest>,
+    ) -> Result<Response<pb::RollbackJobResponse>, Status> {
+        rollback_job::rollback_job(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_schedules(
+        &self,
+        request: Request<pb::ListSchedulesRequest>,
+    ) -> Result<Response<pb::ListSchedulesResponse>, Status> {
+        list_schedules::list_schedules(&self.0, request).await.map(Response::new)
+    }
+}
+
+fn parse_set(name: &str) -> Result<JobSet, Status> {
+    JobSet::new(name).map_err(|error| invalid_argument(vec![FieldError::new("job_set", error.problem)]))
+}
+
+fn check_job_count(count: usize) -> Result<(), Status> {
+    if count <= JOBS_PER_COMMAND_MAX {
+        return Ok(());
+    }
+    let text = format!(
+        "the request has {count} jobs; at most {JOBS_PER_COMMAND_MAX} are allowed, so split it into several \
+         requests"
+    );
+    Err(RpcError::not_applied(Reason::RequestTooLarge, text).into())
+}
+
+fn task_key(group: &NodeGroup, task: &TaskId) -> pb::TaskKey {
+    pb::TaskKey { node_group: group.to_string(), task_id: task.to_string() }
+}

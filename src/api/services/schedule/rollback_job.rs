@@ -1,0 +1,91 @@
+//! `ScheduleService.RollbackJob`: an ordinary update whose patch restores an earlier revision.
+
+use tonic::Status;
+
+use super::list_revisions::History;
+use crate::api::common::handler_support::{
+    invalid_argument, parse_job_ref, propose_command, read_rows, request_key, require_level,
+};
+use crate::api::services::job::service::{check_cron, parse_reason, reply_error};
+use crate::api::services::job::update;
+use crate::domain::{FieldError, JobPatch, Timestamp};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::protocol::pb;
+use crate::state_machine::schema::command::{JobRef, Update};
+use crate::state_machine::schema::level;
+use crate::state_machine::{Command, Reply, Rows};
+
+/// Leaves room for the words that the rollback adds to the reason.
+const REASON_CHARS_MAX: usize = 200;
+
+pub(super) async fn rollback_job(
+    tracker: &JobTracker,
+    mut request: pb::RollbackJobRequest,
+) -> Result<pb::RollbackJobResponse, Status> {
+    let key = request_key(request.idempotency.take(), "rollback_job", &request)?;
+    let (id, task) = match request.target.take() {
+        Some(pb::rollback_job_request::Target::JobId(id)) => (Some(id), None),
+        Some(pb::rollback_job_request::Target::Task(task)) => (None, Some(task)),
+        None => (None, None),
+    };
+    let (job, reason) = (parse_job_ref(id, task)?, reason(&request)?);
+    let expected_revision = u32::try_from(request.expected_revision).map_err(|_| {
+        let problem = format!(
+            "is {}, which is out of range; give the job's current revision",
+            request.expected_revision
+        );
+        invalid_argument(vec![FieldError::new("expected_revision", problem)])
+    })?;
+    require_level(tracker, level::JOB_SETS, "a rollback")?;
+    let scope = CallerContext::scope();
+    let read =
+        |rows: &Rows<'_>, ()| Ok((History::read(rows, &job, &scope)?, rows.first_reply(&key)?.is_some()));
+    let ((history, is_retry), _) =
+        read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
+    // Without a patch, the command only returns the stored reply or reports that the job does not exist.
+    let mut command = Update { request: key, job, expected_revision, patch: None, reason };
+    if let Some(history) = history.filter(|_| !is_retry) {
+        let patch = patch(&history, request.revision, tracker.now()).map_err(invalid_argument)?;
+        command.patch = Some(Box::new(patch));
+        // The patch is valid only for the job and the revision that were read.
+        command.job = JobRef::Id(history.id);
+        if expected_revision == 0 {
+            command.expected_revision = history.job.revision;
+        }
+    }
+    let done = propose_command(tracker, Command::Update(command)).await?;
+    let Reply::Updated(result) = &done.reply else { return Err(reply_error(&done)) };
+    Ok(pb::RollbackJobResponse { update: Some(update::to_response(&done, result, None)?) })
+}
+
+fn reason(request: &pb::RollbackJobRequest) -> Result<String, Status> {
+    let chars = request.reason.chars().count();
+    if chars > REASON_CHARS_MAX {
+        let problem = format!("has {chars} characters; at most {REASON_CHARS_MAX} are allowed");
+        return Err(invalid_argument(vec![FieldError::new("reason", problem)]));
+    }
+    let given = parse_reason(&request.reason)?;
+    let separator = if given.is_empty() { "" } else { ": " };
+    Ok(format!("rollback to revision {}{separator}{given}", request.revision))
+}
+
+fn patch(history: &History, number: u64, now: Timestamp) -> Result<JobPatch, Vec<FieldError>> {
+    let (current, restored) = (&history.job.spec, &history.find(number).map_err(|error| vec![error])?.spec);
+    if restored.job_type() != current.job_type() {
+        let problem = format!(
+            "is {number}, which was a {} job, but job {} is now a {} job; to change a job's type, apply its \
+             definition or submit it with on_conflict REPLACE",
+            restored.job_type(),
+            history.id,
+            current.job_type()
+        );
+        return Err(vec![FieldError::new("revision", problem)]);
+    }
+    let schedule = restored.schedule.clone();
+    if schedule != current.schedule
+        && let pb::job::Schedule::Cron(cron) = pb::job::Schedule::from(schedule)
+    {
+        check_cron(cron, now)?;
+    }
+    Ok(JobPatch::restoring(restored))
+}
