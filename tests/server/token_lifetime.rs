@@ -20,7 +20,8 @@ const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlar
     ListFeedback ListFeedbackGroups RetryFeedback DropFeedback OpenClient SubmitJob Submit Cancel Terminate Retry Suspend \
     Resume Trigger Delete Update ListJobs CountJobs ListRuns GetLogs SearchLogs QuerySeries ListGroupStats GetProcess \
     ListSlowEntries GetLogLevel SetLogLevel ListNodes ListNodeEvents ListNodeGroups DeleteNodeGroup PauseGroup ResumeGroup \
-    DrainTaskTracker UndrainTaskTracker SetSlots SelectJobs ActOnJobs Report Complete Return DismissRun";
+    DrainTaskTracker UndrainTaskTracker SetSlots SelectJobs ActOnJobs Report Complete Return DismissRun \
+    SetTarget DeleteTarget ApplyJobs PruneJobs ListJobSet ListRevisions RollbackJob ListSchedules";
 /// The task id of a job that is submitted after the token has ended.
 const TOO_LATE: &str = "too-late";
 

@@ -17,7 +17,7 @@ const WITHOUT_OBJECT: &str = "Init Subscribe PreviewCron GetCaller OpenClient";
 /// Calls about the whole cluster, which no scoped token may make.
 const CLUSTER_WIDE: &str = "CreateToken ListTokens RevokeToken ListAlarms SilenceAlarm UnsilenceAlarm TestTarget Status \
     AddNode PromoteNode RemoveNode TransferLeader ExportLog SaveSnapshot Digest GetLimits SetLimits FinishUpgrade \
-    ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel";
+    ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel SetTarget DeleteTarget";
 
 const DENIED: Option<Reason> = Some(Reason::PermissionDenied);
 const HIDDEN: Option<Reason> = Some(Reason::JobNotFound);
@@ -139,9 +139,19 @@ impl ScopeFixture {
         let ScopeFixture { group, kind, waiting, dead, running, own, .. } = self;
         let by_task = if *group == "trade" { HIDDEN } else { DENIED };
         let mut cases = Vec::new();
-        for call in
-            ["Cancel", "Suspend", "Resume", "Trigger", "Delete", "Retry", "DismissRun", "GetJob", "ListRuns"]
-        {
+        for call in [
+            "Cancel",
+            "Suspend",
+            "Resume",
+            "Trigger",
+            "Delete",
+            "Retry",
+            "DismissRun",
+            "GetJob",
+            "ListRuns",
+            "ListRevisions",
+            "RollbackJob",
+        ] {
             cases.push((call, json!({ "job_id": waiting }), HIDDEN));
             cases.push((call, json!({ "task": { "node_group": group, "task_id": "dead" } }), by_task));
         }
@@ -162,6 +172,14 @@ impl ScopeFixture {
                 .map(|rule| own_job("waiting", json!({ "node_group": group, "on_conflict": rule }))),
         );
         for job in jobs {
+            for dry_run in [false, true] {
+                let jobs = json!([{ "job": own_job("first", json!({})) }, { "job": job }]);
+                cases.push((
+                    "ApplyJobs",
+                    json!({ "job_set": "s", "jobs": jobs, "dry_run": dry_run }),
+                    DENIED,
+                ));
+            }
             cases.push(("SubmitJob", json!({ "job": job }), DENIED));
             cases.push(("Submit", json!({ "jobs": [own_job("first", json!({})), job] }), DENIED));
         }
@@ -177,6 +195,14 @@ impl ScopeFixture {
             ("ListJobs", json!({ "node_group": group, "kind": kind }), DENIED),
             ("ListJobs", json!({ "node_group": "trade" }), FILTERED),
             ("ListJobs", json!({ "job_ids": [own, waiting] }), FILTERED),
+            (
+                "PruneJobs",
+                json!({ "job_set": "s", "tasks": [{ "node_group": "payroll", "task_id": "t" }] }),
+                DENIED,
+            ),
+            ("ListJobSet", json!({ "job_set": "s" }), FILTERED),
+            ("ListSchedules", json!({}), FILTERED),
+            ("ListSchedules", json!({ "node_group": "payroll" }), DENIED),
             ("SelectJobs", json!({ "filter": { "node_group": group, "kind": kind } }), DENIED),
             ("SelectJobs", json!({ "filter": { "job_ids": [own, waiting] } }), FILTERED),
         ]);

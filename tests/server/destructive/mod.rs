@@ -82,6 +82,24 @@ async fn job_cases(scene: &mut Fixture) -> Vec<Case> {
     ]
 }
 
+async fn job_set_cases(scene: &Fixture) -> Vec<Case> {
+    let with_priority = |task: &str| {
+        let mut job = periodic(task);
+        job["priority"] = 1.into();
+        job
+    };
+    let jobs = ["p", "q", "r"].map(|task| json!({ "job": periodic(task) }));
+    scene.call("POST /v1/job-sets/team/apply", json!({ "jobs": jobs })).await;
+    scene.submit(periodic("outsider")).await;
+    scene.submit(with_priority("r")).await;
+    let tasks = ["q", "outsider"].map(|task| json!({ "node_group": "trade", "task_id": task }));
+    vec![
+        case("POST /v1/job-sets/team/apply", json!({ "jobs": [{ "job": with_priority("p") }] }), &["p"]),
+        case("POST /v1/job-sets/team/prune", json!({ "tasks": tasks }), &["q"]),
+        case("POST /v1/groups/trade/tasks/r/rollback", json!({ "revision": 1 }), &["r"]),
+    ]
+}
+
 async fn run_cases(scene: &mut Fixture) -> Vec<Case> {
     let (f, g) = (scene.schedule_with_dead_runs("f").await, scene.schedule_with_dead_runs("g").await);
     let (h, i) = (scene.schedule_with_dead_runs("h").await, scene.executing_job("i").await);
@@ -135,6 +153,7 @@ async fn each_operation_touches_only_what_it_names_and_is_harmless_when_repeated
         Cluster::with(1, |options| options.sessions.reclaim_after = Duration::from_secs(3600)).await;
     let mut scene = Fixture::on(cluster).await;
     let mut cases = job_cases(&mut scene).await;
+    cases.extend(job_set_cases(&scene).await);
     cases.extend(run_cases(&mut scene).await);
     cases.extend(bulk_cases(&mut scene).await);
     cases.extend(other_cases(&mut scene).await);
