@@ -102,7 +102,7 @@ fn lists(message: &MessageDescriptor) -> Vec<Vec<FieldDescriptor>> {
 /// The limits in docs/reference/http-api.md.
 fn items_max(list: &FieldDescriptor) -> usize {
     match (list.name(), list.kind()) {
-        ("jobs", _) => 10_000,
+        ("jobs", _) if list.parent_message().name() == "SubmitRequest" => 10_000,
         ("lines", _) => 65_536,
         (_, Kind::Message(_)) => 16_384,
         _ => 65_536,

@@ -104,7 +104,7 @@ async fn five_thousand_unchanged_jobs_write_no_log_entry() {
     }
     assert!((1..=5).contains(&entries_of_the_set), "{entries_of_the_set} entries name the set");
     let too_many = api.call("ApplyJobs", request("team", &jobs[..1001])).await;
-    assert_eq!(too_many.err().map(|error| error.reason), Some(Reason::RequestTooLarge));
+    assert_eq!(too_many.err().map(|error| error.reason), Some(Reason::InvalidArgument));
     cluster.stop().await;
 }
 

@@ -31,7 +31,7 @@ pub(super) async fn apply_jobs(
         require_level(tracker, level::JOB_SETS, "applying a job set")?;
     }
     let (set, reason) = (parse_set(&request.job_set)?, parse_reason(&request.reason)?);
-    check_job_count(request.jobs.len())?;
+    check_job_count("jobs", request.jobs.len())?;
     let key = request_key(request.idempotency.take(), "apply_jobs", &request)?;
     let planner = Planner {
         request: &request,

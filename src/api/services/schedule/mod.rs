@@ -16,8 +16,8 @@ use tonic::{Request, Response, Status};
 use crate::api::common::handler_support::invalid_argument;
 use crate::domain::{FieldError, JobSet, NodeGroup, TaskId};
 use crate::jobtracker::JobTracker;
+use crate::protocol::pb;
 use crate::protocol::pb::schedule_service_server::ScheduleService;
-use crate::protocol::{Reason, RpcError, pb};
 use crate::state_machine::schema::job_set::JOBS_PER_COMMAND_MAX;
 
 pub(crate) struct ScheduleHandler(pub(crate) JobTracker);
@@ -71,15 +71,13 @@ fn parse_set(name: &str) -> Result<JobSet, Status> {
     JobSet::new(name).map_err(|error| invalid_argument(vec![FieldError::new("job_set", error.problem)]))
 }
 
-fn check_job_count(count: usize) -> Result<(), Status> {
+fn check_job_count(field: &'static str, count: usize) -> Result<(), Status> {
     if count <= JOBS_PER_COMMAND_MAX {
         return Ok(());
     }
-    let text = format!(
-        "the request has {count} jobs; at most {JOBS_PER_COMMAND_MAX} are allowed, so split it into several \
-         requests"
-    );
-    Err(RpcError::not_applied(Reason::RequestTooLarge, text).into())
+    let problem =
+        format!("has {count} entries; at most {JOBS_PER_COMMAND_MAX} are allowed, so send several requests");
+    Err(invalid_argument(vec![FieldError::new(field, problem)]))
 }
 
 fn task_key(group: &NodeGroup, task: &TaskId) -> pb::TaskKey {

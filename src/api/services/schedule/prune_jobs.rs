@@ -19,7 +19,7 @@ pub(super) async fn prune_jobs(
     mut request: pb::PruneJobsRequest,
 ) -> Result<pb::PruneJobsResponse, Status> {
     let (set, reason) = (parse_set(&request.job_set)?, parse_reason(&request.reason)?);
-    check_job_count(request.tasks.len())?;
+    check_job_count("tasks", request.tasks.len())?;
     let tasks = parse_tasks(&request.tasks).map_err(invalid_argument)?;
     let key = request_key(request.idempotency.take(), "prune_jobs", &request)?;
     require_level(tracker, level::JOB_SETS, "pruning a job set")?;
