@@ -14,6 +14,7 @@ use crate::net::tls::{Connector, Dialer, Mode};
 use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 use crate::protocol::pb::job_client_service_client::JobClientServiceClient;
 use crate::protocol::pb::job_service_client::JobServiceClient;
+use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
 use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
 use crate::protocol::pb::node_service_client::NodeServiceClient;
 use crate::protocol::pb::selection_service_client::SelectionServiceClient;
@@ -206,6 +207,10 @@ pub(crate) fn new_idempotency() -> Option<pb::Idempotency> {
 
 pub(crate) fn jobs(via: CallChannel) -> JobServiceClient<CallChannel> {
     JobServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
+}
+
+pub(crate) fn schedules(via: CallChannel) -> ScheduleServiceClient<CallChannel> {
+    ScheduleServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn clients(via: CallChannel) -> JobClientServiceClient<CallChannel> {

@@ -43,6 +43,10 @@ records! {
     PauseGroupResponse ResumeGroupResponse ResumeResponse RetryFeedbackResponse RetryResponse SetSlotsResponse
     SilenceAlarmResponse SuspendResponse TerminateResponse TestTargetResponse TriggerResponse
     UndrainTaskTrackerResponse UnsilenceAlarmResponse UpdateResponse WaitResponse
+    DeleteTargetResponse SetTargetResponse
+    // Job sets, revisions and schedules.
+    ApplyJobsResponse ApplyResult FieldChange JobSetMember ListJobSetResponse ListRevisionsResponse ListSchedulesResponse
+    PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
 }
 
 /// A JSON object with its members sorted by name.
