@@ -4,13 +4,15 @@
 //! All violations are collected and named by their field paths in the protocol. Only the syntax of a cron
 //! expression is checked later, because the SDK does not include the calendar.
 
+use std::collections::BTreeSet;
+
 use super::convert::{octet_stream, read_enum};
 use super::{duration, pb, read_duration, read_timestamp, timestamp};
 use crate::domain::extension::JobExtension;
 use crate::domain::{
     Backoff, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
-    OnConflict, PRIORITY_DEFAULT, RepeatSchedule, RetryPolicy, Schedule, SecretParams, TaskId, Timestamp,
-    TraceContext,
+    NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, RetryPolicy, Schedule, SecretParams,
+    Tag, TaskId, Timestamp, TraceContext, limits,
 };
 
 /// The default cap of an exponential backoff: one hour.
@@ -49,7 +51,13 @@ pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<Fi
         params: job.params,
         secret_params: SecretParams::new(job.secret_params),
         submitted_by: String::new(),
-        extension: JobExtension::default(),
+        extension: JobExtension {
+            description: job.description,
+            owner: owner(job.owner, &mut violations),
+            tags: tags(&job.tags, &mut violations),
+            notify: job.notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default(),
+            ..JobExtension::default()
+        },
         priority: job.priority.unwrap_or(PRIORITY_DEFAULT),
         schedule: schedule(job.schedule, received_at, &mut violations),
         retry: job.retry.map(|retry| retry_policy(retry, &mut violations)).unwrap_or_default(),
@@ -218,6 +226,39 @@ fn on_conflict(number: i32, violations: &mut Violations) -> OnConflict {
     policy.to_domain().unwrap_or(OnConflict::Ignore)
 }
 
+fn owner(name: String, violations: &mut Violations) -> Option<Owner> {
+    let parsed = Some(name).filter(|name| !name.is_empty()).map(Owner::new).transpose();
+    violations.unwrap_or_record(parsed, || None)
+}
+
+/// Returns the tags sorted and without duplicates. Only the first invalid tag is reported, which bounds the error.
+fn tags(names: &[String], violations: &mut Violations) -> Vec<Tag> {
+    let parse = |(index, name): (usize, &String)| {
+        Tag::new(name).map_err(|violation| FieldError::new(format!("tags[{index}]"), violation.problem))
+    };
+    let parsed: Result<BTreeSet<Tag>, FieldError> = names.iter().enumerate().map(parse).collect();
+    violations.unwrap_or_record(parsed, BTreeSet::new).into_iter().collect()
+}
+
+fn notify_policy(notify: pb::NotifyPolicy, violations: &mut Violations) -> NotifyPolicy {
+    let default = NotifyPolicy::default();
+    let failures_in_a_row = notify.failures_in_a_row.map_or(default.failures_in_a_row, |count| {
+        u32::try_from(count).unwrap_or_else(|_| {
+            let problem = format!("is {count}; must be between 1 and {}", limits::FAILURES_IN_A_ROW_MAX);
+            violations.add("notify.failures_in_a_row", problem);
+            default.failures_in_a_row
+        })
+    });
+    NotifyPolicy {
+        on_failure: notify.on_failure.unwrap_or(default.on_failure),
+        failures_in_a_row,
+        on_recovery: notify.on_recovery.unwrap_or(default.on_recovery),
+        running_longer_than: violations
+            .parse_duration("notify.running_longer_than", notify.running_longer_than),
+        no_success_for: violations.parse_duration("notify.no_success_for", notify.no_success_for),
+    }
+}
+
 /// Converts a job for display, so its secret params are omitted.
 impl From<JobSpec> for pb::Job {
     fn from(spec: JobSpec) -> pb::Job {
@@ -241,6 +282,26 @@ impl From<JobSpec> for pb::Job {
             need_feedback: spec.need_feedback,
             submit_node_group: spec.submit_node_group.map_or(String::new(), |group| group.as_str().into()),
             trace: spec.trace.map(pb::TraceContext::from),
+            description: spec.extension.description,
+            owner: spec.extension.owner.map_or(String::new(), |owner| owner.as_str().into()),
+            tags: spec.extension.tags.iter().map(ToString::to_string).collect(),
+            notify: (spec.extension.notify != NotifyPolicy::default()).then(|| spec.extension.notify.into()),
+        }
+    }
+}
+
+/// Fields at their defaults stay unset, so that an exported job shows only what its author chose.
+impl From<NotifyPolicy> for pb::NotifyPolicy {
+    fn from(notify: NotifyPolicy) -> pb::NotifyPolicy {
+        let default = NotifyPolicy::default();
+        let failures_in_a_row = i32::try_from(notify.failures_in_a_row).unwrap_or(i32::MAX);
+        pb::NotifyPolicy {
+            on_failure: (notify.on_failure != default.on_failure).then_some(notify.on_failure),
+            failures_in_a_row: (notify.failures_in_a_row != default.failures_in_a_row)
+                .then_some(failures_in_a_row),
+            on_recovery: (notify.on_recovery != default.on_recovery).then_some(notify.on_recovery),
+            running_longer_than: notify.running_longer_than.map(duration),
+            no_success_for: notify.no_success_for.map(duration),
         }
     }
 }
@@ -419,5 +480,43 @@ mod tests {
         let violations = parse_job(job, NOW).expect_err("the job is invalid");
         let fields: Vec<&str> = violations.iter().map(|violation| violation.field.as_ref()).collect();
         assert_eq!(fields, ["cron.expression", "cron.dst"]);
+    }
+
+    #[test]
+    fn metadata_round_trips_with_sorted_tags() {
+        let notify = pb::NotifyPolicy {
+            on_failure: Some(false),
+            failures_in_a_row: Some(3),
+            on_recovery: Some(false),
+            running_longer_than: seconds_duration(60),
+            no_success_for: seconds_duration(3600),
+        };
+        let cron = pb::CronSchedule { expression: "@daily".into(), ..Default::default() };
+        let job = pb::Job {
+            schedule: Some(pb::job::Schedule::Cron(cron)),
+            description: "Sends invoices".into(),
+            owner: "billing".into(),
+            tags: ["money", "eu", "money"].map(String::from).into(),
+            notify: Some(notify),
+            ..minimal_job()
+        };
+        let back = pb::Job::from(parse_job(job, NOW).expect("the job is valid"));
+        assert_eq!((back.description.as_str(), back.owner.as_str()), ("Sends invoices", "billing"));
+        assert_eq!(back.tags, ["eu", "money"]);
+        assert_eq!(back.notify, Some(notify));
+        assert_eq!(pb::Job::from(parse_job(minimal_job(), NOW).expect("the job is valid")).notify, None);
+    }
+
+    #[test]
+    fn invalid_metadata_is_rejected_by_field() {
+        let job = pb::Job {
+            owner: "a\nb".into(),
+            tags: vec!["eu".into(), String::new()],
+            notify: Some(pb::NotifyPolicy { failures_in_a_row: Some(-1), ..Default::default() }),
+            ..minimal_job()
+        };
+        let violations = parse_job(job, NOW).expect_err("the job is invalid");
+        let fields: Vec<&str> = violations.iter().map(|violation| violation.field.as_ref()).collect();
+        assert_eq!(fields, ["owner", "tags[1]", "notify.failures_in_a_row"]);
     }
 }

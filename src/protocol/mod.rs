@@ -11,6 +11,7 @@ mod display_texts;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzz;
 mod job;
+mod job_metadata;
 #[cfg(feature = "cli")]
 pub mod json;
 #[cfg(feature = "cli")]
@@ -22,6 +23,7 @@ mod lts_command;
 mod payload;
 mod reason;
 mod rpc_error;
+mod run_overrides;
 mod time;
 pub(crate) mod unary;
 

@@ -1,0 +1,56 @@
+//! Inspects the description, owner, tags and notification policy of jobs in their wire form. Older JobTrackers ignore
+//! these fields and the filters on them, so clients need these checks too.
+
+use super::pb;
+
+impl pb::Job {
+    /// Returns whether the job has a description, an owner, tags or a notification policy.
+    pub(crate) fn has_metadata(&self) -> bool {
+        !self.description.is_empty()
+            || !self.owner.is_empty()
+            || !self.tags.is_empty()
+            || self.notify.is_some_and(|notify| notify != pb::NotifyPolicy::default())
+    }
+}
+
+impl pb::ListJobsRequest {
+    /// Returns whether the request filters by search text, owner or tags.
+    pub(crate) fn filters_by_metadata(&self) -> bool {
+        !self.search.is_empty() || !self.owner.is_empty() || !self.tags.is_empty()
+    }
+
+    /// Returns whether a job passes the filters by search text, owner and tags.
+    pub(crate) fn matches_metadata(&self, job: &pb::Job) -> bool {
+        let search = self.search.to_lowercase();
+        let mut texts = [&job.task_id, &job.description, &job.owner].into_iter().chain(&job.tags);
+        (self.owner.is_empty() || self.owner == job.owner)
+            && self.tags.iter().all(|tag| job.tags.contains(tag))
+            && texts.any(|text| text.to_lowercase().contains(&search))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn job_must_pass_every_filter() {
+        let job = pb::Job {
+            task_id: "nightly".into(),
+            description: "Sends Invoices".into(),
+            owner: "billing".into(),
+            tags: vec!["eu".into(), "money".into()],
+            ..Default::default()
+        };
+        let matches = |search: &str, owner: &str, tags: &[&str]| {
+            let tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
+            pb::ListJobsRequest { search: search.into(), owner: owner.into(), tags, ..Default::default() }
+                .matches_metadata(&job)
+        };
+        assert!(["", "IGHT", "invoice", "bill", "mone"].iter().all(|search| matches(search, "", &[])));
+        assert!(matches("night", "billing", &["money", "eu"]));
+        assert!(!matches("weekly", "billing", &[]));
+        assert!(!matches("", "bill", &[]));
+        assert!(!matches("", "", &["eu", "us"]));
+    }
+}
