@@ -53,6 +53,15 @@ const PATHS: &[&str] = &[
     "misfire_after",
     "need_feedback",
     "submit_node_group",
+    "description",
+    "owner",
+    "tags",
+    "notify",
+    "notify.on_failure",
+    "notify.failures_in_a_row",
+    "notify.on_recovery",
+    "notify.running_longer_than",
+    "notify.no_success_for",
 ];
 
 /// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
@@ -71,7 +80,7 @@ pub(crate) async fn update(
         None => (None, None),
     };
     let job = parse_job_ref(id, task)?;
-    let paths = paths(request.update_mask.take().unwrap_or_default().paths)?;
+    let mut paths = paths(request.update_mask.take().unwrap_or_default().paths)?;
     let expected_revision = u32::try_from(request.expected_revision).map_err(|_| {
         let problem = format!(
             "is {}, which is out of range; give the job's current revision",
@@ -84,6 +93,19 @@ pub(crate) async fn update(
         require_level(tracker, level::AUDIT, "secret params")?;
     }
     linearize(tracker).await?;
+    if paths.iter().any(|path| is_metadata(path))
+        && let Err(too_low) = require_level(
+            tracker,
+            level::JOB_SETS,
+            "a job's description, owner, tags and notification policy",
+        )
+    {
+        if values.has_metadata() {
+            return Err(too_low);
+        }
+        // No job has metadata yet, so clearing it changes nothing. A job that is read and sent back names its empty tags.
+        paths.retain(|path| !is_metadata(path));
+    }
     let found = tracker.with_state(|machine| match resolve(machine.tables(), &job)? {
         Some(id) => machine.tables().job_row(id),
         None => Ok(None),
@@ -104,6 +126,10 @@ pub(crate) async fn update(
         Reply::Updated(result) => to_response(&done, result, violations),
         _ => Err(reply_error(&done)),
     }
+}
+
+fn is_metadata(path: &str) -> bool {
+    matches!(path.split('.').next(), Some("description" | "owner" | "tags" | "notify"))
 }
 
 fn to_response(
@@ -224,6 +250,7 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
         let problem = format!("applies to {wanted} jobs, but this is a {job_type} job; {TYPE_ADVICE}");
         return Err(FieldError::new(format!("update_mask.{path}"), problem));
     }
+    let notify = values.notify.unwrap_or_default();
     match path {
         "node_group" => job.node_group.clone_from(&values.node_group),
         "kind" => job.kind.clone_from(&values.kind),
@@ -247,6 +274,19 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
         "misfire_after" => job.misfire_after = values.misfire_after,
         "need_feedback" => job.need_feedback = values.need_feedback,
         "submit_node_group" => job.submit_node_group.clone_from(&values.submit_node_group),
+        "description" => job.description.clone_from(&values.description),
+        "owner" => job.owner.clone_from(&values.owner),
+        "tags" => job.tags.clone_from(&values.tags),
+        "notify" => job.notify = values.notify,
+        "notify.on_failure" => job.notify.get_or_insert_default().on_failure = notify.on_failure,
+        "notify.failures_in_a_row" => {
+            job.notify.get_or_insert_default().failures_in_a_row = notify.failures_in_a_row
+        }
+        "notify.on_recovery" => job.notify.get_or_insert_default().on_recovery = notify.on_recovery,
+        "notify.running_longer_than" => {
+            job.notify.get_or_insert_default().running_longer_than = notify.running_longer_than
+        }
+        "notify.no_success_for" => job.notify.get_or_insert_default().no_success_for = notify.no_success_for,
         _ => return overlay_schedule(job, values, path).ok_or_else(missing),
     }
     Ok(())
@@ -327,14 +367,19 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
         misfire_after: has("misfire_after").then_some(spec.misfire_after),
         need_feedback: has("need_feedback").then_some(spec.need_feedback),
         submit_node_group: has("submit_node_group").then(|| spec.submit_node_group.clone()),
-        extension: PatchExtension::default(),
+        extension: PatchExtension {
+            description: has("description").then(|| spec.extension.description.clone()),
+            owner: has("owner").then(|| spec.extension.owner.clone()),
+            tags: has("tags").then(|| spec.extension.tags.clone()),
+            notify: touches("notify").then_some(spec.extension.notify),
+        },
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{CronSchedule, DstRule, Kind, Millis, NodeGroup, TaskId};
+    use crate::domain::{CronSchedule, DstRule, Kind, Millis, NodeGroup, NotifyPolicy, Owner, TaskId};
 
     const NOW: Timestamp = Timestamp::from_millis(1_900_000_000_000);
 
@@ -406,6 +451,20 @@ mod tests {
     }
 
     #[test]
+    fn partial_notify_update_keeps_other_conditions_and_owner_can_be_cleared() {
+        let mut current = cron();
+        current.extension.owner = Some(Owner::new("billing").unwrap());
+        current.extension.notify.failures_in_a_row = 3;
+        let notify = Some(pb::NotifyPolicy { on_recovery: Some(false), ..Default::default() });
+        let values = pb::Job { notify, description: "not in the mask".into(), ..pb::Job::default() };
+        let actual = patch(&current, values, &set(&["notify.on_recovery", "owner"]), NOW);
+        let notify =
+            Some(NotifyPolicy { failures_in_a_row: 3, on_recovery: false, ..NotifyPolicy::default() });
+        let extension = PatchExtension { owner: Some(None), notify, ..PatchExtension::default() };
+        assert_eq!(actual, Ok(JobPatch { extension, ..JobPatch::default() }));
+    }
+
+    #[test]
     fn invalid_update_is_rejected_by_field() {
         let later = pb::Job { kind: String::new(), ..with_cron("0 0 0 31 2 ?") };
         let messages = [
@@ -439,7 +498,7 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for"#]].assert_eq(&messages.join("\n"));
     }
 }
