@@ -1,6 +1,7 @@
 //! Manual actions on a job: suspend, resume, trigger and delete.
 
 use super::{ClientError, JobClient, JobRef, jobs};
+use crate::domain::RunOverrides;
 use crate::protocol::pb;
 
 /// The job that a manual action applies to, with an optional expected revision and reason.
@@ -90,7 +91,30 @@ impl JobClient {
     /// [`ClientError::Refused`] with REVISION_CONFLICT if the job is not at the revision given to
     /// [`JobAction::expect_revision`].
     pub async fn trigger(&self, action: impl Into<JobAction>) -> Result<pb::TriggerResponse, ClientError> {
-        let JobAction { job, expected_revision, reason } = action.into();
+        self.send_trigger(action.into(), None).await
+    }
+
+    /// Runs a job now with another payload or additional parameters. Only this run and its retries use them.
+    ///
+    /// # Errors
+    /// The errors of [`JobClient::trigger`]. [`ClientError::Refused`] with NODE_BEHIND if the cluster is below
+    /// feature level 8, or with INVALID_ARGUMENT if the overrides are too large or name a secret parameter.
+    pub async fn trigger_with(
+        &self,
+        action: impl Into<JobAction>,
+        overrides: &RunOverrides,
+    ) -> Result<pb::TriggerResponse, ClientError> {
+        let action = action.into();
+        self.require_overrides_support().await?;
+        self.send_trigger(action, Some(overrides.into())).await
+    }
+
+    async fn send_trigger(
+        &self,
+        action: JobAction,
+        overrides: Option<pb::RunOverrides>,
+    ) -> Result<pb::TriggerResponse, ClientError> {
+        let JobAction { job, expected_revision, reason } = action;
         let target = match job {
             JobRef::Id(id) => pb::trigger_request::Target::JobId(id),
             JobRef::Task { node_group, task_id } => {
@@ -99,7 +123,8 @@ impl JobClient {
         };
         let call = |via, idempotency| {
             let (target, reason) = (Some(target.clone()), reason.clone());
-            let request = pb::TriggerRequest { target, expected_revision, reason, idempotency };
+            let overrides = overrides.clone();
+            let request = pb::TriggerRequest { target, expected_revision, reason, idempotency, overrides };
             async move { jobs(via).trigger(request).await }
         };
         self.mutate(call).await

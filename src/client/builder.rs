@@ -167,6 +167,7 @@ impl JobClientBuilder {
             node_group: self.node_group,
             start_number,
             task_ids: AtomicU64::new(0),
+            known_level: Default::default(),
         })))
     }
 }

@@ -20,6 +20,7 @@ mod builder;
 mod counters;
 mod error;
 mod fail_store;
+mod feature_level;
 mod handle;
 mod limiter;
 mod listen;
@@ -64,6 +65,7 @@ use crate::protocol::{Payload, Reason, RpcError, duration, pb};
 use batches::{BatchSender, split_into_batches};
 use counters::AtomicCounters;
 use fail_store::FailStoreHandle;
+use feature_level::KnownLevel;
 use limiter::Limiter;
 use pb::job_service_client::JobServiceClient;
 pub use retry::{CallChannel, DeadlineInterceptor};
@@ -91,6 +93,7 @@ struct Inner {
     /// A random id of this client instance, used in generated task ids.
     start_number: u64,
     task_ids: AtomicU64,
+    known_level: KnownLevel,
 }
 
 fn jobs(via: CallChannel) -> JobServiceClient<CallChannel> {
@@ -157,7 +160,7 @@ impl JobClient {
 
     async fn submit_batch(&self, batch: Vec<pb::Job>) -> Vec<Result<JobHandle, ClientError>> {
         let count = batch.len();
-        if let Err(error) = self.admit(count).await {
+        if let Err(error) = self.admit(&batch).await {
             return vec![Err(error); count];
         }
         let results = self.0.batches.submit_mixed(batch).await;
@@ -165,16 +168,22 @@ impl JobClient {
     }
 
     async fn submit_one(&self, job: Box<pb::Job>) -> Result<JobHandle, ClientError> {
-        self.admit(1).await?;
+        self.admit(std::slice::from_ref(&*job)).await?;
         JobHandle::from_item(self, self.0.submitter.submit(job).await?)
     }
 
-    /// Waits for the submit limiter.
-    async fn admit(&self, jobs: usize) -> Result<(), ClientError> {
-        let Some(limiter) = &self.0.limiter else { return Ok(()) };
-        let admitted = limiter.admit(jobs).await;
+    /// Checks that the cluster supports the jobs, and waits for the submit limiter.
+    async fn admit(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
+        // A client with a FailStore must accept jobs while the cluster cannot be asked.
+        let mut admitted = match self.0.batches.fail_store {
+            Some(_) => Ok(()),
+            None => self.require_metadata_support(jobs).await,
+        };
+        if let (Ok(()), Some(limiter)) = (&admitted, &self.0.limiter) {
+            admitted = limiter.admit(jobs.len()).await;
+        }
         if admitted.is_err() {
-            AtomicCounters::add(&self.0.batches.counters.submit_failed, jobs);
+            AtomicCounters::add(&self.0.batches.counters.submit_failed, jobs.len());
         }
         admitted
     }
@@ -351,7 +360,14 @@ impl JobClient {
     /// If the cluster is unavailable or the page token is invalid.
     pub async fn list_jobs(&self, request: pb::ListJobsRequest) -> Result<pb::ListJobsResponse, ClientError> {
         let route = Route::for_consistency(request.consistency);
-        self.read_from(route, request, async |via, request| jobs(via).list_jobs(request).await).await
+        let mut page = self
+            .read_from(route, request.clone(), async |via, request| jobs(via).list_jobs(request).await)
+            .await?;
+        // An older JobTracker ignores these filters.
+        if request.filters_by_metadata() {
+            page.jobs.retain(|job| job.spec.as_ref().is_some_and(|spec| request.matches_metadata(spec)));
+        }
+        Ok(page)
     }
 
     /// Returns one page of a job's run history.

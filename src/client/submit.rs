@@ -7,8 +7,8 @@ use bytes::Bytes;
 
 use super::{ClientError, JobClient, JobHandle};
 use crate::domain::{
-    Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, OnConflict, RepeatSchedule,
-    RetryPolicy, Schedule, Timestamp,
+    Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict,
+    RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
 use crate::protocol::{JSON, Payload, duration, pb};
 
@@ -195,6 +195,30 @@ impl Submit {
     /// Sets the behaviour if an active job with the same task id exists in the node group.
     pub fn on_conflict(mut self, on_conflict: OnConflict) -> Submit {
         self.job.on_conflict = pb::OnConflict::from(on_conflict).into();
+        self
+    }
+
+    /// Describes what the job is for, in at most 1,024 bytes. Default: no description.
+    pub fn description(mut self, description: impl Into<String>) -> Submit {
+        self.job.description = description.into();
+        self
+    }
+
+    /// Sets the person or team that is responsible for the job. Default: no owner.
+    pub fn owner(mut self, owner: impl Into<String>) -> Submit {
+        self.job.owner = owner.into();
+        self
+    }
+
+    /// Adds a label for searching and for routing notifications. A job has at most 16 tags.
+    pub fn tag(mut self, tag: impl Into<String>) -> Submit {
+        self.job.tags.push(tag.into());
+        self
+    }
+
+    /// Sets the conditions that raise an alarm for the job. Default: a failed run and the recovery from it notify.
+    pub fn notify(mut self, policy: NotifyPolicy) -> Submit {
+        self.job.notify = Some(policy.into());
         self
     }
 

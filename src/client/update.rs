@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::domain::{Millis, Timestamp};
+use crate::domain::{Millis, NotifyPolicy, Timestamp};
 use crate::protocol::{duration, pb, timestamp};
 
 /// A partial update of a job. Fields that are not set keep their values.
@@ -149,6 +149,30 @@ impl JobUpdate {
         self.field("need_feedback", |job| job.need_feedback = false)
     }
 
+    /// Sets the description. An empty text removes it.
+    #[must_use]
+    pub fn description(self, description: impl Into<String>) -> JobUpdate {
+        self.field("description", |job| job.description = description.into())
+    }
+
+    /// Sets the owner. An empty name removes it.
+    #[must_use]
+    pub fn owner(self, owner: impl Into<String>) -> JobUpdate {
+        self.field("owner", |job| job.owner = owner.into())
+    }
+
+    /// Replaces all tags.
+    #[must_use]
+    pub fn tags(self, tags: impl IntoIterator<Item = impl Into<String>>) -> JobUpdate {
+        self.field("tags", |job| job.tags = tags.into_iter().map(Into::into).collect())
+    }
+
+    /// Replaces the notification policy.
+    #[must_use]
+    pub fn notify(self, policy: NotifyPolicy) -> JobUpdate {
+        self.field("notify", |job| job.notify = Some(policy.into()))
+    }
+
     pub(super) fn request(&self) -> pb::UpdateRequest {
         pb::UpdateRequest {
             job: Some(self.job.clone()),
@@ -199,5 +223,14 @@ mod tests {
         let update = JobUpdate::new().field("cron.time_zone", zone).cron("@daily");
         let Some(Schedule::Cron(cron)) = update.job.schedule else { panic!("expected a cron schedule") };
         assert_eq!((cron.expression.as_str(), cron.time_zone.as_str()), ("@daily", "Asia/Shanghai"));
+    }
+
+    #[test]
+    fn metadata_setters_name_their_fields_in_the_mask() {
+        let policy = NotifyPolicy { failures_in_a_row: 3, ..NotifyPolicy::default() };
+        let update = JobUpdate::new().description("Sends invoices").owner("").tags(["eu"]).notify(policy);
+        assert_eq!(update.paths, ["description", "owner", "tags", "notify"]);
+        assert_eq!(update.job.tags, ["eu"]);
+        assert_eq!(update.job.notify.and_then(|notify| notify.failures_in_a_row), Some(3));
     }
 }

@@ -1,0 +1,91 @@
+//! Checks that a cluster supports a request before it is sent, because an older JobTracker ignores the fields that it
+//! does not know.
+
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+use super::{ClientError, JobClient};
+use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
+use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
+use crate::protocol::{Reason, RpcError, pb};
+
+/// The feature level of job sets, run overrides, and a job's description, owner, tags and notification policy.
+const JOB_SETS: u32 = 8;
+
+/// What a client has learned about its cluster's feature level.
+#[derive(Debug, Default)]
+pub(super) struct KnownLevel {
+    /// The highest level seen. A cluster's level never decreases.
+    level: AtomicU32,
+    /// Whether the token may not read the cluster's status, as is the case for a scoped token.
+    is_hidden: AtomicBool,
+}
+
+impl JobClient {
+    /// Checks that the cluster would not drop the description, owner, tags or notification policy of these jobs.
+    pub(crate) async fn require_metadata_support(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
+        if !jobs.iter().any(pb::Job::has_metadata) {
+            return Ok(());
+        }
+        self.require_feature_level(JOB_SETS, "a job's description, owner, tags and notification policy").await
+    }
+
+    /// Checks that the cluster would not ignore overrides and run the job with its usual input.
+    pub(crate) async fn require_overrides_support(&self) -> Result<(), ClientError> {
+        self.require_feature_level(JOB_SETS, "run overrides").await
+    }
+
+    /// Fails with NODE_BEHIND if the cluster has not reached the level that `feature` needs.
+    pub(crate) async fn require_feature_level(&self, needed: u32, feature: &str) -> Result<(), ClientError> {
+        match self.supports(needed).await {
+            Ok(true) => Ok(()),
+            Ok(false) => {
+                let text = format!(
+                    "the cluster's feature level is too low for {feature}; upgrade all JobTrackers, then run \
+                     `raftsman cluster finish-upgrade`"
+                );
+                Err(ClientError::Refused(RpcError::not_applied(Reason::NodeBehind, text)))
+            }
+            // Only reads were sent, so nothing can have been applied.
+            Err(ClientError::Unknown(rpc_error)) => Err(ClientError::NotDone(rpc_error)),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn supports(&self, needed: u32) -> Result<bool, ClientError> {
+        let (caller, known) = (&self.0.caller, &self.0.known_level);
+        if known.level.load(Ordering::Relaxed) >= needed {
+            return Ok(true);
+        }
+        if !known.is_hidden.load(Ordering::Relaxed) {
+            let call = |via| async move { ClusterServiceClient::new(via).status(pb::StatusRequest {}).await };
+            match caller.call(caller.deadline(), call).await {
+                Ok(status) => {
+                    known.level.fetch_max(status.feature_level, Ordering::Relaxed);
+                    return Ok(status.feature_level >= needed);
+                }
+                Err(error) if error.reason() == Some(Reason::PermissionDenied) => {
+                    known.is_hidden.store(true, Ordering::Relaxed);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(needed <= JOB_SETS && self.leader_has_schedule_service().await?)
+    }
+
+    /// A leader with the schedule service knows the fields of its level, and rejects them itself until the upgrade is
+    /// finished. Any job id serves for the question, because a missing job is also an answer from that service.
+    async fn leader_has_schedule_service(&self) -> Result<bool, ClientError> {
+        let call = |via| async move {
+            let target = Some(pb::list_revisions_request::Target::JobId("1.0".into()));
+            let request = pb::ListRevisionsRequest { target, ..Default::default() };
+            ScheduleServiceClient::new(via).list_revisions(request).await
+        };
+        let Err(error) = self.0.caller.call(self.0.caller.deadline(), call).await else { return Ok(true) };
+        match error.reason() {
+            Some(Reason::JobNotFound) => Ok(true),
+            // A JobTracker restricts the calls that it does not know to admins.
+            Some(Reason::Unsupported | Reason::PathUnknown | Reason::PermissionDenied) => Ok(false),
+            _ => Err(error),
+        }
+    }
+}
