@@ -100,11 +100,25 @@ impl Output {
             table.set_header(shown.iter().map(|at| columns[*at].name));
         }
         for row in rows {
-            // A line break in a cell would break the table layout.
-            table.add_row(shown.iter().map(|at| row.cells[*at].replace(['\n', '\r'], " ")));
+            table.add_row(shown.iter().map(|at| printable(&row.cells[*at])));
         }
         table.lines().map(|line| format!("{}\n", line.trim())).filter(|line| line.len() > 1).collect()
     }
+}
+
+/// Makes text safe for one line of a terminal. Line breaks and tabs become spaces. Other control characters, and those
+/// that change the direction of text, are shown as escapes.
+pub(crate) fn printable(text: &str) -> String {
+    let mut line = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '\n' | '\r' | '\t' => line.push(' '),
+            '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => line.extend(character.escape_unicode()),
+            _ if character.is_control() => line.extend(character.escape_unicode()),
+            _ => line.push(character),
+        }
+    }
+    line
 }
 
 /// The reason why serializing a row cannot fail.
@@ -197,5 +211,10 @@ mod tests {
         let bare = Output { format: Format::Table, headers: false };
         assert_eq!(bare.render(Shape::Many, &COLUMNS, &rows()[..1]), "42.0  SUCCEEDED\n");
         assert_eq!(shown(Format::Table, Shape::Many, &[]), "JOB  STATE\n");
+    }
+
+    #[test]
+    fn control_characters_do_not_reach_the_terminal() {
+        assert_eq!(printable("é\u{1b}[2J\u{9b}\u{202e}\tx"), r"é\u{1b}[2J\u{9b}\u{202e} x");
     }
 }
