@@ -6,6 +6,7 @@ mod backups;
 mod bulk;
 mod documented_commands;
 mod imports;
+mod job_metadata;
 mod secrets;
 
 use std::io::{BufRead, BufReader, Read};

@@ -14,9 +14,9 @@ use crate::net::tls::{Connector, Dialer, Mode};
 use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 use crate::protocol::pb::job_client_service_client::JobClientServiceClient;
 use crate::protocol::pb::job_service_client::JobServiceClient;
-use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
 use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
 use crate::protocol::pb::node_service_client::NodeServiceClient;
+use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
 use crate::protocol::pb::selection_service_client::SelectionServiceClient;
 use crate::protocol::{Reason, RpcError, pb};
 

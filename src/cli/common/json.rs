@@ -172,6 +172,7 @@ mod tests {
               "create_time": "2031-04-05T06:07:08.009Z",
               "job_id": "42.0",
               "job_type": "cron",
+              "payload_bytes": 0,
               "revision": 1,
               "run": {
                 "attempts": [
@@ -197,6 +198,7 @@ mod tests {
                 "state": "DEAD",
                 "stop_requested": false
               },
+              "secret_param_names": [],
               "spec": {
                 "cron": {
                   "dst": "",
@@ -213,6 +215,7 @@ mod tests {
                 "priority": 100,
                 "rely_on_previous_cycle": true,
                 "retries_max": 0,
+                "tags": [],
                 "task_id": "t1"
               },
               "state": "DEAD"

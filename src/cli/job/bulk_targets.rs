@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::common::connect::{jobs, selections};
 use super::super::common::failure::Failure;
 use super::super::common::output::print_stderr;
+use super::super::common::pagination::page_size;
 use crate::client::JobClient;
 use crate::protocol::pb;
 
@@ -26,7 +27,10 @@ impl Targets {
         action: pb::JobAct,
         filter: pb::ListJobsRequest,
     ) -> Result<Targets, Failure> {
-        let selected = select(client, filter.clone()).await?;
+        let mut selected = select(client, filter.clone()).await?;
+        if filter.filters_by_metadata() {
+            selected.ids = with_matching_metadata(client, selected.ids, &filter).await?;
+        }
         if selected.more {
             print_stderr(format_args!(
                 "only the first {} matches were selected; run the command again for the rest",
@@ -80,6 +84,36 @@ fn one_per_job(ids: Vec<String>) -> Vec<String> {
 
 fn job_of(id: &str) -> &str {
     id.split_once('/').map_or(id, |(job, _)| job)
+}
+
+/// Keeps the ids whose jobs pass the filters by search text, owner and tags. An older JobTracker ignores these filters
+/// when it selects, but [`JobClient::list_jobs`] applies them whatever the JobTracker's version is.
+async fn with_matching_metadata(
+    client: &JobClient,
+    ids: Vec<String>,
+    filter: &pb::ListJobsRequest,
+) -> Result<Vec<String>, Failure> {
+    let (mut matching, job_ids) = (BTreeSet::new(), jobs_of(ids.clone()));
+    for job_ids in job_ids.chunks(FILTER_IDS_MAX) {
+        let mut request = pb::ListJobsRequest {
+            job_ids: job_ids.to_vec(),
+            node_group: filter.node_group.clone(),
+            search: filter.search.clone(),
+            owner: filter.owner.clone(),
+            tags: filter.tags.clone(),
+            page_size: page_size(0, 0),
+            ..Default::default()
+        };
+        loop {
+            let page = client.list_jobs(request.clone()).await?;
+            matching.extend(page.jobs.into_iter().map(|job| job.job_id));
+            if page.next_page_token.is_empty() {
+                break;
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+    Ok(ids.into_iter().filter(|id| matching.contains(job_of(id))).collect())
 }
 
 /// Returns the jobs that have more to run than the selected runs. For a queue of finished runs these are all

@@ -1,6 +1,6 @@
-//! The flags of `raftsman job suspend`, `resume`, `trigger` and `delete`.
+//! The flags of `raftsman job suspend`, `resume`, `trigger`, `rollback` and `delete`.
 
-/// The flags that these four commands share.
+/// The flags that these commands share.
 #[derive(Debug, clap::Args)]
 pub(super) struct CommonFlags {
     /// Only act if the job is at this revision; see `raftsman job get`

@@ -6,12 +6,17 @@ mod bulk_targets;
 mod cancel;
 mod common_flags;
 mod delete;
+mod details;
 mod dismiss;
+mod history;
 mod logs;
+mod metadata_flags;
 mod outcome;
 mod resume;
 mod retry;
+mod rollback;
 mod run_counts;
+mod schedules;
 mod show;
 mod submit;
 mod suspend;
@@ -27,6 +32,7 @@ use super::GlobalOptions;
 use super::common::failure::CommandResult;
 use super::common::json::{self, JsonObject};
 use super::common::output::{Column, Row, column, wide};
+use super::job_files;
 use crate::protocol::{display_message, pb};
 
 /// The node group used when a command specifies none. `raftsman dev` runs a TaskTracker for it.
@@ -43,10 +49,14 @@ pub(super) struct JobCommand {
 enum Subcommands {
     Submit(Box<submit::Submit>),
     Get(show::Get),
-    List(show::List),
+    List(Box<show::List>),
+    Schedules(schedules::Schedules),
     Runs(show::Runs),
     Wait(wait::Wait),
     Update(Box<update::Update>),
+    History(history::History),
+    Rollback(rollback::Rollback),
+    Export(job_files::ExportArgs),
     Cancel(cancel::Cancel),
     Terminate(terminate::Terminate),
     Retry(retry::Retry),
@@ -65,9 +75,13 @@ impl JobCommand {
             Subcommands::Submit(submit) => submit.run(global).await,
             Subcommands::Get(get) => get.run(global).await,
             Subcommands::List(list) => list.run(global).await,
+            Subcommands::Schedules(schedules) => schedules.run(global).await,
             Subcommands::Runs(runs) => runs.run(global).await,
             Subcommands::Wait(wait) => wait.run(global).await,
             Subcommands::Update(update) => update.run(global).await,
+            Subcommands::History(history) => history.run(global).await,
+            Subcommands::Rollback(rollback) => rollback.run(global).await,
+            Subcommands::Export(export) => job_files::export(export, global).await,
             Subcommands::Cancel(cancel) => cancel.run(global).await,
             Subcommands::Terminate(terminate) => terminate.run(global).await,
             Subcommands::Retry(retry) => retry.run(global).await,
@@ -82,7 +96,7 @@ impl JobCommand {
     }
 }
 
-const JOB_COLUMNS: [Column; 12] = [
+const JOB_COLUMNS: [Column; 14] = [
     column("JOB"),
     column("TASK_ID"),
     column("NODE_GROUP"),
@@ -95,6 +109,8 @@ const JOB_COLUMNS: [Column; 12] = [
     wide("PRIORITY"),
     wide("RUNS"),
     wide("WAIT_REASON"),
+    wide("OWNER"),
+    wide("TAGS"),
 ];
 
 fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
@@ -110,13 +126,19 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             spec.node_group,
             spec.kind,
             json::job_type(job.job_type()),
-            if job.cancel_requested { format!("{state} (cancel requested)") } else { state.into() },
+            match () {
+                () if job.cancel_requested => format!("{state} (cancel requested)"),
+                () if details::is_failing(job) => format!("{state} (failing)"),
+                () => state.into(),
+            },
             json::time(job.next_time),
             json::time(job.end_time),
             json::time(job.create_time),
             spec.priority.unwrap_or(crate::domain::PRIORITY_DEFAULT).to_string(),
             ended.to_string(),
             display_message(&job.why_waiting),
+            spec.owner,
+            spec.tags.join(","),
         ],
         json: json::to_json(job),
     }

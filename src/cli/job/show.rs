@@ -5,16 +5,20 @@ use clap::ValueEnum;
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Column, Format, Row, Shape, column, wide, write_raw};
+use super::super::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
 use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::super::group::warn_if_unknown;
+use super::metadata_flags::MetadataFilter;
 use super::target::{Target, job_id};
-use super::{JOB_COLUMNS, RUN_COLUMNS, job_row, run_counts, run_row};
+use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row};
 use crate::client::JobRef;
 use crate::protocol::pb;
 
-/// Show a job; -o json includes its active or last run
+/// Show a job with its schedule, next run and last error
+///
+/// -o json includes the whole specification and the active or last run. --no-headers prints only
+/// the job's row.
 ///
 /// Examples:
 ///   raftsman job get 42.0 -o json
@@ -90,6 +94,8 @@ pub(super) struct Filter {
     /// Only jobs whose task id starts with this prefix
     #[arg(long, value_name = "TEXT")]
     task_id_prefix: Option<String>,
+    #[command(flatten)]
+    metadata: MetadataFilter,
     /// Only jobs with at least this priority number; lower numbers run first
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     priority_min: Option<i32>,
@@ -250,7 +256,23 @@ impl Get {
             Some(RawField::Result) => return Ok(write_raw(&job.run.unwrap_or_default().result)?),
             None => {}
         }
-        Ok(global.output().print(Shape::One, &JOB_COLUMNS, &[job_row(&job)])?)
+        let output = global.output();
+        output.print(Shape::One, &JOB_COLUMNS, &[job_row(&job)])?;
+        let row = |(label, value): (&str, String)| Row {
+            id: String::new(),
+            cells: vec![label.into(), value],
+            json: (),
+        };
+        let lines: Vec<Row<()>> = details::lines(&job).into_iter().map(row).collect();
+        if matches!(output.format, Format::Table | Format::Wide) && output.headers && !lines.is_empty() {
+            write_raw(b"\n")?;
+            Output { headers: false, ..output }.print(
+                Shape::Many,
+                &[column("LABEL"), column("VALUE")],
+                &lines,
+            )?;
+        }
+        Ok(())
     }
 }
 
@@ -262,6 +284,8 @@ impl List {
         // Only these formats show run counts, which can cost one request to the leader per job.
         let needs_counts =
             matches!(global.output, Format::Json | Format::Jsonl | Format::Wide) && !self.stale;
+        let needs_summaries =
+            matches!(global.output, Format::Table | Format::Wide) && !self.stale && !rows_are_runs;
         // The lookup of node groups needs a leader, which --stale must not wait for.
         let group = self.filter.node_group.clone().filter(|_| !self.stale);
         let mut request = self.request(limit)?;
@@ -271,6 +295,9 @@ impl List {
             let now = page.read.and_then(|read| read.time);
             if needs_counts {
                 run_counts::fill_in(&client, &mut page.jobs, rows_are_runs).await?;
+            }
+            if needs_summaries {
+                details::fill_in_summaries(&client, &mut page.jobs, &request.node_group).await;
             }
             rows.extend(
                 page.jobs.iter().map(|job| if rows_are_runs { entry_row(job, now) } else { job_row(job) }),
@@ -333,6 +360,9 @@ impl Filter {
             kind: self.kind.unwrap_or_default(),
             task_id: self.task_id.unwrap_or_default(),
             task_id_prefix: self.task_id_prefix.unwrap_or_default(),
+            search: self.metadata.search.unwrap_or_default(),
+            owner: self.metadata.owner.unwrap_or_default(),
+            tags: self.metadata.tags,
             priority_min: self.priority_min,
             priority_max: self.priority_max,
             tasktracker: self.tasktracker.unwrap_or_default(),

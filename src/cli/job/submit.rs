@@ -15,6 +15,7 @@ use super::super::common::output::{Row, Shape, column, print_stderr};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, ZONE_DEFAULT, explain};
 use super::NODE_GROUP_DEFAULT;
+use super::metadata_flags::MetadataFlags;
 use super::wait::Waiter;
 use crate::client::SubmitOutcome;
 use crate::domain::{DstRule, Millis, limits};
@@ -129,6 +130,9 @@ pub(super) struct Submit {
     #[arg(long, value_name = "HEADER", env = "TRACEPARENT", hide_env_values = true)]
     traceparent: Option<String>,
 
+    #[command(flatten)]
+    metadata: MetadataFlags,
+
     /// Idempotency key: for 24 hours, a request with the same key returns the original response
     #[arg(long, value_name = "NAME")]
     request_id: Option<String>,
@@ -189,6 +193,26 @@ pub(super) fn secret_param(text: &str) -> Result<(String, String), String> {
     Ok((name.into(), value.strip_suffix('\r').unwrap_or(value).into()))
 }
 
+/// Returns the payload of `--payload` or `--payload-file`, or `None` if neither was given.
+pub(super) fn read_payload(text: Option<String>, file: Option<PathBuf>) -> Result<Option<Bytes>, Failure> {
+    let Some(path) = file else { return Ok(text.map(Bytes::from)) };
+    // Reading one byte past the limit detects an oversized payload without reading all of it.
+    let at_most = u64::try_from(limits::PAYLOAD_BYTES_MAX + 1).expect("1 MiB fits in a u64");
+    let mut bytes = Vec::new();
+    let read = match path.as_os_str() == "-" {
+        true => std::io::stdin().lock().take(at_most).read_to_end(&mut bytes),
+        false => std::fs::File::open(&path).and_then(|file| file.take(at_most).read_to_end(&mut bytes)),
+    };
+    read.map_err(|error| Failure::usage("--payload-file", format!("{}: {error}", path.display())))?;
+    if bytes.len() > limits::PAYLOAD_BYTES_MAX {
+        return Err(Failure::usage(
+            "--payload-file",
+            format!("is larger than {} bytes", limits::PAYLOAD_BYTES_MAX),
+        ));
+    }
+    Ok(Some(bytes.into()))
+}
+
 pub(super) fn name_and_value(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     Ok((name.into(), value.into()))
@@ -229,6 +253,7 @@ impl Submit {
         let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
 
         let client = global.connect.client().await?;
+        client.require_metadata_support(std::slice::from_ref(&job)).await?;
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
         let response = client.call(request, async |via, request| jobs(via).submit(request).await).await?;
@@ -256,31 +281,13 @@ impl Submit {
     }
 
     fn take_payload(&mut self) -> Result<Bytes, Failure> {
-        if let Some(text) = self.payload.take() {
-            return Ok(text.into());
-        }
-        let Some(path) = self.payload_file.take() else { return Ok(Bytes::new()) };
-        // Reading one byte past the limit detects an oversized payload without reading all of it.
-        let at_most = u64::try_from(limits::PAYLOAD_BYTES_MAX + 1).expect("1 MiB fits in a u64");
-        let mut bytes = Vec::new();
-        let read = match path.as_os_str() == "-" {
-            true => std::io::stdin().lock().take(at_most).read_to_end(&mut bytes),
-            false => std::fs::File::open(&path).and_then(|file| file.take(at_most).read_to_end(&mut bytes)),
-        };
-        read.map_err(|error| Failure::usage("--payload-file", format!("{}: {error}", path.display())))?;
-        if bytes.len() > limits::PAYLOAD_BYTES_MAX {
-            return Err(Failure::usage(
-                "--payload-file",
-                format!("is larger than {} bytes", limits::PAYLOAD_BYTES_MAX),
-            ));
-        }
-        Ok(bytes.into())
+        Ok(read_payload(self.payload.take(), self.payload_file.take())?.unwrap_or_default())
     }
 
     fn into_job(self, payload: Bytes) -> Result<pb::Job, Failure> {
         let is_json = !payload.is_empty() && serde_json::from_slice::<serde_json::Value>(&payload).is_ok();
         let guessed = if is_json { "application/json" } else { "" };
-        Ok(pb::Job {
+        let job = pb::Job {
             task_id: self.task_id.clone().unwrap_or_else(random_request_id),
             node_group: self.node_group.clone(),
             kind: self.kind.clone(),
@@ -302,7 +309,9 @@ impl Submit {
             trace: self
                 .traceparent
                 .map(|traceparent| pb::TraceContext { traceparent, tracestate: String::new() }),
-        })
+            ..pb::Job::default()
+        };
+        Ok(self.metadata.applied_to(job))
     }
 
     fn schedule(&self) -> Result<Option<pb::job::Schedule>, Failure> {

@@ -1,11 +1,14 @@
 //! `raftsman job trigger`. It prints the exact outcome and maps it to an exit code.
 
+use std::path::PathBuf;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{enum_name, to_json};
 use super::common_flags::CommonFlags;
 use super::outcome::{OutcomeRow, job_not_found};
+use super::submit::{name_and_value, read_payload};
 use super::target::{Target, target};
 use crate::client::JobRef;
 use crate::protocol::pb;
@@ -16,8 +19,11 @@ use crate::protocol::pb;
 /// one-time job runs immediately. Exits 6 if the job's only run is already ready or executing,
 /// or 3 if the job does not exist.
 ///
-/// Example:
+/// --payload and --param change the input of this run only, up to 64 KiB in total.
+///
+/// Examples:
 ///   raftsman job trigger --task-id nightly -g reports
+///   raftsman job trigger --task-id nightly -g reports --param day=2031-04-05
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Trigger {
@@ -25,15 +31,41 @@ pub(super) struct Trigger {
     target: Target,
     #[command(flatten)]
     flags: CommonFlags,
+    /// Payload of this run, as text
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true, conflicts_with = "payload_file")]
+    payload: Option<String>,
+    /// Read the payload of this run from a file, or from stdin with `-`
+    #[arg(long, value_name = "FILE")]
+    payload_file: Option<PathBuf>,
+    /// Media type of this run's payload. Default: the job's media type
+    #[arg(long, value_name = "TYPE")]
+    content_type: Option<String>,
+    /// Parameter of this run, added to the job's own or replacing one of the same name; repeatable
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = name_and_value)]
+    params: Vec<(String, String)>,
 }
 
 impl Trigger {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let overrides = pb::RunOverrides {
+            payload: read_payload(self.payload, self.payload_file)?,
+            content_type: self.content_type.unwrap_or_default(),
+            params: self.params.into_iter().collect(),
+        };
+        let overrides = (overrides != pb::RunOverrides::default()).then_some(overrides);
         let client = global.connect.client().await?;
+        if overrides.is_some() {
+            client.require_overrides_support().await?;
+        }
         let CommonFlags { expected_revision, reason } = self.flags;
         let target = target!(trigger_request, self.target);
-        let request =
-            pb::TriggerRequest { target, expected_revision, reason, idempotency: new_idempotency() };
+        let request = pb::TriggerRequest {
+            target,
+            expected_revision,
+            reason,
+            idempotency: new_idempotency(),
+            overrides,
+        };
         let response = client.call(request, async |via, request| jobs(via).trigger(request).await).await?;
         let outcome = response.outcome();
         if outcome != pb::TriggerOutcome::NotFound {

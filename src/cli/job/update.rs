@@ -8,6 +8,7 @@ use super::super::common::json::{enum_name, job_state, to_json};
 use super::super::common::output::{Row, Shape, column};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, explain};
+use super::metadata_flags::MetadataFlags;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
 use super::target::Target;
 use crate::client::JobRef;
@@ -125,21 +126,27 @@ pub(super) struct Update {
     /// Stop delivering run results to JobClients
     #[arg(long, conflicts_with = "feedback")]
     no_feedback: bool,
+
+    #[command(flatten)]
+    metadata: MetadataFlags,
+    /// Remove all tags
+    #[arg(long, conflicts_with = "tags")]
+    clear_tags: bool,
 }
 
 /// A duration, or `none` to remove one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OptionalDuration {
+pub(super) enum OptionalDuration {
     None,
     Set(Millis),
 }
 
-fn duration_or_none(text: &str) -> Result<OptionalDuration, String> {
+pub(super) fn duration_or_none(text: &str) -> Result<OptionalDuration, String> {
     if text == "none" { Ok(OptionalDuration::None) } else { text.parse().map(OptionalDuration::Set) }
 }
 
 impl OptionalDuration {
-    fn to_wire(self) -> Option<prost_types::Duration> {
+    pub(super) fn to_wire(self) -> Option<prost_types::Duration> {
         match self {
             OptionalDuration::None => None,
             OptionalDuration::Set(value) => Some(duration(value)),
@@ -148,7 +155,7 @@ impl OptionalDuration {
 }
 
 /// The fields that change, with their values.
-#[derive(Debug, Default, PartialEq)]
+#[derive(Debug, PartialEq)]
 struct Changes {
     job: pb::Job,
     paths: Vec<String>,
@@ -209,15 +216,7 @@ impl Update {
             idempotency: new_idempotency(),
         };
         let response = client.call(request, async |via, request| jobs(via).update(request).await).await?;
-        let outcome = enum_name(response.outcome().as_str_name(), "UPDATE_OUTCOME_");
-        if !response.job_id.is_empty() {
-            let cells = vec![response.job_id.clone(), outcome.into(), response.revision.to_string()];
-            let json = to_json(&response).with("finished_as", job_state(response.finished_as()));
-            let columns = [column("JOB"), column("OUTCOME"), column("REVISION")];
-            let row = Row { id: response.job_id.clone(), cells, json };
-            global.output().print(Shape::One, &columns, &[row])?;
-        }
-        update_result(&response)?;
+        report(global, &response)?;
         // The job keeps its zone unless --tz is given, so the stored schedule is read back. The update stands if that fails.
         if changes_cron
             && let Ok(job) = client.get(response.job_id.as_str()).await
@@ -236,7 +235,9 @@ impl Update {
         if cron_zone.is_some() && (self.every.is_some() || self.count.is_some()) {
             return Err(Failure::usage("--tz", "needs --first on a repeat job: an interval has no zone"));
         }
-        let mut changes = Changes::default();
+        let mut changes =
+            Changes { job: self.metadata.applied_to(pb::Job::default()), paths: self.metadata.paths() };
+        changes.set("tags", self.clear_tags.then(Vec::new), |job, tags| job.tags = tags);
         changes.set("node_group", self.move_to, |job, group| job.node_group = group);
         changes.set("kind", self.kind, |job, kind| job.kind = kind);
         changes.set("payload", self.payload, |job, payload| job.payload = Bytes::from(payload));
@@ -299,6 +300,19 @@ impl From<Backoff> for pb::retry_policy::Backoff {
             }
         }
     }
+}
+
+/// Prints the outcome of an update and maps it to an exit code.
+pub(super) fn report(global: &GlobalOptions, response: &pb::UpdateResponse) -> CommandResult {
+    let outcome = enum_name(response.outcome().as_str_name(), "UPDATE_OUTCOME_");
+    if !response.job_id.is_empty() {
+        let cells = vec![response.job_id.clone(), outcome.into(), response.revision.to_string()];
+        let json = to_json(response).with("finished_as", job_state(response.finished_as()));
+        let columns = [column("JOB"), column("OUTCOME"), column("REVISION")];
+        let row = Row { id: response.job_id.clone(), cells, json };
+        global.output().print(Shape::One, &columns, &[row])?;
+    }
+    update_result(response)
 }
 
 fn update_result(response: &pb::UpdateResponse) -> CommandResult {

@@ -1,0 +1,160 @@
+//! Describes a job for people: whether it is failing, and the lines that `raftsman job get` prints below its table.
+
+use super::super::common::connect::schedules;
+use super::super::common::json;
+use super::super::common::pagination::page_size;
+use crate::client::JobClient;
+use crate::protocol::{display_message, pb};
+
+/// Returns whether an active periodic job has failed since its last success. Without a summary, which lists and older
+/// JobTrackers omit, the last run decides.
+pub(super) fn is_failing(job: &pb::StoredJob) -> bool {
+    is_active_periodic(job)
+        && match &job.summary {
+            Some(summary) => summary.failures_in_a_row > 0,
+            None => matches!(run_state(job), Some(pb::RunState::Failed | pb::RunState::Dead)),
+        }
+}
+
+fn is_active_periodic(job: &pb::StoredJob) -> bool {
+    use pb::JobState::{Executing, Ready, Suspended, Waiting};
+    matches!(job.job_type(), pb::JobType::Cron | pb::JobType::Repeat)
+        && matches!(job.state(), Waiting | Ready | Executing | Suspended)
+}
+
+fn run_state(job: &pb::StoredJob) -> Option<pb::RunState> {
+    job.run.as_ref().map(pb::Run::state)
+}
+
+/// Adds summaries to listed jobs whose newest run hides the last result, because it is active or was skipped. One page
+/// of schedules is read, in which failing jobs come first.
+pub(super) async fn fill_in_summaries(client: &JobClient, jobs: &mut [pb::StoredJob], node_group: &str) {
+    use pb::RunState::{Dead, Failed, Succeeded};
+    let is_unclear = |job: &pb::StoredJob| {
+        is_active_periodic(job) && !matches!(run_state(job), None | Some(Succeeded | Failed | Dead))
+    };
+    if !jobs.iter().any(is_unclear) {
+        return;
+    }
+    let request = pb::ListSchedulesRequest {
+        node_group: node_group.into(),
+        page_size: page_size(0, 0),
+        ..Default::default()
+    };
+    let page = client.read(request, async |via, request| schedules(via).list_schedules(request).await).await;
+    // An older JobTracker has no summaries, and the list is still useful without them.
+    let Ok(page) = page else { return };
+    for schedule in page.schedules.into_iter().filter_map(|status| status.job) {
+        if let Some(job) = jobs.iter_mut().find(|job| job.job_id == schedule.job_id) {
+            job.summary = schedule.summary;
+        }
+    }
+}
+
+/// Returns the labels and values that the job's table row lacks. Empty values are omitted.
+pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
+    let spec = job.spec.clone().unwrap_or_default();
+    let summary = job.summary.clone().unwrap_or_default();
+    let failure = summary.last_failure.map(|run| {
+        let in_a_row = match summary.failures_in_a_row {
+            0 | 1 => String::new(),
+            count => format!(" ({count} in a row)"),
+        };
+        format!("run {} at {}{in_a_row}", run.run_id, json::time(run.end_time))
+    });
+    let error = if summary.last_error.is_empty() { run_error(job) } else { summary.last_error.as_str() };
+    let lines = [
+        ("Description:", spec.description.clone()),
+        ("Owner:", spec.owner.clone()),
+        ("Tags:", spec.tags.join(", ")),
+        ("Job set:", job.job_set.clone()),
+        ("Schedule:", schedule_text(&spec)),
+        ("Next run:", json::time(job.next_time)),
+        ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
+        ("Last success:", json::time(summary.last_success_time)),
+        ("Last failure:", failure.unwrap_or_default()),
+        ("Last error:", display_message(error)),
+    ];
+    lines.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+}
+
+/// Returns the error of the job's newest run or, if it has none, of that run's last failed attempt.
+fn run_error(job: &pb::StoredJob) -> &str {
+    let Some(run) = &job.run else { return "" };
+    let of_attempts = run.attempts.iter().rev().map(|attempt| &attempt.error);
+    std::iter::once(&run.error).chain(of_attempts).find(|error| !error.is_empty()).map_or("", String::as_str)
+}
+
+/// Describes a job's schedule. A real-time job has none.
+pub(super) fn schedule_text(spec: &pb::Job) -> String {
+    use pb::job::Schedule::{Cron, RealTime, Repeat, TriggerDelay, TriggerTime};
+    match &spec.schedule {
+        Some(Cron(cron)) => format!("{} ({})", cron.expression, cron.time_zone),
+        Some(Repeat(repeat)) => {
+            let interval = json::millis(repeat.interval.unwrap_or_default());
+            match repeat.count {
+                Some(count) if count > 0 => format!("every {interval}, {count} in total"),
+                _ => format!("every {interval}"),
+            }
+        }
+        Some(TriggerTime(at)) => format!("once at {}", json::time(Some(*at))),
+        Some(RealTime(_) | TriggerDelay(_)) | None => String::new(),
+    }
+}
+
+fn notify_text(notify: pb::NotifyPolicy) -> String {
+    let failure = match notify.failures_in_a_row {
+        None | Some(1) => "on failure".to_owned(),
+        Some(count) => format!("after {count} failures in a row"),
+    };
+    let conditions = [
+        notify.on_failure.unwrap_or(true).then_some(failure),
+        notify.running_longer_than.map(|limit| format!("after running for {}", json::millis(limit))),
+        notify.no_success_for.map(|limit| format!("after {} without a success", json::millis(limit))),
+    ];
+    let mut conditions: Vec<String> = conditions.into_iter().flatten().collect();
+    if conditions.is_empty() {
+        return "never".into();
+    }
+    if notify.on_recovery.unwrap_or(true) {
+        conditions.push("on recovery".into());
+    }
+    conditions.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cron_job(newest_run: pb::RunState, failures_in_a_row: Option<u32>) -> pb::StoredJob {
+        pb::StoredJob {
+            job_type: pb::JobType::Cron.into(),
+            state: pb::JobState::Waiting.into(),
+            run: Some(pb::Run { state: newest_run.into(), ..Default::default() }),
+            summary: failures_in_a_row
+                .map(|failures_in_a_row| pb::RunSummary { failures_in_a_row, ..Default::default() }),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn job_is_failing_until_a_run_succeeds() {
+        assert!(is_failing(&cron_job(pb::RunState::Dead, None)));
+        assert!(is_failing(&cron_job(pb::RunState::Skipped, Some(2))));
+        assert!(!is_failing(&cron_job(pb::RunState::Succeeded, None)));
+        assert!(!is_failing(&cron_job(pb::RunState::Executing, Some(0))));
+        let cancelled = pb::JobState::Cancelled.into();
+        assert!(!is_failing(&pb::StoredJob { state: cancelled, ..cron_job(pb::RunState::Dead, Some(1)) }));
+    }
+
+    #[test]
+    fn job_that_waits_for_a_retry_shows_the_error_of_its_last_attempt() {
+        let attempts =
+            ["first", "second"].map(|error| pb::Attempt { error: error.into(), ..Default::default() });
+        let run = Some(pb::Run { attempts: attempts.into(), ..Default::default() });
+        assert_eq!(
+            lines(&pb::StoredJob { run, ..Default::default() }),
+            [("Last error:", "second".to_owned())]
+        );
+    }
+}

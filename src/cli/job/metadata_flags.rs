@@ -1,0 +1,85 @@
+//! The flags that set a job's description, owner, tags and notification policy, and those that filter by them.
+
+use clap::builder::NonEmptyStringValueParser;
+
+use super::update::{OptionalDuration, duration_or_none};
+use crate::protocol::pb;
+
+/// The flags that `job submit` and `job update` share.
+#[derive(Debug, clap::Args)]
+pub(super) struct MetadataFlags {
+    /// What the job is for
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// Person or team that is responsible for the job; notifications can be routed by owner
+    #[arg(long, value_name = "NAME")]
+    owner: Option<String>,
+    /// Label for searching and for routing notifications; repeatable. Replaces all existing tags
+    #[arg(long = "tag", value_name = "TAG")]
+    tags: Vec<String>,
+    /// Whether a run that ends as failed or dead notifies; true for a new job
+    #[arg(long, value_name = "BOOL")]
+    notify_on_failure: Option<bool>,
+    /// Periodic jobs: notify only after this many runs have failed in a row; 1 for a new job
+    #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
+    notify_failures_in_a_row: Option<i32>,
+    /// Whether the end of the job's alarms notifies; true for a new job
+    #[arg(long, value_name = "BOOL")]
+    notify_on_recovery: Option<bool>,
+    /// Notify when an execution runs longer than this, without stopping it; `none` turns this off
+    #[arg(long, value_name = "DURATION|none", value_parser = duration_or_none)]
+    notify_running_longer_than: Option<OptionalDuration>,
+    /// Periodic jobs: notify when no run has succeeded for this long; `none` turns this off
+    #[arg(long, value_name = "DURATION|none", value_parser = duration_or_none)]
+    notify_no_success_for: Option<OptionalDuration>,
+}
+
+impl MetadataFlags {
+    /// Returns `job` with the description, owner, tags and notification policy of these flags.
+    pub(super) fn applied_to(&self, job: pb::Job) -> pb::Job {
+        let notify = pb::NotifyPolicy {
+            on_failure: self.notify_on_failure,
+            failures_in_a_row: self.notify_failures_in_a_row,
+            on_recovery: self.notify_on_recovery,
+            running_longer_than: self.notify_running_longer_than.and_then(OptionalDuration::to_wire),
+            no_success_for: self.notify_no_success_for.and_then(OptionalDuration::to_wire),
+        };
+        pb::Job {
+            description: self.description.clone().unwrap_or_default(),
+            owner: self.owner.clone().unwrap_or_default(),
+            tags: self.tags.clone(),
+            notify: (notify != pb::NotifyPolicy::default()).then_some(notify),
+            ..job
+        }
+    }
+
+    /// Returns the update mask paths of the flags that were given.
+    pub(super) fn paths(&self) -> Vec<String> {
+        let paths = [
+            ("description", self.description.is_some()),
+            ("owner", self.owner.is_some()),
+            ("tags", !self.tags.is_empty()),
+            ("notify.on_failure", self.notify_on_failure.is_some()),
+            ("notify.failures_in_a_row", self.notify_failures_in_a_row.is_some()),
+            ("notify.on_recovery", self.notify_on_recovery.is_some()),
+            ("notify.running_longer_than", self.notify_running_longer_than.is_some()),
+            ("notify.no_success_for", self.notify_no_success_for.is_some()),
+        ];
+        paths.into_iter().filter(|(_, is_given)| *is_given).map(|(path, _)| path.to_owned()).collect()
+    }
+}
+
+// An empty value is rejected, because an unset shell variable would otherwise select every job.
+/// The filters that `job list`, `job bulk` and `job schedules` share.
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct MetadataFilter {
+    /// Only jobs whose task id, description, owner or tags contain this text, ignoring case
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    pub(super) search: Option<String>,
+    /// Only jobs with this owner
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    pub(super) owner: Option<String>,
+    /// Only jobs with this tag; repeat it to require several tags
+    #[arg(long = "tag", value_name = "TAG", value_parser = NonEmptyStringValueParser::new())]
+    pub(super) tags: Vec<String>,
+}
