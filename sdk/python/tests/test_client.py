@@ -255,3 +255,39 @@ def test_a_submit_reports_an_unchanged_job() -> None:
         assert client.cron("k", "@daily").unchanged
         assert [getattr(job, "unchanged", None) for job in client.submit_many([Job("k"), Job("k")])] == [False, True]
         assert asyncio.run(AsyncJobClient(server.address).cron("k", "@daily")).unchanged
+
+
+def test_metadata_is_sent_on_submit_and_update() -> None:
+    with jobtracker(lambda _: ACCEPTED) as tracker:
+        job = JobClient(tracker.address).submit(
+            "k", description="Invoices", owner="billing", tags=["eu"], notify_failures_in_a_row=3, notify_no_success_for=2
+        )
+        submitted = tracker.next().body
+        job.update(owner="", tags=[], notify_on_recovery=False, notify_running_longer_than=None)
+        updated = tracker.next().body["job"]
+    assert (submitted["description"], submitted["owner"], submitted["tags"]) == ("Invoices", "billing", ["eu"])
+    assert submitted["notify"] == {"failures_in_a_row": 3, "no_success_for": "2000ms"}
+    assert updated == {"owner": "", "tags": [], "notify": {"on_recovery": False, "running_longer_than": None}}
+
+
+def test_jobs_are_filtered_by_search_text_owner_and_tags() -> None:
+    with jobtracker(lambda _: {"jobs": []}) as tracker:
+        assert not list(JobClient(tracker.address).jobs(search="a b", owner="billing", tags=["eu", "money"]))
+        assert tracker.next().path.endswith("&search=a+b&owner=billing&tags=eu&tags=money")
+
+
+@pytest.mark.parametrize("status", [{"feature_level": 8}, (403, error_body("PERMISSION_DENIED"))])
+def test_trigger_sends_overrides(status: Any) -> None:
+    with jobtracker(lambda call: status if call.path == "/v1/cluster" else {"outcome": "TRIGGERED"}) as tracker:
+        assert JobClient(tracker.address).job("42.0").trigger(payload={"id": 7}, params={"day": "monday"}) == "TRIGGERED"
+        overrides = tracker.next("/v1/jobs/42.0/trigger").body["overrides"]
+    assert overrides == {"content_type": "application/json", "payload": '{"id":7}', "params": {"day": "monday"}}
+
+
+def test_overrides_are_not_sent_to_a_cluster_that_could_ignore_them() -> None:
+    with jobtracker(lambda _: {"feature_level": 7, "outcome": "TRIGGERED"}) as tracker:
+        job = JobClient(tracker.address).job("42.0")
+        with pytest.raises(Conflict, match="finish-upgrade"):
+            job.trigger(params={"day": "monday"})
+        assert job.trigger("as usual") == "TRIGGERED"
+        assert tracker.next("/v1/jobs/42.0/trigger").body == {"reason": "as usual"}

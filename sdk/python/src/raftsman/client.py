@@ -13,7 +13,7 @@ from . import _aliases, _redirect, _serialization
 from ._access import Access
 from ._time_format import parse_timestamp
 from ._transport import ATTEMPT_TIMEOUT, Cancellation, Transport, path, query
-from .errors import JobFailed, NotApplied, NotFinished, Rejected, UnreadableValue, batch_rejection
+from .errors import Conflict, JobFailed, NotAllowed, NotApplied, NotFinished, Rejected, UnreadableValue, batch_rejection
 from .feedback import Feedback, Listener
 from .options import Job, JobOptions, Kind, encode_options, resolve_kind, write_payload
 
@@ -25,6 +25,8 @@ T = TypeVar("T")
 #: The length of one long poll for a result, in seconds. The client then polls again, in case the JobTracker has failed.
 _WAIT_POLL_TIMEOUT = 5.0
 _UNCHANGED: Any = object()
+#: The feature level that introduced run overrides.
+_OVERRIDES_LEVEL = 8
 
 
 class JobClient:
@@ -127,7 +129,7 @@ class JobClient:
     def jobs(self, **filters: Any) -> Iterator[JobInfo]:
         """Iterates over jobs, fetching pages as needed: `client.jobs(node_group="trade", states=["READY", "DEAD"])`.
 
-        The filters are those of `GET /v1/jobs`, such as `kind`, `task_id_prefix`, `queue` and `newest_first`.
+        The filters are those of `GET /v1/jobs`, such as `kind`, `search`, `owner`, `tags`, `queue` and `newest_first`.
         """
         token: str | None = None
         while True:
@@ -164,6 +166,17 @@ class JobClient:
         if test_cluster is None or self._has_address or test_cluster is self._created_under:
             return self._own_transport
         return test_cluster
+
+    def _require_overrides_support(self) -> None:
+        """During an upgrade, a JobTracker may forward a trigger to an older leader, which would ignore its overrides."""
+        try:
+            level = self._read("cluster").get("feature_level", 0)
+        except NotAllowed:
+            # A scoped token may not read the level. An older JobTracker still rejects the unknown field.
+            return
+        if level < _OVERRIDES_LEVEL:
+            fix = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`"
+            raise Conflict(f"the cluster's feature level is too low for run overrides; {fix}", reason="NODE_BEHIND")
 
     def _handle_for(self, result: dict[str, Any]) -> JobHandle:
         return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False))
@@ -347,9 +360,30 @@ class JobHandle:
         """Resumes a suspended job."""
         return self._perform("resume", reason)
 
-    def trigger(self, reason: str = "") -> str:
-        """Runs the job now, regardless of its schedule."""
-        return self._perform("trigger", reason)
+    def trigger(
+        self,
+        reason: str = "",
+        *,
+        payload: Any = _UNCHANGED,
+        content_type: str | None = None,
+        params: dict[str, str] | None = None,
+    ) -> str:
+        """Runs the job now, regardless of its schedule.
+
+        `payload` replaces the job's payload, and `params` are added to its params, for this run only. They may have 64 KiB in
+        total. Raises `Conflict` if they are given and the cluster is below feature level 8.
+        """
+        overrides: dict[str, Any] = {"content_type": content_type} if content_type else {}
+        if payload is not _UNCHANGED:
+            overrides.update(write_payload(payload, content_type))
+        if params:
+            overrides["params"] = params
+        if not overrides:
+            return self._perform("trigger", reason)
+        self.client._require_overrides_support()
+        body = {"overrides": overrides, **_reason_field(reason)}
+        outcome: str = self.client._mutate("jobs", self.id, "trigger", body=body)["outcome"]
+        return outcome
 
     def retry(self, reason: str = "") -> str:
         """Retries the job's last dead run."""

@@ -69,6 +69,23 @@ class JobOptions(TypedDict, total=False):
     feedback: str
     """The JobClient node group that receives the result of each run. See `JobClient.listen`."""
 
+    description: str
+    """What the job is for, in at most 1,024 bytes."""
+    owner: str
+    """The person or team that is responsible for the job. Notifications can be routed by owner."""
+    tags: list[str]
+    """At most 16 labels for searching and for routing notifications."""
+    notify_on_failure: bool
+    """Whether a run that ends as failed or dead notifies. Defaults to true."""
+    notify_failures_in_a_row: int
+    """How many runs of a periodic job must fail in a row before it notifies. Defaults to 1."""
+    notify_on_recovery: bool
+    """Whether the end of the job's alarms notifies. Defaults to true."""
+    notify_running_longer_than: Duration | None
+    """Notifies when an execution runs for longer than this, without stopping it. `None` turns this off."""
+    notify_no_success_for: Duration | None
+    """Notifies when a periodic job has not succeeded for this long. `None` turns this off."""
+
 
 class Job:
     """A job that has not been submitted yet, for use with `JobClient.submit_many`."""
@@ -104,6 +121,8 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
     job.update(_schedule(values))
     if retry := _retry(values):
         job["retry"] = retry
+    if notify := _notify(values):
+        job["notify"] = notify
     if "allow_overlap" in values:
         job["rely_on_previous_cycle"] = not values["allow_overlap"]
     if "misfire" in values:
@@ -114,7 +133,7 @@ def encode_options(options: JobOptions) -> dict[str, Any]:
     return job
 
 
-_PASS_THROUGH = ("node_group", "task_id", "on_conflict", "params", "priority", "content_type")
+_PASS_THROUGH = ("node_group", "task_id", "on_conflict", "params", "priority", "content_type", "description", "owner", "tags")
 
 
 def _schedule(values: dict[str, Any]) -> dict[str, Any]:
@@ -144,6 +163,14 @@ def _retry(values: dict[str, Any]) -> dict[str, Any]:
     elif "retry_delay" in values:
         retry["fixed"] = format_duration(values["retry_delay"])
     return retry
+
+
+def _notify(values: dict[str, Any]) -> dict[str, Any]:
+    notify = {name.removeprefix("notify_"): value for name, value in values.items() if name.startswith("notify_")}
+    for name in ("running_longer_than", "no_success_for"):
+        if notify.get(name) is not None:
+            notify[name] = format_duration(notify[name])
+    return notify
 
 
 def write_payload(value: Any, content_type: str | None = None) -> dict[str, Any]:
