@@ -4,8 +4,10 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 
@@ -410,6 +412,86 @@ public final class Job {
     }
 
     /**
+     * Describes what the job is for. Default: no description.
+     *
+     * @param description at most 1,024 bytes in UTF-8; an empty string removes the description
+     * @return a modified copy
+     */
+    public Job description(String description) {
+        return with("description", Objects.requireNonNull(description, "description"));
+    }
+
+    /**
+     * Sets the person or team that is responsible for the job. Default: no owner.
+     *
+     * @param owner at most 64 printable characters; an empty string removes the owner
+     * @return a modified copy
+     */
+    public Job owner(String owner) {
+        return with("owner", Objects.requireNonNull(owner, "owner"));
+    }
+
+    /**
+     * Replaces the labels for searching and for routing notifications. Default: no tags.
+     *
+     * @param tags at most 16 tags, each of 1 to 64 printable characters
+     * @return a modified copy
+     */
+    public Job tags(List<String> tags) {
+        return with("tags", new ArrayList<>(tags));
+    }
+
+    /**
+     * Sets whether a run that ends as failed or dead notifies. Default: true.
+     *
+     * @param notifies false to raise no alarm for failed runs
+     * @return a modified copy
+     */
+    public Job notifyOnFailure(boolean notifies) {
+        return withNested("notify", "on_failure", notifies);
+    }
+
+    /**
+     * Sets how many runs of a periodic job must fail in a row before it notifies. Default: 1.
+     *
+     * @param failures 1 to 10,000
+     * @return a modified copy
+     */
+    public Job notifyFailuresInARow(int failures) {
+        return withNested("notify", "failures_in_a_row", failures);
+    }
+
+    /**
+     * Sets whether the end of the job's alarms notifies. Default: true.
+     *
+     * @param notifies false to send no notification about a recovery
+     * @return a modified copy
+     */
+    public Job notifyOnRecovery(boolean notifies) {
+        return withNested("notify", "on_recovery", notifies);
+    }
+
+    /**
+     * Notifies when an execution runs for too long, without stopping it. Default: no limit.
+     *
+     * @param limit the longest expected duration, or null for no limit
+     * @return a modified copy
+     */
+    public Job notifyRunningLongerThan(Duration limit) {
+        return withNested("notify", "running_longer_than", limit == null ? null : Json.duration(limit));
+    }
+
+    /**
+     * Notifies when a periodic job has not succeeded for too long. Default: no limit.
+     *
+     * @param limit the longest expected time between successes, or null for no limit
+     * @return a modified copy
+     */
+    public Job notifyNoSuccessFor(Duration limit) {
+        return withNested("notify", "no_success_for", limit == null ? null : Json.duration(limit));
+    }
+
+    /**
      * Attaches a W3C trace context, which is passed to the runner.
      *
      * @param traceparent the value of the {@code traceparent} header
@@ -483,6 +565,33 @@ public final class Job {
      */
     public Map<String, String> params() {
         return Json.stringMap(spec, "params");
+    }
+
+    /**
+     * Returns what the job is for.
+     *
+     * @return the description, or an empty string if none was set
+     */
+    public String description() {
+        return Json.text(spec, "description", "");
+    }
+
+    /**
+     * Returns the person or team that is responsible for the job.
+     *
+     * @return the owner, or an empty string if none was set
+     */
+    public String owner() {
+        return Json.text(spec, "owner", "");
+    }
+
+    /**
+     * Returns the job's tags.
+     *
+     * @return an unmodifiable list
+     */
+    public List<String> tags() {
+        return Json.strings(spec, "tags");
     }
 
     /**

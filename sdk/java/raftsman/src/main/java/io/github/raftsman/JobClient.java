@@ -18,6 +18,9 @@ import java.util.concurrent.ConcurrentHashMap;
  * thread-safe, and one instance is enough for an application.
  */
 public final class JobClient implements AutoCloseable {
+    /** The feature level that introduced run overrides. */
+    private static final int OVERRIDES_LEVEL = 8;
+
     private final Access access;
     private final ApiClient api;
     private final String nodeGroup;
@@ -162,6 +165,25 @@ public final class JobClient implements AutoCloseable {
     }
 
     /**
+     * Lists jobs, fetching all pages.
+     *
+     * @param filter the conditions that each job must meet
+     * @return the matching jobs, ordered by job id
+     */
+    public List<JobStatus> jobs(JobFilter filter) {
+        List<JobStatus> jobs = new ArrayList<>();
+        String token = "";
+        do {
+            Map<String, Object> page = api.get(filter.path(token));
+            for (Map<String, Object> job : Json.objects(page, "jobs")) {
+                jobs.add(new JobStatus(job));
+            }
+            token = Json.text(page, "next_page_token", "");
+        } while (!token.isEmpty());
+        return jobs;
+    }
+
+    /**
      * Stops an executing run.
      *
      * @param runId an id such as {@code 42.0/3}
@@ -242,6 +264,22 @@ public final class JobClient implements AutoCloseable {
      */
     public String identity() {
         return identity;
+    }
+
+    /** During an upgrade, a JobTracker may forward a trigger to an older leader, which would ignore its overrides. */
+    void requireOverridesSupport() {
+        long level;
+        try {
+            level = Json.number(api.get("/v1/cluster"), "feature_level", 0);
+        } catch (AccessException scopedToken) {
+            // A scoped token may not read the level. An older JobTracker still rejects the unknown field.
+            return;
+        }
+        if (level < OVERRIDES_LEVEL) {
+            String text = "the cluster's feature level is too low for run overrides; upgrade all JobTrackers, then run"
+                    + " `raftsman cluster finish-upgrade`";
+            throw new ConflictException("NODE_BEHIND", text, false, false, null);
+        }
     }
 
     ApiClient api() {

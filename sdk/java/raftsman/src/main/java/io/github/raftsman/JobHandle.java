@@ -176,6 +176,22 @@ public class JobHandle {
     }
 
     /**
+     * Runs the job now with another payload or additional parameters. Only this run and its retries use them.
+     *
+     * @param overrides the input of this run
+     * @param reason a note for the job log, or null
+     * @return TRIGGERED or NOT_FOUND
+     * @throws ConflictException if the cluster is below feature level 8
+     * @throws InvalidRequestException if the overrides are invalid, or the job's only run is already ready or running
+     */
+    public Outcome trigger(RunOverrides overrides, String reason) {
+        Map<String, Object> body = reasonBody(reason);
+        body.put("overrides", overrides.json());
+        client.requireOverridesSupport();
+        return client.api().operation("POST", path + "/trigger", body);
+    }
+
+    /**
      * Retries the job's most recent dead run as a new run.
      *
      * @param reason a note for the job log, or null

@@ -88,6 +88,18 @@ final class Json {
         return objects;
     }
 
+    /** Returns an array field as an unmodifiable list of strings, which is empty if the field is absent. */
+    static List<String> strings(Map<String, Object> json, String field) {
+        Object value = json.get(field);
+        List<String> strings = new ArrayList<>();
+        if (value instanceof List) {
+            for (Object item : (List<?>) value) {
+                strings.add(String.valueOf(item));
+            }
+        }
+        return Collections.unmodifiableList(strings);
+    }
+
     static String text(Map<String, Object> json, String field, String defaultValue) {
         Object value = json.get(field);
         return value == null ? defaultValue : value.toString();

@@ -202,4 +202,30 @@ class JobClientTest {
         assertThrows(
                 SettingException.class, () -> JobClient.builder().access(off).build());
     }
+
+    @Test
+    void overridesAreSentOnlyToAClusterThatSupportsThem() throws InterruptedException {
+        String trigger = "POST /v1/jobs/42.0/trigger";
+        respondWith("GET /v1/cluster", Response.ok("{\"feature_level\":7}"), Response.ok("{\"feature_level\":8}"));
+        respondWith(trigger, Response.ok("{\"outcome\":\"TRIGGERED\"}"));
+        RunOverrides overrides = RunOverrides.create().payload("").param("day", "monday");
+        try (JobClient direct = JobClient.connect(one.address())) {
+            assertThrows(ConflictException.class, () -> direct.job("42.0").trigger(overrides, "too early"));
+            assertEquals(Outcome.TRIGGERED, direct.job("42.0").trigger(overrides, null));
+        }
+        assertEquals(
+                "{\"overrides\":{\"payload\":\"\",\"params\":{\"day\":\"monday\"}}}",
+                Json.write(one.await(request -> request.route.equals(trigger)).body));
+    }
+
+    @Test
+    void jobsAreListedWithTheSameFiltersOnEveryPage() {
+        String list = "GET /v1/jobs?search=a%20b&owner=billing&tags=eu&tags=money&page_size=200";
+        respondWith(list, Response.ok("{\"jobs\":[],\"next_page_token\":\"t\"}"));
+        respondWith(list + "&page_token=t", Response.ok("{\"jobs\":[{\"spec\":{\"owner\":\"billing\"}}]}"));
+        JobFilter filter = JobFilter.all().owner("ops").search("a b").owner("billing");
+        List<JobStatus> jobs = client.jobs(filter.tag("eu").tag("money"));
+        assertEquals(1, jobs.size());
+        assertEquals("billing", jobs.get(0).job().owner());
+    }
 }

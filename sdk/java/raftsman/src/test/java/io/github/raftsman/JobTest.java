@@ -50,4 +50,23 @@ class JobTest {
                 "{\"kind\":\"k\",\"params\":{}}",
                 Job.of("k").param("a", "b").params(Collections.emptyMap()).toJson());
     }
+
+    @Test
+    void metadataUsesTheHttpApiNames() {
+        Job job = Job.changes()
+                .description("Invoices")
+                .owner("billing")
+                .tags(Collections.singletonList("eu"))
+                .notifyOnFailure(true)
+                .notifyFailuresInARow(3)
+                .notifyOnRecovery(false)
+                .notifyRunningLongerThan(Duration.ofSeconds(1))
+                .notifyNoSuccessFor(null);
+        assertEquals(
+                "{\"description\":\"Invoices\",\"owner\":\"billing\",\"tags\":[\"eu\"],\"notify\":{\"on_failure\":true,"
+                        + "\"failures_in_a_row\":3,\"on_recovery\":false,\"running_longer_than\":\"1000ms\","
+                        + "\"no_success_for\":null}}",
+                job.toJson());
+        assertEquals(Collections.singletonList("eu"), job.tags());
+    }
 }
