@@ -45,7 +45,7 @@ pub(super) fn type_name(json: &RawValue) -> &'static str {
 }
 
 /// Returns the start of an untrusted name, so that an error does not echo megabytes of the request.
-pub(super) fn excerpt(text: &str) -> &str {
+pub(crate) fn excerpt(text: &str) -> &str {
     let end = (0..=EXCERPT_BYTES_MAX.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
     &text[..end.unwrap_or(0)]
 }

@@ -28,6 +28,14 @@ pub use read::{present_field_paths, read, read_text_at};
 pub(crate) use read::{read_request, request_members};
 pub use tree::{Json, Object};
 pub use write::write;
+// Job files have the same form, but their reader keeps positions and their writer omits more.
+pub(crate) use {
+    bytes::from_base64,
+    enum_names::all_names as enum_value_names,
+    members::excerpt,
+    read::{base64_target, conflicting_oneof_field, from_text, unknown_field_problem},
+    write::{SECRET_PARAMS_FIELD, WellKnownType, entry_value, value_to_json},
+};
 
 /// The encoded descriptors of the public protocol, with comments, as served by gRPC reflection.
 /// `make proto` generates them.

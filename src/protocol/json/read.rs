@@ -321,7 +321,7 @@ impl Reader {
 }
 
 /// Describes a name that is not a field of the message, and suggests a similar field name if there is one.
-fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> String {
+pub(crate) fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> String {
     let fields = message.fields().map(|field| field.name().to_owned());
     match nearest_name(excerpt(name), fields) {
         Some(nearest) => format!("is unknown; did you mean {nearest}?"),
@@ -330,19 +330,20 @@ fn unknown_field_problem(message: &MessageDescriptor, name: &str) -> String {
 }
 
 /// Returns the bytes field for a companion name such as `payload_base64`.
-fn base64_target(message: &DynamicMessage, name: &str) -> Option<FieldDescriptor> {
+pub(crate) fn base64_target(message: &DynamicMessage, name: &str) -> Option<FieldDescriptor> {
     let field = message.descriptor().get_field_by_name(name.strip_suffix(BASE64)?)?;
     matches!(field.kind(), Kind::Bytes).then_some(field)
 }
 
 /// Returns the name of another field of the same oneof that is already set.
-fn conflicting_oneof_field(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
+pub(crate) fn conflicting_oneof_field(message: &DynamicMessage, field: &FieldDescriptor) -> Option<String> {
     let others = field.containing_oneof()?;
     let other = others.fields().find(|other| other != field && message.has_field(other));
     other.map(|other| other.name().to_owned())
 }
 
-fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
+/// Parses the text of a value that JSON does not represent as an object or a list.
+pub(crate) fn from_text(kind: &Kind, text: &str) -> Result<Value, String> {
     fn number<T: std::str::FromStr>(text: &str, value: impl Fn(T) -> Value) -> Result<Value, String> {
         text.parse().map(value).map_err(|_| format!("is {text}, which is not a number in this field's range"))
     }

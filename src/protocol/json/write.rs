@@ -8,7 +8,7 @@ use super::{BASE64, Json, Object, bytes, enum_name, is_id};
 use crate::protocol::{read_duration, read_timestamp};
 
 /// The field for secret params, which is accepted in requests but never written.
-pub(super) const SECRET_PARAMS_FIELD: &str = "secret_params";
+pub(crate) const SECRET_PARAMS_FIELD: &str = "secret_params";
 
 /// Writes the fields in proto order. Numbers, booleans and lists are always written; other fields only when
 /// they are set.
@@ -52,7 +52,7 @@ fn is_always_written(field: &FieldDescriptor) -> bool {
     !field.supports_presence() && (field.is_list() || !is_empty_when_absent)
 }
 
-pub(super) fn entry_value(map: &FieldDescriptor) -> FieldDescriptor {
+pub(crate) fn entry_value(map: &FieldDescriptor) -> FieldDescriptor {
     let Kind::Message(entry) = map.kind() else { unreachable!("a map field has an entry message") };
     entry.map_entry_value_field()
 }
@@ -68,7 +68,8 @@ fn key_to_string(key: &MapKey) -> String {
     }
 }
 
-fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
+/// Converts a value of `field` other than bytes, a list or a map.
+pub(crate) fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
     match value {
         Value::Bool(yes) => (*yes).into(),
         Value::I32(number) => (*number).into(),
@@ -95,7 +96,7 @@ fn value_to_json(field: &FieldDescriptor, value: &Value) -> Json {
 
 /// The well-known message types that JSON represents as a single string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum WellKnownType {
+pub(crate) enum WellKnownType {
     Timestamp,
     Duration,
     /// A field mask.
@@ -103,7 +104,7 @@ pub(super) enum WellKnownType {
 }
 
 impl WellKnownType {
-    pub(super) fn of(message: &MessageDescriptor) -> Option<WellKnownType> {
+    pub(crate) fn of(message: &MessageDescriptor) -> Option<WellKnownType> {
         match message.full_name() {
             "google.protobuf.Timestamp" => Some(WellKnownType::Timestamp),
             "google.protobuf.Duration" => Some(WellKnownType::Duration),
