@@ -33,6 +33,7 @@ mod health_check;
 mod help;
 mod import;
 mod job;
+pub(crate) mod job_files;
 #[cfg(feature = "server")]
 mod jobtracker;
 mod limits;
@@ -69,7 +70,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 const EXIT_CODES_HELP: &str = "Exit codes:
   0    success
-  1    the operation failed
+  1    the operation failed; for diff, there are differences
   2    invalid arguments
   3    not found
   4    unavailable: no connection, no leader, or timed out
@@ -124,6 +125,8 @@ enum Command {
     Tasktracker(tasktracker::TaskTrackerCommand),
     #[command(visible_alias = "jobs")]
     Job(job::JobCommand),
+    Apply(job_files::Apply),
+    Diff(job_files::Diff),
     Cron(self::cron::CronCommand),
     #[command(visible_alias = "nodes")]
     Node(node::NodeCommand),
@@ -226,7 +229,7 @@ pub fn main() -> ExitCode {
     // exits, because RocksDB's exit handlers destroy state that closing needs, and the process would abort.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     match outcome {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         Err(failure) if failure.is_broken_pipe() => ExitCode::SUCCESS,
         Err(failure) => report(&failure),
     }
@@ -243,9 +246,9 @@ pub fn command() -> clap::Command {
     Cli::command()
 }
 
-async fn run(cli: Cli) -> CommandResult {
+async fn run(cli: Cli) -> Result<ExitCode, Failure> {
     let global = cli.global;
-    match cli.command {
+    let outcome = match cli.command {
         // These commands handle signals themselves.
         #[cfg(feature = "server")]
         Command::Dev(dev) => dev.run().await,
@@ -254,6 +257,9 @@ async fn run(cli: Cli) -> CommandResult {
         Command::Tasktracker(tasktracker) => tasktracker.run(&global).await,
         // The other commands exit immediately on Ctrl-C.
         Command::Job(job) => interruptible(job.run(&global)).await,
+        Command::Apply(apply) => interruptible(apply.run(&global)).await,
+        // Its exit code is its result.
+        Command::Diff(diff) => return interruptible(diff.run(&global)).await,
         Command::Cron(cron) => cron.run(&global),
         Command::Node(node) => interruptible(node.run(&global)).await,
         // `listen` handles signals itself.
@@ -284,10 +290,11 @@ async fn run(cli: Cli) -> CommandResult {
         Command::Help(help) => help.run(),
         Command::Version(version) => version.run(&global),
         Command::Completions { shell } => completions(shell),
-    }
+    };
+    outcome.map(|()| ExitCode::SUCCESS)
 }
 
-async fn interruptible(running: impl Future<Output = CommandResult>) -> CommandResult {
+async fn interruptible<T>(running: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     tokio::select! {
         // Poll the command first, so that one with its own Ctrl-C handler can print its message.
         biased;

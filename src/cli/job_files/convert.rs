@@ -1,0 +1,249 @@
+//! Converts a tree to a `Job` by reflection, so a new proto field needs no code here. Names and values are those of
+//! `protocol::json`, except that the field, and not the spelling, decides the type of a scalar.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use prost_reflect::{
+    DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage as _, Value,
+};
+use serde::de::IgnoredAny;
+
+use super::secrets::Secret;
+use super::tree::{Content, Entry, Node, Position, Problem};
+use crate::protocol::json::{
+    BASE64, PROTOCOL, SECRET_PARAMS_FIELD, WellKnownType, base64_target, conflicting_oneof_field,
+    entry_value, excerpt, from_base64, from_text, unknown_field_problem,
+};
+use crate::protocol::pb;
+
+pub(super) fn job_descriptor() -> MessageDescriptor {
+    PROTOCOL.get_message_by_name("raftsman.v1.Job").expect("the protocol defines Job")
+}
+
+/// Returns the message type of a field whose values are written as mappings of fields.
+pub(super) fn object_type(field: &FieldDescriptor) -> Option<MessageDescriptor> {
+    field
+        .kind()
+        .as_message()
+        .filter(|message| !field.is_map() && WellKnownType::of(message).is_none())
+        .cloned()
+}
+
+/// What a conversion finds besides the job.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    pub(super) secrets: Vec<Secret>,
+    /// Each error with the path of its field. Such a field is left unset.
+    pub(super) problems: Vec<(String, Problem)>,
+}
+
+pub(super) fn to_job(node: &Node) -> (pb::Job, Findings) {
+    let mut findings = Findings::default();
+    let message = findings.message(job_descriptor(), "", node);
+    let job =
+        message.map(|message| message.transcode_to::<pb::Job>().expect("the descriptor matches the type"));
+    (job.unwrap_or_default(), findings)
+}
+
+impl Findings {
+    fn reject<T>(&mut self, path: &str, at: Position, problem: impl std::fmt::Display) -> Option<T> {
+        let name = if path.is_empty() { "job" } else { path };
+        self.problems.push((path.to_owned(), at.problem(format!("{name}: {problem}"))));
+        None
+    }
+
+    fn message(&mut self, descriptor: MessageDescriptor, path: &str, node: &Node) -> Option<DynamicMessage> {
+        let Some(entries) = node.entries() else {
+            let names: Vec<String> =
+                descriptor.fields().take(3).map(|field| field.name().to_owned()).collect();
+            let expected = match names.is_empty() {
+                true => "{}".to_owned(),
+                false => format!("a mapping with fields such as {}", names.join(", ")),
+            };
+            return self.reject(path, node.at, node.is_not(&expected));
+        };
+        let mut message = DynamicMessage::new(descriptor);
+        for entry in entries {
+            let name = excerpt(&entry.key).escape_debug();
+            let path = if path.is_empty() { name.to_string() } else { format!("{path}.{name}") };
+            if let Some((field, value)) = self.member(&message, &path, node, entry) {
+                message.set_field(&field, value);
+            }
+        }
+        Some(message)
+    }
+
+    /// Returns the field that an entry of `parent` sets, with its value.
+    fn member(
+        &mut self,
+        message: &DynamicMessage,
+        path: &str,
+        parent: &Node,
+        entry: &Entry,
+    ) -> Option<(FieldDescriptor, Value)> {
+        if let Some(field) = base64_target(message, &entry.key) {
+            let Some(text) = entry.value.text() else {
+                return self.reject(path, entry.at, entry.value.is_not("base64 text"));
+            };
+            if entry.value.is_null() {
+                return None;
+            }
+            return match from_base64(&text.split_ascii_whitespace().collect::<String>()) {
+                Ok(bytes) => Some((field, Value::Bytes(bytes))),
+                Err(problem) => self.reject(path, entry.at, problem),
+            };
+        }
+        let descriptor = message.descriptor();
+        let Some(field) = descriptor.get_field_by_name(&entry.key) else {
+            return self.reject(path, entry.at, unknown_field_problem(&descriptor, &entry.key));
+        };
+        // As in the API, the base64 companion field holds the exact bytes and takes precedence.
+        let has_companion =
+            || parent.entry(&format!("{}{BASE64}", entry.key)).is_some_and(|found| !found.value.is_null());
+        if matches!(field.kind(), Kind::Bytes) && has_companion() {
+            return None;
+        }
+        let value = self.field(&field, path, &entry.value)?;
+        match conflicting_oneof_field(message, &field) {
+            Some(other) => {
+                self.reject(path, entry.at, format!("cannot be combined with {other}; give only one of them"))
+            }
+            None => Some((field, value)),
+        }
+    }
+
+    fn field(&mut self, field: &FieldDescriptor, path: &str, node: &Node) -> Option<Value> {
+        if node.is_null() && !matches!(field.kind(), Kind::Bytes) {
+            // Ignoring `skip:` would silently select another policy.
+            let is_marker = object_type(field).is_some_and(|message| message.fields().next().is_none());
+            return if is_marker { self.reject(path, node.at, node.is_not("{}")) } else { None };
+        }
+        if field.is_map() {
+            return self.map(field, path, node);
+        }
+        if !field.is_list() {
+            return self.single(field, path, node);
+        }
+        let Some(items) = node.items() else { return self.reject(path, node.at, node.is_not("a list")) };
+        let values = items.iter().enumerate();
+        let values = values.filter_map(|(index, item)| self.single(field, &format!("{path}[{index}]"), item));
+        Some(Value::List(values.collect()))
+    }
+
+    fn map(&mut self, field: &FieldDescriptor, path: &str, node: &Node) -> Option<Value> {
+        let Some(entries) = node.entries() else {
+            return self.reject(path, node.at, node.is_not("a mapping"));
+        };
+        let value_field = entry_value(field);
+        let values = entries.iter().filter_map(|entry| {
+            let path = format!("{path}.{}", excerpt(&entry.key).escape_debug());
+            if field.name() != SECRET_PARAMS_FIELD {
+                let value = self.single(&value_field, &path, &entry.value)?;
+                return Some((MapKey::String(entry.key.to_string()), value));
+            }
+            match Secret::parse(entry) {
+                Ok(secret) => self.secrets.push(secret),
+                Err(problem) => return self.reject(&path, entry.at, problem),
+            }
+            None
+        });
+        Some(Value::Map(values.collect()))
+    }
+
+    fn single(&mut self, field: &FieldDescriptor, path: &str, node: &Node) -> Option<Value> {
+        if let Some(descriptor) = object_type(field) {
+            return self.message(descriptor, path, node).map(Value::Message);
+        }
+        match scalar(&field.kind(), node) {
+            Ok(value) => Some(value),
+            Err(problem) => self.reject(path, node.at, problem),
+        }
+    }
+}
+
+fn scalar(kind: &Kind, node: &Node) -> Result<Value, String> {
+    let Some(text) = node.text() else {
+        if !matches!(kind, Kind::Bytes) {
+            return Err(node.is_not("a single value"));
+        }
+        let mut json = String::new();
+        write_json(node, &mut json);
+        return Ok(Value::Bytes(json.into()));
+    };
+    let is_number =
+        !matches!(kind, Kind::String | Kind::Bytes | Kind::Bool | Kind::Enum(_) | Kind::Message(_));
+    match kind {
+        Kind::String if node.is_null() => {
+            Err("has no value; write \"\" for empty text, or quote the word".into())
+        }
+        Kind::String | Kind::Bytes => from_text(kind, text),
+        _ if excerpt(text).len() < text.len() => Err(format!("has {} bytes, which is too long", text.len())),
+        // YAML versions disagree about `010`, `0x10` and `1_000`.
+        _ if is_number && !is_json_number(text) => {
+            Err(format!("is {text:?}; expected a decimal number without leading zeros"))
+        }
+        _ => from_text(kind, text),
+    }
+}
+
+fn is_json_number(text: &str) -> bool {
+    text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
+        && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
+
+/// Writes a structured payload as JSON without whitespace, keeping the order of members and all digits. A scalar is a
+/// number or a boolean only if JSON spells it that way.
+fn write_json(node: &Node, out: &mut String) {
+    let quote = |text: &str| serde_json::Value::from(text).to_string();
+    match &node.content {
+        Content::Plain(_) if node.is_null() => out.push_str("null"),
+        Content::Plain(text) if ["true", "false"].contains(&&**text) || is_json_number(text) => {
+            out.push_str(text)
+        }
+        Content::Plain(text) | Content::Quoted(text) => out.push_str(&quote(text)),
+        Content::List(items) => {
+            out.push('[');
+            for (index, item) in items.iter().enumerate() {
+                out.push_str(if index == 0 { "" } else { "," });
+                write_json(item, out);
+            }
+            out.push(']');
+        }
+        Content::Map(entries) => {
+            out.push('{');
+            for (index, entry) in entries.iter().enumerate() {
+                out.push_str(if index == 0 { "" } else { "," });
+                out.push_str(&quote(&entry.key));
+                out.push(':');
+                write_json(&entry.value, out);
+            }
+            out.push('}');
+        }
+    }
+}
+
+/// Adds the fields of `defaults` that `own` lacks. Messages and maps are merged, and other values are replaced. A field
+/// also replaces the default of its alternatives, so `repeat` replaces `cron`. `descriptor` is `None` for a map.
+pub(super) fn with_defaults(own: &Node, defaults: &Node, descriptor: Option<&MessageDescriptor>) -> Node {
+    let (Some(own_entries), Some(default_entries)) = (own.entries(), defaults.entries()) else {
+        return own.clone();
+    };
+    let field_of = |key: &str| descriptor?.get_field_by_name(key.strip_suffix(BASE64).unwrap_or(key));
+    // The name that a key shares with its alternatives.
+    let slot = |key: &Rc<str>| -> Rc<str> {
+        let Some(field) = field_of(key) else { return Rc::clone(key) };
+        field.containing_oneof().map_or_else(|| field.name().into(), |oneof| oneof.full_name().into())
+    };
+    let mut entries = own_entries.to_vec();
+    for entry in &mut entries {
+        let Some(field) = field_of(&entry.key) else { continue };
+        let inner = object_type(&field);
+        if let Some(default) = defaults.entry(&entry.key).filter(|_| field.is_map() || inner.is_some()) {
+            entry.value = with_defaults(&entry.value, &default.value, inner.as_ref());
+        }
+    }
+    let taken: BTreeSet<Rc<str>> = own_entries.iter().map(|entry| slot(&entry.key)).collect();
+    entries.extend(default_entries.iter().filter(|entry| !taken.contains(&slot(&entry.key))).cloned());
+    Node::new(own.at, Content::Map(entries.into()))
+}

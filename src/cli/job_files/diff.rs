@@ -1,0 +1,69 @@
+//! `raftsman diff`: shows what `raftsman apply` would change, with an exit code for CI.
+
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use super::plan::{self, FEATURE_LEVEL, MissingSecret, SetFlags};
+use super::report::Report;
+use crate::cli::GlobalOptions;
+use crate::cli::common::failure::Failure;
+use crate::cli::common::output::print_stderr;
+use crate::protocol::pb;
+
+const EXIT_DIFFERENT: u8 = 1;
+/// Replaces the usual code of a failed operation, which would read as a difference.
+const EXIT_FAILED: u8 = 2;
+
+/// Show how the cluster's jobs differ from job files
+///
+/// Exits with 0 if `raftsman apply` would change no job, with 1 if it would, and with 2 or more after an error.
+/// Also shows changes that were made by hand, and suspensions.
+///
+/// Example:
+///   raftsman diff -f jobs.yaml --set reports --prune
+#[derive(Debug, clap::Args)]
+#[command(verbatim_doc_comment)]
+pub(in crate::cli) struct Diff {
+    /// YAML or JSON file, directory of such files, or - for standard input (repeatable)
+    #[arg(short = 'f', long = "file", value_name = "PATH", required = true)]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    flags: SetFlags,
+}
+
+impl Diff {
+    pub(in crate::cli) async fn run(self, global: &GlobalOptions) -> Result<ExitCode, Failure> {
+        match self.compare(global).await {
+            Err(failure) if failure.exit_code() == EXIT_DIFFERENT => {
+                print_stderr(failure.message().trim_end());
+                Ok(ExitCode::from(EXIT_FAILED))
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn compare(self, global: &GlobalOptions) -> Result<ExitCode, Failure> {
+        let files = self.flags.read(&self.files)?;
+        let mut steps = plan::steps(&files, MissingSecret::KeepStored)?;
+        let client = global.connect.client().await?;
+        client.require_feature_level(FEATURE_LEVEL, "job files").await?;
+        let template = pb::ApplyJobsRequest { take_over: self.flags.take_over, ..Default::default() };
+        plan::dry_run(&client, &mut steps, &template).await?;
+        plan::retry_with_placeholders(&client, &mut steps, &template).await?;
+        plan::check_refusals(&steps)?;
+        let obsolete = plan::obsolete(&client, &files, &self.flags).await?;
+        let report = Report { steps: &steps, pruned: &obsolete };
+        match report.print_differences(global.output()) {
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error.into()),
+            // The exit code stays meaningful in `raftsman diff | head`.
+            _ => {}
+        }
+        if !report.has_differences() {
+            print_stderr("no differences");
+            return Ok(ExitCode::SUCCESS);
+        }
+        print_stderr(format_args!("after `raftsman apply`: {}", report.summary()));
+        Ok(ExitCode::from(EXIT_DIFFERENT))
+    }
+}

@@ -1,0 +1,58 @@
+//! Job files: job definitions in YAML or JSON, and the commands that apply, compare and export them.
+//!
+//! A file becomes a tree with positions (`source`, `yaml`, `json`), the tree becomes jobs by reflection
+//! (`convert`, `read`), and the cluster plans what applying them would change (`plan`). `write` goes the other way.
+//! docs/guides/job-files.md describes the format.
+
+mod apply;
+mod convert;
+mod diff;
+mod export;
+#[cfg(any(test, feature = "fuzzing"))]
+#[cfg(feature = "server")]
+pub(crate) mod fuzz;
+mod json;
+mod plan;
+mod read;
+mod report;
+mod schema;
+mod secrets;
+mod source;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod write;
+mod yaml;
+
+use std::path::Path;
+
+pub(super) use apply::Apply;
+pub(super) use diff::Diff;
+pub(crate) use export::ExportArgs;
+pub(crate) use write::write_jobs;
+
+use super::GlobalOptions;
+use super::common::failure::CommandResult;
+
+/// The set of the jobs for which neither their file nor `--set` names one. It cannot be pruned unless it is named.
+const SET_DEFAULT: &str = "default";
+
+/// The syntax of a job file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum FileFormat {
+    Yaml,
+    Json,
+}
+
+impl FileFormat {
+    /// Returns `Json` if the name ends with `.json` in any letter case, and otherwise `Yaml`.
+    pub(crate) fn of_path(path: &Path) -> FileFormat {
+        let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
+        if is_json { FileFormat::Json } else { FileFormat::Yaml }
+    }
+}
+
+/// Runs `raftsman job export`.
+pub(super) async fn export(args: ExportArgs, global: &GlobalOptions) -> CommandResult {
+    args.run(global).await
+}

@@ -1,0 +1,301 @@
+//! The steps that `apply` and `diff` share: reading the files, resolving secrets, and asking the cluster what would change.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use prost::Message as _;
+
+use super::SET_DEFAULT;
+use super::read::{Definition, JobFiles, place, read_paths};
+use crate::cli::common::connect::schedules;
+use crate::cli::common::failure::Failure;
+use crate::cli::common::output::{print_stderr, warn};
+use crate::cli::common::pagination::page_size;
+use crate::client::JobClient;
+use crate::domain::JobSet;
+use crate::protocol::pb;
+
+/// Half of the API's limits for one call, so that a batch does not delay other commands for long.
+pub(super) const BATCH_JOBS_MAX: usize = 500;
+const BATCH_BYTES_MAX: usize = 2 << 20;
+/// The feature level that introduced job sets.
+pub(super) const FEATURE_LEVEL: u32 = 8;
+
+/// The flags that `apply` and `diff` share.
+#[derive(Debug, clap::Args)]
+pub(super) struct SetFlags {
+    /// Job set of the jobs. It must agree with `set` in the files. Default: `set` in each file, or else "default"
+    #[arg(long, value_name = "NAME")]
+    set: Option<String>,
+    /// Remove the jobs of the set that the files no longer define. The set must be named
+    #[arg(long)]
+    prune: bool,
+    /// Let --prune remove all jobs of a set for which the files define no job
+    #[arg(long, requires = "prune")]
+    allow_empty: bool,
+    /// Move jobs that belong to another set into this one
+    #[arg(long)]
+    pub(super) take_over: bool,
+}
+
+impl SetFlags {
+    /// Reads and validates the files without contacting the cluster.
+    pub(super) fn read(&self, paths: &[PathBuf]) -> Result<JobFiles, Failure> {
+        if let Some(set) = &self.set {
+            JobSet::new(set.as_str()).map_err(|invalid| Failure::usage("--set", invalid.problem))?;
+        }
+        let files = read_paths(paths, self.set.as_deref()).map_err(|errors| invalid_files(&errors))?;
+        if !self.prune {
+            return Ok(files);
+        }
+        if files.named_sets.is_empty() || files.definitions.iter().any(|definition| definition.set.is_none())
+        {
+            return Err(Failure::usage(
+                "--prune",
+                "needs a named set; give --set, or write `set` in every file",
+            ));
+        }
+        let used: BTreeSet<&String> =
+            files.definitions.iter().filter_map(|found| found.set.as_ref()).collect();
+        if let Some(empty) = files.named_sets.iter().find(|set| !self.allow_empty && !used.contains(set)) {
+            let problem = format!(
+                "the files define no job of the set {empty:?}; check the path, or add --allow-empty to remove all of its jobs"
+            );
+            return Err(Failure::usage("--prune", problem));
+        }
+        Ok(files)
+    }
+}
+
+/// Prints the errors in the form that editors and CI systems link to the file.
+fn invalid_files(errors: &[String]) -> Failure {
+    errors.iter().for_each(print_stderr);
+    Failure::usage(
+        "--file",
+        format!("the job files have {}; correct the lines above", count(errors.len(), "error")),
+    )
+}
+
+pub(super) fn count(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// One definition on its way to the cluster.
+pub(super) struct Step<'a> {
+    pub(super) definition: &'a Definition,
+    /// The definition with its secret values.
+    request: pb::JobDefinition,
+    /// The names of the secrets whose values could not be read.
+    unavailable: Vec<String>,
+    /// The cluster's latest answer.
+    pub(super) result: pb::ApplyResult,
+}
+
+impl Step<'_> {
+    pub(super) fn set(&self) -> &str {
+        self.definition.set.as_deref().unwrap_or(SET_DEFAULT)
+    }
+
+    pub(super) fn changes_job(&self) -> bool {
+        matches!(self.result.outcome(), pb::ApplyOutcome::Created | pb::ApplyOutcome::Updated)
+    }
+}
+
+/// What to do about a secret whose value cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MissingSecret {
+    Fail,
+    KeepStored,
+}
+
+/// Resolves the secrets of all definitions, and orders the definitions by set.
+pub(super) fn steps(files: &JobFiles, missing: MissingSecret) -> Result<Vec<Step<'_>>, Failure> {
+    let (mut steps, mut problems) = (Vec::new(), BTreeSet::new());
+    for definition in &files.definitions {
+        let (mut job, mut stored_secret_params) = (definition.job.clone(), Vec::new());
+        let mut unavailable = Vec::new();
+        for secret in &definition.secrets {
+            let value = secret.value(&definition.path).unwrap_or_else(|problem| {
+                let place = place(&definition.path, secret.at);
+                unavailable.push(secret.name.clone());
+                problems.insert(format!("{place}: secret_params.{}: {problem}", secret.name));
+                None
+            });
+            if let Some(value) = value {
+                job.secret_params.insert(secret.name.clone(), value);
+            } else {
+                stored_secret_params.push(secret.name.clone());
+            }
+        }
+        let request = pb::JobDefinition { job: Some(job), stored_secret_params };
+        steps.push(Step { definition, request, unavailable, result: pb::ApplyResult::default() });
+    }
+    if missing == MissingSecret::Fail && !problems.is_empty() {
+        return Err(invalid_files(&Vec::from_iter(problems)));
+    }
+    for line in problems {
+        warn(format_args!("{line}; assuming that the stored value is kept"));
+    }
+    steps.sort_by(|left, right| left.set().cmp(right.set()));
+    Ok(steps)
+}
+
+/// Runs the steps as a dry run and records the results, including refusals.
+pub(super) async fn dry_run(
+    client: &JobClient,
+    steps: &mut [Step<'_>],
+    template: &pb::ApplyJobsRequest,
+) -> Result<(), Failure> {
+    dry_run_of(client, steps.iter_mut().collect(), template).await
+}
+
+/// Repeats the dry run of refused jobs with placeholders for their unavailable secrets. A new job has no stored value
+/// to keep, but a pull request that adds one must show a difference and not an error.
+pub(super) async fn retry_with_placeholders(
+    client: &JobClient,
+    steps: &mut [Step<'_>],
+    template: &pb::ApplyJobsRequest,
+) -> Result<(), Failure> {
+    let mut pending = Vec::new();
+    for step in steps.iter_mut().filter(|step| step.result.refusal.is_some() && !step.unavailable.is_empty())
+    {
+        step.request.stored_secret_params.retain(|name| !step.unavailable.contains(name));
+        let placeholders = step.unavailable.iter().map(|name| (name.clone(), "unknown".to_owned()));
+        step.request.job.get_or_insert_default().secret_params.extend(placeholders);
+        pending.push(step);
+    }
+    dry_run_of(client, pending, template).await
+}
+
+async fn dry_run_of(
+    client: &JobClient,
+    mut pending: Vec<&mut Step<'_>>,
+    template: &pb::ApplyJobsRequest,
+) -> Result<(), Failure> {
+    let progress = progress_bar("comparing", pending.len());
+    while !pending.is_empty() {
+        let (batch, request) = next_batch(&mut pending, template);
+        let request = pb::ApplyJobsRequest { dry_run: true, ..request };
+        let response =
+            client.read(request, async |via, request| schedules(via).apply_jobs(request).await).await?;
+        progress.inc(batch.len() as u64);
+        record(batch, response)?;
+    }
+    Ok(())
+}
+
+/// Removes the steps for one call from the front of `pending`, and returns them with their request.
+pub(super) fn next_batch<'s, 'a>(
+    pending: &mut Vec<&'s mut Step<'a>>,
+    template: &pb::ApplyJobsRequest,
+) -> (Vec<&'s mut Step<'a>>, pb::ApplyJobsRequest) {
+    let job_set = pending.first().map(|step| step.set().to_owned()).unwrap_or_default();
+    let (mut jobs, mut bytes) = (Vec::new(), 0);
+    for step in pending.iter().take(BATCH_JOBS_MAX) {
+        bytes += step.request.encoded_len();
+        if !jobs.is_empty() && (bytes > BATCH_BYTES_MAX || step.set() != job_set) {
+            break;
+        }
+        jobs.push(step.request.clone());
+    }
+    let batch = pending.drain(..jobs.len()).collect();
+    (batch, pb::ApplyJobsRequest { job_set, jobs, ..template.clone() })
+}
+
+pub(super) fn record(batch: Vec<&mut Step<'_>>, response: pb::ApplyJobsResponse) -> Result<(), Failure> {
+    if response.results.len() != batch.len() {
+        let (results, jobs) = (response.results.len(), batch.len());
+        return Err(anyhow::anyhow!("the cluster returned {results} results for {jobs} jobs").into());
+    }
+    for (step, result) in batch.into_iter().zip(response.results) {
+        step.result = result;
+    }
+    Ok(())
+}
+
+/// Prints each refusal at the line of its field, and fails if there is one.
+pub(super) fn check_refusals(steps: &[Step<'_>]) -> Result<(), Failure> {
+    let (mut lines, mut is_conflict) = (Vec::new(), false);
+    for step in steps {
+        let Some(refusal) = &step.result.refusal else { continue };
+        is_conflict |= refusal.reason != "INVALID_ARGUMENT";
+        if refusal.violations.is_empty() {
+            lines.push(format!("{}: {} [{}]", step.definition.place_of(""), refusal.message, refusal.reason));
+        }
+        for violation in &refusal.violations {
+            let field = violation.field.as_str();
+            let field = field
+                .strip_prefix("jobs[")
+                .and_then(|rest| rest.split_once("]."))
+                .map_or(field, |parts| parts.1);
+            let field =
+                field.strip_prefix("job.").unwrap_or(field).replace("stored_secret_params", "secret_params");
+            lines.push(format!("{}: {field}: {}", step.definition.place_of(&field), violation.problem));
+        }
+    }
+    if lines.is_empty() {
+        return Ok(());
+    }
+    if !is_conflict {
+        return Err(invalid_files(&lines));
+    }
+    lines.iter().for_each(print_stderr);
+    Err(Failure::Conflict(
+        "the cluster refused the jobs above; correct them and run the command again".into(),
+    ))
+}
+
+/// A member of a set that the files no longer define.
+pub(super) struct Obsolete {
+    pub(super) set: String,
+    pub(super) task: pb::TaskKey,
+    pub(super) job_id: String,
+}
+
+/// Returns the jobs that `--prune` removes, ordered by set.
+pub(super) async fn obsolete(
+    client: &JobClient,
+    files: &JobFiles,
+    flags: &SetFlags,
+) -> Result<Vec<Obsolete>, Failure> {
+    let jobs = files.definitions.iter().map(|definition| &definition.job);
+    let defined: BTreeSet<(&str, &str)> =
+        jobs.map(|job| (job.node_group.as_str(), job.task_id.as_str())).collect();
+    let mut found = Vec::new();
+    for set in files.named_sets.iter().filter(|_| flags.prune) {
+        for member in members(client, set).await? {
+            let task = member.task.unwrap_or_default();
+            if !defined.contains(&(task.node_group.as_str(), task.task_id.as_str())) {
+                found.push(Obsolete { set: set.clone(), task, job_id: member.job_id });
+            }
+        }
+    }
+    Ok(found)
+}
+
+pub(super) async fn members(client: &JobClient, set: &str) -> Result<Vec<pb::JobSetMember>, Failure> {
+    let mut request =
+        pb::ListJobSetRequest { job_set: set.into(), page_size: page_size(0, 0), ..Default::default() };
+    let mut members = Vec::new();
+    loop {
+        let page = client
+            .read(request.clone(), async |via, request| schedules(via).list_job_set(request).await)
+            .await?;
+        members.extend(page.members);
+        if page.next_page_token.is_empty() {
+            return Ok(members);
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
+/// Returns a bar that appears on a terminal if the work takes several calls, and disappears when it is dropped.
+pub(super) fn progress_bar(activity: &'static str, jobs: usize) -> ProgressBar {
+    if jobs <= BATCH_JOBS_MAX {
+        return ProgressBar::hidden();
+    }
+    let style =
+        ProgressStyle::with_template("{msg} {bar:40} {pos}/{len} jobs").expect("the template is valid");
+    ProgressBar::new(jobs as u64).with_style(style).with_message(activity)
+}

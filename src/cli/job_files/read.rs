@@ -1,0 +1,255 @@
+//! Reads job files into validated definitions, and collects every error with its file, line and column.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use super::convert::{job_descriptor, to_job, with_defaults};
+use super::secrets::Secret;
+use super::source::{self, Source};
+use super::tree::{Budget, Builder, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
+use super::{FileFormat, json, yaml};
+use crate::calendar::{PreparedCron, normalize_schedule};
+use crate::domain::{CronSchedule, DstRule, FieldError, JobSet, Timestamp, nearest_name};
+use crate::protocol::json::excerpt;
+use crate::protocol::{parse_job, pb};
+
+/// Reading stops after this many errors, which bounds the work for a file that is not a job file at all.
+const ERRORS_MAX: usize = 1_000;
+const KEYS: [&str; 3] = ["set", "defaults", "jobs"];
+
+/// One job of a file.
+#[derive(Debug)]
+pub(super) struct Definition {
+    /// The job without its secret params.
+    pub(super) job: pb::Job,
+    pub(super) secrets: Vec<Secret>,
+    /// The set that its document or `--set` names.
+    pub(super) set: Option<String>,
+    pub(super) path: Rc<Path>,
+    node: Node,
+}
+
+impl Definition {
+    /// Returns `file:line:column` for a field, or for the job if the file does not have the field.
+    pub(super) fn place_of(&self, field: &str) -> String {
+        place(&self.path, self.node.locate(field))
+    }
+
+    /// Describes the spellings that a cluster accepts only if the stored job already has them.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let Some(pb::job::Schedule::Cron(cron)) = &self.job.schedule else { return Vec::new() };
+        let found = normalize_schedule(&cron_schedule(cron)).err().unwrap_or_default();
+        found
+            .iter()
+            .map(|FieldError { field, problem }| format!("{}: {field}: {problem}", self.place_of(field)))
+            .collect()
+    }
+}
+
+pub(super) fn place(path: &Path, at: Position) -> String {
+    format!("{}:{}:{}", path.display(), at.line, at.column)
+}
+
+/// The content of all files of a command.
+#[derive(Debug, Default)]
+pub(super) struct JobFiles {
+    pub(super) definitions: Vec<Definition>,
+    /// The sets that the files or `--set` name, including those without jobs.
+    pub(super) named_sets: BTreeSet<String>,
+}
+
+/// Reads files and directories. `set` is the value of `--set`.
+///
+/// # Errors
+/// One line for each error, ordered by file and position.
+pub(super) fn read_paths(paths: &[PathBuf], set: Option<&str>) -> Result<JobFiles, Vec<String>> {
+    let (sources, mut errors) = source::load(paths);
+    match read_sources(&sources, set, Budget(EXPANSION_BYTES_MAX)) {
+        Ok(files) if errors.is_empty() => return Ok(files),
+        Ok(_) => {}
+        Err(more) => errors.extend(more),
+    }
+    Err(errors)
+}
+
+pub(super) fn read_sources(
+    sources: &[Source],
+    set: Option<&str>,
+    budget: Budget,
+) -> Result<JobFiles, Vec<String>> {
+    let files =
+        JobFiles { definitions: Vec::new(), named_sets: set.map(str::to_owned).into_iter().collect() };
+    let mut reader = Reader { files, set, budget, places: BTreeMap::new(), problems: BTreeSet::new() };
+    let mut errors = Vec::new();
+    for source in sources {
+        if let Err(problem) = reader.file(source) {
+            reader.report(problem);
+        }
+        let problems = std::mem::take(&mut reader.problems).into_iter();
+        errors.extend(problems.map(|(at, text)| format!("{}: {text}", place(&source.path, at))));
+        if errors.len() >= ERRORS_MAX {
+            errors.truncate(ERRORS_MAX);
+            errors.push(format!("{}: stopped after {ERRORS_MAX} errors", source.path.display()));
+            break;
+        }
+    }
+    if errors.is_empty() { Ok(reader.files) } else { Err(errors) }
+}
+
+struct Reader<'a> {
+    files: JobFiles,
+    set: Option<&'a str>,
+    budget: Budget,
+    /// Where each node group and task id was first defined.
+    places: BTreeMap<(String, String), String>,
+    /// The errors of the current file. An error in `defaults` or in an anchor is found many times but kept once.
+    problems: BTreeSet<(Position, String)>,
+}
+
+impl Reader<'_> {
+    fn report(&mut self, problem: Problem) {
+        if self.problems.len() < ERRORS_MAX {
+            self.problems.insert((problem.at, problem.text));
+        }
+    }
+
+    fn report_shape(&mut self, entry: &Entry, expected: &str) {
+        self.report(entry.at.problem(format!("{}: {}", entry.key, entry.value.is_not(expected))));
+    }
+
+    fn file(&mut self, source: &Source) -> Result<(), Problem> {
+        let text = source::decode(&source.bytes)?;
+        // Standard input has no extension, and the YAML parser rejects some JSON, such as surrogate pairs.
+        let is_json = FileFormat::of_path(&source.path) == FileFormat::Json
+            || text.trim_start().starts_with('{') && json::check_syntax(&text).is_ok();
+        let mut builder = Builder::new(&mut self.budget);
+        let parsed =
+            if is_json { json::parse(&text, &mut builder) } else { yaml::parse(&text, &mut builder) };
+        let (documents, problems) =
+            (std::mem::take(&mut builder.documents), std::mem::take(&mut builder.problems));
+        drop(builder);
+        problems.into_iter().for_each(|problem| self.report(problem));
+        let path = Rc::<Path>::from(source.path.as_path());
+        for document in documents.iter().filter(|document| !document.is_null()) {
+            if let Err(problem) = self.document(&path, document) {
+                self.report(problem);
+            }
+        }
+        parsed
+    }
+
+    fn document(&mut self, path: &Rc<Path>, document: &Node) -> Result<(), Problem> {
+        let Some(entries) = document.entries() else {
+            let problem = document.is_not("a mapping with the key `jobs`");
+            return Err(document.at.problem(format!("the document {problem}")));
+        };
+        let (mut set, mut defaults, mut jobs) = (self.set.map(str::to_owned), None, &[][..]);
+        for entry in entries {
+            match &*entry.key {
+                // Editors read `$schema`, and keys that start with `x-` hold anchors.
+                key if key == "$schema" || key.starts_with("x-") => {}
+                "defaults" | "jobs" if entry.value.is_null() => {}
+                "set" => set = self.set_name(entry),
+                "defaults" if entry.value.entries().is_some() => defaults = Some(&entry.value),
+                "defaults" => self.report_shape(entry, "a mapping of job fields"),
+                "jobs" => match entry.value.items() {
+                    Some(items) => jobs = items,
+                    None => self.report_shape(entry, "a list of jobs"),
+                },
+                key => self.report(entry.at.problem(unknown_key(excerpt(key)))),
+            }
+        }
+        for job in jobs {
+            let mut node = job.clone();
+            if let Some(defaults) = defaults {
+                self.budget.charge(defaults, job.at)?;
+                node = with_defaults(job, defaults, Some(&job_descriptor()));
+            }
+            if self.problems.len() < ERRORS_MAX {
+                self.job(path, set.clone(), node);
+            }
+        }
+        Ok(())
+    }
+
+    fn set_name(&mut self, entry: &Entry) -> Option<String> {
+        let Some(name) = entry.value.text().filter(|_| !entry.value.is_null()) else {
+            self.report_shape(entry, "a name");
+            return None;
+        };
+        if let Err(invalid) = JobSet::new(name) {
+            self.report(entry.at.problem(format!("set: {}", invalid.problem)));
+            return None;
+        }
+        if let Some(flag) = self.set.filter(|flag| *flag != name) {
+            self.report(
+                entry.at.problem(format!("set: is {name:?}, but --set is {flag:?}; make them agree")),
+            );
+        }
+        self.files.named_sets.insert(name.to_owned());
+        Some(name.to_owned())
+    }
+
+    fn job(&mut self, path: &Rc<Path>, set: Option<String>, node: Node) {
+        let (job, findings) = to_job(&node);
+        // A field that could not be converted is unset, and must not be reported again as missing.
+        let is_reported =
+            |field: &str| findings.problems.iter().any(|(path, _)| field.starts_with(path.as_str()));
+        let violations = validate(&job, &findings.secrets);
+        let is_valid = violations.is_empty() && findings.problems.is_empty();
+        for FieldError { field, problem } in violations.into_iter().filter(|found| !is_reported(&found.field))
+        {
+            self.report(node.locate(&field).problem(format!("{field}: {problem}")));
+        }
+        findings.problems.into_iter().for_each(|(_, problem)| self.report(problem));
+        let key = (job.node_group.clone(), job.task_id.clone());
+        if let Some(first) = self.places.get(&key) {
+            let (group, task_id) = (excerpt(&key.0).escape_debug(), excerpt(&key.1).escape_debug());
+            let text =
+                format!("the job {group}/{task_id} is already defined at {first}; remove or rename one");
+            self.report(node.at.problem(text));
+        } else if !key.0.is_empty() && !key.1.is_empty() {
+            self.places.insert(key, place(path, node.at));
+        }
+        if is_valid {
+            let path = Rc::clone(path);
+            self.files.definitions.push(Definition { job, secrets: findings.secrets, set, path, node });
+        }
+    }
+}
+
+fn unknown_key(key: &str) -> String {
+    let advice = match nearest_name(key, KEYS) {
+        Some(nearest) => format!("did you mean {nearest}?"),
+        None if job_descriptor().get_field_by_name(key).is_some() => "put each job in the list `jobs`".into(),
+        None => format!("a job file has the keys {}", KEYS.join(", ")),
+    };
+    format!("{}: is unknown; {advice}", key.escape_debug())
+}
+
+/// Runs the checks of a JobTracker that depend on neither the cluster nor the time.
+fn validate(job: &pb::Job, secrets: &[Secret]) -> Vec<FieldError> {
+    let secret_params = secrets.iter().map(|secret| (secret.name.clone(), String::new())).collect();
+    let mut violations =
+        parse_job(pb::Job { secret_params, ..job.clone() }, Timestamp::ZERO).err().unwrap_or_default();
+    match &job.schedule {
+        Some(pb::job::Schedule::TriggerDelay(_)) => violations.push(FieldError::new(
+            "trigger_delay",
+            "means a different time whenever the file is applied; use trigger_time",
+        )),
+        // An older release may have stored a spelling that is now rejected for new jobs, and its export must apply.
+        Some(pb::job::Schedule::Cron(cron)) if PreparedCron::new(&cron_schedule(cron)).is_err() => {
+            let mut more = normalize_schedule(&cron_schedule(cron)).err().unwrap_or_default();
+            more.retain(|found| violations.iter().all(|known| known.field != found.field));
+            violations.extend(more);
+        }
+        _ => {}
+    }
+    violations
+}
+
+fn cron_schedule(cron: &pb::CronSchedule) -> CronSchedule {
+    let time_zone = if cron.time_zone.is_empty() { "UTC".to_owned() } else { cron.time_zone.clone() };
+    CronSchedule { expression: cron.expression.clone(), time_zone, dst: DstRule::Auto }
+}

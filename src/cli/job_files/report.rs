@@ -1,0 +1,170 @@
+//! Prints the results of `apply` and `diff`.
+
+use std::io;
+
+use serde_json::{Value, json};
+
+use super::plan::{Obsolete, Step};
+use crate::cli::common::json::{enum_name, time};
+use crate::cli::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
+use crate::protocol::pb;
+
+const COLUMNS: [Column; 6] = [
+    column("OUTCOME"),
+    column("NODE_GROUP"),
+    column("TASK_ID"),
+    column("JOB"),
+    column("SET"),
+    wide("SOURCE"),
+];
+
+/// What happened, or would happen, to all jobs.
+pub(super) struct Report<'a> {
+    pub(super) steps: &'a [Step<'a>],
+    pub(super) pruned: &'a [Obsolete],
+}
+
+impl Report<'_> {
+    pub(super) fn summary(&self) -> String {
+        use pb::ApplyOutcome::{Created, Ended, Unchanged, Updated};
+        let [created, updated, unchanged, ended] = [Created, Updated, Unchanged, Ended]
+            .map(|outcome| self.steps.iter().filter(|step| step.result.outcome() == outcome).count());
+        let pruned = self.pruned.len();
+        format!("{created} created, {updated} updated, {unchanged} unchanged, {ended} ended, {pruned} pruned")
+    }
+
+    pub(super) fn has_differences(&self) -> bool {
+        !self.pruned.is_empty() || self.steps.iter().any(Step::changes_job)
+    }
+
+    /// Prints one row for each job. The default table omits unchanged jobs, which the summary counts.
+    pub(super) fn print_rows(&self, output: Output) -> io::Result<()> {
+        let is_table = output.format == Format::Table;
+        let shown = self
+            .steps
+            .iter()
+            .filter(|step| !is_table || step.result.outcome() != pb::ApplyOutcome::Unchanged);
+        let rows: Vec<Row> =
+            shown.map(step_json).chain(self.pruned.iter().map(pruned_json)).map(row).collect();
+        if is_table && rows.is_empty() { Ok(()) } else { output.print(Shape::Many, &COLUMNS, &rows) }
+    }
+
+    /// Prints the changed fields of each job, or the rows if the output is for a program.
+    pub(super) fn print_differences(&self, output: Output) -> io::Result<()> {
+        if !matches!(output.format, Format::Table | Format::Wide) {
+            return self.print_rows(output);
+        }
+        let mut lines: Vec<String> = self.steps.iter().flat_map(describe).collect();
+        for Obsolete { set, task, .. } in self.pruned {
+            lines.push(format!(
+                "- {}/{} (no longer in the files of the set {set})",
+                task.node_group, task.task_id
+            ));
+        }
+        write_raw(lines.iter().map(|line| escape_controls(line) + "\n").collect::<String>().as_bytes())
+    }
+}
+
+fn describe(step: &Step<'_>) -> Vec<String> {
+    let (job, result) = (&step.definition.job, &step.result);
+    let mut details = Vec::new();
+    for change in &result.changes {
+        let pb::FieldChange { field, before, after } = change;
+        if before.contains('\n') || after.contains('\n') {
+            details.push(format!("{field}:"));
+            details.extend(before.lines().map(|line| format!("  - {line}")));
+            details.extend(after.lines().map(|line| format!("  + {line}")));
+        } else if result.outcome() == pb::ApplyOutcome::Created && before.is_empty() {
+            details.push(format!("{field}: {after}"));
+        } else {
+            details.push(format!("{field}: {} -> {}", or(before, "(unset)"), or(after, "(unset)")));
+        }
+    }
+    for revision in &result.manual_revisions {
+        let fields: Vec<&str> = revision.changes.iter().map(|change| change.field.as_str()).collect();
+        let reason =
+            if revision.reason.is_empty() { String::new() } else { format!(" ({})", revision.reason) };
+        details.push(format!(
+            "changed by hand in revision {} by {} at {}: {}{reason}",
+            revision.revision,
+            or(&revision.by, "an unnamed caller"),
+            or(&time(revision.create_time), "an unknown time"),
+            or(&fields.join(", "), "unknown fields"),
+        ));
+    }
+    if result.suspended {
+        details.push("is suspended, and stays suspended".into());
+    }
+    let sign = match result.outcome() {
+        pb::ApplyOutcome::Created => '+',
+        pb::ApplyOutcome::Updated => '~',
+        pb::ApplyOutcome::Ended => {
+            details.push("has ended, and is created again only if its definition changes".into());
+            '='
+        }
+        _ if details.is_empty() => return details,
+        _ => '=',
+    };
+    let title = format!("{sign} {}/{} ({})", job.node_group, job.task_id, step.definition.place_of(""));
+    std::iter::once(title).chain(details.iter().map(|line| format!("    {line}"))).collect()
+}
+
+fn or<'a>(text: &'a str, fallback: &'a str) -> &'a str {
+    if text.is_empty() { fallback } else { text }
+}
+
+/// Keeps a stored value from sending commands to the terminal.
+fn escape_controls(line: &str) -> String {
+    line.chars()
+        .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() })
+        .collect()
+}
+
+fn step_json(step: &Step<'_>) -> Value {
+    let (job, result) = (&step.definition.job, &step.result);
+    let manual_revisions = result.manual_revisions.iter().map(|revision| {
+        json!({
+            "revision": revision.revision,
+            "by": revision.by,
+            "create_time": time(revision.create_time),
+            "reason": revision.reason,
+            "changes": changes_json(&revision.changes),
+        })
+    });
+    json!({
+        "outcome": enum_name(result.outcome().as_str_name(), "APPLY_OUTCOME_"),
+        "node_group": job.node_group,
+        "task_id": job.task_id,
+        "job_id": result.job_id,
+        "job_set": step.set(),
+        "source": step.definition.place_of(""),
+        "revision": result.revision,
+        "suspended": result.suspended,
+        "joined": result.joined,
+        "changes": changes_json(&result.changes),
+        "manual_revisions": Value::from_iter(manual_revisions),
+    })
+}
+
+fn changes_json(changes: &[pb::FieldChange]) -> Value {
+    changes
+        .iter()
+        .map(|change| json!({ "field": change.field, "before": change.before, "after": change.after }))
+        .collect()
+}
+
+fn pruned_json(job: &Obsolete) -> Value {
+    json!({
+        "outcome": "PRUNED",
+        "node_group": job.task.node_group,
+        "task_id": job.task.task_id,
+        "job_id": job.job_id,
+        "job_set": job.set,
+    })
+}
+
+fn row(json: Value) -> Row {
+    let text = |name: &str| json[name].as_str().unwrap_or_default().to_owned();
+    let cells = ["outcome", "node_group", "task_id", "job_id", "job_set", "source"].map(text).to_vec();
+    Row { id: text("job_id"), cells, json }
+}

@@ -1,0 +1,98 @@
+//! Derives the JSON Schema of job files from the protocol's descriptors. docs/job-file.schema.json is a copy.
+
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use serde_json::{Map, Value, json};
+
+use super::convert::{job_descriptor, object_type};
+use crate::protocol::json::{BASE64, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
+
+pub(super) fn json_schema() -> String {
+    let job = json!({ "$ref": "#/definitions/Job" });
+    let schema = json!({
+        "$schema": "http://json-schema.org/draft-07/schema#",
+        "title": "Raftsman job file",
+        "type": ["object", "null"],
+        "properties": {
+            "$schema": { "type": "string" },
+            "set": { "description": "The job set that the jobs belong to.", "type": "string" },
+            "defaults": { "description": "Fields for every job of this document.", "allOf": [job] },
+            "jobs": { "description": "The job definitions.", "type": ["array", "null"], "items": job },
+        },
+        "patternProperties": { "^x-": {} },
+        "additionalProperties": false,
+        // No field is required, because `defaults` can supply any of them.
+        "definitions": { "Job": message_schema(&job_descriptor()) },
+    });
+    format!("{schema:#}\n")
+}
+
+fn message_schema(message: &MessageDescriptor) -> Value {
+    let mut properties = Map::new();
+    for field in message.fields().filter(|field| field.full_name() != "raftsman.v1.Job.trigger_delay") {
+        let mut schema = field_schema(&field);
+        schema["description"] = comment(&field).into();
+        properties.insert(field.name().to_owned(), schema);
+        if matches!(field.kind(), Kind::Bytes) {
+            let description = format!("`{}` in base64, for binary data.", field.name());
+            let schema = json!({ "type": "string", "description": description });
+            properties.insert(format!("{}{BASE64}", field.name()), schema);
+        }
+    }
+    json!({ "type": ["object", "null"], "properties": properties, "additionalProperties": false })
+}
+
+fn field_schema(field: &FieldDescriptor) -> Value {
+    if field.name() == SECRET_PARAMS_FIELD {
+        let origin = json!({
+            "description": "Where the value is found. Without a value, the stored one is kept.",
+            "type": ["object", "null"],
+            "properties": { "env": { "type": "string" }, "file": { "type": "string" } },
+            "additionalProperties": false,
+            "minProperties": 1,
+            "maxProperties": 1,
+        });
+        json!({ "type": ["object", "null"], "additionalProperties": origin })
+    } else if field.is_map() {
+        json!({ "type": ["object", "null"], "additionalProperties": single_schema(&entry_value(field)) })
+    } else if field.is_list() {
+        json!({ "type": ["array", "null"], "items": single_schema(field) })
+    } else {
+        let mut schema = single_schema(field);
+        // Null unsets a field that has a default.
+        if let Some(types) = schema.get_mut("type").and_then(Value::as_array_mut)
+            && !types.contains(&json!("null"))
+        {
+            types.push(json!("null"));
+        }
+        schema
+    }
+}
+
+fn single_schema(field: &FieldDescriptor) -> Value {
+    if let Some(message) = object_type(field) {
+        return message_schema(&message);
+    }
+    match field.kind() {
+        // An editor takes `007` for a number, but the reader keeps it as text.
+        Kind::String => json!({ "type": ["string", "number", "boolean"] }),
+        Kind::Bytes => json!({}),
+        Kind::Bool => json!({ "type": ["boolean"] }),
+        Kind::Enum(values) => {
+            let names = enum_value_names(&values);
+            let lower_case: Vec<String> = names.iter().map(|name| name.to_lowercase()).collect();
+            let names = [names, lower_case].concat();
+            json!({ "enum": names })
+        }
+        Kind::Message(_) => json!({ "type": ["string"] }),
+        Kind::Float | Kind::Double => json!({ "type": ["number"] }),
+        _ => json!({ "type": ["integer"] }),
+    }
+}
+
+/// Returns the comment above a field in its proto file.
+fn comment(field: &FieldDescriptor) -> String {
+    let file = field.parent_file();
+    let mut locations = file.file_descriptor_proto().source_code_info.iter().flat_map(|info| &info.location);
+    let text = locations.find(|at| at.path == field.path()).and_then(|at| at.leading_comments.as_deref());
+    text.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
+}

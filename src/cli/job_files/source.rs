@@ -1,0 +1,132 @@
+//! Finds the files that `-f` names, and decodes them to text.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use super::tree::{Position, Problem};
+
+/// The size limits keep a wrong path, such as a database dump, from exhausting memory. 5,000 typical jobs take 1 MiB.
+pub(super) const FILE_BYTES_MAX: usize = 32 << 20;
+const TOTAL_BYTES_MAX: usize = 128 << 20;
+/// The most files and directories that one command visits.
+const PATHS_MAX: usize = 100_000;
+const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
+/// The name of standard input in messages.
+const STDIN_NAME: &str = "<stdin>";
+
+/// The content of one file.
+#[derive(Debug)]
+pub(super) struct Source {
+    pub(super) path: PathBuf,
+    pub(super) bytes: Vec<u8>,
+}
+
+/// Reads files, directories and `-` in the given order. A file that is reached twice is read once. Also returns a
+/// message for each path that cannot be read.
+pub(super) fn load(paths: &[PathBuf]) -> (Vec<Source>, Vec<String>) {
+    let mut loader = Loader::default();
+    let mut pending: Vec<PathBuf> = paths.iter().rev().cloned().collect();
+    while let Some(path) = pending.pop() {
+        match loader.visit(&path) {
+            Ok(children) => pending.extend(children.into_iter().rev()),
+            Err(error) => loader.errors.push(format!("{}: {error}", path.display())),
+        }
+        if loader.bytes > TOTAL_BYTES_MAX || loader.visited.len() > PATHS_MAX {
+            let (path, mebibytes) = (path.display(), TOTAL_BYTES_MAX >> 20);
+            let error = format!(
+                "{path}: the input exceeds {mebibytes} MiB or {PATHS_MAX} files and directories; split it into several sets"
+            );
+            return (Vec::new(), vec![error]);
+        }
+    }
+    (loader.sources, loader.errors)
+}
+
+#[derive(Default)]
+struct Loader {
+    sources: Vec<Source>,
+    errors: Vec<String>,
+    /// Canonical paths, so that a loop of symbolic links ends.
+    visited: BTreeSet<PathBuf>,
+    bytes: usize,
+}
+
+impl Loader {
+    /// Reads a file, or returns the entries of a directory that are to be visited.
+    fn visit(&mut self, path: &Path) -> io::Result<Vec<PathBuf>> {
+        // A pipe such as /dev/fd/63 has no canonical path.
+        if !self.visited.insert(fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())) {
+            return Ok(Vec::new());
+        }
+        if path == Path::new("-") {
+            self.read(Path::new(STDIN_NAME), io::stdin().lock())?;
+        } else if path.is_dir() {
+            return children(path);
+        } else {
+            self.read(path, File::open(path)?)?;
+        }
+        Ok(Vec::new())
+    }
+
+    fn read(&mut self, path: &Path, reader: impl Read) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        self.bytes += reader.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+        if bytes.len() > FILE_BYTES_MAX {
+            let mebibytes = FILE_BYTES_MAX >> 20;
+            return Err(io::Error::other(format!("the file is larger than {mebibytes} MiB; split it")));
+        }
+        self.sources.push(Source { path: path.to_owned(), bytes });
+        Ok(())
+    }
+}
+
+fn children(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut children = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let path = entry.path();
+        let extension = path.extension().unwrap_or_default();
+        let is_job_file = EXTENSIONS.iter().any(|known| extension.eq_ignore_ascii_case(known));
+        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+        // A broken link is kept and reported, because skipping it would prune its jobs. A pipe would block.
+        if !is_hidden && (path.is_dir() || is_job_file && (path.is_file() || !path.exists())) {
+            children.push(path);
+        }
+    }
+    children.sort();
+    Ok(children)
+}
+
+/// Decodes UTF-8 or UTF-16, removes a byte order mark and converts line ends to `\n`.
+///
+/// # Errors
+/// The position of the first invalid character.
+pub(super) fn decode(bytes: &[u8]) -> Result<String, Problem> {
+    let (text, is_complete) = match bytes {
+        [0xFF, 0xFE, ..] | [1..=0x7F, 0, ..] => utf16_prefix(bytes, u16::from_le_bytes),
+        [0xFE, 0xFF, ..] | [0, 1..=0x7F, ..] => utf16_prefix(bytes, u16::from_be_bytes),
+        _ => {
+            let valid = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+            (valid.to_owned(), valid.len() == bytes.len())
+        }
+    };
+    let text = text.strip_prefix('\u{feff}').unwrap_or(&text).replace("\r\n", "\n");
+    // The YAML parser takes NUL for the end of the input, and would silently drop the jobs after it.
+    let valid = text.split('\0').next().unwrap_or_default();
+    if is_complete && valid.len() == text.len() {
+        return Ok(text);
+    }
+    let column = valid.chars().rev().take_while(|c| *c != '\n').count() + 1;
+    let at = Position { line: valid.matches('\n').count() + 1, column };
+    Err(at.problem("the file is not UTF-8 or UTF-16 text; save it as UTF-8"))
+}
+
+/// Returns the text before the first invalid code unit, and whether that is all of the input.
+fn utf16_prefix(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> (String, bool) {
+    let units = bytes.chunks(2).filter_map(|pair| <[u8; 2]>::try_from(pair).ok()).map(unit);
+    let text: String = char::decode_utf16(units).map_while(Result::ok).collect();
+    let is_complete = text.encode_utf16().count() * 2 == bytes.len();
+    (text, is_complete)
+}

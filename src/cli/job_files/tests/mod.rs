@@ -1,0 +1,19 @@
+//! Tests of reading and writing job files. `tests/job_files` covers the commands.
+
+mod reading;
+mod round_trip;
+
+use super::read::{JobFiles, read_sources};
+use super::source::Source;
+use super::tree::{Budget, EXPANSION_BYTES_MAX};
+
+fn read(name: &str, content: impl AsRef<[u8]>) -> Result<JobFiles, Vec<String>> {
+    let source = Source { path: name.into(), bytes: content.as_ref().to_vec() };
+    read_sources(&[source], None, Budget(EXPANSION_BYTES_MAX))
+}
+
+#[test]
+fn checked_in_schema_is_current() {
+    expect_test::expect_file![concat!(env!("CARGO_MANIFEST_DIR"), "/docs/job-file.schema.json")]
+        .assert_eq(&super::schema::json_schema());
+}

@@ -1,0 +1,224 @@
+//! Writes job files. The YAML is quoted so that readers of YAML 1.1 and 1.2 see the same values as this program.
+
+use std::fmt::Write as _;
+
+use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
+
+use super::FileFormat;
+use super::convert::{job_descriptor, object_type};
+use crate::domain::{Millis, PRIORITY_DEFAULT, RetryPolicy};
+use crate::protocol::json::{
+    BASE64, Json, Object, SECRET_PARAMS_FIELD, WellKnownType, base64, entry_value, value_to_json,
+};
+use crate::protocol::{duration, pb};
+
+/// YAML requires an explicit `?` before a key of more than 1,024 characters.
+const SIMPLE_KEY_BYTES_MAX: usize = 1_000;
+/// The words that YAML 1.1 or 1.2 reads as a boolean or as null, in some letter case.
+const RESERVED_WORDS: [&str; 9] = ["y", "n", "yes", "no", "on", "off", "true", "false", "null"];
+
+/// Returns a job file with the jobs in the given order. Fields at their defaults are omitted. Secret params are written
+/// as names without values.
+pub(crate) fn write_jobs(jobs: &[pb::JobDefinition], set: Option<&str>, format: FileFormat) -> String {
+    let shortened = |definition: &pb::JobDefinition| pb::JobDefinition {
+        job: definition.job.clone().map(without_defaults),
+        stored_secret_params: definition.stored_secret_params.clone(),
+    };
+    write_exactly(&jobs.iter().map(shortened).collect::<Vec<_>>(), set, format)
+}
+
+/// Like `write_jobs`, but writes every field that is set.
+pub(super) fn write_exactly(jobs: &[pb::JobDefinition], set: Option<&str>, format: FileFormat) -> String {
+    let mut document = Object::default();
+    if let Some(set) = set {
+        document.add("set", set);
+    }
+    document.add("jobs", Json::List(jobs.iter().map(job_to_json).collect()));
+    match format {
+        FileFormat::Json => serde_json::to_string_pretty(&document).expect("all keys are strings") + "\n",
+        FileFormat::Yaml => {
+            let mut out = String::new();
+            write_members(&document, 0, &mut out);
+            out
+        }
+    }
+}
+
+/// Unsets the fields that have their default value, and those that `apply` ignores.
+fn without_defaults(mut job: pb::Job) -> pb::Job {
+    fn clear<T: PartialEq + Default>(field: &mut T, default: T) {
+        if *field == default {
+            *field = T::default();
+        }
+    }
+    (job.on_conflict, job.trace) = (0, None);
+    clear(&mut job.content_type, "application/octet-stream".to_owned());
+    clear(&mut job.priority, Some(PRIORITY_DEFAULT));
+    clear(&mut job.schedule, Some(pb::job::Schedule::RealTime(pb::RealTime {})));
+    if let Some(pb::job::Schedule::Cron(cron)) = &mut job.schedule {
+        clear(&mut cron.time_zone, "UTC".to_owned());
+        clear(&mut cron.dst, i32::from(pb::DstRule::Auto));
+    }
+    if let Some(retry) = &mut job.retry {
+        clear(&mut retry.backoff, pb::RetryPolicy::from(RetryPolicy::default()).backoff);
+    }
+    clear(&mut job.retry, Some(pb::RetryPolicy::default()));
+    clear(&mut job.rely_on_previous_cycle, Some(true));
+    let run_once_late = pb::misfire_policy::Policy::RunOnceLate(pb::RunOnceLate {});
+    clear(&mut job.misfire, Some(pb::MisfirePolicy { policy: Some(run_once_late) }));
+    clear(&mut job.misfire_after, Some(duration(Millis::from_secs(60))));
+    if let Some(notify) = &mut job.notify {
+        clear(&mut notify.on_failure, Some(true));
+        clear(&mut notify.failures_in_a_row, Some(1));
+        clear(&mut notify.on_recovery, Some(true));
+    }
+    clear(&mut job.notify, Some(pb::NotifyPolicy::default()));
+    job
+}
+
+fn job_to_json(definition: &pb::JobDefinition) -> Json {
+    let mut job = definition.job.clone().unwrap_or_default();
+    job.secret_params
+        .extend(definition.stored_secret_params.iter().map(|name| (name.clone(), String::new())));
+    let mut message = DynamicMessage::new(job_descriptor());
+    message.transcode_from(&job).expect("the descriptor matches the type");
+    message_to_json(&message)
+}
+
+fn message_to_json(message: &DynamicMessage) -> Json {
+    let (mut object, descriptor) = (Object::default(), message.descriptor());
+    for field in descriptor.fields().filter(|field| message.has_field(field)) {
+        match &*message.get_field(&field) {
+            // Text keeps the exact bytes even if they are JSON, which a structured value would not.
+            Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
+                Ok(text) => object.add(field.name(), text),
+                Err(_) => object.add(format!("{}{BASE64}", field.name()), base64(bytes)),
+            },
+            Value::List(items) => {
+                object.add(field.name(), Json::List(items.iter().map(|item| single(&field, item)).collect()));
+            }
+            Value::Map(entries) => {
+                let mut members = Object::default();
+                for (key, value) in entries {
+                    let value = match field.name() == SECRET_PARAMS_FIELD {
+                        true => Json::Plain(serde_json::Value::Null),
+                        false => single(&entry_value(&field), value),
+                    };
+                    members.add(key.as_str().unwrap_or_default(), value);
+                }
+                members.0.sort_by(|left, right| left.0.cmp(&right.0));
+                object.add(field.name(), members);
+            }
+            value => object.add(field.name(), single(&field, value)),
+        }
+    }
+    object.into()
+}
+
+fn single(field: &FieldDescriptor, value: &Value) -> Json {
+    let Value::Message(message) = value else { return value_to_json(field, value) };
+    if object_type(field).is_some() {
+        return message_to_json(message);
+    }
+    let is_duration = WellKnownType::of(&message.descriptor()) == Some(WellKnownType::Duration);
+    match value_to_json(field, value) {
+        Json::Plain(serde_json::Value::String(text)) if is_duration => in_largest_unit(text).into(),
+        other => other,
+    }
+}
+
+/// Rewrites `7200s` as `2h`.
+fn in_largest_unit(text: String) -> String {
+    let Some(seconds) = text.strip_suffix('s').and_then(|number| number.parse::<u64>().ok()) else {
+        return text;
+    };
+    let unit = [(86_400, 'd'), (3_600, 'h'), (60, 'm')]
+        .into_iter()
+        .find(|(length, _)| seconds.is_multiple_of(*length));
+    unit.map_or(text, |(length, name)| format!("{}{name}", seconds / length))
+}
+
+/// Writes a block mapping. The first line continues the current line if that has been started.
+fn write_members(object: &Object, indent: usize, out: &mut String) {
+    let margin = " ".repeat(indent);
+    for (name, value) in &object.0 {
+        if out.ends_with('\n') {
+            out.push_str(&margin);
+        }
+        let key = quoted(name);
+        out.push_str(&if key.len() > SIMPLE_KEY_BYTES_MAX {
+            format!("? {key}\n{margin}:")
+        } else {
+            key + ":"
+        });
+        write_value(value, indent + 2, out);
+    }
+}
+
+/// Writes what follows `key:` or `-`, including the line end.
+fn write_value(value: &Json, indent: usize, out: &mut String) {
+    let margin = " ".repeat(indent);
+    match value {
+        Json::Object(object) if !object.0.is_empty() => {
+            out.push(if out.ends_with('-') { ' ' } else { '\n' });
+            write_members(object, indent, out);
+        }
+        Json::List(items) if !items.is_empty() => {
+            out.push('\n');
+            for item in items {
+                out.extend([margin.as_str(), "-"]);
+                write_value(item, indent + 2, out);
+            }
+        }
+        Json::Plain(serde_json::Value::Null) => out.push('\n'),
+        Json::Plain(serde_json::Value::String(text)) if fits_literal_block(text) => {
+            out.push_str(if text.ends_with('\n') { " |\n" } else { " |-\n" });
+            for line in text.lines() {
+                out.extend([if line.is_empty() { "" } else { margin.as_str() }, line, "\n"]);
+            }
+        }
+        Json::Plain(serde_json::Value::String(text)) => out.extend([" ", quoted(text).as_str(), "\n"]),
+        other => out.extend([" ", other.to_string().as_str(), "\n"]),
+    }
+}
+
+/// Whether a text of several lines, such as a script, survives as a `|` block, even in an editor that trims lines.
+fn fits_literal_block(text: &str) -> bool {
+    text.contains('\n')
+        && !text.starts_with([' ', '\n'])
+        && !text.ends_with("\n\n")
+        && text.split('\n').all(|line| line.chars().all(is_printable) && !line.ends_with(' '))
+}
+
+/// Whether every YAML version reads the character as itself.
+fn is_printable(c: char) -> bool {
+    !c.is_control() && !matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
+}
+
+fn quoted(text: &str) -> String {
+    let after_digits = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    let is_duration = after_digits.len() < text.len() && ["ms", "s", "m", "h", "d"].contains(&after_digits);
+    let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.' | '/' | ' '))
+        && !text.ends_with(' ')
+        && !RESERVED_WORDS.iter().any(|word| word.eq_ignore_ascii_case(text))
+        // Some readers take `e3` for a number.
+        && !text.chars().all(|c| c.is_ascii_digit() || matches!(c, 'e' | 'E' | '-'));
+    if is_word || is_duration {
+        return text.to_owned();
+    }
+    if text.contains(['"', '\\']) && text.chars().all(is_printable) {
+        return format!("'{}'", text.replace('\'', "''"));
+    }
+    let mut out = String::from('"');
+    for c in text.chars() {
+        match c {
+            '"' | '\\' => out.extend(['\\', c]),
+            '\n' => out.push_str("\\n"),
+            '\t' => out.push_str("\\t"),
+            _ if is_printable(c) => out.push(c),
+            _ => write!(out, "\\u{:04x}", u32::from(c)).expect("writing to a String cannot fail"),
+        }
+    }
+    out + "\""
+}

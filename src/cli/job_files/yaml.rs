@@ -1,0 +1,58 @@
+//! Builds a tree from the events of the YAML parser.
+
+use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Tag};
+
+use super::tree::{Builder, Collection, Content, Node, Position, Problem};
+
+/// Adds the documents in `text` to `builder`.
+///
+/// # Errors
+/// The first syntax error or exceeded limit.
+pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem> {
+    for event in Parser::new_from_str(text) {
+        let (event, span) = event
+            .map_err(|error| position(error.marker()).problem(format!("invalid YAML: {}", error.info())))?;
+        let at = position(&span.start);
+        match event {
+            Event::Scalar(text, style, anchor, tag) => {
+                check_tag(tag.as_deref(), "str", at)?;
+                let content = match style == ScalarStyle::Plain && tag.is_none() {
+                    true => Content::Plain((*text).into()),
+                    false => Content::Quoted((*text).into()),
+                };
+                builder.add(Node::new(at, content), anchor);
+            }
+            Event::SequenceStart(anchor, tag) => {
+                check_tag(tag.as_deref(), "seq", at)?;
+                builder.start(Collection::List, anchor, at)?;
+            }
+            Event::MappingStart(anchor, tag) => {
+                check_tag(tag.as_deref(), "map", at)?;
+                builder.start(Collection::Map, anchor, at)?;
+            }
+            Event::SequenceEnd | Event::MappingEnd => builder.end(),
+            Event::Alias(anchor) => builder.alias(anchor, at)?,
+            Event::Nothing
+            | Event::StreamStart
+            | Event::StreamEnd
+            | Event::DocumentStart(_)
+            | Event::DocumentEnd => {}
+        }
+    }
+    Ok(())
+}
+
+fn position(marker: &Marker) -> Position {
+    Position { line: marker.line(), column: marker.col() + 1 }
+}
+
+/// Rejects tags that would change the meaning of a value. The message omits the tag, which may be a misplaced password.
+fn check_tag(tag: Option<&Tag>, allowed: &str, at: Position) -> Result<(), Problem> {
+    match tag.is_none_or(|tag| tag.is_yaml_core_schema() && tag.suffix == allowed) {
+        true => Ok(()),
+        false => {
+            Err(at
+                .problem("YAML tags are not supported; remove the tag, or quote a value that starts with !"))
+        }
+    }
+}
