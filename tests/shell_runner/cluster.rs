@@ -98,7 +98,7 @@ impl TestCluster {
     }
 
     /// The output of a command that succeeded.
-    fn told(&self, arguments: &[&str]) -> Option<String> {
+    pub(crate) fn told(&self, arguments: &[&str]) -> Option<String> {
         let mut command = Command::new(RAFTSMAN);
         command.args(["--addr", &self.addresses]).args(arguments).stdin(Stdio::null());
         let output = command.output().expect("the binary is built");

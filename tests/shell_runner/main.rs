@@ -4,6 +4,7 @@
 //! `RAFTSMAN_STOPS` sets the number of runs to stop, and `RAFTSMAN_SEED` reproduces a failed round.
 
 mod cluster;
+mod job_files;
 mod process_watcher;
 
 use std::time::Duration;
