@@ -19,7 +19,13 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman snapshot restore", "rm -rf /var/lib/raftsman; raftsman snapshot save raftsman.snapshot"),
     ("raftsman cluster recover", STOPPED_NODE),
     ("raftsman doctor --data-dir", STOPPED_NODE),
+    ("raftsman apply", JOB_FILE),
+    ("raftsman diff", JOB_FILE),
 ];
+
+/// Writes a job file, unless an earlier example has written one.
+const JOB_FILE: &str = "[ -e jobs.yaml ] || \
+                        echo 'jobs: [{task_id: yearly, node_group: reports, kind: sh, cron: {expression: 0 0 1 1 *}}]' > jobs.yaml";
 
 const STOPPED_NODE: &str = "rm -rf /var/lib/raftsman; raftsman snapshot save raftsman.snapshot && \
                             raftsman snapshot restore raftsman.snapshot --data-dir /var/lib/raftsman";
@@ -52,6 +58,8 @@ const LONG_RUNNING: &[&str] = &[
 const EXIT_FLAGS: &[&str] = &["--once", "--count"];
 /// Flags that make any command run until it is interrupted.
 const FOLLOW_FLAGS: &[&str] = &["-f", "--follow"];
+/// Commands in which `-f` names a file.
+const FILE_COMMANDS: &[&str] = &["raftsman apply", "raftsman diff", "raftsman job export"];
 
 /// The only documented commands that are not run as written, each with the reason.
 const SKIPPED: &[(&str, &str)] = &[
@@ -79,6 +87,9 @@ const EXIT_CODES: &[(&str, i32)] = &[
     // `doctor` may report a leftover of another example, such as a job without a TaskTracker.
     ("raftsman doctor", 8),
     ("raftsman doctor", 0),
+    // Whether there is a difference depends on the examples that ran before.
+    ("raftsman diff", 0),
+    ("raftsman diff", 1),
 ];
 
 fn find<T: Copy>(table: &[(&str, T)], line: &str) -> Option<T> {
@@ -100,5 +111,6 @@ pub(super) fn is_expected_exit(line: &str, code: Option<i32>) -> bool {
 
 pub(super) fn is_long_running(line: &str) -> bool {
     let has = |flags: &[&str]| line.split_whitespace().any(|word| flags.contains(&word));
-    has(FOLLOW_FLAGS) || (LONG_RUNNING.iter().any(|prefix| line.starts_with(prefix)) && !has(EXIT_FLAGS))
+    let follows = has(FOLLOW_FLAGS) && !FILE_COMMANDS.iter().any(|command| line.contains(command));
+    follows || (LONG_RUNNING.iter().any(|prefix| line.starts_with(prefix)) && !has(EXIT_FLAGS))
 }
