@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
+use clap::builder::NonEmptyStringValueParser;
 use futures_util::{StreamExt as _, stream};
 
 use super::plan::{self, count};
@@ -33,13 +34,13 @@ pub(crate) struct ExportArgs {
     #[arg(short = 'g', long, value_name = "GROUP")]
     node_group: Option<String>,
     /// Only members of this job set, including one-shot and ended jobs
-    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     set: Option<String>,
     /// Only jobs with this owner
-    #[arg(long, value_name = "OWNER")]
+    #[arg(long, value_name = "OWNER", value_parser = NonEmptyStringValueParser::new())]
     owner: Option<String>,
     /// Only jobs with this tag (repeatable; a job must have all of them)
-    #[arg(long = "tag", value_name = "TAG")]
+    #[arg(long = "tag", value_name = "TAG", value_parser = NonEmptyStringValueParser::new())]
     tags: Vec<String>,
     /// Only jobs with this task id, including active one-shot jobs
     #[arg(long, value_name = "ID")]
