@@ -26,6 +26,27 @@ export const dateTime = (at) =>
 /** Converts the value of a datetime-local input to an RFC 3339 timestamp for the API. @param {string} local */
 export const toTimestamp = (local) => (local && !Number.isNaN(Date.parse(local)) ? new Date(local).toISOString() : undefined)
 
+/** Converts a time to the value of a datetime-local input in the browser's time zone. @param {string | number} at */
+export function toLocalInput(at) {
+  const date = new Date(at)
+  return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
+}
+
+/** Returns the range from 18:00 yesterday to 09:00 today in the browser's time zone. @param {number} now */
+export function lastNight(now) {
+  const today = new Date(now)
+  const at = (/** @type {number} */ days, /** @type {number} */ hour) => new Date(today.getFullYear(), today.getMonth(), today.getDate() + days, hour).getTime()
+  return { from: at(-1, 18), to: at(0, 9) }
+}
+
+/** Names the browser's time zone, in which the console shows all times, such as `Asia/Shanghai (UTC+08:00)`. */
+export function timeZone() {
+  const format = new Intl.DateTimeFormat('en', { timeZoneName: 'longOffset' })
+  const name = format.resolvedOptions().timeZone
+  const offset = format.formatToParts().find((part) => part.type === 'timeZoneName')?.value.replace('GMT', 'UTC')
+  return name === 'UTC' ? name : `${name} (${offset})`
+}
+
 const UNIT_MS = /** @type {Record<string, number>} */ ({ ms: 1, s: 1000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400_000 })
 
 /** Parses an API duration such as `1m30s` into milliseconds. @param {string | undefined} text */

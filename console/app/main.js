@@ -10,7 +10,7 @@ import { caller, get, loginRequired } from './api.js'
 import { html } from './html.js'
 import { jobtrackers, leadership, now, paused } from './live.js'
 import { allowedGroups, currentUrl, isGroupAllowed, navigate, path, queryParam, urlWith, viewedGroup } from './route.js'
-import { duration } from './format.js'
+import { duration, timeZone } from './format.js'
 import { initLanguage, language, LANGUAGES, setLanguage, t } from './i18n.js'
 
 /** @type {[string, () => Promise<{default: any}>, string?][]} the path prefix, module loader and menu entry of each page */
@@ -18,6 +18,7 @@ const PAGES = [
   ['/jobs/new', () => import('../pages/job-form.js'), '/jobs/new'],
   ['/jobs/', () => import('../pages/job-detail.js'), '/jobs'],
   ['/jobs', () => import('../pages/jobs.js')],
+  ['/schedules', () => import('../pages/schedules.js')],
   ['/groups', () => import('../pages/node-groups.js')],
   ['/tasktrackers', () => import('../pages/tasktrackers.js')],
   ['/logs', () => import('../pages/logs.js')],
@@ -29,7 +30,7 @@ const PAGES = [
   ['/cluster', () => import('../pages/cluster.js')],
 ]
 const OVERVIEW = /** @type {typeof PAGES[0]} */ (['/', () => import('../pages/overview.js')])
-const MENU = /** @type {const} */ (['overview', 'jobs', 'groups', 'tasktrackers', 'logs', 'monitor', 'feedback', 'alarms', 'audit', 'access', 'cluster'])
+const MENU = /** @type {const} */ (['overview', 'jobs', 'schedules', 'groups', 'tasktrackers', 'logs', 'monitor', 'feedback', 'alarms', 'audit', 'access', 'cluster'])
 
 const urlOf = (/** @type {string} */ name) => (name === 'overview' ? '/' : name === 'new' ? '/jobs/new' : `/${name}`)
 
@@ -218,6 +219,7 @@ const App = () => html`
       <button type="button" class="ghost burger" aria-label=${t('menu')} aria-expanded=${menuOpen.value ? 'true' : 'false'} onClick=${() => (menuOpen.value = !menuOpen.value)}><${Icon} name="menu" /></button>
       <${Search} />
       ${!loginRequired.value && html`<${Leader} />`}
+      <span class="zone" title=${t('zone.hint')}><span class="visually-hidden">${t('zone.hint')} </span>${timeZone()}</span>
       <button type="button" class="refresh ${paused.value ? 'off' : ''}" title=${t('refresh.hint')} onClick=${() => (paused.value = !paused.value)}>
         <${Icon} name=${paused.value ? 'play' : 'pause'} />${t(paused.value ? 'refresh.resume' : 'refresh.pause')}</button>
     </header>

@@ -5,13 +5,25 @@ import { caller, PREFIX, queryString } from './api.js'
 /** @param {Location | HTMLAnchorElement} address */
 const relativeUrl = ({ pathname, search }) => pathname.slice(PREFIX.length) + search
 
-/** The current path and query without the proxy prefix. The same URL opens this view on any JobTracker. */
-export const currentUrl = signal(relativeUrl(location))
-addEventListener('popstate', () => (currentUrl.value = relativeUrl(location)))
+/** Returns the URL that opens a run with its log. @param {string} id such as `42.0/3` */
+export const runUrl = (id) => `/jobs/${id.split('/')[0]}?open=${encodeURIComponent(id)}`
+
+/** Returns the browser's URL, after it rewrites a run link from a notification: `/jobs/42.0?run=3`, which may also follow a `#`. */
+function readLocation() {
+  const url = location.hash.startsWith('#/jobs/') ? location.hash.slice(1) : relativeUrl(location)
+  const [, job, run] = url.match(/^\/jobs\/(\d+\.\d+)\?run=(\d+)$/) ?? []
+  const view = job ? runUrl(`${job}/${run}`) : url
+  if (view !== relativeUrl(location)) history.replaceState(null, '', PREFIX + view)
+  return relativeUrl(location)
+}
 
 // The icon's URL is relative, and a browser resolves it again after each navigation, so it is made absolute.
 const icon = /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]'))
 icon.setAttribute('href', icon.href)
+
+/** The current path and query without the proxy prefix. The same URL opens this view on any JobTracker. */
+export const currentUrl = signal(readLocation())
+addEventListener('popstate', () => (currentUrl.value = readLocation()))
 
 export const path = computed(() => currentUrl.value.split('?')[0])
 const query = computed(() => new URLSearchParams(currentUrl.value.split('?')[1] ?? ''))
@@ -40,7 +52,7 @@ export function defaultGroup() {
 }
 
 /** Pages that cover all node groups unless the URL names one. */
-const GROUP_PAGES = new Set(['/', '/jobs', '/groups', '/tasktrackers', '/logs', '/monitor', '/feedback'])
+const GROUP_PAGES = new Set(['/', '/jobs', '/schedules', '/groups', '/tasktrackers', '/logs', '/monitor', '/feedback'])
 
 /**
  * Returns the query parameter that holds the node group, or an empty string if the view needs none.

@@ -10,6 +10,7 @@ import { enumLabel, errorText, serverText, t } from '../app/i18n.js'
 const ICON_PATHS = {
   overview: 'M4 13h6V4H4zM14 20h6V4h-6zM4 20h6v-3H4z',
   jobs: 'M4 6h16M4 12h16M4 18h10',
+  schedules: 'M12 12m-8 0a8 8 0 1 0 16 0 8 8 0 1 0-16 0M12 8v4l3 2',
   groups: 'M12 4 4 8l8 4 8-4zM4 12l8 4 8-4M4 16l8 4 8-4',
   tasktrackers: 'M5 5h14v6H5zM5 14h14v6H5zM8 8h.01M8 17h.01',
   logs: 'M6 4h12v16H6zM9 8h6M9 12h6M9 16h3',
@@ -77,7 +78,9 @@ export function alarmText(alarm) {
   const { rule, subject, text } = alarm
   // Two rules each cover a second condition that needs its own message.
   const variant = rule === 'clock_skew' && subject === 'cluster time' ? '.cluster' : rule === 'token_expiry' && !alarm.value ? '.expired' : ''
-  return serverText(`alarm.${rule}${variant}`, text, { subject, value: alarmValue(alarm, alarm.value), threshold: alarmValue(alarm, alarm.threshold) })
+  // One alarm stands for all jobs for which a rule has no room.
+  const key = subject === 'other jobs' && /^(job_|run_failures)/.test(rule) ? 'other_jobs' : rule + variant
+  return serverText(`alarm.${key}`, text, { subject, group: alarm.job?.node_group, kind: alarm.job?.kind, value: alarmValue(alarm, alarm.value), threshold: alarmValue(alarm, alarm.threshold) })
 }
 
 /** @param {{text: string}} props */
@@ -166,10 +169,10 @@ export const Tabs = ({ label, name = 'tab', items }) => html`<nav class="tabs" a
 
 /**
  * A filter whose value is stored in a query parameter.
- * @param {{name: string, label: string, type?: string, options?: (string | [string, string])[], suggest?: string[], required?: boolean}} props
+ * @param {{name: string, label: string, type?: string, options?: (string | [string, string])[], suggest?: string[], placeholder?: string, required?: boolean}} props
  * A `required` filter cannot be empty.
  */
-export function Filter({ name, label, type = 'search', options, suggest, required }) {
+export function Filter({ name, label, type = 'search', options, suggest, placeholder, required }) {
   const value = queryParam(name)
   /** @param {any} event */
   const change = (event) => {
@@ -178,8 +181,8 @@ export function Filter({ name, label, type = 'search', options, suggest, require
     if (required) event.target.value = queryParam(name)
   }
   if (!options) {
-    return html`<label class="filter"><span>${label}</span>
-      <input type=${type} value=${value} ...${{ [required ? 'onChange' : 'onInput']: change }} list=${suggest && `suggestions-${name}`} spellcheck=${false} autocomplete="off" step=${type === 'datetime-local' ? 1 : undefined} />
+    return html`<label class="filter ${type === 'datetime-local' || placeholder ? 'wide' : ''}"><span>${label}</span>
+      <input type=${type} value=${value} placeholder=${placeholder} ...${{ [required ? 'onChange' : 'onInput']: change }} list=${suggest && `suggestions-${name}`} spellcheck=${false} autocomplete="off" step=${type === 'datetime-local' ? 1 : undefined} />
       ${suggest && html`<datalist id=${`suggestions-${name}`}>${suggest.map((item) => html`<option value=${item} />`)}</datalist>`}</label>`
   }
   return html`<label class="filter"><span>${label}</span><select value=${value} onChange=${change}>

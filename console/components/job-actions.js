@@ -39,9 +39,10 @@ export const rejectionText = (name, { outcome, message }) => {
 
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
- * @param {{name: ActionName, id: string, label?: string, primary?: boolean, onDone?: (response: any) => void}} props
+ * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, onDone?: (response: any) => void}} props
+ * With `inRow`, the button's accessible name includes the label, because every row has the same buttons.
  */
-export function ActionButton({ name, id, label = id, primary, onDone }) {
+export function ActionButton({ name, id, label = id, primary, inRow, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.
   const inFlight = useRef(false)
   const click = async () => {
@@ -61,5 +62,11 @@ export function ActionButton({ name, id, label = id, primary, onDone }) {
     inFlight.current = false
     if (response) onDone?.(response)
   }
-  return html`<${Button} needs="SUBMIT" class=${primary ? 'primary' : DESTRUCTIVE_ACTIONS.has(name) ? 'danger-text' : ''} onClick=${click}>${name === 'trigger' && html`<${Icon} name="play" />`}${t(`job.action.${name}`)}<//>`
+  return html`<${Button} needs="SUBMIT" class=${primary ? 'primary' : DESTRUCTIVE_ACTIONS.has(name) ? 'danger-text' : ''} aria-label=${inRow ? `${t(`job.action.${name}`)} ${label}` : undefined} onClick=${click}>${name === 'trigger' && !inRow && html`<${Icon} name="play" />`}${t(`job.action.${name}`)}<//>`
 }
+
+/** @param {any} job @returns {ActionName} */
+export const suspendOrResume = (job) => (job.state === 'SUSPENDED' || job.suspend_time ? 'resume' : 'suspend')
+
+/** The actions of one table row. @param {{names: ActionName[], id: string, label: string}} props */
+export const RowActions = ({ names, id, label }) => names.map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} />`)

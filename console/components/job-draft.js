@@ -3,6 +3,9 @@
 import { newIdempotencyKey } from '../app/api.js'
 import { jobtrackers } from '../app/live.js'
 import { currentUrl } from '../app/route.js'
+import { parseDuration, toLocalInput } from '../app/format.js'
+import { editableAmount } from '../app/units.js'
+import { parseParamLines } from './job-payload.js'
 
 /** @typedef {{spec: any, payload: string | undefined}} Stored an existing job's spec, and its payload if that is text */
 /**
@@ -11,6 +14,8 @@ import { currentUrl } from '../app/route.js'
  *   expression: string, time_zone: string, dst: string, interval: string, count: string, first: string,
  *   priority: string, retries: string, backoff: 'fixed' | 'exponential', pause: string, run_timeout: string, start_deadline: string,
  *   relies: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string,
+ *   description: string, owner: string, tags: string,
+ *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
  *   stored?: Stored}} Draft `stored` is the job that is being edited or cloned
  */
 
@@ -21,10 +26,12 @@ export const emptyDraft = () => ({
   expression: '0 0 2 * * ?', time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC', dst: '', interval: '10m', count: '', first: '',
   priority: '', retries: '', backoff: 'fixed', pause: '30s', run_timeout: '', start_deadline: '',
   relies: true, misfire: 'once', catch_up: '10', on_conflict: 'REJECT', feedback: '',
+  description: '', owner: '', tags: '',
+  on_failure: true, on_recovery: true, failures_in_a_row: '', running_longer_than: '', no_success_for: '',
 })
 
-/** Converts a timestamp to the value of a datetime-local input in the browser's time zone. @param {string} time */
-const toLocalInput = (time) => new Date(Date.parse(time) - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
+/** @param {string | undefined} text a duration of the API */
+const editableDuration = (text) => (text ? editableAmount(parseDuration(text), 'MILLISECONDS') : '')
 
 const LINE_BREAK = /[\r\n]/
 
@@ -34,7 +41,7 @@ const formatParams = (spec) => Object.entries(spec.params ?? {}).map(([name, val
 /** Returns the draft for editing or cloning a job. @param {Stored} stored @returns {Draft} */
 export function draftOf(stored) {
   const { spec, payload } = stored
-  const retry = spec.retry ?? {}
+  const { retry = {}, notify = {} } = spec
   return {
     ...emptyDraft(),
     task_id: spec.task_id,
@@ -58,6 +65,14 @@ export function draftOf(stored) {
     misfire: spec.misfire?.catch_up ? 'catch_up' : spec.misfire?.skip ? 'skip' : 'once',
     catch_up: String(spec.misfire?.catch_up ?? 10),
     feedback: spec.need_feedback ? spec.submit_node_group : '',
+    description: spec.description ?? '',
+    owner: spec.owner ?? '',
+    tags: (spec.tags ?? []).join('\n'),
+    on_failure: notify.on_failure !== false,
+    on_recovery: notify.on_recovery !== false,
+    failures_in_a_row: notify.failures_in_a_row > 1 ? String(notify.failures_in_a_row) : '',
+    running_longer_than: editableDuration(notify.running_longer_than),
+    no_success_for: editableDuration(notify.no_success_for),
     stored,
   }
 }
@@ -78,11 +93,17 @@ function decodeMultiline(text) {
 /** Parses the form's `name=value` lines. @param {Draft} draft */
 function parseParams({ params, stored }) {
   const value = Object.values(stored?.spec.params ?? {}).some((item) => LINE_BREAK.test(item)) ? decodeMultiline : String
-  return Object.fromEntries(params.split('\n').filter((line) => line.trim()).map((line) => {
-    const at = line.indexOf('=')
-    return at < 0 ? [line.trim(), ''] : [line.slice(0, at).trim(), value(line.slice(at + 1))]
-  }))
+  return parseParamLines(params, value)
 }
+
+/** Returns the fields of the notification policy that differ from their defaults. @param {Draft} draft @param {boolean} periodic */
+const notifyPolicy = (draft, periodic) => ({
+  ...(!draft.on_failure && { on_failure: false }),
+  ...(!draft.on_recovery && { on_recovery: false }),
+  ...(periodic && draft.failures_in_a_row && { failures_in_a_row: Number(draft.failures_in_a_row) }),
+  ...(draft.running_longer_than && { running_longer_than: draft.running_longer_than.trim() }),
+  ...(periodic && draft.no_success_for && { no_success_for: draft.no_success_for.trim() }),
+})
 
 /** Converts the form's fields to an API job. Empty fields are omitted. @param {Draft} draft */
 function formFields(draft) {
@@ -103,6 +124,11 @@ function formFields(draft) {
   if (periodic && !draft.relies) job.rely_on_previous_cycle = false
   if (periodic && draft.misfire !== 'once') job.misfire = draft.misfire === 'skip' ? { skip: {} } : { catch_up: Number(draft.catch_up) }
   if (draft.feedback) Object.assign(job, { need_feedback: true, submit_node_group: draft.feedback.trim() })
+  if (draft.description) job.description = draft.description
+  if (draft.owner.trim()) job.owner = draft.owner.trim()
+  if (draft.tags.trim()) job.tags = draft.tags.split('\n').map((tag) => tag.trim()).filter(Boolean)
+  const notify = notifyPolicy(draft, periodic)
+  if (Object.keys(notify).length) job.notify = notify
   return job
 }
 
@@ -128,7 +154,7 @@ const differingFields = (a, b) =>
 function merge(stored, initial, edited) {
   const all = { ...stored }
   for (const name of differingFields(initial, edited)) {
-    if ([stored, initial, edited].every((side) => typeof side[name] === 'object')) all[name] = merge(stored[name], initial[name], edited[name])
+    if ([stored, initial, edited].every((side) => typeof side[name] === 'object' && !Array.isArray(side[name]))) all[name] = merge(stored[name], initial[name], edited[name])
     else if (name in edited) all[name] = edited[name]
     else delete all[name]
   }
@@ -167,6 +193,16 @@ export const newIdentity = () => ({ key: newIdempotencyKey(), name: Date.now().t
 /** @param {Draft} initial @param {Draft} edited @returns {Partial<Draft>} */
 export const editedFields = (initial, edited) =>
   Object.fromEntries(Object.entries(edited).filter(([name, value]) => name !== 'stored' && value !== initial[/** @type {keyof Draft} */ (name)]))
+
+/**
+ * Moves the user's input to a newer revision of the job. Fields and parameters that the user did not edit take their new values.
+ * @param {Draft} initial @param {Draft} edited @param {Draft} newer @returns {Draft}
+ */
+export function rebase(initial, edited, newer) {
+  const draft = { ...newer, ...editedFields(initial, edited) }
+  if (edited.params !== initial.params && newer.params !== initial.params) draft.params = formatParams({ params: merge(parseParams(newer), parseParams(initial), parseParams(edited)) })
+  return draft
+}
 
 const DRAFT_KEY_PREFIX = 'raftsman.draft '
 const DRAFT_FRAGMENT = '#draft='

@@ -3,6 +3,7 @@ import { ApiError, jobPath, readText } from '../app/api.js'
 import { number, rawField } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { notify } from './notifications.js'
+import { saveFile } from './save-file.js'
 
 /** The same limit as for a selection. */
 const ROWS_MAX = 100_000
@@ -31,11 +32,7 @@ export async function download(filter, progress) {
   const removed = Math.min(listed, ROWS_MAX) - exported
   if (removed) notify('warn', t('export.removed', { count: number(removed) }))
   if (listed > ROWS_MAX) notify('warn', t('export.truncated', { count: number(exported) }))
-  const link = document.createElement('a')
-  link.href = URL.createObjectURL(new Blob(parts, { type: 'application/jsonl' }))
-  link.download = 'jobs.jsonl'
-  link.click()
-  setTimeout(() => URL.revokeObjectURL(link.href), 10_000)
+  saveFile('jobs.jsonl', 'application/jsonl', parts)
 }
 
 /** Splits the text of a JSON array into the texts of its objects. @param {string} list */

@@ -1,9 +1,10 @@
-// Renders job log lines, and tails the log live.
+// Renders job log lines, oldest first, and tails the log live.
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { styledPieces } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { useStream } from '../app/live.js'
-import { dateTime, timeOfDay } from '../app/format.js'
+import { dateTime, toLocalInput } from '../app/format.js'
 import { displayMessage, enumLabel, serverText, t } from '../app/i18n.js'
 import { errorDetails } from './notifications.js'
 
@@ -86,12 +87,32 @@ export function LogTail({ filter, stream, showTask = false }) {
     const element = box.current
     if (element && atEnd.current) element.scrollTop = element.scrollHeight
   }, [lines])
-  return html`<div class="log" ref=${box} role="log" aria-label=${t('menu.logs')} tabindex="0" onScroll=${(/** @type {any} */ e) => (atEnd.current = e.target.scrollHeight - e.target.scrollTop - e.target.clientHeight < 40)}>
+  return html`<div class="log" ref=${box} role="log" aria-label=${t('menu.logs')} tabindex="0" onScroll=${(/** @type {any} */ e) => (atEnd.current = isAtEnd(e.target))}>
     ${failure && html`<p class="error-text">${failure}</p>`}
     ${lines && !lines.length && html`<p class="none">${t('log.none')}</p>`}
     ${lines && [...byKey(lines)].map(([key, line]) => html`<${LogLine} key=${key} line=${line} showTask=${showTask} />`)}
   </div>`
 }
+
+/**
+ * One page of the log. With `atEnd`, it opens at its last line.
+ * @param {{lines: any[], label: string, atEnd: boolean, showTask?: boolean}} props
+ */
+export function LogPage({ lines, label, atEnd, showTask }) {
+  const box = useRef(/** @type {HTMLElement | null} */ (null))
+  const following = useRef(atEnd)
+  useEffect(() => {
+    if (box.current && following.current) box.current.scrollTop = box.current.scrollHeight
+  }, [lines])
+  return html`<div class="log" ref=${box} role="region" aria-label=${label} tabindex="0" onScroll=${(/** @type {any} */ e) => (following.current = atEnd && isAtEnd(e.target))}>
+    ${lines.map((line) => html`<${LogLine} line=${line} showTask=${showTask} />`)}</div>`
+}
+
+/** @param {HTMLElement} box */
+const isAtEnd = (box) => box.scrollHeight - box.scrollTop - box.clientHeight < 40
+
+/** Renders colours as elements with fixed classes, so a job's output is never parsed as markup. @param {string} output */
+const coloured = (output) => styledPieces(output).map(({ text, classes }) => (classes ? html`<span class=${classes}>${text}</span>` : text))
 
 /** Returns a line's text. Server messages are translated; job output is unchanged. @param {any} line */
 function textOf({ type, text = '', tasktracker }) {
@@ -102,9 +123,9 @@ function textOf({ type, text = '', tasktracker }) {
 }
 
 /** @param {{line: any, showTask?: boolean}} props */
-export const LogLine = ({ line, showTask }) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
-  <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}>${timeOfDay(line.time)}</time>
+const LogLine = ({ line, showTask }) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
+  <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}>${toLocalInput(line.time).replace('T', ' ')}</time>
   <span class="type">${line.type === 'BIZ' ? line.level : enumLabel('log', line.type)}</span>
   <a class="source" href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>${showTask ? line.task_id || line.job_id : line.run_id?.split('/')[1] ?? '·'}</a>
-  <span class="text">${textOf(line)}</span>
+  <span class="text">${coloured(textOf(line))}</span>
 </div>`

@@ -1,6 +1,6 @@
 // Toasts that report the result of an action, and the confirmation dialog.
 import { signal } from '@preact/signals'
-import { useEffect, useRef } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { html } from '../app/html.js'
 import { writeCount } from '../app/live.js'
 import { errorText, t, violationText } from '../app/i18n.js'
@@ -60,8 +60,13 @@ export const Toasts = () => html`<div class="toasts" role="status" aria-live="po
     ${toast.tone !== 'busy' && html`<button type="button" class="ghost" aria-label=${t('close')} onClick=${() => dismiss(toast.id)}><${Icon} name="close" /></button>`}</div>`,
 )}</div>`
 
-/** @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?: string, options?: [string, string][]}} Field */
-/** @typedef {{title: string, text?: any, body?: any, fields?: Field[], action: string, cancelLabel?: string, destructive?: boolean}} Dialog */
+/**
+ * @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?: string, lengthMax?: number,
+ *   options?: [string, string][]}} Field `type` is the type of an input, or `textarea`
+ * @typedef {{title: string, text?: any, body?: any, fields?: Field[] | ((values: Record<string, string>) => Field[]), action: string,
+ *   cancelLabel?: string, destructive?: boolean, save?: (values: Record<string, string>) => Promise<unknown>}} Dialog
+ * `fields` can depend on the values entered so far. If `save` throws, the dialog shows the error and keeps the input.
+ */
 
 /** @type {import('@preact/signals').Signal<(Dialog & {resolve: (values: Record<string, string> | null) => void}) | null>} */
 const openDialog = signal(null)
@@ -86,19 +91,49 @@ export const nameField = () => ({ name: 'by', label: t('your.name'), value: save
 /** @returns {Field} */
 export const reasonField = () => ({ name: 'reason', label: t('reason'), hint: t('reason.hint') })
 
-export function ConfirmDialog() {
+/** @param {{field: Field}} props */
+function DialogField({ field: { name, label, value = '', type = 'text', hint, required, pattern, lengthMax = 256, options } }) {
+  if (type === 'checkbox') return html`<label class="check"><input type="checkbox" name=${name} /> ${label}</label>`
+  const input = options
+    ? html`<select name=${name} defaultValue=${value}>${options.map(([item, text]) => html`<option value=${item} selected=${item === value}>${text}</option>`)}</select>`
+    : type === 'textarea'
+      ? html`<textarea name=${name} defaultValue=${value} required=${required} rows="2" spellcheck=${false}></textarea>`
+      : html`<input name=${name} type=${type} defaultValue=${value} required=${required} pattern=${pattern} autocomplete=${type === 'password' ? 'new-password' : 'off'} maxlength=${lengthMax} />`
+  return html`<div class="field"><label><span>${label}</span>${input}</label>${hint && html`<small>${hint}</small>`}</div>`
+}
+
+/** @param {Event} event an event of a form */
+const formValues = (event) => /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.currentTarget))))
+
+/** The key gives each dialog its own state. */
+export const ConfirmDialog = () => openDialog.value && html`<${OpenDialog} key=${openDialog.value} options=${openDialog.value} />`
+
+/** @param {{options: NonNullable<typeof openDialog.value>}} props */
+function OpenDialog({ options }) {
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null))
   const submitted = useRef(/** @type {Record<string, string> | null} */ (null))
-  const options = openDialog.value
-  useEffect(() => {
-    if (options) dialog.current?.showModal()
-  }, [options])
-  if (!options) return null
+  const [entered, setEntered] = useState(/** @type {Record<string, string>} */ ({}))
+  const [saving, setSaving] = useState(false)
+  const [failure, setFailure] = useState('')
+  useEffect(() => dialog.current?.showModal(), [])
+  const fields = typeof options.fields === 'function' ? options.fields(entered) : options.fields
   /** @param {SubmitEvent} event */
-  const submit = (event) => {
+  const submit = async (event) => {
     event.preventDefault()
-    const values = /** @type {Record<string, string>} */ (Object.fromEntries(new FormData(/** @type {HTMLFormElement} */ (event.target))))
+    const values = formValues(event)
     if (values.by) localStorage.setItem(NAME_KEY, values.by)
+    if (options.save) {
+      setSaving(true)
+      try {
+        await options.save(values)
+      } catch (error) {
+        // The user may have closed the dialog while the request was in flight.
+        return dialog.current ? setFailure(errorDetails(error)) : notify('bad', `${options.title}: ${errorDetails(error)}`)
+      } finally {
+        setSaving(false)
+        writeCount.value += 1
+      }
+    }
     submitted.current = values
     dialog.current?.close()
   }
@@ -109,22 +144,15 @@ export function ConfirmDialog() {
     options.resolve(values)
   }
   return html`<dialog ref=${dialog} onClose=${close} aria-labelledby="dialog-title">
-    <form onSubmit=${submit}>
+    <form onSubmit=${submit} onInput=${(/** @type {Event} */ event) => setEntered(formValues(event))}>
       <h2 id="dialog-title">${options.title}</h2>
       ${options.text && html`<p>${options.text}</p>`}
       ${options.body}
-      ${options.fields?.map(
-        ({ name, label, value = '', type = 'text', hint, required, pattern, options: choices }) => html`<div class="field"><label><span>${label}</span>
-          ${
-            choices
-              ? html`<select name=${name} defaultValue=${value}>${choices.map(([item, text]) => html`<option value=${item} selected=${item === value}>${text}</option>`)}</select>`
-              : html`<input name=${name} type=${type} defaultValue=${value} required=${required} pattern=${pattern} autocomplete="off" maxlength="256" />`
-          }
-          </label>${hint && html`<small>${hint}</small>`}</div>`,
-      )}
+      ${fields?.map((field) => html`<${DialogField} key=${field.name} field=${field} />`)}
+      ${failure && html`<p class="error-text" role="alert">${failure}</p>`}
       <div class="dialog-actions">
         <button type="button" onClick=${() => dialog.current?.close()}>${options.cancelLabel ?? t('cancel')}</button>
-        <button type="submit" class=${options.destructive ? 'danger' : 'primary'}>${options.action}</button>
+        <button type="submit" disabled=${saving} class=${options.destructive ? 'danger' : 'primary'}>${options.action}</button>
       </div>
     </form>
   </dialog>`

@@ -1,12 +1,20 @@
 // A job's runs on a timeline: how long each run waited, which TaskTracker executed it, and the outcome.
-import { jobPath, queryString, readText } from '../app/api.js'
+import { useEffect, useRef } from 'preact/hooks'
+import { plainText } from '../app/ansi.js'
+import { jobPath, queryString, read, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
-import { queryParam, setQuery } from '../app/route.js'
+import { queryParam, runUrl, setQuery } from '../app/route.js'
 import { dateTime, duration, prettyJson, rawField, timeOfDay } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { ActionButton } from './job-actions.js'
-import { Code, Icon, Properties, StateBadge, Table, Time } from './common.js'
+import { Code, Icon, LoadError, Properties, StateBadge, Table, Time } from './common.js'
+import { displayedPayload } from './job-payload.js'
+import { LogDownload } from './log-download.js'
+import { LogPage } from './log-tail.js'
+
+/** An expanded run shows the end of its log. The Job log page has the rest. */
+const RUN_LOG_LINES = 100
 
 /** @param {any} attempt */
 const outcome = (attempt) =>
@@ -35,7 +43,7 @@ function timelineOf(run, currentTime) {
 export const isUnresolved = (run) => run?.state === 'DEAD' && !run.retried_by && !run.dismissed
 
 /** @param {{id: string}} props */
-const RunLink = ({ id }) => html`<a href=${`/jobs/${id.split('/')[0]}?open=${encodeURIComponent(id)}`}>${id}</a>`
+const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
 
 /** Shows which run retried this one, or that it was dismissed. @param {{run?: any}} props */
 export const Resolution = ({ run }) =>
@@ -78,11 +86,14 @@ function RunDetails({ run, group }) {
   const { data } = usePolling(
     async (signal) => {
       const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
-      return rawField(text, ['run', 'result'])
+      return { result: rawField(text, ['run', 'result']), payload: displayedPayload(text, ['run', 'overrides']) }
     },
     [run.run_id, run.state],
     0,
   )
+  const details = useRef(/** @type {HTMLElement | null} */ (null))
+  // A link can open a run that is far down the list.
+  useEffect(() => void details.current?.scrollIntoView({ block: 'nearest' }), [])
   const { start, bars } = timelineOf(run, now.value)
   const columns = [
     { label: t('execution'), cell: (/** @type {any} */ row) => html`<code title=${t('fencing.token', { number: row.execution })}>${row.execution_id}</code>` },
@@ -90,15 +101,16 @@ function RunDetails({ run, group }) {
     { label: t('started'), class: 'time', cell: (/** @type {any} */ row) => html`<time datetime=${row.dispatch_time} title=${dateTime(row.dispatch_time)}>${timeOfDay(row.dispatch_time)}</time>` },
     { label: t('duration'), class: 'number', cell: (/** @type {any} */ row) => duration(timeOr(row.end_time, now.value) - timeOr(row.dispatch_time, now.value)) },
     { label: t('outcome'), cell: (/** @type {any} */ row) => outcome(row) },
-    { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.error },
+    { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => plainText(row.error) },
   ]
   const final = !['READY', 'EXECUTING', 'WAITING', 'SUSPENDED'].includes(run.state)
-  return html`<div class="run-details">
+  return html`<div class="run-details" ref=${details}>
     <div class="actions">
       ${run.state === 'EXECUTING' && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${final && html`<${ActionButton} name="retry" id=${run.run_id} />`}
       ${isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
       <a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('run.log')}</a>
+      <${LogDownload} filter=${{ 'filter.run_id': run.run_id }} name=${run.run_id} />
     </div>
     <${Properties} items=${[
       [t('scheduled.time'), dateTime(run.planned_time)],
@@ -115,7 +127,22 @@ function RunDetails({ run, group }) {
     ]} />
     ${run.progress && html`<label class="runs-progress">${t('progress')} <progress max=${run.progress.total || undefined} value=${run.progress.total ? run.progress.done : undefined}></progress> ${run.progress.done}${run.progress.total ? `/${run.progress.total}` : ''}</label>`}
     ${run.attempts?.length > 0 && html`<${Table} label=${t('attempts')} columns=${columns} rows=${run.attempts} keyOf=${(/** @type {any} */ row) => row.execution} />`}
-    ${run.error && html`<h3>${t('error')}</h3><${Code} text=${displayMessage(run.error)} />`}
-    ${data && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data)} />`}
+    ${run.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
+    ${run.overrides && html`<h3>${t('overrides')}</h3>${data?.payload !== undefined && html`<${Code} text=${data.payload} />`}<${Properties} items=${Object.entries(run.overrides.params ?? {})} />`}
+    ${data?.result && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data.result)} />`}
+    ${run.attempts?.length > 0 && html`<${RunLog} run=${run} final=${final} />`}
   </div>`
+}
+
+/** The end of a run's log. It is polled, because a stream would hold one of the browser's few connections. @param {{run: any, final: boolean}} props */
+function RunLog({ run, final }) {
+  const query = { 'filter.run_id': run.run_id, newest_first: true, page_size: RUN_LOG_LINES }
+  const { data, error } = usePolling(async (signal) => {
+    const page = await read('/v1/logs', query, signal)
+    return { lines: page.entries.reverse(), more: Boolean(page.next_page_token) }
+  }, [run.run_id, final], final ? 0 : 2000)
+  const label = t('log.of.run', { id: run.run_id })
+  return html`<h3>${label}</h3><${LoadError} error=${error} />
+    ${data?.more && html`<p><a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('log.from.start')}</a></p>`}
+    ${data && (data.lines.length ? html`<${LogPage} lines=${data.lines} label=${label} atEnd=${true} />` : html`<p class="none">${t('log.none')}</p>`)}`
 }

@@ -32,6 +32,11 @@ export default {
   'alarm.feedback_backlog': 'JobClient 组 {subject} 未送达的反馈已达上限的 {value}（阈值 {threshold}）；请检查该组的 JobClient 和死信',
   'alarm.token_expiry': '令牌 {subject} 将在 {value} 后过期；请更换后将其吊销',
   'alarm.token_expiry.expired': '令牌 {subject} 已过期；请更换后将其吊销',
+  'alarm.job_failed': '任务 {subject} 已连续失败 {value} 次；请查看该实例的日志',
+  'alarm.run_failures': '节点组 {group} 中类别为 {kind} 的一次性任务有 {value} 个实例因同类错误失败；请查看任务日志',
+  'alarm.job_slow': '任务 {subject} 已执行 {value}（阈值 {threshold}）；请查看该实例的日志',
+  'alarm.job_stale': '任务 {subject} 已有 {value} 未成功（阈值 {threshold}）；请检查其近期实例和等待原因',
+  'alarm.other_jobs': '此规则的告警数已达上限，其余任务合并为此告警；请查看定时任务页面和任务日志',
   'alarm.open_ports': '其他主机无需认证即可访问 JobTracker {subject}',
 
   // Cluster limits, by their names in the API

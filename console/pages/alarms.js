@@ -1,11 +1,12 @@
 // The Alarms page: active and resolved alarms, silences, and notification targets.
+import { plainText } from '../app/ansi.js'
 import { encodeSegment, read, write } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { queryParam, urlWith } from '../app/route.js'
-import { number } from '../app/format.js'
-import { t } from '../app/i18n.js'
-import { alarmText, alarmValue, Card, Code, EmptyState, Heading, LoadError, StateBadge, Table, Time } from '../components/common.js'
+import { queryParam, runUrl, urlWith } from '../app/route.js'
+import { enumLabel, t } from '../app/i18n.js'
+import { AlarmTargets } from '../components/alarm-targets.js'
+import { alarmText, alarmValue, Card, EmptyState, Heading, LoadError, StateBadge, Table, Time } from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform } from '../components/notifications.js'
 
@@ -21,13 +22,26 @@ async function unsilence({ rule, subject = '' }) {
   if (confirmed) perform(t('unsilence'), () => write(`/v1/alarms/${encodeSegment(rule)}/unsilence`, { subject, ...confirmed }), () => ({ tone: 'good', text: t('unsilenced', { name: `${rule} ${subject}` }) }))
 }
 
+/** An alarm about a job names the job, and links to the run that raised it. @param {any} alarm */
+function describe(alarm) {
+  const { job, rule, subject, local_to } = alarm
+  const text = plainText(alarmText(alarm))
+  if (!job) return html`<b>${subject}</b> ${text}<br /><span class="muted">${rule}${local_to && ` · ${t('local.to', { name: local_to })}`}</span>`
+  const error = plainText(job.error)
+  // The English text quotes the error on one line. Translations do not.
+  const quotesError = text.includes(error.split('\n')[0])
+  return html`<b>${enumLabel('rule', rule)}</b> <a class="row" href=${`/jobs/${job.job_id}`}>${job.task_id}</a> ${job.run_id && html`<a class="id" href=${runUrl(job.run_id)}>${t('run')} ${job.run_id}</a>`}
+    <p>${text}</p>${!quotesError && html`<p class="error">${error}</p>`}
+    <span class="muted">${[rule, job.node_group, job.owner, ...(job.tags ?? [])].filter(Boolean).join(' · ')}</span>`
+}
+
 export default function Alarms() {
   const includeResolved = queryParam('past') === '1'
   const { data, error } = usePolling((signal) => read('/v1/alarms', { raised_only: !includeResolved }, signal), [includeResolved])
   if (!data) return html`<${Heading} title=${t('menu.alarms')} /><${LoadError} error=${error} />`
   const columns = [
     { label: t('severity'), cell: (/** @type {any} */ alarm) => html`<${StateBadge} state=${alarm.raised ? alarm.severity : 'RECOVERED'} />` },
-    { label: t('alarm'), class: 'main-cell', cell: (/** @type {any} */ alarm) => html`<b>${alarm.subject}</b> ${alarmText(alarm)}<br /><span class="muted">${alarm.rule}${alarm.local_to && ` · ${t('local.to', { name: alarm.local_to })}`}</span>` },
+    { label: t('alarm'), class: 'main-cell', cell: describe },
     { label: t('alarm.value'), class: 'number', cell: (/** @type {any} */ alarm) => html`<span title=${t('threshold', { value: alarmValue(alarm, alarm.threshold) })}>${alarmValue(alarm, alarm.value)}</span>` },
     { label: t('since'), class: 'time', cell: (/** @type {any} */ alarm) => html`<${Time} at=${alarm.raised_time} />` },
     includeResolved && { label: t('resolved'), class: 'time', cell: (/** @type {any} */ alarm) => html`<${Time} at=${alarm.recovered_time} />` },
@@ -40,20 +54,11 @@ export default function Alarms() {
     { label: t('actor'), cell: (/** @type {any} */ silenced) => silenced.by },
     { label: '', class: 'end', cell: (/** @type {any} */ silenced) => html`<${Button} needs="OPERATE" onClick=${() => unsilence(silenced)}>${t('unsilence')}<//>` },
   ]
-  const targets = [
-    { label: t('name'), class: 'main-cell', cell: (/** @type {any} */ target) => html`<b>${target.name}</b> <span class="muted">${target.kind}</span>` },
-    { label: t('sent'), class: 'number', cell: (/** @type {any} */ target) => number(target.sent ?? 0) },
-    { label: t('failed'), class: 'number', cell: (/** @type {any} */ target) => number(target.failed ?? 0) },
-    { label: t('error'), class: 'error', cell: (/** @type {any} */ target) => target.error },
-    { label: '', class: 'end', cell: (/** @type {any} */ target) => html`<${Button} needs="OPERATE" onClick=${() => test(target.name)}>${t('test')}<//>` },
-  ]
-  const test = (/** @type {string} */ name) =>
-    perform(`${t('test')} ${name}`, () => write(`/v1/alarms/targets/${encodeSegment(name)}/test`), (result) => ({ tone: result.delivered ? 'good' : 'bad', text: result.delivered ? t('test.sent', { name, node: result.node }) : `${name}: ${result.error}` }))
   return html`<${Heading} title=${t('menu.alarms')} about=${t('alarms.about')}><div class="segments" role="group" aria-label=${t('state')}>
       <a href=${urlWith({ past: undefined })} aria-current=${includeResolved ? undefined : 'true'}>${t('alarms.show.active')}</a>
       <a href=${urlWith({ past: 1 })} aria-current=${includeResolved ? 'true' : undefined}>${t('alarms.show.resolved')}</a></div><//>
     <${LoadError} error=${error} stale=${true} />
     <${Card}>${data.alarms.length ? html`<${Table} label=${t('menu.alarms')} columns=${columns} rows=${data.alarms} keyOf=${(/** @type {any} */ alarm) => alarm.id || `${alarm.rule} ${alarm.subject} ${alarm.local_to}`} />` : html`<${EmptyState} title=${t('alarms.none')}>${t('alarms.none.hint')}<//>`}<//>
     ${data.silences.length > 0 && html`<${Card} title=${t('silences')}><${Table} label=${t('silences')} columns=${silences} rows=${data.silences} keyOf=${(/** @type {any} */ silenced) => `${silenced.rule} ${silenced.subject}`} /><//>`}
-    <${Card} title=${t('targets')} note=${t('targets.about')}>${data.targets.length ? html`<${Table} label=${t('targets')} columns=${targets} rows=${data.targets} keyOf=${(/** @type {any} */ target) => target.name} />` : html`<${EmptyState} title=${t('targets.none')}><p>${t('targets.hint')}</p><${Code} text=${'[alarms]\nwebhooks = ["ops=https://example.org/hook"]'} /><//>`}<//>`
+    <${AlarmTargets} targets=${data.targets} />`
 }

@@ -6,9 +6,10 @@ import { queryParam } from '../app/route.js'
 import { toTimestamp } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { Card, EmptyState, Filter, Heading, LoadError, Pager, Table, Time } from '../components/common.js'
+import { TimePresets, TimeRange } from '../components/time-filter.js'
 
 /** Audit actions are named after CLI commands, such as `job cancel`. The filter selects by the first word. */
-const ACTION_GROUPS = ['job', 'group', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']
+const ACTION_GROUPS = ['job', 'apply', 'group', 'tasktracker', 'feedback', 'alarm', 'auth', 'cluster', 'node', 'snapshot']
 
 /** @param {any} record */
 const actorOf = (record) => (record.token_id ? record.by : enumLabel('audit', record.by))
@@ -37,8 +38,7 @@ export default function Audit() {
       <${Filter} name="what" label=${t('audit.action')} options=${ACTION_GROUPS} />
       <${Filter} name="group" label=${t('group')} />
       <${Filter} name="target" label=${t('audit.target')} />
-      <${Filter} name="from" type="datetime-local" label=${t('from')} />
-      <${Filter} name="to" type="datetime-local" label=${t('to')} />
+      <${TimeRange} /><${TimePresets} />
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
     ${data && html`<${Card}>${data.records.length ? html`<${Table} label=${t('menu.audit')} columns=${columns} rows=${data.records} keyOf=${(/** @type {any} */ record) => record.number} />` : html`<${EmptyState} title=${t('audit.none')} />`}<//>

@@ -4,9 +4,10 @@ import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { bytes, duration, inUnit, number, parseDuration } from '../app/format.js'
 import { enumLabel, limitDescription, t } from '../app/i18n.js'
+import { editableAmount, parseAmount } from '../app/units.js'
 import { Card, Heading, LoadError, Properties, StateBadge, Table } from '../components/common.js'
 import { Button } from '../components/permissions.js'
-import { confirm, perform } from '../components/notifications.js'
+import { confirm, notify, perform } from '../components/notifications.js'
 
 const MEMBERS = new Set(['LEADER', 'FOLLOWER', 'CANDIDATE', 'LEARNER'])
 
@@ -90,14 +91,22 @@ const limitName = (limit) => limit.name.replace(/_kept$/, '_retention')
 
 function Limits() {
   const { data, error } = usePolling((signal) => read('/v1/limits', {}, signal), [], 10_000)
-  const edit = async (/** @type {any} */ limit) => {
-    const confirmed = await confirm({ title: limitName(limit), text: limitDescription(limit), fields: [{ name: 'value', label: enumLabel('unit', limit.unit), type: 'number', value: String(limit.value), required: true, hint: t('default', { value: limit.default_value }) }], action: t('save') })
-    if (confirmed) perform(limitName(limit), () => write('/v1/limits', { changes: [{ name: limit.name, value: Number(confirmed.value) }] }), () => ({ tone: 'good', text: t('limit.updated', { name: limitName(limit) }) }))
+  const edit = (/** @type {any} */ limit) => {
+    const { name, unit } = limit
+    const example = t(unit === 'MILLISECONDS' ? 'limit.example.duration' : unit === 'BYTES' ? 'limit.example.size' : 'limit.example.count')
+    const field = { name: 'text', label: enumLabel('unit', unit), value: editableAmount(limit.value, unit), required: true, hint: `${example}\n${t('default', { value: editableAmount(limit.default_value, unit) })}` }
+    const save = async (/** @type {Record<string, string>} */ { text }) => {
+      const value = parseAmount(text, unit)
+      if (value === undefined) throw new Error(`${t('limit.invalid', { text })} ${example}`)
+      await write('/v1/limits', { changes: [{ name, value }] })
+      notify('good', t('limit.updated', { name: limitName(limit) }))
+    }
+    return confirm({ title: limitName(limit), text: limitDescription(limit), fields: [field], action: t('save'), save })
   }
   const columns = [
     { label: t('name'), class: 'main-cell', cell: (/** @type {any} */ limit) => html`<code>${limitName(limit)}</code>` },
     { label: t('value'), class: 'number', cell: (/** @type {any} */ limit) => html`<span class=${limit.value !== limit.default_value ? 'strong' : ''} title=${t('default', { value: inUnit(limit.default_value, limit.unit) })}>${limit.unit === 'COUNT' ? number(limit.value) : inUnit(limit.value, limit.unit)}</span>` },
-    { label: t('description'), cell: limitDescription },
+    { label: t('description'), class: 'prose', cell: limitDescription },
     { label: '', class: 'end', cell: (/** @type {any} */ limit) => html`<${Button} needs="ADMINISTER" class="ghost" aria-label=${`${t('edit')} ${limitName(limit)}`} onClick=${() => edit(limit)}>${t('edit')}<//>` },
   ]
   return html`<${Card} title=${t('limits')} note=${t('limits.about')}><${LoadError} error=${error} />

@@ -1,33 +1,30 @@
 // The page of one job: its state, wait reason, runs, log, settings and actions.
-import { encodeSegment, jobPath, PREFIX, read, readText } from '../app/api.js'
+import { encodeSegment, jobPath, PREFIX, queryString, read, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { navigate, path, queryParam, urlWith } from '../app/route.js'
-import { dateTime, duration, parseDuration, prettyJson, rawField } from '../app/format.js'
+import { dateTime, duration, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import { ActionButton } from '../components/job-actions.js'
+import { ActionButton, suspendOrResume } from '../components/job-actions.js'
 import { Card, Code, EmptyState, Heading, LoadError, Properties, StateBadge, Time } from '../components/common.js'
+import { INLINE_PAYLOAD_BYTES_MAX, OverrideButton, PayloadCard } from '../components/job-payload.js'
+import { LogDownload } from '../components/log-download.js'
 import { LogTail } from '../components/log-tail.js'
+import { RevisionHistory } from '../components/revisions.js'
+import { DurationTrend, LastFailure, RunStrip } from '../components/run-summary.js'
 import { isUnresolved, RunTimeline } from '../components/run-timeline.js'
 import { Occurrences, previewCron, Schedule, waitReason } from '../components/schedule.js'
 
 const ACTIVE_STATES = new Set(['WAITING', 'READY', 'EXECUTING', 'SUSPENDED'])
 
-/** Decodes base64 as UTF-8 text. Returns undefined for binary data. @param {string} base64 */
-function textOf(base64) {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)))
-  } catch {
-    return undefined
-  }
-}
-
-/** Extracts the payload from the JSON text of a response, exactly as it was submitted. @param {string} text @param {string[]} fields */
-export function payloadOf(text, fields) {
-  const base64 = rawField(text, [...fields, 'payload_base64'])
-  if (base64) return textOf(JSON.parse(base64))
-  const payload = rawField(text, [...fields, 'payload'])
-  return payload?.startsWith('"') ? JSON.parse(payload) : payload
+/** Lists the conditions under which a job notifies. @param {any} policy */
+function notifyConditions({ on_failure = true, on_recovery = true, failures_in_a_row = 1, running_longer_than = '', no_success_for = '' } = {}) {
+  const conditions = [
+    on_failure && (failures_in_a_row > 1 ? t('failures.in.a.row', { count: failures_in_a_row }) : t('failure')),
+    running_longer_than && `${t('notify.running_longer_than')} ${duration(parseDuration(running_longer_than))}`,
+    no_success_for && `${t('notify.no_success_for')} ${duration(parseDuration(no_success_for))}`,
+  ].filter(Boolean)
+  return conditions.length ? [...conditions, ...(on_recovery ? [t('recovery')] : [])].join(' · ') : t('none')
 }
 
 /** @param {any} retry */
@@ -43,12 +40,12 @@ export default function Job() {
   const open = queryParam('open')
   const { data, error } = usePolling(
     async (signal) => {
-      const [text, runs] = await Promise.all([readText(apiPath, {}, signal), read(`${apiPath}/runs`, { newest_first: true, page_size: 20, page_token: queryParam('page') }, signal)])
+      const [text, runs] = await Promise.all([readText(apiPath, { payload_bytes_max: INLINE_PAYLOAD_BYTES_MAX }, signal), read(`${apiPath}/runs`, { newest_first: true, page_size: 20, page_token: queryParam('page') }, signal)])
       // A linked run is loaded separately if it is not on this page of the history.
       const isLinkedRunMissing = open.startsWith(`${id}/`) && !runs.runs.some((/** @type {any} */ run) => run.run_id === open)
-      const found = isLinkedRunMissing && (await read(jobPath(open), {}, signal).catch(() => null))
-      if (found) runs.runs.push(found.run)
-      return { job: JSON.parse(text).job, text, runs }
+      const found = isLinkedRunMissing && (await read(jobPath(open), {}, signal).catch((error) => ({ gone: error.status === 404 })))
+      if (found?.run) runs.runs.push(found.run)
+      return { job: JSON.parse(text).job, text, runs, goneRun: found?.gone && open }
     },
     [apiPath, queryParam('page'), open],
     1000,
@@ -64,17 +61,17 @@ export default function Job() {
   const { spec } = job
   const active = ACTIVE_STATES.has(job.state)
   const periodic = spec.cron || spec.repeat
-  const payload = payloadOf(text, ['job', 'spec'])
-  const rawPayload = rawField(text, ['job', 'spec', 'payload'])
-  const params = Object.entries(spec.params ?? {})
+  const failing = active && job.summary?.failures_in_a_row > 0
+  const logFilter = { 'filter.job_id': job.job_id }
   const taskId = spec.task_id
   const executing = job.run?.state === 'EXECUTING'
   const command = `curl -f '${location.origin}${PREFIX}/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}'`
   return html`
     <nav class="crumbs" aria-label=${t('breadcrumb')}><a href="/jobs">${t('menu.jobs')}</a> / <a href=${`/jobs?group=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a></nav>
-    <${Heading} title=${taskId} about=${html`<${StateBadge} state=${job.state} /> <span class="id">${job.job_id}</span> · ${enumLabel('type', job.job_type)} · ${spec.kind}`}>
+    <${Heading} title=${taskId} about=${html`${failing && html`<${StateBadge} state="FAILING" /> `}${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">${job.job_id}</span> · ${enumLabel('type', job.job_type)} · ${spec.kind}`}>
       <${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} />
-      ${active && (job.state === 'SUSPENDED' || job.suspend_time ? html`<${ActionButton} name="resume" id=${job.job_id} label=${taskId} />` : html`<${ActionButton} name="suspend" id=${job.job_id} label=${taskId} />`)}
+      <${OverrideButton} job=${job} />
+      ${active && html`<${ActionButton} name=${suspendOrResume(job)} id=${job.job_id} label=${taskId} />`}
       ${executing && html`<${ActionButton} name="terminate" id=${job.run.run_id} label=${taskId} />`}
       ${isUnresolved(job.run) && html`<${ActionButton} name="retry" id=${job.job_id} label=${taskId} />`}
       ${active && html`<a class="button" href=${`/jobs/new?edit=${job.job_id}`}>${t('edit')}</a>`}
@@ -83,6 +80,9 @@ export default function Job() {
       ${!active && html`<${ActionButton} name="delete" id=${job.job_id} label=${taskId} onDone=${(/** @type {any} */ response) => response.outcome === 'DELETED' && navigate('/jobs')} />`}
     <//>
     <${LoadError} error=${error} stale=${true} />
+    ${spec.description && html`<p class="description">${spec.description}</p>`}
+    ${failing && job.summary.last_failure && html`<p class="banner bad"><${LastFailure} summary=${job.summary} /></p>`}
+    ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}
     ${job.why_waiting && html`<p class="banner ${job.state === 'READY' ? 'warn' : ''}"><b>${t('wait.reason')}</b> ${waitReason(job)}</p>`}
     ${job.cancel_requested && html`<p class="banner warn">${t('cancel.requested')}</p>`}
     <div class="columns job">
@@ -91,8 +91,9 @@ export default function Job() {
           ${runs.runs.length ? html`<${RunTimeline} runs=${runs.runs} group=${spec.node_group} />` : html`<p class="none">${t('runs.none')}</p>`}
           <nav class="pager" aria-label=${t('pagination')}>${queryParam('page') && html`<a href=${urlWith({ page: undefined })}>${t('page.first')}</a>`}${runs.next_page_token && html`<a href=${urlWith({ page: runs.next_page_token })}>${t('page.older')}</a>`}</nav>
         <//>
-        <${Card} title=${t('menu.logs')} note=${html`<a href=${`/logs?job=${job.job_id}`}>${t('search.log')}</a>`}>
-          <${LogTail} filter=${{ 'filter.job_id': job.job_id }} stream=${`${apiPath}/logs/tail`} /><//>
+        <${Card} title=${t('menu.logs')} note=${html`<div class="actions"><a href=${`/logs?job=${job.job_id}`}>${t('search.log')}</a><${LogDownload} filter=${logFilter} name=${job.job_id} /></div>`}>
+          <${LogTail} filter=${logFilter} stream=${`${apiPath}/logs/tail`} /><//>
+        <${RevisionHistory} job=${job} active=${active} />
       </div>
       <div>
         <${Card} title=${t('schedule')}>
@@ -100,19 +101,22 @@ export default function Job() {
           ${job.next_time && job.state !== 'SUSPENDED' && html`<p>${t('next.run')}: <b><${Time} at=${job.next_time} /></b> <span class="muted">${dateTime(job.next_time)}</span></p>`}
           ${next && active && html`<${Occurrences} preview=${next} />`}
           <${Properties} items=${[
+            [t('recent.runs'), job.summary && html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />`],
+            [t('last.success'), job.summary?.last_success_time && dateTime(job.summary.last_success_time)],
             [t('no.overlap'), periodic && t(spec.rely_on_previous_cycle === false ? 'no' : 'yes')],
             [t('misfire'), periodic && spec.misfire && (spec.misfire.catch_up ? t('misfire.catch_up', { count: spec.misfire.catch_up }) : t(spec.misfire.skip ? 'misfire.skip' : 'misfire.once'))],
             [t('deadline'), spec.start_deadline && duration(parseDuration(spec.start_deadline))],
           ]} />
         <//>
-        <${Card} title=${t('payload')}>
-          ${rawPayload === undefined ? html`<p class="none">${t('payload.none')}</p>` : html`<${Code} text=${payload === undefined ? rawPayload : rawPayload.startsWith('"') ? payload : prettyJson(rawPayload)} />`}
-          ${params.length > 0 && html`<h3>${t('params')}</h3><${Properties} items=${params} />`}
-        <//>
+        <${PayloadCard} job=${job} text=${text} />
         <${Card} title=${t('settings')}>
           <${Properties} items=${[
             [t('group'), html`<a href=${`/groups?open=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a>`],
             [t('kind'), spec.kind],
+            [t('owner'), spec.owner && html`<a href=${`/jobs${queryString({ owner: spec.owner })}`}>${spec.owner}</a>`],
+            [t('tags'), spec.tags?.length > 0 && html`<span class="ownership">${spec.tags.map((/** @type {string} */ tag) => html`<a class="tag" href=${`/jobs${queryString({ tag })}`}>${tag}</a>`)}</span>`],
+            [t('job.set'), job.job_set],
+            [t('notify'), notifyConditions(spec.notify)],
             [t('priority'), spec.priority ?? 100],
             [t('retry.policy'), retryPolicy(spec.retry)],
             [t('timeout'), spec.run_timeout && duration(parseDuration(spec.run_timeout))],

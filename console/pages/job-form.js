@@ -8,10 +8,11 @@ import { enumLabel, errorText, t, violationText } from '../app/i18n.js'
 import { Card, Code, Heading, LoadError } from '../components/common.js'
 import { CronBuilder } from '../components/cron-builder.js'
 import { Button } from '../components/permissions.js'
-import { changesOf, draftOf, editedFields, emptyDraft, hasBinaryPayload, isTooLargeForUrl, jobOf, loadDraft, newIdentity, saveDraft } from '../components/job-draft.js'
+import { changesOf, draftOf, editedFields, emptyDraft, hasBinaryPayload, isTooLargeForUrl, jobOf, loadDraft, newIdentity, rebase, saveDraft } from '../components/job-draft.js'
+import { payloadOf } from '../components/job-payload.js'
 import { perform } from '../components/notifications.js'
+import { readRevisions, RevisionList } from '../components/revisions.js'
 import { Occurrences, previewCron } from '../components/schedule.js'
-import { payloadOf } from './job-detail.js'
 
 const SCHEDULE_TYPES = /** @type {const} */ (['now', 'at', 'delay', 'cron', 'repeat'])
 const PRESETS = /** @type {const} */ ([['minute', '0 * * * * ?'], ['hour', '0 0 * * * ?'], ['night', '0 0 2 * * ?'], ['workday', '0 0 9 ? * MON-FRI'], ['month', '0 0 3 1 * ?']])
@@ -28,6 +29,21 @@ function jsonWarning(text) {
   } catch (error) {
     return t('json.invalid', { error: /** @type {Error} */ (error).message })
   }
+}
+
+/** Reads a job with its whole payload, however large, because a clone submits it again. @param {string} id */
+async function readOriginal(id) {
+  const text = await readText(jobPath(id))
+  const { job } = JSON.parse(text)
+  const draft = draftOf({ spec: job.spec, payload: payloadOf(text, ['job', 'spec']) })
+  return { draft, revision: job.revision, id: job.job_id, set: job.job_set, secrets: job.secret_param_names ?? [] }
+}
+
+/** The changes that were saved while the form was open. It takes the focus, because the form may be scrolled down. @param {{revisions: any[]}} props */
+function Conflict({ revisions }) {
+  const banner = useRef(/** @type {HTMLElement | null} */ (null))
+  useEffect(() => banner.current?.focus(), [revisions])
+  return html`<div class="banner warn conflict" role="alert" tabindex="-1" ref=${banner}><p><b>${t('edit.conflict')}</b> ${t('edit.conflict.text')}</p><${RevisionList} revisions=${revisions} /></div>`
 }
 
 /** The key gives each cloned or edited job its own form state. */
@@ -48,13 +64,12 @@ function Form({ view }) {
   const [original, setOriginal] = useState(/** @type {any} */ (null))
   const [failure, setFailure] = useState(/** @type {any} */ (null))
   const [busy, setBusy] = useState(false)
+  const [conflict, setConflict] = useState(/** @type {any[] | null} */ (null))
   useEffect(() => {
     if (!sourceId) return
-    readText(jobPath(sourceId)).then((text) => {
-      const { job } = JSON.parse(text)
-      const stored = draftOf({ spec: job.spec, payload: payloadOf(text, ['job', 'spec']) })
-      const initial = editing ? stored : { ...stored, task_id: '' }
-      setOriginal({ draft: stored, revision: job.revision, id: job.job_id })
+    readOriginal(sourceId).then((source) => {
+      const initial = editing ? source.draft : { ...source.draft, task_id: '' }
+      setOriginal(source)
       setInitial(initial)
       setDraft({ ...initial, ...saved?.typed })
     }, setFailure)
@@ -105,6 +120,19 @@ function Form({ view }) {
   /** @param {string} name @param {string} label @param {any} input @param {string} [hint] */
   const field = (name, label, input, hint) => html`<div class="field ${fieldError(name) ? 'wrong' : ''}"><label><span>${label}</span>${input}</label>${(fieldError(name) || hint) && html`<small>${fieldError(name) || hint}</small>`}</div>`
 
+  /** Shows what someone else has changed, and moves the user's input to that revision, so that saving again keeps both. */
+  const showConflict = async () => {
+    // The job is read first, so that the list covers every change in it.
+    const newer = await readOriginal(original.id)
+    const revisions = await readRevisions(original.id)
+    const merged = rebase(initial, latest.current, newer.draft)
+    setConflict(revisions.filter(({ revision }) => revision > original.revision))
+    setOriginal(newer)
+    setInitial(newer.draft)
+    setDraft(merged)
+    setIsSaved(saveDraft(view, { typed: editedFields(newer.draft, merged), once: identity }))
+  }
+
   /** @param {SubmitEvent} event */
   const submit = async (event) => {
     event.preventDefault()
@@ -126,6 +154,7 @@ function Form({ view }) {
         saveDraft(view)
         navigate(`/jobs/${original.id}`)
       }
+      if (response && response.outcome === 'REVISION_CONFLICT') await showConflict().catch(setFailure)
     } else {
       const body = { ...job, on_conflict: draft.on_conflict }
       saveDraft(view, { typed: editedFields(initial, draft), once: identity })
@@ -137,6 +166,9 @@ function Form({ view }) {
     }
     setBusy(false)
   }
+  const periodic = draft.when === 'cron' || draft.when === 'repeat'
+  /** @param {'on_failure' | 'on_recovery'} name */
+  const notifyOption = (name) => html`<label class="check"><input type="checkbox" name=${name} checked=${draft[name]} onChange=${bind(name).onInput} /> ${t(`notify.${name}`)}</label>`
   if (sourceId && !original) return html`<${Heading} title=${t(editing ? 'edit' : 'clone')} /><${LoadError} error=${failure} />`
 
   return html`
@@ -146,7 +178,9 @@ function Form({ view }) {
         ${(saved || failure?.retryable) && !busy && html`<p class="banner warn">${t(editing ? 'draft.restored.edit' : 'draft.restored')} <button type="button" class="ghost" onClick=${clear}>${t('draft.discard')}</button></p>`}
         ${!isSaved && html`<p class="banner warn" role="alert">${t('draft.not.saved')}</p>`}
         ${isSaved && leadership.value.state === 'unreachable' && isTooLargeForUrl(view) && html`<p class="banner warn" role="alert">${t('draft.not.transferable', { address: location.host })}</p>`}
-        ${sourceId && !editing && html`<p class="banner">${t('clone.secrets')}</p>`}
+        ${sourceId && !editing && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
+        ${editing && original.set && html`<p class="banner warn">${t('job.set.warning', { name: original.set })}</p>`}
+        ${conflict && html`<${Conflict} revisions=${conflict} />`}
         <${Card} title=${t('form.job')}>
           <div class="fields">
             ${field('kind', t('kind'), html`<input ...${bind('kind')} required maxlength="64" list="kinds" autocomplete="off" spellcheck=${false} autofocus=${!sourceId} />`, noTrackerWarning || t('kind.hint'))}
@@ -176,6 +210,21 @@ function Form({ view }) {
             ${field('repeat.count', t('run.count'), html`<input type="number" min="1" ...${bind('count')} placeholder=${t('unlimited')} />`)}
             ${field('repeat.first_time', t('first.run'), html`<input type="datetime-local" step="1" ...${bind('first')} />`)}</div>`}
         <//>
+        <${Card} title=${t('form.about')}>
+          ${field('description', t('description'), html`<textarea ...${bind('description')} class="prose" rows="2" maxlength="1024"></textarea>`)}
+          <div class="fields">
+            ${field('owner', t('owner'), html`<input ...${bind('owner')} maxlength="64" autocomplete="off" spellcheck=${false} />`, t('owner.hint'))}
+            ${field('tags', t('tags'), html`<textarea ...${bind('tags')} rows="2" spellcheck=${false}></textarea>`, t('one.per.line'))}
+          </div>
+        <//>
+        <${Card} title=${t('notify')}>
+          ${notifyOption('on_failure')}${notifyOption('on_recovery')}
+          <div class="fields">
+            ${periodic && field('notify.failures_in_a_row', t('notify.failures_in_a_row'), html`<input type="number" min="1" max="10000" ...${bind('failures_in_a_row')} placeholder="1" />`, t('notify.failures.hint'))}
+            ${field('notify.running_longer_than', t('notify.running_longer_than'), html`<input pattern=${DURATION_PATTERN} ...${bind('running_longer_than')} placeholder=${t('none')} />`, t('duration.hint'))}
+            ${periodic && field('notify.no_success_for', t('notify.no_success_for'), html`<input pattern=${DURATION_PATTERN} ...${bind('no_success_for')} placeholder=${t('none')} />`, t('duration.hint'))}
+          </div>
+        <//>
         <${Card}><details><summary>${t('advanced')}</summary>
           <div class="fields">
             ${field('priority', t('priority'), html`<input type="number" ...${bind('priority')} placeholder="100" />`, t('priority.hint'))}
@@ -186,7 +235,7 @@ function Form({ view }) {
             ${field('retry', t('retry.delay'), html`<input pattern=${DURATION_PATTERN} ...${bind('pause')} />`)}
             ${field('retry.backoff', t('backoff'), html`<select ...${bind('backoff')}><option value="fixed" selected=${draft.backoff === 'fixed'}>${t('backoff.fixed')}</option><option value="exponential" selected=${draft.backoff === 'exponential'}>${t('backoff.exponential')}</option></select>`)}
           </div>
-          ${(draft.when === 'cron' || draft.when === 'repeat') && html`<div class="fields">
+          ${periodic && html`<div class="fields">
             ${field('misfire', t('misfire'), html`<select ...${bind('misfire')}>${/** @type {const} */ (['once', 'skip', 'catch_up']).map((item) => html`<option value=${item} selected=${draft.misfire === item}>${t(`misfire.${item}`, { count: draft.catch_up })}</option>`)}</select>`, t('misfire.hint'))}
             ${draft.misfire === 'catch_up' && field('misfire.catch_up', t('run.count'), html`<input type="number" min="1" max="1000" ...${bind('catch_up')} />`)}
             ${draft.when === 'cron' && field('cron.dst', t('dst'), html`<select ...${bind('dst')}>${DST_RULES.map((rule) => html`<option value=${rule === 'AUTO' ? '' : rule} selected=${(draft.dst || 'AUTO') === rule}>${enumLabel('dst', rule)}</option>`)}</select>`)}

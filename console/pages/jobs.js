@@ -1,5 +1,6 @@
 // The Jobs page: all jobs or one queue, with filters, selection and export. The URL holds every filter.
 import { useLayoutEffect, useState } from 'preact/hooks'
+import { plainText } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
@@ -8,19 +9,22 @@ import { number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { Card, DisplayOption, EmptyState, Filter, GroupFilter, Heading, Icon, LoadError, MoreFilters, Pager, StateBadge, Table, Tabs, Time, useGroups } from '../components/common.js'
 import { SelectionBar, selectMatching } from '../components/bulk-actions.js'
+import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { countJobs, formatCount } from '../components/job-counts.js'
 import { download } from '../components/job-export.js'
 import { findNextMatch } from '../components/continue-search.js'
 import { errorDetails, notify } from '../components/notifications.js'
-import { Resolution } from '../components/run-timeline.js'
+import { Ownership } from '../components/run-summary.js'
+import { isUnresolved, Resolution } from '../components/run-timeline.js'
 import { Schedule, waitReason } from '../components/schedule.js'
+import { TimePresets, TimeRange } from '../components/time-filter.js'
 
 const QUEUES = ['WAITING', 'READY', 'EXECUTING', 'CRON', 'REPEAT', 'SUSPENDED', 'FINISHED', 'DEAD']
 /** The queues whose rows are runs rather than jobs. */
 const RUN_QUEUES = new Set(['WAITING', 'READY', 'EXECUTING', 'FINISHED', 'DEAD'])
 const STATES = ['WAITING', 'READY', 'EXECUTING', 'SUSPENDED', 'SUCCEEDED', 'FAILED', 'DEAD', 'SKIPPED', 'CANCELLED']
 const TYPES = ['REAL_TIME', 'TRIGGER_TIME', 'CRON', 'REPEAT']
-const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'tasktracker', 'from', 'to']
+const FILTERS = ['task', 'group', 'kind', 'state', 'type', 'owner', 'tag', 'tasktracker', 'from', 'to']
 const GROUPED_MAX = 1000
 /** The available page sizes. The first is the default. */
 const PAGE_SIZES = [50, 100, 200, 500]
@@ -41,6 +45,20 @@ function actionsOf(queue) {
   return RUN_QUEUES.has(queue) ? ['suspend', 'resume', 'trigger', 'cancel'] : ['suspend', 'resume', 'trigger', 'cancel', 'delete']
 }
 
+/** The actions of one row. @param {string} queue @param {any} row @returns {import('../components/job-actions.js').ActionName[]} */
+function rowActionsOf(queue, row) {
+  if (queue === 'DEAD' || queue === 'FINISHED') return isUnresolved(row.run) ? ['retry', 'dismiss'] : ['trigger']
+  if (queue === 'EXECUTING') return ['terminate']
+  if (row.end_time) return ['trigger']
+  return queue === 'READY' ? [suspendOrResume(row)] : ['trigger', suspendOrResume(row)]
+}
+
+/** Whether a periodic job waits for its next occurrence after a failed run. @param {any} row */
+const isFailing = ({ state, run }) => state === 'WAITING' && (run?.state === 'FAILED' || run?.state === 'DEAD')
+
+/** @param {any} row */
+const errorOf = (row) => plainText(displayMessage(row.run?.error))
+
 /**
  * The selection of one view: tab, filters and page. It is empty in any other view, and after a return to this one.
  * @param {string} view @param {string} [loaded] the view whose rows are on the screen, which lags while the next one loads
@@ -57,7 +75,9 @@ function filter(queue = queryParam('queue')) {
   const suspended = queue === 'SUSPENDED'
   return {
     queue: suspended ? '' : queue,
-    task_id_prefix: queryParam('task'),
+    search: queryParam('task'),
+    owner: queryParam('owner'),
+    tags: queryParam('tag') ? [queryParam('tag')] : [],
     node_group: queryParam('group'),
     kind: queryParam('kind'),
     states: suspended ? [queue] : filterValue(queue, 'state') ? [queryParam('state')] : [],
@@ -109,8 +129,8 @@ export default function Jobs() {
   const ended = queue === 'FINISHED' || queue === 'DEAD'
 
   const columns = [
-    { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> <span class="muted id">${keyOf(row)}</span>` },
-    { label: t('state'), cell: (/** @type {any} */ row) => html`<${StateBadge} state=${row.state} note=${waitReason(row)} />${ended && html` <${Resolution} run=${row.run} />`}` },
+    { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> <span class="muted id">${keyOf(row)}</span><${Ownership} spec=${row.spec} />` },
+    { label: t('state'), cell: (/** @type {any} */ row) => html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />${ended && html` <${Resolution} run=${row.run} />`}` },
     { label: t('group'), cell: (/** @type {any} */ row) => html`<a href=${urlWith({ group: row.spec.node_group, page: undefined })}>${row.spec.node_group}</a>` },
     { label: t('kind'), class: 'secondary', cell: (/** @type {any} */ row) => row.spec.kind },
     { label: t('schedule'), cell: (/** @type {any} */ row) => html`<${Schedule} spec=${row.spec} />` },
@@ -118,7 +138,8 @@ export default function Jobs() {
     queue === 'EXECUTING' && { label: t('started'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.attempts?.at(-1)?.dispatch_time} />` },
     queue !== 'WAITING' && queue !== 'READY' && { label: t('tasktracker'), class: 'secondary', cell: (/** @type {any} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '' },
     (ended || !queue) && { label: t('finished.at'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />` },
-    ended && { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.run?.error && html`<span title=${displayMessage(row.run.error)}>${displayMessage(row.run.error).slice(0, 120)}</span>` },
+    ended && { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.run?.error && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>` },
+    { label: '', class: 'end row-actions', cell: (/** @type {any} */ row) => html`<${RowActions} names=${rowActionsOf(queue, row)} id=${keyOf(row)} label=${row.spec.task_id} />` },
   ]
   return html`
     <${Heading} title=${t('menu.jobs')}>${rows.length > 0 && html`<button type="button" disabled=${found > 0} onClick=${exportRows}>${found ? t('found', { count: number(found) }) : t('export')}</button>`}<a class="button primary" href="/jobs/new"><${Icon} name="plus" />${t('menu.new')}</a><//>
@@ -127,15 +148,17 @@ export default function Jobs() {
       ...QUEUES.map((value) => ({ value, text: enumLabel('queue', value), count: counts?.[value].rows ? formatCount(counts[value], countedGroups, value) : undefined })),
     ]} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
-      <${Filter} name="task" label=${t('task.prefix')} />
+      <${Filter} name="task" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
       <${GroupFilter} groups=${groups.map((group) => group.name)} />
       <${Filter} name="kind" label=${t('kind')} />
       ${hasFilter(queue, 'state') && html`<${Filter} name="state" label=${t('state')} options=${STATES.map((state) => [state, enumLabel('state', state)])} />`}
       ${hasFilter(queue, 'type') && html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, enumLabel('type', type)])} />`}
-      <${MoreFilters} filters=${['tasktracker', 'from', 'to']} options=${['order', 'rows']}>
+      ${queue !== 'WAITING' && html`<${TimePresets} />`}
+      <${MoreFilters} filters=${['owner', 'tag', 'tasktracker', 'from', 'to']} options=${['order', 'rows']}>
+        <${Filter} name="owner" label=${t('owner')} />
+        <${Filter} name="tag" label=${t('tag')} />
         <${Filter} name="tasktracker" label=${t('tasktracker')} />
-        <${Filter} name="from" type="datetime-local" label=${t('from')} />
-        <${Filter} name="to" type="datetime-local" label=${t('to')} />
+        <${TimeRange} />
         ${hasOrder(queue) && html`<${DisplayOption} name="order" label=${t('order')} options=${[['', t('order.newest')], ['oldest', t('order.oldest')]]} />`}
         <${DisplayOption} name="rows" label=${t('page.size')} options=${PAGE_SIZES.map((rows, at) => [at ? String(rows) : '', String(rows)])} />
       <//>
@@ -159,7 +182,7 @@ export default function Jobs() {
 function ErrorGroups({ rows, selected, onSelect }) {
   const byMessage = new Map()
   for (const row of rows) {
-    const error = displayMessage(row.run?.error).split('\n')[0]
+    const error = errorOf(row).split('\n')[0]
     const key = `${row.spec.kind}\n${error.replace(/[0-9a-f]{8,}|\d+/gi, '#')}`
     const group = byMessage.get(key) ?? { key, error, kind: row.spec.kind, runs: [], last: row.run?.end_time, first: '' }
     group.runs.push(row.run.run_id)

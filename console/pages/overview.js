@@ -1,10 +1,10 @@
 // The Overview page: counts, charts and short job lists. Each count links to the matching list.
 import { useRef, useState } from 'preact/hooks'
-import { read } from '../app/api.js'
+import { queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { leadership, now, usePolling } from '../app/live.js'
 import { isRestricted, queryParam, setQuery } from '../app/route.js'
-import { compact, duration, parseDuration } from '../app/format.js'
+import { compact, duration, lastNight, parseDuration, toLocalInput } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { alarmText, Card, EmptyState, Heading, LoadError, OptionalGroupFilter, StateBadge, Time, UsageMeter } from '../components/common.js'
 import { Chart, linesOf } from '../components/chart.js'
@@ -66,6 +66,7 @@ export default function Overview() {
     <${OptionalGroupFilter} />
     <${LoadError} error=${error} stale=${true} />
     ${data.alarms.length > 0 && html`<a class="banner bad" href="/alarms"><b>${t('alarms.active', { count: data.alarms.length })}</b> ${alarmText(data.alarms[0])}</a>`}
+    <${ScheduleBanners} group=${node_group} />
     ${paused.map((/** @type {any} */ group) => html`<a class="banner warn" href="/groups"><b>${t('group.paused', { name: group.name })}</b> ${group.paused.reason}</a>`)}
     ${isNew && html`<${Card}><${EmptyState} title=${t(node_group ? 'empty.group' : 'empty.cluster', { name: node_group })}><p>${t('empty.hint')}</p><a class="button primary" href="/jobs/new">${t('menu.new')}</a><//><//>`}
     <ul class="tiles">${tiles.map(([key, value, url, note]) => html`<li><a href=${url} class=${key === 'count.repeats' ? 'crons' : key.slice(6)}><span>${t(key)}</span><strong>${value}</strong><small>${note || ' '}</small></a></li>`)}</ul>
@@ -83,6 +84,24 @@ export default function Overview() {
           <span class="muted">${t('slots')}</span><${UsageMeter} used=${group.counts.executing} total=${group.slots} /></li>`)}</ul>
         ${!data.groups.length && html`<${EmptyState} title=${t('groups.none')} />`}<//>
     </div>`
+}
+
+/** The most schedules that a banner counts, and the most that it names. */
+const [SCHEDULES_COUNTED_MAX, SCHEDULES_NAMED_MAX] = [20, 3]
+
+/** Links to the schedules that need attention now, and to those that have failed since last night. @param {{group: string}} props */
+function ScheduleBanners({ group }) {
+  const { data } = usePolling(async (signal) => {
+    const since = lastNight(now.peek()).from
+    const query = { node_group: group, page_size: SCHEDULES_COUNTED_MAX + 1 }
+    const [all, failed] = await Promise.all([read('/v1/schedules', query, signal), read('/v1/schedules', { ...query, failed_since_time: new Date(since).toISOString() }, signal)])
+    return { since, unhealthy: all.schedules.filter((/** @type {any} */ { health }) => health === 'FAILING' || health === 'OVERDUE'), failed: failed.schedules }
+  }, [group], 10_000)
+  if (!data) return null
+  /** @param {'schedules.unhealthy' | 'schedules.failed'} title @param {any[]} rows @param {string} [failed] */
+  const banner = (title, rows, failed) => rows.length > 0 && html`<a class="banner ${failed ? 'warn' : 'bad'}" href=${`/schedules${queryString({ group, failed })}`}>
+    <b>${t(title, { count: rows.length > SCHEDULES_COUNTED_MAX ? `${SCHEDULES_COUNTED_MAX}+` : rows.length })}</b> ${rows.slice(0, SCHEDULES_NAMED_MAX).map(({ job }) => job.spec.task_id).join(', ')}${rows.length > SCHEDULES_NAMED_MAX && ', …'}</a>`
+  return html`${banner('schedules.unhealthy', data.unhealthy)}${banner('schedules.failed', data.failed, toLocalInput(data.since))}`
 }
 
 /** @param {{rows?: any[], emptyText: string, cell: (row: any) => any}} props */

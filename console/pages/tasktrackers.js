@@ -8,6 +8,7 @@ import { enumLabel, t } from '../app/i18n.js'
 import { Card, Code, EmptyState, Filter, GroupFilter, Heading, LoadError, Pager, Properties, StateBadge, Table, Tabs, Time, UsageMeter, useGroups } from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform, reasonField } from '../components/notifications.js'
+import { TimePresets, TimeRange } from '../components/time-filter.js'
 
 export default function TaskTrackers() {
   const tab = queryParam('tab')
@@ -19,7 +20,7 @@ export default function TaskTrackers() {
       <${Filter} name="identity" label=${t('identity')} />
       ${tab === 'history' && html`<${Filter} name="type" label=${t('type')} options=${['JOBTRACKER', 'TASKTRACKER', 'JOBCLIENT'].map((type) => [type, enumLabel('node', type)])} />
         <${Filter} name="event" label=${t('event')} options=${[['true', t('connected')], ['false', t('disconnected')]]} />
-        <${Filter} name="from" type="datetime-local" label=${t('from')} /><${Filter} name="to" type="datetime-local" label=${t('to')} />`}
+        <${TimeRange} /><${TimePresets} />`}
       ${tab !== 'history' && html`<${Filter} name="online" label=${t('state')} options=${[['true', t('online')]]} />`}
     </form>
     ${tab === 'history' ? html`<${History} />` : html`<${Current} />`}`

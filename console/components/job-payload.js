@@ -1,0 +1,83 @@
+// A job's input: its payload and parameters, and the dialog that replaces them for one run.
+import { useState } from 'preact/hooks'
+import { jobPath, readText, write } from '../app/api.js'
+import { html } from '../app/html.js'
+import { usePolling } from '../app/live.js'
+import { bytes, prettyJson, rawField } from '../app/format.js'
+import { t } from '../app/i18n.js'
+import { Card, Code, LoadError, Properties } from './common.js'
+import { describeOutcome } from './job-actions.js'
+import { confirm, notify, reasonField } from './notifications.js'
+import { Button } from './permissions.js'
+
+/** A job's page refreshes every second, so it loads a larger payload only on request. */
+export const INLINE_PAYLOAD_BYTES_MAX = 16_384
+
+/** Decodes base64 as UTF-8 text. Returns undefined for binary data. @param {string} base64 */
+function textOf(base64) {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)))
+  } catch {
+    return undefined
+  }
+}
+
+/** Extracts the payload from the JSON text of a response, exactly as it was submitted. @param {string} text @param {string[]} fields */
+export function payloadOf(text, fields) {
+  const base64 = rawField(text, [...fields, 'payload_base64'])
+  if (base64) return textOf(JSON.parse(base64))
+  const payload = rawField(text, [...fields, 'payload'])
+  return payload?.startsWith('"') ? JSON.parse(payload) : payload
+}
+
+/** Returns the payload in a response for display, or undefined if it has none. @param {string} text @param {string[]} fields */
+export function displayedPayload(text, fields) {
+  const raw = rawField(text, [...fields, 'payload'])
+  if (raw === undefined) return undefined
+  const payload = payloadOf(text, fields)
+  return payload === undefined ? raw : raw.startsWith('"') ? payload : prettyJson(raw)
+}
+
+/** @param {{job: any}} props */
+function LargePayload({ job }) {
+  const [requested, setRequested] = useState(false)
+  const load = async (/** @type {AbortSignal} */ signal) => (requested ? displayedPayload(await readText(jobPath(job.job_id), {}, signal), ['job', 'spec']) : undefined)
+  const { data, error, reload } = usePolling(load, [requested, job.revision], 0)
+  return html`<${LoadError} error=${error} />
+    ${data === undefined ? html`<button type="button" disabled=${requested && !error} onClick=${() => (requested ? reload() : setRequested(true))}>${t('payload.load', { size: bytes(job.payload_bytes) })}</button>` : html`<${Code} text=${data} />`}`
+}
+
+/** @param {{job: any, text: string}} props `text` is the JSON text of the response that holds the job */
+export function PayloadCard({ job, text }) {
+  const payload = displayedPayload(text, ['job', 'spec'])
+  const params = [...Object.entries(job.spec.params ?? {}), ...(job.secret_param_names ?? []).map((/** @type {string} */ name) => [name, html`<span class="muted">${t('param.secret')}</span>`])]
+  return html`<${Card} title=${t('payload')}>
+    ${payload !== undefined ? html`<${Code} text=${payload} />` : job.payload_bytes ? html`<${LargePayload} job=${job} />` : html`<p class="none">${t('payload.none')}</p>`}
+    ${params.length > 0 && html`<h3>${t('params')}</h3><${Properties} items=${params} />`}
+  <//>`
+}
+
+/** Parses `name=value` lines. @param {string} text @param {(value: string) => string} [decode] */
+export const parseParamLines = (text, decode = String) =>
+  Object.fromEntries(text.split('\n').filter((line) => line.trim()).map((line) => {
+    const at = line.indexOf('=')
+    return at < 0 ? [line.trim(), ''] : [line.slice(0, at).trim(), decode(line.slice(at + 1))]
+  }))
+
+/** Runs a job now with another payload or further parameters. @param {{job: any}} props */
+export function OverrideButton({ job }) {
+  const name = job.spec.task_id
+  /** @param {Record<string, string>} values */
+  const save = async ({ payload, params, reason }) => {
+    const overrides = payload || params.trim() ? { payload: payload || undefined, params: parseParamLines(params) } : undefined
+    const { tone, text } = describeOutcome('trigger', await write(`${jobPath(job.job_id)}/trigger`, { overrides, reason }))
+    notify(tone, html`<b>${name}</b> ${text}`)
+  }
+  const fields = [
+    { name: 'payload', label: t('payload'), type: 'textarea', hint: t('overrides.payload.hint') },
+    { name: 'params', label: t('params'), type: 'textarea', hint: t('overrides.params.hint') },
+    reasonField(),
+  ]
+  const open = () => confirm({ title: t('overrides.title', { name }), text: t('overrides.text'), fields, action: t('job.action.trigger'), save })
+  return html`<${Button} needs="SUBMIT" onClick=${open}>${t('overrides.run')}<//>`
+}
