@@ -21,7 +21,7 @@ const lists = (name, at, columns, filters = []) =>
 lists('TaskTrackers are listed with group, state, slots and version', '/tasktrackers', ['Identity', 'Node group', 'State', 'Slots', 'Kinds', 'Version', 'Since'], ['Node group', 'Identity', 'State'])
 lists('who came and went is listed by group, identity and event', '/tasktrackers?tab=history', ['Time', 'Event', 'Identity', 'Type', 'Node group'], ['Node group', 'Identity', 'Type', 'Event', 'From', 'To'])
 lists('node groups are listed with their TaskTrackers and queues', '/groups', ['Node group', 'TaskTrackers', 'Slots', 'Ready', 'Waiting', 'Oldest ready'])
-lists('cron jobs are listed with their next instant', '/jobs?queue=CRON', ['Task ID', 'State', 'Node group', 'Kind', 'Schedule', 'Next run'], ['Task ID prefix', 'Node group', 'Kind', 'TaskTracker', 'From', 'To', 'Sort order', 'Rows per page'])
+lists('cron jobs are listed with their next instant', '/jobs?queue=CRON', ['Task ID', 'State', 'Node group', 'Kind', 'Schedule', 'Next run'], ['Search', 'Owner', 'Tag', 'Node group', 'Kind', 'TaskTracker', 'From', 'To', 'Sort order', 'Rows per page'])
 lists('repeated jobs are listed with their next instant', '/jobs?queue=REPEAT', ['Task ID', 'Schedule', 'Next run'])
 lists('suspended jobs are listed', '/jobs?queue=SUSPENDED', ['Task ID', 'State', 'Schedule'])
 lists('what waits is listed with its due time', '/jobs?queue=WAITING', ['Task ID', 'Schedule', 'Next run'], ['Type'])

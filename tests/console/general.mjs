@@ -6,7 +6,7 @@ import { until } from './until.mjs'
 scenario('an address holds the whole view, through a reload, back and forward', async ({ page, click }) => {
   await page.getByRole('navigation', { name: 'Queues' }).getByRole('link', { name: 'Finished' }).click()
   await page.getByLabel('Node group').selectOption('default')
-  await page.getByLabel('Task ID prefix').fill('demo-b')
+  await page.getByLabel('Search', { exact: true }).fill('demo-b')
   const rows = () => page.locator('tbody a.row').allInnerTexts()
   const found = await until('the filter holds', async () => (await rows()).length && (await rows()).every((row) => row === 'demo-broken') && rows())
   const view = page.url()
@@ -264,7 +264,7 @@ scenario('the theme is that of the system until one is chosen, and stays', async
 }, { colorScheme: 'dark' })
 
 scenario('a phone shows each page without a sideways scroll', async ({ page }) => {
-  for (const at of ['/', '/jobs', '/jobs/new', '/groups', '/cluster']) {
+  for (const at of ['/', '/jobs', '/schedules', '/jobs/new', '/groups', '/cluster']) {
     await page.goto(at)
     await page.locator('main h1').waitFor()
     await page.locator('main .card').first().waitFor()

@@ -6,7 +6,7 @@ import { open, shared, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
 /** Links to a job that another test has deleted. The page explains that, which is correct. */
-const isDeletedJob = (url, status) => status === 404 && /\/v1\/jobs\/\d+\.\d+(\/runs|\/logs\/tail)?$/.test(url.pathname)
+const isDeletedJob = (url, status) => status === 404 && /\/v1\/jobs\/\d+\.\d+(\/runs|\/revisions|\/logs\/tail)?$/.test(url.pathname)
 
 /** Parameters that select another layout or another query. All others only carry a value. */
 const VARIANTS = ['queue', 'tab', 'of', 'by', 'as']

@@ -55,7 +55,11 @@ visit('the alarm banner and the alarm list are translated', own, async ({ page, 
 visit('a retention limit is shown by its new name and saved by its API name', own, async ({ page, click, agree, sees }, { call }) => {
   await page.goto('/cluster')
   await click('Edit finished_retention')
-  await page.getByRole('dialog').getByLabel('Milliseconds').fill('259200000')
+  const field = page.getByRole('dialog').getByLabel('Duration')
+  await field.fill('3')
+  await agree('Save')
+  await sees('is not a valid value', page.getByRole('dialog'))
+  await field.fill('3d')
   await agree('Save')
   await sees('finished_retention was updated.')
   assert.equal(await page.getByText('_kept').count(), 0)

@@ -1,0 +1,114 @@
+// Tests changes that need care: edit conflicts, rollbacks, large payloads, overrides and notification targets.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { faultsOf, scenario, submit } from './browser.mjs'
+import { until } from './until.mjs'
+
+const YEARLY = { cron: { expression: '0 0 2 1 1 ?' } }
+const specOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job.spec
+
+scenario('an edit conflict shows the other change and keeps both, and a rollback undoes them', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submit(call, 'contested', { ...YEARLY, tags: ['old', 'older'], params: { a: '1' } })
+  const before = await specOf(call, id)
+  await page.goto(`/jobs/new?edit=${id}`)
+  await page.getByLabel('Owner', { exact: true }).fill('bakery')
+  await page.getByLabel('Tags', { exact: true }).fill('new')
+  await page.getByLabel('Failures in a row').fill('3')
+  await page.getByText('Advanced settings').click()
+  await page.getByLabel('Parameters', { exact: true }).fill('a=2')
+  await call('POST', `/v1/jobs/${id}/update`, { job: { priority: 7, params: { a: '1', b: 'theirs' } }, update_mask: 'priority,params' })
+  await click('Save')
+  for (const text of ['Revision 2', 'priority', 'theirs']) await sees(text, page.locator('.conflict'))
+  assert.equal(await page.getByLabel('Owner', { exact: true }).inputValue(), 'bakery')
+  await click('Save')
+  await page.waitForURL(`**/jobs/${id}`)
+  const { owner, tags, priority, params, notify } = await specOf(call, id)
+  assert.deepEqual([owner, tags, priority, params, notify.failures_in_a_row], ['bakery', ['new'], 7, { a: '2', b: 'theirs' }, 3])
+
+  await sees('bakery', page.getByRole('region', { name: 'Revision history' }))
+  await click('Roll back to revision 1')
+  await agree('Roll back')
+  await sees('Revision 1 was restored.')
+  assert.deepEqual(await specOf(call, id), before)
+})
+
+scenario('a large payload loads on request and survives an edit, which warns that files manage the job', async ({ page, click, sees }, call) => {
+  const payload = 'large '.repeat(4000)
+  const job = { task_id: 'from-files', node_group: 'default', kind: 'echo', payload, ...YEARLY }
+  const id = (await call('POST', '/v1/job-sets/kitchen/apply', { jobs: [{ job }] })).results[0].job_id
+  await page.goto(`/jobs/${id}`)
+  await sees('kitchen', page.getByRole('region', { name: 'Settings' }))
+  const shown = page.getByRole('region', { name: 'Payload' }).locator('pre')
+  assert.equal(await shown.count(), 0)
+  await click(page.getByRole('button', { name: 'Load payload' }))
+  assert.equal(await shown.textContent(), payload)
+  await click('Edit')
+  await sees('The files of the job set kitchen manage this job.')
+  await page.getByLabel('Description').fill('Feeds the oven')
+  await click('Save')
+  await page.waitForURL(`**/jobs/${id}`)
+  await sees('Feeds the oven', page.locator('.description'))
+  assert.equal((await specOf(call, id)).payload, payload)
+})
+
+scenario('overrides apply to one run and leave the job unchanged', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submit(call, 'overridden', YEARLY)
+  const before = await specOf(call, id)
+  await page.goto(`/jobs/${id}`)
+  await click('Run with overrides')
+  await page.getByRole('dialog').getByLabel('Payload').fill('echo only this once')
+  await page.getByRole('dialog').getByLabel('Parameters').fill('day=monday')
+  await agree('Run now')
+  await sees('only this once', page.getByRole('log'))
+  await page.locator('.run > button', { has: page.locator('.state.succeeded') }).click()
+  for (const text of ['echo only this once', 'monday']) await sees(text, page.locator('.run-details'))
+  assert.deepEqual(await specOf(call, id), before)
+})
+
+scenario('a target is created, edited without its URL and secret, tested and deleted', async ({ page, click, agree, sees }, call) => {
+  const paths = []
+  const hook = createServer((request, response) => {
+    paths.push(request.url)
+    request.resume().on('end', () => response.end())
+  })
+  await once(hook.listen(0, '127.0.0.1').unref(), 'listening')
+  const stored = async () => (await call('GET', '/v1/alarms')).targets.find(({ name }) => name === 'night-shift')
+  const dialog = page.getByRole('dialog')
+  const row = page.getByRole('table', { name: 'Notification targets' }).getByRole('row').filter({ hasText: 'night-shift' })
+  await click('New target')
+  await dialog.getByLabel('Name', { exact: true }).fill('night-shift')
+  await dialog.getByLabel('URL').fill(`http://127.0.0.1:${hook.address().port}/hidden-path`)
+  await dialog.getByLabel('Signing secret').fill('hidden-secret')
+  await dialog.getByLabel('Owners').fill('millers\nbakers')
+  assert.deepEqual(await faultsOf(page), [])
+  await agree('Save')
+  await sees('millers', row)
+
+  await click('Edit', row)
+  assert.deepEqual([await dialog.getByLabel('URL').inputValue(), await dialog.getByLabel('Signing secret').inputValue()], ['', ''])
+  await dialog.getByLabel('Tags').fill('urgent')
+  await agree('Save')
+  await sees('urgent', row)
+  const { has_secret, route } = await stored()
+  assert.deepEqual([has_secret, route.owners.toSorted(), route.tags], [true, ['bakers', 'millers'], ['urgent']])
+  assert.doesNotMatch(await page.content(), /hidden-(path|secret)/)
+
+  await click('Test', row)
+  await sees('sent a test notification to night-shift.')
+  assert.deepEqual(paths, ['/hidden-path'])
+  await click('Delete', row)
+  await agree('Delete')
+  await until('the target is gone', async () => !(await stored()))
+}, { at: '/alarms' })
+
+scenario('a duration or size is edited without rounding, and text that is not one is rejected', async ({ page }) => {
+  const script = await page.locator('script[src]').evaluate((main) => new URL('units.js', main.src).href)
+  const exact = [['7d', 'MILLISECONDS', 604_800_000], ['1h30m1ms', 'MILLISECONDS', 5_400_001], ['512 MiB', 'BYTES', 2 ** 29], ['1025 B', 'BYTES', 1025], ['0', 'MILLISECONDS', 0]]
+  const invalid = [['7', 'MILLISECONDS'], ['-1h', 'MILLISECONDS'], ['1 month', 'MILLISECONDS'], ['1,5 GiB', 'BYTES'], ['5 M', 'BYTES'], ['1.5', 'COUNT']]
+  const [converted, accepted] = await page.evaluate(async ([script, exact, invalid]) => {
+    const { editableAmount, parseAmount } = await import(script)
+    return [exact.map(([text, unit, value]) => [editableAmount(value, unit), unit, parseAmount(text, unit)]), invalid.filter(([text, unit]) => parseAmount(text, unit) !== undefined)]
+  }, [script, exact, invalid])
+  assert.deepEqual([converted, accepted], [exact, []])
+})

@@ -1,0 +1,120 @@
+// Tests the morning after: finding a failed schedule, reading its log and alarm, and running it again.
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { faultsOf, scenario, submit } from './browser.mjs'
+import { until } from './until.mjs'
+
+const YEARLY = { cron: { expression: '0 0 2 1 1 ?' } }
+const FAILURE = 'echo the oven is cold >&2; exit 3'
+
+const summaryOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job.summary
+const rowOf = (page, task) => page.getByRole('row').filter({ has: page.getByRole('link', { name: task, exact: true }) })
+
+/** Runs a periodic job once, optionally with another payload, and returns the run's id when it has ended. */
+async function runOnce(call, id, payload) {
+  const { run_id } = await call('POST', `/v1/jobs/${id}/trigger`, payload ? { overrides: { payload } } : {})
+  await until(`${run_id} has ended`, async () => (await summaryOf(call, id)).recent_runs[0].run_id === run_id)
+  return run_id
+}
+
+scenario('two clicks show which schedules failed last night and why, and one more reruns a job', async (reader, call) => {
+  const { page, click, sees } = reader
+  const names = ['morning-a-healthy', 'morning-b-recovered', 'morning-c-failing']
+  const [healthy, recovered, failing] = await Promise.all(names.map((name) => submit(call, name, { ...YEARLY, owner: 'bakery', tags: ['bread'] })))
+  await Promise.all([runOnce(call, healthy.id), runOnce(call, recovered.id, FAILURE).then(() => runOnce(call, recovered.id)), runOnce(call, failing.id, FAILURE)])
+  await page.reload()
+  await page.getByRole('link', { name: 'Failing or overdue schedules' }).waitFor()
+  await click(page.getByRole('link', { name: 'Schedules that failed since last night' }))
+  for (const [job, health] of [[failing, 'Failing'], [recovered, 'Healthy']]) {
+    const row = rowOf(page, job.task)
+    await row.getByText(health, { exact: true }).waitFor()
+    assert.equal(await row.locator('.reason').textContent(), (await summaryOf(call, job.id)).last_error)
+    for (const text of ['bakery', 'bread']) await sees(text, row)
+  }
+  assert.ok(reader.clicks <= 2, `${reader.clicks} clicks`)
+  const listed = (await page.locator('a.row').allInnerTexts()).filter((task) => task.startsWith('morning-'))
+  assert.deepEqual(listed, [failing.task, recovered.task])
+  assert.deepEqual(await rowOf(page, recovered.task).locator('.strip a').evaluateAll((runs) => runs.map((run) => run.className)), ['dead', 'succeeded'])
+  assert.deepEqual(await faultsOf(page), [])
+
+  await click(`Run now ${failing.task}`)
+  await sees('was triggered')
+  await until('the rerun has succeeded', async () => (await summaryOf(call, failing.id)).last_success_time)
+
+  await click('Clear')
+  await page.getByLabel('Search', { exact: true }).fill('NING-A-')
+  await until('only the match is left', async () => (await page.locator('a.row').allInnerTexts()).join() === healthy.task)
+  await click('Last night')
+  await sees('No matching results')
+})
+
+scenario('a failing job says so, and its alarm and notification link open the run with its log', async ({ page, click, sees }, call) => {
+  const { id, task } = await submit(call, 'cold-oven', { ...YEARLY, payload: FAILURE })
+  const run = await runOnce(call, id)
+  const showsRun = async () => {
+    await sees('the oven is cold', page.getByRole('region', { name: `Log of run ${run}` }))
+    assert.equal(new URL(page.url()).searchParams.get('open'), run)
+  }
+  await page.goto('/alarms')
+  await sees('Job failed', rowOf(page, task))
+  await click(`Run ${run}`, rowOf(page, task))
+  await showsRun()
+  assert.deepEqual(await page.locator('.heading .state').allInnerTexts(), ['Failing'])
+  for (const start of ['/#', '']) {
+    await page.goto(`${start}/jobs/${id}?run=${run.split('/')[1]}`)
+    await showsRun()
+  }
+})
+
+scenario('a log shows dates and colours, and markup and other escapes have no effect', async ({ page }, call) => {
+  const payload = String.raw`printf '\033[1;31m<b>red</b>\033[0m \033[2J\033]0;title\007\033[38;5;46mgreen\033[m \033[33;44mtinted\033[m plain\n'`
+  const { id } = await submit(call, 'coloured', { payload })
+  await page.goto(`/jobs/${id}`)
+  const line = page.locator('.entry.biz', { hasText: 'plain' })
+  assert.equal(await line.locator('.text').innerText(), '<b>red</b> green tinted plain')
+  assert.equal(await line.locator('.ansi-bold.ansi-text-red').innerText(), '<b>red</b>')
+  assert.equal(await line.locator('.ansi-text-green').innerText(), 'green')
+  assert.equal(await line.locator('b').count(), 0)
+  const inShanghai = new Date(Date.parse(await line.locator('time').getAttribute('datetime')) + 8 * 3_600_000)
+  assert.equal(await line.locator('time').innerText(), inShanghai.toISOString().slice(0, 19).replace('T', ' '))
+  assert.match(await page.locator('.zone').innerText(), /Asia\/Shanghai \(UTC\+08:00\)/)
+  for (const colorScheme of ['light', 'dark']) {
+    await page.emulateMedia({ colorScheme })
+    assert.deepEqual(await faultsOf(page), [], colorScheme)
+  }
+}, { timezoneId: 'Asia/Shanghai' })
+
+scenario('a long log reads oldest first across pages, and its download is complete', async ({ page, click }, call) => {
+  const written = Array.from({ length: 300 }, (_, i) => String(i + 1))
+  const { id } = await submit(call, 'talkative', { payload: `seq 1 ${written.length}` })
+  await until('all lines are stored', async () => (await call('GET', `/v1/logs?filter.job_id=${id}&filter.types=BIZ&page_size=1000`)).entries.length === written.length)
+  const shows = (lines) => until(`the page starts at line ${lines[0]}`, async () => (await page.locator('.entry .text').allInnerTexts()).join() === lines.join())
+  await page.goto(`/logs?job=${id}&type=BIZ`)
+  await shows(written.slice(0, 200))
+  await click('Newer entries')
+  await shows(written.slice(200))
+  await click('Go to the end')
+  await shows(written.slice(100))
+  await click('Older entries')
+  await shows(written.slice(0, 100))
+  // Smaller pages make the download follow several page tokens.
+  await page.route(/\/v1\/logs\?.*page_size=1000/, (route) => route.continue({ url: route.request().url().replace('page_size=1000', 'page_size=70') }))
+  const [file] = await Promise.all([page.waitForEvent('download'), click('Download log')])
+  assert.deepEqual(readFileSync(await file.path(), 'utf8').trimEnd().split('\n').map((line) => line.split(' ').at(-1)), written)
+})
+
+scenario('a bulk selection follows the search, owner and tag filters, and a long name does not widen the table', async ({ page, click, sees }, call) => {
+  const job = { node_group: 'filtered', kind: 'sh', trigger_delay: '1h', owner: 'bakery', tags: ['rye'] }
+  const matching = Array.from({ length: 51 }, (_, i) => ({ ...job, task_id: `a-loaf-${i}`.padEnd(64, 'w'), kind: 'k'.repeat(64) }))
+  const others = [{ ...job, task_id: 'a-roll' }, { ...job, task_id: 'b-loaf', owner: 'mill' }, { ...job, task_id: 'c-loaf', tags: ['wheat'] }]
+  await call('POST', '/v1/jobs/batch', { jobs: [...matching, ...others] })
+  await page.goto('/jobs?group=filtered&task=LOAF&owner=bakery&tag=rye')
+  await page.locator('tbody tr').nth(49).waitFor()
+  assert.ok(await page.locator('main .scroll').evaluate((box) => box.scrollWidth <= box.clientWidth))
+  await page.getByLabel('Select all on this page').check()
+  await click(page.getByRole('button', { name: /^Select all matching/ }))
+  await sees('51 selected')
+  const task = await page.locator('a.row').first().innerText()
+  await click(`Suspend ${task}`)
+  await page.getByRole('button', { name: `Resume ${task}` }).waitFor()
+}, { viewport: { width: 1600, height: 900 } })
