@@ -1,0 +1,381 @@
+//! Decides what applying a job definition does. Dry runs and `apply` use the same rules, which
+//! docs/decisions/job-sets.md explains.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use crate::domain::{
+    JobId, JobSet, JobSpec, NodeGroup, NotifyPolicy, OnConflict, RepeatSchedule, RunId, Schedule,
+    SecretParams, TaskId, Timestamp,
+};
+use crate::state_machine::schema::job_set::{
+    AppliedJob, ApplyOutcome, ApplyRefusal, JobDefinition, SetMemberRow,
+};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::{
+    ActiveRun, JobRow, OldSpecRow, PeriodicRow, Recurrence, Row, StopReason,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::digest::Digest;
+use crate::state_machine::tables::row_reader::Rows;
+
+/// What applying one definition would do.
+#[derive(Clone, Debug)]
+pub struct JobPlan {
+    /// The revision is the job's current one.
+    pub result: AppliedJob,
+    /// The active job, or else the last one with the key.
+    pub stored: Option<Arc<JobRow>>,
+    /// The definition with its stored secret values.
+    pub desired: Arc<JobSpec>,
+    pub member: Option<Box<SetMemberRow>>,
+    /// False if applying would write nothing at all.
+    pub needs_write: bool,
+}
+
+/// Compares a definition with the stored job and its membership.
+///
+/// # Errors
+/// Fails if the disk fails.
+pub fn plan_job(
+    rows: &Rows<'_>,
+    set: &JobSet,
+    definition: &JobDefinition,
+    take_over: bool,
+) -> Result<JobPlan, BaseError> {
+    let planner = Planner { rows, set, take_over };
+    Ok(planner.decide(definition, |_| false)?.plan)
+}
+
+/// A plan with the details that only the state machine needs.
+#[derive(Debug)]
+pub(crate) struct Decision {
+    pub(crate) plan: JobPlan,
+    pub(crate) step: Step,
+    /// The value for [`SetMemberRow::definition`].
+    pub(crate) hash: u64,
+}
+
+/// How the stored job is made to match its definition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    Refuse,
+    /// The job stays as it is, and this is its membership.
+    Keep(SetMemberRow),
+    Create,
+    Revise(JobId),
+    /// The job type changes.
+    Replace(JobId),
+    /// The job was pruned, and its last runs are still finishing.
+    Restart(JobId),
+}
+
+/// Plans the definitions of one request.
+#[derive(Debug)]
+pub(crate) struct Planner<'a, 'r> {
+    pub(crate) rows: &'a Rows<'r>,
+    pub(crate) set: &'a JobSet,
+    pub(crate) take_over: bool,
+}
+
+impl Planner<'_, '_> {
+    /// `is_claimed` tells whether another definition of the request uses a job, which is then not moved back.
+    pub(crate) fn decide(
+        &self,
+        definition: &JobDefinition,
+        is_claimed: impl Fn(JobId) -> bool,
+    ) -> Result<Decision, BaseError> {
+        let situation = Situation::read(self.rows, definition, is_claimed)?;
+        let (outcome, step) = match self.step(&situation) {
+            Ok(decided) => decided,
+            Err(refusal) => (ApplyOutcome::Refused(refusal), Step::Refuse),
+        };
+        let Situation { member, stored, created, continued, hash, .. } = situation;
+        let needs_write = match &step {
+            Step::Refuse => false,
+            Step::Keep(row) => member.as_deref() != Some(row),
+            Step::Create | Step::Revise(_) | Step::Replace(_) | Step::Restart(_) => true,
+        };
+        let existing = stored.as_ref().filter(|_| !matches!(step, Step::Refuse | Step::Create));
+        let result = AppliedJob {
+            outcome,
+            job: existing.map(|job| job.id),
+            revision: existing.map_or(0, |job| job.row.revision),
+            suspended: existing.is_some_and(|job| job.row.suspended.is_some()),
+            joined: member.as_ref().is_none_or(|member| member.set.as_ref() != Some(self.set)),
+        };
+        let desired = Arc::new(if step == Step::Create { created } else { continued });
+        let plan = JobPlan { result, stored: stored.map(|job| job.row), desired, member, needs_write };
+        Ok(Decision { plan, step, hash })
+    }
+
+    fn step(&self, it: &Situation) -> Result<(ApplyOutcome, Step), ApplyRefusal> {
+        let owner = it.member.as_ref().and_then(|member| member.set.as_ref());
+        if let Some(other) = owner.filter(|owner| *owner != self.set && !self.take_over) {
+            return Err(ApplyRefusal::OtherSet(other.clone()));
+        }
+        if let Some(moved) = it.second_copy {
+            return Err(ApplyRefusal::Invalid(format!(
+                "job {moved} was moved to another node group, and another active job has taken its task id; \
+                 cancel one of the two"
+            )));
+        }
+        let now = self.rows.meta().now;
+        let scheduled = it.stored.as_ref().filter(|job| job.is_scheduled());
+        let Some(job) = scheduled else { return self.step_after_end(it, now) };
+        if it.missing_secret.is_none() && it.continued == *job.row.spec {
+            return Ok((ApplyOutcome::Unchanged, Step::Keep(self.membership(job, it.hash))));
+        }
+        it.validate()?;
+        if it.continued.job_type() != job.row.spec.job_type() {
+            return match job.is_busy(now) {
+                true => Err(ApplyRefusal::TypeChangeWhileBusy),
+                false => Ok((ApplyOutcome::Updated, Step::Replace(job.id))),
+            };
+        }
+        if job.would_miss(&it.continued.schedule, now) {
+            return Err(ApplyRefusal::Invalid(
+                "the job has already started, so it cannot move to a later trigger time; apply the \
+                 definition again when the job has ended"
+                    .to_owned(),
+            ));
+        }
+        Ok((ApplyOutcome::Updated, Step::Revise(job.id)))
+    }
+
+    /// Decides about a job that does not exist or whose schedule has ended. It may still have active runs.
+    fn step_after_end(&self, it: &Situation, now: Timestamp) -> Result<(ApplyOutcome, Step), ApplyRefusal> {
+        let member = it.member.as_deref();
+        if let Some(member) = member.filter(|member| member.set.is_some() && !it.is_released)
+            && member.definition == Some(it.hash)
+        {
+            let row = SetMemberRow { set: Some(self.set.clone()), ..member.clone() };
+            return Ok((ApplyOutcome::Ended, Step::Keep(row)));
+        }
+        let is_pruned = |job: &StoredJob| member.is_some_and(|row| row.set.is_none() && row.job == job.id);
+        if let Some(job) = it.stored.as_ref().filter(|job| !is_pruned(job))
+            && definition_hash(&job.row.spec) == definition_hash(&it.continued)
+        {
+            return Ok((ApplyOutcome::Ended, Step::Keep(self.membership(job, it.hash))));
+        }
+        it.validate()?;
+        let Some(job) = it.stored.as_ref().filter(|job| job.is_active()) else {
+            return Ok((ApplyOutcome::Created, Step::Create));
+        };
+        if job.is_being_cancelled() {
+            Err(ApplyRefusal::BeingCancelled)
+        } else if !is_pruned(job) || job.periodic.is_none() {
+            Err(ApplyRefusal::Invalid(
+                "the job has ended, but one of its runs is still active; apply the definition again when \
+                 that run has finished"
+                    .to_owned(),
+            ))
+        } else if it.continued.job_type() != job.row.spec.job_type() && job.is_busy(now) {
+            Err(ApplyRefusal::TypeChangeWhileBusy)
+        } else {
+            Ok((ApplyOutcome::Updated, Step::Restart(job.id)))
+        }
+    }
+
+    fn membership(&self, job: &StoredJob, hash: u64) -> SetMemberRow {
+        let (set, definition) = (Some(self.set.clone()), Some(hash));
+        SetMemberRow { set, job: job.id, revision: job.row.revision, definition }
+    }
+}
+
+/// A definition and everything stored that concerns it.
+struct Situation {
+    member: Option<Box<SetMemberRow>>,
+    /// The job that the definition is compared with.
+    stored: Option<StoredJob>,
+    /// The member's job, if it is active in another node group while another active job holds its key.
+    second_copy: Option<JobId>,
+    /// Whether the member's job is active, but now belongs to the definition of another task key.
+    is_released: bool,
+    /// The specification for a new job.
+    created: JobSpec,
+    /// The specification for the next revision of the stored job.
+    continued: JobSpec,
+    missing_secret: Option<String>,
+    hash: u64,
+}
+
+impl Situation {
+    fn read(
+        rows: &Rows<'_>,
+        definition: &JobDefinition,
+        is_claimed: impl Fn(JobId) -> bool,
+    ) -> Result<Situation, BaseError> {
+        let (group, task) = (&definition.spec.node_group, &definition.spec.task_id);
+        let member = rows.set_member(group, task)?;
+        let holder = rows.find_job(group, task)?;
+        let mut stored = holder.map(|id| StoredJob::read(rows, id)).transpose()?.flatten();
+        let (mut second_copy, mut is_released) = (None, false);
+        if let Some(member) = member.as_ref().filter(|row| row.set.is_some() && holder != Some(row.job))
+            && let Some(moved) = StoredJob::read(rows, member.job)?.filter(StoredJob::is_active)
+        {
+            if is_claimed(moved.id) || is_member_elsewhere(rows, group, moved.id, &moved.row)? {
+                is_released = true;
+            } else if stored.as_ref().is_some_and(StoredJob::is_active) {
+                second_copy = Some(moved.id);
+            } else {
+                stored = Some(moved);
+            }
+        }
+        let stored_spec = stored.as_ref().map(|job| job.row.spec.as_ref());
+        let (created, missing_secret) = with_stored_secrets(definition, stored_spec);
+        let continued = match stored_spec {
+            Some(stored) => continuing(&created, stored, rows.meta().now),
+            None => created.clone(),
+        };
+        let hash = definition_hash(&created);
+        Ok(Situation { member, stored, second_copy, is_released, created, continued, missing_secret, hash })
+    }
+
+    /// Checks that the definition can be stored.
+    fn validate(&self) -> Result<(), ApplyRefusal> {
+        if let Some(name) = &self.missing_secret {
+            return Err(ApplyRefusal::MissingSecret(name.clone()));
+        }
+        self.created.check().map_err(|errors| {
+            let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            ApplyRefusal::Invalid(problems.join("; "))
+        })
+    }
+}
+
+/// Returns the specification of a new job, and the first secret param that has no stored value to keep.
+fn with_stored_secrets(definition: &JobDefinition, stored: Option<&JobSpec>) -> (JobSpec, Option<String>) {
+    let mut spec = definition.spec.without_actor();
+    let (mut secrets, mut missing) = (spec.secret_params.reveal().clone(), None);
+    for name in &definition.stored_secrets {
+        secrets.entry(name.clone()).or_insert_with(|| {
+            let value = stored.and_then(|stored| stored.secret_params.reveal().get(name));
+            if value.is_none() && missing.is_none() {
+                missing = Some(name.clone());
+            }
+            value.cloned().unwrap_or_default()
+        });
+    }
+    spec.secret_params = SecretParams::new(secrets);
+    (spec.on_conflict, spec.trace) = (OnConflict::default(), None);
+    (spec, missing)
+}
+
+/// Returns `spec` with the fields that [`JobSpec::is_equivalent_to`] ignores taken from the stored job. Keeping a
+/// first time that has passed keeps a repeat job on its grid.
+fn continuing(spec: &JobSpec, stored: &JobSpec, now: Timestamp) -> JobSpec {
+    let mut spec = spec.clone();
+    spec.trace.clone_from(&stored.trace);
+    spec.submitted_by.clone_from(&stored.submitted_by);
+    spec.on_conflict = stored.on_conflict;
+    if let (Schedule::Repeat(RepeatSchedule { first: first @ None, .. }), Schedule::Repeat(old)) =
+        (&mut spec.schedule, &stored.schedule)
+    {
+        *first = old.first.filter(|first| *first <= now);
+    }
+    spec
+}
+
+/// Hashes the fields that decide what runs and when. The result is stored, so it must be the same in every release.
+/// The replica digest already has that property, so the specification is hashed as a row.
+pub(crate) fn definition_hash(spec: &JobSpec) -> u64 {
+    let mut spec = without_secret_values(&spec.without_actor());
+    (spec.on_conflict, spec.trace) = (OnConflict::default(), None);
+    spec.submitted_by.clear();
+    spec.extension.description.clear();
+    spec.extension.tags.clear();
+    (spec.extension.owner, spec.extension.notify) = (None, NotifyPolicy::default());
+    let mut digest = Digest::new(0, 0);
+    digest.add(&Key::Meta, Some(&Row::OldSpec(OldSpecRow { users: 0, spec: Arc::new(spec) })));
+    digest.finish()
+}
+
+/// Returns the specification with an empty value for each secret param.
+pub(crate) fn without_secret_values(spec: &JobSpec) -> JobSpec {
+    let names = spec.secret_params.reveal().keys();
+    let empty: BTreeMap<String, String> = names.map(|name| (name.clone(), String::new())).collect();
+    JobSpec { secret_params: SecretParams::new(empty), ..spec.clone() }
+}
+
+/// Returns the job that a set last applied under this key, unless it is gone or has joined a set under another key.
+pub(crate) fn applied_job(
+    rows: &Rows<'_>,
+    group: &NodeGroup,
+    task: &TaskId,
+) -> Result<Option<StoredJob>, BaseError> {
+    let Some(member) = rows.set_member(group, task)?.filter(|row| row.set.is_some()) else { return Ok(None) };
+    let Some(job) = StoredJob::read(rows, member.job)? else { return Ok(None) };
+    Ok((!is_member_elsewhere(rows, group, job.id, &job.row)?).then_some(job))
+}
+
+/// Whether a job that was moved out of `group` has since been applied in its new node group.
+fn is_member_elsewhere(
+    rows: &Rows<'_>,
+    group: &NodeGroup,
+    id: JobId,
+    job: &JobRow,
+) -> Result<bool, BaseError> {
+    if job.spec.node_group == *group {
+        return Ok(false);
+    }
+    Ok(rows.set_member(&job.spec.node_group, &job.spec.task_id)?.is_some_and(|row| row.job == id))
+}
+
+/// A job with the rows that tell how far it has progressed.
+#[derive(Debug)]
+pub(crate) struct StoredJob {
+    pub(crate) id: JobId,
+    pub(crate) row: Arc<JobRow>,
+    periodic: Option<Arc<PeriodicRow>>,
+    runs: Vec<Arc<ActiveRun>>,
+}
+
+impl StoredJob {
+    pub(crate) fn read(rows: &Rows<'_>, id: JobId) -> Result<Option<StoredJob>, BaseError> {
+        let Some(row) = rows.job_row(id)? else { return Ok(None) };
+        let (periodic, mut runs) = (rows.periodic_row(id)?, Vec::new());
+        if periodic.as_ref().is_none_or(|row| row.active_runs > 0) {
+            let (from, to) = (Key::Active(RunId { job: id, number: 0 }), Key::Active(RunId::of_whole(id)));
+            for found in rows.scan(Bound::Included(&from), &to) {
+                if let (_, Row::Active(run)) = found? {
+                    runs.push(run);
+                }
+            }
+        }
+        Ok(Some(StoredJob { id, row, periodic, runs }))
+    }
+
+    pub(crate) fn is_active(&self) -> bool {
+        self.periodic.is_some() || !self.runs.is_empty()
+    }
+
+    /// Whether the job is active because of its own schedule. A job that was cancelled or pruned is not, and
+    /// neither is an ended job with a manual run.
+    pub(crate) fn is_scheduled(&self) -> bool {
+        match &self.periodic {
+            Some(row) => row.recurrence != Recurrence::Stopped { restart: false },
+            None => self.runs.iter().any(|run| !run.manual) && !self.is_being_cancelled(),
+        }
+    }
+
+    fn is_being_cancelled(&self) -> bool {
+        self.runs.iter().any(|run| run.stop == Some(StopReason::Cancel))
+    }
+
+    /// Whether a run is due, executing or waiting for a retry.
+    fn is_busy(&self, now: Timestamp) -> bool {
+        let next = self.periodic.as_ref().and_then(|row| row.next_scheduled_time());
+        next.is_some_and(|next| next <= now)
+            || self.runs.iter().any(|run| run.executions > 0 || run.due <= now)
+    }
+
+    /// Whether the job would never run at a new trigger time, because its only run has already started.
+    fn would_miss(&self, schedule: &Schedule, now: Timestamp) -> bool {
+        matches!(schedule, Schedule::TriggerTime(at) if *at > now)
+            && *schedule != self.row.spec.schedule
+            && self.periodic.is_none()
+            && self.runs.iter().any(|run| run.executions > 0)
+    }
+}
