@@ -3,19 +3,24 @@
 
 use crate::state_machine::schema::command::AlarmsNotified;
 use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level::JOB_SETS;
+use crate::state_machine::schema::limits::ALARM_TARGETS_MAX;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::Row;
+use crate::state_machine::schema::target::TARGETS_MAX;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, command: &AlarmsNotified) -> Result<Reply, BaseError> {
+    let stored_targets_max = if change.feature_level() >= JOB_SETS { TARGETS_MAX } else { 0 };
     for notification in &command.deliveries {
         let Some(alarm) = change.alarm(notification.rule, &notification.subject)? else { continue };
-        if let Some(row) = alarm.record_notification(
+        if let Some(row) = alarm.record_notification_of(
             notification.id,
             &notification.target,
             notification.transition,
             change.now(),
+            ALARM_TARGETS_MAX + stored_targets_max,
         ) {
             change.put_untyped(
                 Key::Alarm(notification.rule, notification.subject.clone()),

@@ -1,6 +1,6 @@
 //! Applies the wrapped command unchanged, then writes an audit record with the caller's identity.
 
-use super::common::audit_records::PendingAudit;
+use super::common::audit_records::{PendingAudit, caller_name};
 use crate::state_machine::schema::command::Audited;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::tables::base_store::BaseError;
@@ -8,6 +8,7 @@ use crate::state_machine::tables::transaction::Change;
 
 pub(super) fn apply(change: &mut Change<'_>, audited: &Audited) -> Result<Reply, BaseError> {
     let before = PendingAudit::capture(change, &audited.inner)?;
+    change.set_caller(caller_name(&audited.actor));
     let reply = super::apply(change, &audited.inner)?;
     before.write(change, &audited.actor, &audited.inner, &reply);
     Ok(reply)

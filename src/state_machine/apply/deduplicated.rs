@@ -29,6 +29,8 @@ fn stored_response(reply: Reply) -> StoredReply {
         | Reply::Retried(_)
         | Reply::Operation(_)
         | Reply::Updated(_)
+        | Reply::Applied(_)
+        | Reply::Pruned(_)
         | Reply::Online(_)
         | Reply::Dispatched(_)
         | Reply::Completed(_)

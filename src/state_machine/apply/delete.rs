@@ -2,16 +2,22 @@
 //! its rows in bounded batches. Waiting runs are cancelled first. A job with an executing run cannot be
 //! deleted.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::domain::{JobId, RunId};
 use crate::state_machine::apply::cancel;
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::end;
+use crate::state_machine::query::job_set::StoredJob;
+use crate::state_machine::retention;
 use crate::state_machine::schema::command::JobOperation;
 use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::job_set::SetMemberRow;
 use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level::JOB_SETS;
 use crate::state_machine::schema::reply::{OperationReply, Reply};
+use crate::state_machine::schema::revision::REVISIONS_MAX;
 use crate::state_machine::schema::row::{JobRow, StoredReply};
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -30,6 +36,11 @@ fn delete(change: &mut Change<'_>, id: JobId, job: Arc<JobRow>) -> Result<Operat
     if let Some((run, _)) = executing {
         return Ok(OperationReply::StillExecuting(run));
     }
+    if change.feature_level() >= JOB_SETS
+        && StoredJob::read(change.rows_before(), id)?.is_some_and(|job| job.is_scheduled())
+    {
+        forget_definition(change, id, &job)?;
+    }
     cancel::stop(change, id)?;
     let job = change.job(id)?.unwrap_or(job);
     end::unmark_end(change, id, &job)?;
@@ -40,6 +51,21 @@ fn delete(change: &mut Change<'_>, id: JobId, job: Arc<JobRow>) -> Result<Operat
     Ok(OperationReply::Deleted(id))
 }
 
+/// Lets the job's set create it again, because it did not end. A job that was moved is a member in an earlier node
+/// group, which its revision history names.
+fn forget_definition(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
+    let mut groups = BTreeSet::from([job.spec.node_group.clone()]);
+    for revision in (2..=job.revision).rev().take(REVISIONS_MAX as usize) {
+        groups.extend(change.revision(id, revision)?.map(|row| row.previous.node_group.clone()));
+    }
+    for group in groups {
+        if let Some(member) = change.set_member(&group, &job.spec.task_id)?.filter(|row| row.job == id) {
+            change.put_set_member(&group, &job.spec.task_id, SetMemberRow { definition: None, ..*member })?;
+        }
+    }
+    Ok(())
+}
+
 /// Removes the job row, frees the task key and marks the remaining rows for cleanup. The job must have no
 /// active run.
 fn remove_job(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), BaseError> {
@@ -47,6 +73,7 @@ fn remove_job(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<(), Ba
     if key == Some(id) {
         change.delete(Key::TaskKey(job.spec.node_group.clone(), job.spec.task_id.clone()))?;
     }
+    retention::remove_job_details(change, id, job)?;
     change.delete(Key::Job(id))?;
     change.put_deleted(id, job.spec.node_group.clone())
 }

@@ -1,5 +1,7 @@
 //! Deletes a node group. LTS also dropped the group's waiting jobs. Raftsman instead rejects the command
 //! while the group has jobs, retained runs or online TaskTrackers.
+//!
+//! The group's job set members stay until they are pruned, so that the next apply does not repeat jobs that have ended.
 
 use crate::domain::Identity;
 use crate::state_machine::schema::command::DeleteGroup;

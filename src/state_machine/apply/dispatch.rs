@@ -6,6 +6,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::sync::Arc;
 
 use crate::domain::{ExecutionId, Identity, RunId};
 use crate::state_machine::index::active::ReadyGroup;
@@ -91,6 +92,10 @@ fn start_execution(
         return Ok(None);
     }
     let spec = change.spec_of(run.job, live.revision)?;
+    let spec = match &live.extension.overrides {
+        Some(overrides) => Arc::new(overrides.applied_to(&spec)),
+        None => spec,
+    };
     let execution = ExecutionId(change.new_id());
     let start_by = live.may_start_by();
     live.executions += 1;

@@ -4,6 +4,7 @@
 
 mod ack_feedback;
 mod alarms_notified;
+mod apply_jobs;
 mod audited;
 mod biz_log;
 mod cancel;
@@ -22,6 +23,7 @@ mod feedback_retry;
 mod guarded;
 mod pause_queue;
 mod plan;
+mod prune_jobs;
 mod raise_level;
 mod reclaim;
 mod resume;
@@ -29,8 +31,10 @@ mod resume_queue;
 mod retry;
 mod return_;
 mod set_alarms;
+mod set_job_alarms;
 mod set_limits;
 mod set_slots;
+mod set_target;
 mod set_token;
 mod silence_alarm;
 mod stats;
@@ -45,6 +49,7 @@ mod undrain;
 mod update;
 
 use super::schema::command::Command;
+use super::schema::level::JOB_SETS;
 use super::schema::reply::Reply;
 use super::tables::base_store::BaseError;
 use super::tables::transaction::Change;
@@ -60,7 +65,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::Dismiss(dismiss) => dismiss::apply(change, dismiss),
         Command::Suspend(operation) => suspend::apply(change, operation),
         Command::Resume(operation) => resume::apply(change, operation),
-        Command::Trigger(operation) => trigger::apply(change, operation),
+        Command::Trigger(operation) => trigger::apply(change, operation, None),
         Command::Delete(operation) => delete::apply(change, operation),
         Command::Update(update) => update::apply(change, update),
         Command::TrackerOnline(online) => tracker_online::apply(change, online),
@@ -95,6 +100,17 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::SetToken(set) => set_token::apply(change, set),
         Command::Guarded(guarded) => guarded::apply(change, guarded),
         Command::Audited(audited) => audited::apply(change, audited),
+        // The leader proposes no command above the feature level. Its rows would never be cleaned up.
+        Command::ApplyJobs(_) | Command::PruneJobs(_) | Command::TriggerWith(_) | Command::SetTarget(_)
+            if change.feature_level() < JOB_SETS =>
+        {
+            Ok(Reply::Done)
+        }
+        Command::ApplyJobs(jobs) => apply_jobs::apply(change, jobs),
+        Command::PruneJobs(jobs) => prune_jobs::apply(change, jobs),
+        Command::TriggerWith(it) => trigger::apply(change, &it.operation, Some(&it.overrides)),
+        Command::SetTarget(set) => set_target::apply(change, set),
+        Command::SetJobAlarms(set) => set_job_alarms::apply(change, set),
         // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit
         // record.
         Command::Note(_) => Ok(Reply::Done),

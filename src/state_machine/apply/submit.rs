@@ -6,7 +6,7 @@ use crate::domain::{JobId, JobSpec, OnConflict};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::apply::common::{audit_records, idempotency};
 use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::{active, occurrences, revision, start};
+use crate::state_machine::lifecycle::{active, occurrences, revision, revision_history, start};
 use crate::state_machine::schema::command::Submit;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::level::EXTENSIONS;
@@ -17,6 +17,9 @@ use crate::state_machine::schema::row::{
 };
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
+
+/// The reason that the job log and the revision history give for a replacement.
+const REPLACED: &str = "replaced by a submit";
 
 pub(super) fn apply(change: &mut Change<'_>, submit: &Submit) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &submit.request, |change| {
@@ -53,17 +56,16 @@ fn submit_and_log(
 ) -> Result<SubmitReply, BaseError> {
     let actor = sent.extension.actor.as_deref();
     let result = match actor {
-        Some(_) => submit_job(change, &Arc::new(sent.without_actor()))?,
+        Some(actor) => {
+            change.set_caller(audit_records::caller_name(actor));
+            submit_job(change, &Arc::new(sent.without_actor()))?
+        }
         None => submit_job(change, sent)?,
     };
     if let SubmitReply::Replaced(job, revision) = result
         && change.feature_level() >= EXTENSIONS
     {
-        change.log_job(
-            job,
-            LoggedOperation::Updated(revision),
-            Requester::of(&submit.request, "replaced by a submit"),
-        )?;
+        change.log_job(job, LoggedOperation::Updated(revision), Requester::of(&submit.request, REPLACED))?;
         if let Some(actor) = actor {
             audit_records::write_replacement(change, actor, (job, sent.as_ref()), revision);
         }
@@ -97,6 +99,11 @@ fn unchanged_revision(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<
 }
 
 fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
+    create_job(change, spec).map(SubmitReply::Accepted)
+}
+
+/// Creates a job and starts its schedule. No active job may hold its task key.
+pub(super) fn create_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<JobId, BaseError> {
     let (job, now) = (JobId(change.new_id()), change.now());
     let next_number = u64::from(!spec.is_periodic());
     change.put_new_job(
@@ -116,7 +123,7 @@ fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, B
     change.put_task_key(spec, job)?;
     change.count(&spec.node_group, |group| group.submitted += 1)?;
     start::start_schedule(change, job, spec, start::StartingPoint::new_job())?;
-    Ok(SubmitReply::Accepted(job))
+    Ok(job)
 }
 
 /// Settles the due occurrences of the existing job first. That can end the job, in which case the submission
@@ -127,21 +134,27 @@ fn replace_or_accept(
     spec: &Arc<JobSpec>,
 ) -> Result<SubmitReply, BaseError> {
     occurrences::settle_all_due(change, job)?;
-    match active::task_key_holder(change, &spec.node_group, &spec.task_id)? {
-        Some(job) => replace(change, job, spec),
-        None => accept(change, spec),
-    }
+    let holder = active::task_key_holder(change, &spec.node_group, &spec.task_id)?;
+    let Some(job) = holder else { return accept(change, spec) };
+    let Some(old) = change.job(job)? else { return accept(change, spec) };
+    revision_history::record(change, (job, old.as_ref()), spec, REPLACED, None)?;
+    replace(change, job, &old, spec)?;
+    Ok(SubmitReply::Replaced(job, old.revision + 1))
 }
 
 /// Replaces a job with its next revision. Waiting runs are superseded, and executing runs are allowed to
 /// finish.
-fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<SubmitReply, BaseError> {
-    let Some(old) = change.job(job)? else { return accept(change, spec) };
+pub(super) fn replace(
+    change: &mut Change<'_>,
+    job: JobId,
+    old: &JobRow,
+    spec: &Arc<JobSpec>,
+) -> Result<(), BaseError> {
     let number = match change.periodic(job)? {
         Some(row) => row.next_number,
         None => old.next_number,
     };
-    let executing = supersede(change, job, &old)?;
+    let executing = supersede(change, job, old)?;
     change.delete(Key::Periodic(job))?;
     let revision = old.revision + 1;
     let starts_now = executing == 0 && !spec.is_periodic();
@@ -159,7 +172,7 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
             schedule_revision: revision,
             schedule_since: updated,
             spec: Arc::clone(spec),
-            ..JobRow::clone(&old)
+            ..old.clone()
         },
     )?;
     let (schedule_revision, active_runs, suspended) = (revision, executing, suspended.is_some());
@@ -171,7 +184,7 @@ fn replace(change: &mut Change<'_>, job: JobId, spec: &Arc<JobSpec>) -> Result<S
     } else if !planted::is(Bug::ReplaceStartsNothing) {
         start::start_schedule(change, job, spec, from)?;
     }
-    Ok(SubmitReply::Replaced(job, revision))
+    Ok(())
 }
 
 /// Ends the runs that are not executing and marks the executing ones as superseded. Returns the number of

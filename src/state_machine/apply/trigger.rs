@@ -2,8 +2,12 @@
 //!
 //! A periodic job gets a manual run in addition to its scheduled ones. A finished job gets a new run, as for
 //! a manual retry. An active one-shot job has only one run, so that run is made ready now.
+//!
+//! A trigger can override the payload and params of its run. The run keeps them for all its attempts.
 
-use crate::domain::{JobId, RunId};
+use std::sync::Arc;
+
+use crate::domain::{JobId, JobSpec, RunId, RunOverrides};
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::{manual_retry, manual_run};
 use crate::state_machine::schema::command::JobOperation;
@@ -17,13 +21,20 @@ use crate::state_machine::schema::row::{
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
-pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<Reply, BaseError> {
+pub(super) fn apply(
+    change: &mut Change<'_>,
+    command: &JobOperation,
+    overrides: Option<&Arc<RunOverrides>>,
+) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &command.request, |change| {
         let (id, job) = match job_lookup::find_with_revision(change, command)? {
             Ok(found) => found,
             Err(result) => return Ok(result),
         };
-        let result = trigger(change, id, &job)?;
+        let result = match overrides {
+            Some(overrides) => trigger_with(change, id, &job, overrides)?,
+            None => trigger(change, id, &job)?,
+        };
         if let StoredReply::Operation(OperationReply::Triggered(run)) = result {
             change.log_job(
                 id,
@@ -33,6 +44,44 @@ pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<R
         }
         Ok(result)
     })
+}
+
+fn trigger_with(
+    change: &mut Change<'_>,
+    id: JobId,
+    job: &JobRow,
+    overrides: &Arc<RunOverrides>,
+) -> Result<StoredReply, BaseError> {
+    let rejected = |problem| Ok(StoredReply::Rejected(Rejection::InvalidOverrides(problem)));
+    if let Some(problem) = overrides_problem(&job.spec, overrides) {
+        return rejected(problem);
+    }
+    match trigger(change, id, job)? {
+        StoredReply::Operation(OperationReply::Triggered(run)) => {
+            if let Some(live) = change.active_run(run)? {
+                let mut live = ActiveRun::clone(&live);
+                live.extension.overrides = Some(Arc::clone(overrides));
+                change.put_active(run, live)?;
+            }
+            Ok(OperationReply::Triggered(run).into())
+        }
+        StoredReply::Operation(OperationReply::AlreadyReady(run) | OperationReply::AlreadyRunning(run)) => {
+            rejected(format!(
+                "run {run} is already ready or running; trigger the job when that run has finished"
+            ))
+        }
+        other => Ok(other),
+    }
+}
+
+/// Returns the reason why the job cannot run with these overrides.
+fn overrides_problem(job: &JobSpec, overrides: &RunOverrides) -> Option<String> {
+    if let Some(name) = overrides.params.keys().find(|name| job.secret_params.reveal().contains_key(*name)) {
+        return Some(format!("param {name} is a secret param of the job; update the job to change it"));
+    }
+    let errors = overrides.applied_to(job).check().err()?;
+    let problems: Vec<String> = errors.iter().map(ToString::to_string).collect();
+    Some(problems.join("; "))
 }
 
 fn trigger(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<StoredReply, BaseError> {

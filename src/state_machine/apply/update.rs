@@ -4,7 +4,7 @@
 //! An executing run keeps the revision with which it was dispatched, but the newest revision decides whether
 //! and how it is retried. A changed schedule discards the look-ahead and continues from the current time. An
 //! unchanged schedule is left alone, and a plan that is in flight for it stays valid. Occurrences that are
-//! already due are first settled under the old revision. Only a replacing submit can change the job type.
+//! already due are first settled under the old revision. Only a replacement can change the job type.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,10 +14,11 @@ use crate::domain::{
 };
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::{self, is_active};
-use crate::state_machine::lifecycle::{end, occurrences, revision, start, suspension};
+use crate::state_machine::lifecycle::{end, occurrences, revision, revision_history, start, suspension};
 use crate::state_machine::schema::command::Update;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::level::JOB_SETS;
 use crate::state_machine::schema::reply::{Reply, UpdateReply};
 use crate::state_machine::schema::row::{
     ActiveRun, ActiveState, JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
@@ -66,6 +67,7 @@ fn update_job(
     }
     let operation = LoggedOperation::Updated(old.revision + 1);
     change.log_job(id, operation, Requester::of(&update.request, &update.reason))?;
+    revision_history::record(change, (id, old.as_ref()), &spec, &update.reason, None)?;
     revise(change, id, &old, &spec)?;
     Ok(UpdateReply::Updated(id, old.revision + 1))
 }
@@ -77,7 +79,7 @@ fn conflicting_job(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Opt
 
 /// Settles the due occurrences under the old revision. If the schedule is unchanged, occurrences may keep
 /// waiting for the next plan or for a resume.
-fn settle_due_occurrences(
+pub(super) fn settle_due_occurrences(
     change: &mut Change<'_>,
     id: JobId,
     old: &JobRow,
@@ -98,7 +100,12 @@ fn settle_due_occurrences(
 }
 
 /// Moves the job, its recurrence and its runs that are not executing to the next revision.
-fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>) -> Result<(), BaseError> {
+pub(super) fn revise(
+    change: &mut Change<'_>,
+    id: JobId,
+    old: &JobRow,
+    spec: &Arc<JobSpec>,
+) -> Result<(), BaseError> {
     let (now, revision) = (change.now(), old.revision + 1);
     let is_rescheduled = spec.schedule != old.spec.schedule;
     // A plan that is in flight counted its misfires under the old policy, so a new policy invalidates it. A
@@ -115,10 +122,7 @@ fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>)
         spec: Arc::clone(spec),
         ..old.clone()
     };
-    if is_moved {
-        change.delete(Key::TaskKey(old.spec.node_group.clone(), TaskId::clone(&old.spec.task_id)))?;
-        change.put_task_key(spec, id)?;
-    }
+    move_task_key(change, id, &old.spec, spec)?;
     for (run, live) in change.active_runs(id)? {
         match live.state {
             ActiveState::Executing { .. } => revision::retain_spec(change, id, old, &live)?,
@@ -142,6 +146,28 @@ fn revise(change: &mut Change<'_>, id: JobId, old: &JobRow, spec: &Arc<JobSpec>)
         }
         None => Ok(()),
     }
+}
+
+/// Gives the job its key in the new node group, if the group changes.
+pub(super) fn move_task_key(
+    change: &mut Change<'_>,
+    id: JobId,
+    old: &JobSpec,
+    new: &JobSpec,
+) -> Result<(), BaseError> {
+    if old.node_group == new.node_group {
+        return Ok(());
+    }
+    // Retention finds the membership row of a pruned job only under the job's current key.
+    if change.feature_level() >= JOB_SETS
+        && change
+            .set_member(&old.node_group, &old.task_id)?
+            .is_some_and(|row| row.set.is_none() && row.job == id)
+    {
+        change.delete(Key::SetMember(old.node_group.clone(), old.task_id.clone()))?;
+    }
+    change.delete(Key::TaskKey(old.node_group.clone(), TaskId::clone(&old.task_id)))?;
+    change.put_task_key(new, id)
 }
 
 /// Moves a run that is not executing to the new revision, which determines its position in the queues. The

@@ -40,11 +40,15 @@ pub(crate) fn write(
         return Ok(());
     }
     let spec = change.spec_of(run.job, ended.revision)?;
+    let mut params = spec.params.clone();
+    if let Some(overrides) = &ended.extension.overrides {
+        params.extend(overrides.params.clone());
+    }
     let row = FeedbackRow {
         node_group: spec.node_group.clone(),
         task_id: spec.task_id.clone(),
         kind: spec.kind.clone(),
-        params: spec.params.clone(),
+        params,
         revision: ended.revision,
         due: ended.planned(),
         ended: ended.ended,

@@ -26,7 +26,10 @@ pub(crate) fn create(
     planned: Option<Timestamp>,
 ) -> Result<Result<RunId, Rejection>, BaseError> {
     let resolves = change.rows_before().resolution(run)?.is_none().then_some(run.number);
-    let created = manual_run::create(change, run.job, job, ActiveRunExtension { planned, resolves })?;
+    // A retry repeats the original's input, whereas a trigger brings its own.
+    let overrides = original.extension.overrides.clone().filter(|_| planned.is_some());
+    let extension = ActiveRunExtension { planned, resolves, overrides };
+    let created = manual_run::create(change, run.job, job, extension)?;
     if let Ok(retry) = created {
         let mut row = HistoryRow::clone(&original);
         row.extension.retried_by = Some(retry.number);

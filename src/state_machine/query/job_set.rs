@@ -123,7 +123,7 @@ impl Planner<'_, '_> {
         }
         let now = self.rows.meta().now;
         let scheduled = it.stored.as_ref().filter(|job| job.is_scheduled());
-        let Some(job) = scheduled else { return self.step_after_end(it, now) };
+        let Some(job) = scheduled else { return self.step_after_end(it) };
         if it.missing_secret.is_none() && it.continued == *job.row.spec {
             return Ok((ApplyOutcome::Unchanged, Step::Keep(self.membership(job, it.hash))));
         }
@@ -145,7 +145,7 @@ impl Planner<'_, '_> {
     }
 
     /// Decides about a job that does not exist or whose schedule has ended. It may still have active runs.
-    fn step_after_end(&self, it: &Situation, now: Timestamp) -> Result<(ApplyOutcome, Step), ApplyRefusal> {
+    fn step_after_end(&self, it: &Situation) -> Result<(ApplyOutcome, Step), ApplyRefusal> {
         let member = it.member.as_deref();
         if let Some(member) = member.filter(|member| member.set.is_some() && !it.is_released)
             && member.definition == Some(it.hash)
@@ -171,7 +171,7 @@ impl Planner<'_, '_> {
                  that run has finished"
                     .to_owned(),
             ))
-        } else if it.continued.job_type() != job.row.spec.job_type() && job.is_busy(now) {
+        } else if it.continued.job_type() != job.row.spec.job_type() {
             Err(ApplyRefusal::TypeChangeWhileBusy)
         } else {
             Ok((ApplyOutcome::Updated, Step::Restart(job.id)))

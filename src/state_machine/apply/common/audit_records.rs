@@ -1,11 +1,12 @@
 //! Writes the audit record of an operation, in the transaction of the operation itself.
 
-use crate::domain::{Actor, JobId, JobSpec, NodeGroup};
+use crate::domain::{Actor, JobId, JobSpec, NodeGroup, Principal};
 use crate::state_machine::schema::audit::{
     AuditEvent, AuditRow, AuditedJob, AuditedLimitChange, GroupAuditEvent, JobAuditEvent,
     TaskTrackerAuditEvent, TokenAuditEvent,
 };
 use crate::state_machine::schema::command::{Command, JobRef, RetryTarget, RunRef};
+use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, PruneJobs};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::limits::{FIELDS, Limits};
 use crate::state_machine::schema::reply::{CancelReply, OperationReply, Reply, UpdateReply};
@@ -30,6 +31,7 @@ impl PendingAudit {
             Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
                 resolve_job(change, &on.job)?
             }
+            Command::TriggerWith(it) => resolve_job(change, &it.operation.job)?,
             Command::Update(update) => resolve_job(change, &update.job)?,
             Command::Terminate(terminate) => Some(terminate.run.job),
             Command::Retry(retry) => match &retry.target {
@@ -66,6 +68,10 @@ impl PendingAudit {
             | Command::SetSlots(_)
             | Command::Stats(_)
             | Command::SetAlarms(_)
+            | Command::ApplyJobs(_)
+            | Command::PruneJobs(_)
+            | Command::SetTarget(_)
+            | Command::SetJobAlarms(_)
             | Command::AlarmsNotified(_)
             | Command::SilenceAlarm(_)
             | Command::RaiseLevel(_)
@@ -120,6 +126,7 @@ impl PendingAudit {
             | Command::Retry(_)
             | Command::Update(_)
             | Command::Trigger(_)
+            | Command::TriggerWith(_)
             | Command::Delete(_)
             | Command::Dismiss(_) => on_job(job_event(reply)?),
             Command::Terminate(terminate) => match reply {
@@ -179,6 +186,19 @@ impl PendingAudit {
                 let changed = changed(&self.limits, &set.limits);
                 (is_done && !changed.is_empty()).then_some(AuditEvent::Limits(changed))
             }
+            Command::ApplyJobs(it) => match reply {
+                Reply::Applied(results) => applied_event(it, results),
+                _ => None,
+            },
+            Command::PruneJobs(it) => match reply {
+                Reply::Pruned(results) => pruned_event(it, results),
+                _ => None,
+            },
+            Command::SetTarget(it) => match (&it.target, reply) {
+                (Some(_), Reply::Changed(_)) => Some(AuditEvent::TargetSet { name: it.name.clone() }),
+                (None, Reply::Changed(true)) => Some(AuditEvent::TargetDeleted { name: it.name.clone() }),
+                _ => None,
+            },
             Command::Note(note) => is_done.then(|| AuditEvent::Note(note.clone())),
             Command::SetToken(SetToken::Used(_))
             | Command::ClientOpen(_)
@@ -198,6 +218,7 @@ impl PendingAudit {
             | Command::FeedbackFailed(_)
             | Command::Stats(_)
             | Command::SetAlarms(_)
+            | Command::SetJobAlarms(_)
             | Command::AlarmsNotified(_)
             | Command::RaiseLevel(_)
             | Command::Deduplicated(_)
@@ -219,6 +240,36 @@ fn job_event(reply: &Reply) -> Option<JobAuditEvent> {
         Reply::Operation(OperationReply::Deleted(_)) => Some(JobAuditEvent::Deleted),
         Reply::Operation(OperationReply::Dismissed(run)) => Some(JobAuditEvent::Dismissed(*run)),
         _ => None,
+    }
+}
+
+/// A job that only joins the set counts as a change, because it may have been taken from another set.
+fn applied_event(command: &ApplyJobs, results: &[AppliedJob]) -> Option<AuditEvent> {
+    let (mut created, mut updated) = (0, 0);
+    for result in results {
+        match result.outcome {
+            ApplyOutcome::Created => created += 1,
+            ApplyOutcome::Updated => updated += 1,
+            ApplyOutcome::Unchanged | ApplyOutcome::Ended => {}
+            ApplyOutcome::Refused(_) => return None,
+        }
+    }
+    let is_changed = created + updated > 0 || results.iter().any(|result| result.joined);
+    is_changed.then(|| AuditEvent::JobsApplied { set: command.set.clone(), created, updated })
+}
+
+fn pruned_event(command: &PruneJobs, results: &[bool]) -> Option<AuditEvent> {
+    let pruned = command.tasks.iter().zip(results).filter(|(_, is_pruned)| **is_pruned);
+    let tasks: Vec<_> = pruned.map(|(task, _)| task.clone()).collect();
+    (!tasks.is_empty()).then(|| AuditEvent::JobsPruned { set: command.set.clone(), tasks })
+}
+
+/// The name under which the revision history lists a caller. It is stored, so it must not change between releases.
+pub(in crate::state_machine::apply) fn caller_name(actor: &Actor) -> String {
+    match &actor.who {
+        Principal::Anybody => String::new(),
+        Principal::Owner => "owner".to_owned(),
+        Principal::Token { name, .. } => name.clone(),
     }
 }
 
@@ -259,6 +310,9 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
             ("", &it.reason)
         }
         Command::Update(it) => ("", &it.reason),
+        Command::TriggerWith(it) => ("", &it.operation.reason),
+        Command::ApplyJobs(it) => ("", &it.reason),
+        Command::PruneJobs(it) => ("", &it.reason),
         Command::PauseQueue(it) => (&it.by, &it.reason),
         Command::Drain(it) => (&it.by, &it.reason),
         Command::SilenceAlarm(it) => (it.by.as_str(), ""),
@@ -286,6 +340,8 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         | Command::SetSlots(_)
         | Command::Stats(_)
         | Command::SetAlarms(_)
+        | Command::SetTarget(_)
+        | Command::SetJobAlarms(_)
         | Command::AlarmsNotified(_)
         | Command::RaiseLevel(_)
         | Command::Deduplicated(_)

@@ -130,6 +130,8 @@ impl From<StoredReply> for Reply {
             StoredReply::Operation(response) => Reply::Operation(response),
             StoredReply::Rejected(rejection) => Reply::Rejected(rejection),
             StoredReply::Updated(response) => Reply::Updated(response),
+            StoredReply::Applied(results) => Reply::Applied(results),
+            StoredReply::Pruned(results) => Reply::Pruned(results),
             StoredReply::Done => Reply::Done,
             StoredReply::Changed(changed) => Reply::Changed(changed),
             StoredReply::FeedbackMoved(count) => Reply::FeedbackMoved(count),

@@ -4,6 +4,7 @@
 //! depends on stored jobs runs in the state machine, directly before the command that it guards.
 
 use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId};
+use crate::state_machine::query::job_set::{StoredJob, applied_job};
 use crate::state_machine::schema::command::{JobRef, RetryTarget, RunRef, Update};
 use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::reply::Rejection;
@@ -14,11 +15,9 @@ impl Guard {
     /// Checks the node groups and kinds that the command itself names. The result does not depend on any state.
     pub fn check_request(&self, command: &Command) -> Option<Rejection> {
         match command.innermost() {
-            Command::Submit(submit) => submit.jobs.iter().find_map(|job| {
-                self.check_group(&job.node_group)
-                    .or_else(|| self.check_kind(&job.kind))
-                    .or_else(|| self.check_feedback_group(job.feedback_group()?))
-            }),
+            Command::Submit(submit) => submit.jobs.iter().find_map(|job| self.check_spec(job)),
+            Command::ApplyJobs(apply) => apply.jobs.iter().find_map(|job| self.check_spec(&job.spec)),
+            Command::PruneJobs(prune) => prune.tasks.iter().find_map(|(group, _)| self.check_group(group)),
             Command::Update(Update { patch: Some(patch), .. }) => {
                 let group = patch.node_group.as_ref().and_then(|group| self.check_group(group));
                 group.or_else(|| self.check_kind(patch.kind.as_ref()?))
@@ -56,6 +55,9 @@ impl Guard {
             | Command::SetSlots(_)
             | Command::Stats(_)
             | Command::SetAlarms(_)
+            | Command::TriggerWith(_)
+            | Command::SetTarget(_)
+            | Command::SetJobAlarms(_)
             | Command::AlarmsNotified(_)
             | Command::SilenceAlarm(_)
             | Command::RaiseLevel(_)
@@ -78,7 +80,8 @@ impl Guard {
                 let replaces = || submit.jobs.iter().any(|job| job.on_conflict == OnConflict::Replace);
                 !self.scope.kinds.is_empty() || !self.script_kinds.is_empty() && replaces()
             }
-            Command::Update(_) => true,
+            Command::Update(_) | Command::ApplyJobs(_) | Command::TriggerWith(_) => true,
+            Command::PruneJobs(_) => !self.scope.is_all(),
             Command::ClientOpen(_)
             | Command::Cancel(_)
             | Command::Terminate(_)
@@ -111,6 +114,8 @@ impl Guard {
             | Command::SetSlots(_)
             | Command::Stats(_)
             | Command::SetAlarms(_)
+            | Command::SetTarget(_)
+            | Command::SetJobAlarms(_)
             | Command::AlarmsNotified(_)
             | Command::SilenceAlarm(_)
             | Command::RaiseLevel(_)
@@ -135,7 +140,21 @@ impl Guard {
             Command::Submit(submit) => {
                 submit.jobs.iter().find_map(|job| self.check_submit(rows, job).transpose()).transpose()?
             }
-            Command::Update(update) => self.check_target(rows, &update.job, Some(update))?,
+            Command::Update(update) => {
+                self.check_target(rows, &update.job, |job| self.check_update(rows, job, update))?
+            }
+            // Overriding the input of a script is the same as submitting a script.
+            Command::TriggerWith(it) => {
+                self.check_target(rows, &it.operation.job, |job| Ok(self.check_kind(&job.kind)))?
+            }
+            Command::ApplyJobs(apply) => {
+                apply.jobs.iter().find_map(|job| self.check_apply(rows, &job.spec).transpose()).transpose()?
+            }
+            Command::PruneJobs(prune) => prune
+                .tasks
+                .iter()
+                .find_map(|(group, task)| self.check_prune(rows, group, task).transpose())
+                .transpose()?,
             Command::ClientOpen(_)
             | Command::Cancel(_)
             | Command::Terminate(_)
@@ -168,6 +187,8 @@ impl Guard {
             | Command::SetSlots(_)
             | Command::Stats(_)
             | Command::SetAlarms(_)
+            | Command::SetTarget(_)
+            | Command::SetJobAlarms(_)
             | Command::AlarmsNotified(_)
             | Command::SilenceAlarm(_)
             | Command::RaiseLevel(_)
@@ -178,7 +199,7 @@ impl Guard {
             | Command::Note(_)
             | Command::Purge(_)
             | Command::Dismiss(_) => match target(command) {
-                Some(job) => self.check_target(rows, &job, None)?,
+                Some(job) => self.check_target(rows, &job, |_| Ok(None))?,
                 None => None,
             },
         };
@@ -194,23 +215,43 @@ impl Guard {
         check_holder(rows, &job.node_group, &job.task_id, is_forbidden)
     }
 
+    /// A definition reaches the last job with its key, and a member that was moved away and would be moved back. The
+    /// former counts even if it has ended, because the definition could inherit its secret params.
+    fn check_apply(&self, rows: &Rows<'_>, job: &JobSpec) -> Result<Option<Rejection>, BaseError> {
+        let (group, task) = (&job.node_group, &job.task_id);
+        let last = rows.find_job(group, task)?.map(|id| rows.job_row(id)).transpose()?.flatten();
+        let member = applied_job(rows, group, task)?.filter(StoredJob::is_active).map(|job| job.row);
+        let is_forbidden = |job: &JobSpec| !self.scope.has_job(job) || self.script_kinds.contains(&job.kind);
+        let is_denied = last.into_iter().chain(member).any(|row| is_forbidden(row.spec.as_ref()));
+        Ok(is_denied.then(|| foreign_job(group, task)))
+    }
+
+    fn check_prune(
+        &self,
+        rows: &Rows<'_>,
+        group: &NodeGroup,
+        task: &TaskId,
+    ) -> Result<Option<Rejection>, BaseError> {
+        let is_denied = applied_job(rows, group, task)?.is_some_and(|job| !self.scope.has_job(&job.row.spec));
+        Ok(is_denied.then(|| foreign_job(group, task)))
+    }
+
     /// A job outside the scope is rejected exactly like one that does not exist.
     fn check_target(
         &self,
         rows: &Rows<'_>,
         job: &JobRef,
-        update: Option<&Update>,
+        check_job: impl FnOnce(&JobSpec) -> Result<Option<Rejection>, BaseError>,
     ) -> Result<Option<Rejection>, BaseError> {
         let id = match job {
             JobRef::Id(id) => Some(*id),
             JobRef::Key(group, task) => rows.find_job(group, task)?,
         };
         let row = id.map(|id| rows.job_row(id)).transpose()?.flatten();
-        match (row.filter(|row| self.scope.has_job(&row.spec)), update) {
-            (Some(row), Some(update)) => self.check_update(rows, &row.spec, update),
-            (Some(_), None) => Ok(None),
-            (None, _) if self.scope.is_all() => Ok(None),
-            (None, _) => Ok(Some(Rejection::NoJobInScope(match job {
+        match row.filter(|row| self.scope.has_job(&row.spec)) {
+            Some(row) => check_job(row.spec.as_ref()),
+            None if self.scope.is_all() => Ok(None),
+            None => Ok(Some(Rejection::NoJobInScope(match job {
                 JobRef::Id(id) => id.to_string(),
                 JobRef::Key(_, task) => task.to_string(),
             }))),
@@ -237,6 +278,12 @@ impl Guard {
             Some(group) => check_holder(rows, group, &job.task_id, |kind| !self.scope.has_kind(kind)),
             None => Ok(None),
         }
+    }
+
+    fn check_spec(&self, job: &JobSpec) -> Option<Rejection> {
+        self.check_group(&job.node_group)
+            .or_else(|| self.check_kind(&job.kind))
+            .or_else(|| self.check_feedback_group(job.feedback_group()?))
     }
 
     fn check_group(&self, group: &NodeGroup) -> Option<Rejection> {
@@ -280,6 +327,7 @@ fn target(command: &Command) -> Option<JobRef> {
         Command::Suspend(on) | Command::Resume(on) | Command::Trigger(on) | Command::Delete(on) => {
             on.job.clone()
         }
+        Command::TriggerWith(it) => it.operation.job.clone(),
         Command::Update(update) => update.job.clone(),
         Command::ClientOpen(_)
         | Command::Submit(_)
@@ -307,6 +355,10 @@ fn target(command: &Command) -> Option<JobRef> {
         | Command::SetSlots(_)
         | Command::Stats(_)
         | Command::SetAlarms(_)
+        | Command::ApplyJobs(_)
+        | Command::PruneJobs(_)
+        | Command::SetTarget(_)
+        | Command::SetJobAlarms(_)
         | Command::AlarmsNotified(_)
         | Command::SilenceAlarm(_)
         | Command::RaiseLevel(_)
@@ -317,6 +369,13 @@ fn target(command: &Command) -> Option<JobRef> {
         | Command::Note(_)
         | Command::Purge(_) => return None,
     })
+}
+
+/// The message names neither the job nor its kind or current node group.
+fn foreign_job(group: &NodeGroup, task: &TaskId) -> Rejection {
+    Rejection::OutOfScope(format!(
+        "task id {task} in node group {group} belongs to a job that the token is not for; use another token or task id"
+    ))
 }
 
 /// Rejects the command if an active job of a forbidden kind holds the task id. The message names neither that

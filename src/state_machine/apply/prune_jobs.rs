@@ -1,0 +1,90 @@
+//! Removes jobs from a job set and ends their schedules. Unlike a cancellation, it lets every run finish that is due,
+//! executing or waiting for a retry. It ends only jobs that the set applied.
+
+use super::cancel;
+use super::common::idempotency;
+use crate::domain::{JobId, NodeGroup, TaskId};
+use crate::state_machine::lifecycle::{end, occurrences, revision_history};
+use crate::state_machine::query::job_set::applied_job;
+use crate::state_machine::schema::job_set::{PruneJobs, SetMemberRow};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::Reply;
+use crate::state_machine::schema::row::{
+    JobRow, LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+pub(super) fn apply(change: &mut Change<'_>, command: &PruneJobs) -> Result<Reply, BaseError> {
+    idempotency::deduplicate(change, &command.request, |change| {
+        let pruned = command.tasks.iter().map(|(group, task)| prune(change, command, group, task));
+        pruned.collect::<Result<Vec<bool>, BaseError>>().map(StoredReply::Pruned)
+    })
+}
+
+/// Returns whether the key belonged to the set.
+fn prune(
+    change: &mut Change<'_>,
+    command: &PruneJobs,
+    group: &NodeGroup,
+    task: &TaskId,
+) -> Result<bool, BaseError> {
+    let member = change.set_member(group, task)?;
+    let Some(member) = member.filter(|member| member.set.as_ref() == Some(&command.set)) else {
+        return Ok(false);
+    };
+    let mut is_remembered = false;
+    if let Some(job) = applied_job(change.rows_before(), group, task)? {
+        let is_stopped = end_schedule(change, command, job.id)?;
+        // Retention finds the row by the job's current key. A one-shot job that gets its run needs no row: if it
+        // returns to the files, it is an ended job like any other.
+        is_remembered = job.row.spec.node_group == *group && (is_stopped || job.row.spec.is_periodic());
+    }
+    if is_remembered {
+        change.put_set_member(group, task, SetMemberRow { set: None, ..*member })?;
+    } else {
+        change.delete(Key::SetMember(group.clone(), task.clone()))?;
+    }
+    Ok(true)
+}
+
+/// Returns whether the job had a schedule left to end.
+fn end_schedule(change: &mut Change<'_>, command: &PruneJobs, id: JobId) -> Result<bool, BaseError> {
+    occurrences::settle_all_due(change, id)?;
+    let Some(row) = change.periodic(id)? else { return cancel_unless_due(change, command, id) };
+    // A due one-shot revision that waits for the runs of older revisions counts as a due run.
+    let now = change.now();
+    let is_due = change.job(id)?.is_some_and(|job| job.spec.one_shot_due(now) == Some(now));
+    let recurrence = Recurrence::Stopped { restart: false };
+    if is_due || row.recurrence == recurrence {
+        return Ok(false);
+    }
+    change.log_job(id, LoggedOperation::Cancelled, Requester::of(&command.request, &reason(command)))?;
+    end::store_or_end_recurrence(change, id, PeriodicRow { recurrence, ..PeriodicRow::clone(&row) })?;
+    Ok(true)
+}
+
+/// Cancels a one-shot job whose time has not come. Returns whether it did.
+fn cancel_unless_due(change: &mut Change<'_>, command: &PruneJobs, id: JobId) -> Result<bool, BaseError> {
+    let now = change.now();
+    if !change.active_runs(id)?.iter().any(|(_, run)| run.executions == 0 && run.due > now) {
+        return Ok(false);
+    }
+    let reason = reason(command);
+    change.log_job(id, LoggedOperation::Cancelled, Requester::of(&command.request, &reason))?;
+    cancel::stop(change, id)?;
+    // Retention purges a one-shot job at its first revision without looking for other rows. A second revision makes
+    // it remove the membership row too.
+    if let Some(job) = change.job(id)?.filter(|job| !job.may_have_details()) {
+        revision_history::record(change, (id, job.as_ref()), &job.spec, &reason, Some(&command.set))?;
+        change.put_job(id, JobRow { revision: job.revision + 1, updated: now, ..JobRow::clone(&job) })?;
+    }
+    Ok(true)
+}
+
+fn reason(command: &PruneJobs) -> String {
+    match command.reason.as_str() {
+        "" => format!("pruned from job set {}", command.set),
+        reason => format!("pruned from job set {}: {reason}", command.set),
+    }
+}

@@ -1,0 +1,21 @@
+//! Creates, replaces or deletes a notification target.
+
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::reply::{Rejection, Reply};
+use crate::state_machine::schema::target::{SetTarget, TARGETS_MAX, TargetRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// The reply reports whether the target existed before.
+pub(super) fn apply(change: &mut Change<'_>, command: &SetTarget) -> Result<Reply, BaseError> {
+    let existed = change.target(&command.name)?.is_some();
+    match &command.target {
+        Some(_) if !existed && change.targets()?.len() >= TARGETS_MAX => {
+            return Ok(Reply::Rejected(Rejection::TooManyTargets));
+        }
+        Some(target) => change.put_target(&command.name, TargetRow::clone(target))?,
+        None if existed => change.delete(Key::Target(command.name.clone()))?,
+        None => {}
+    }
+    Ok(Reply::Changed(existed))
+}
