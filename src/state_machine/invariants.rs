@@ -5,6 +5,8 @@
 //! executes at most as many runs as its concurrency, because a reconnecting TaskTracker may lower its
 //! concurrency below its current executions. The model test checks that `Dispatch` respects the concurrency.
 
+mod job_sets;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -14,16 +16,20 @@ use super::index::active::Indexes;
 use super::lifecycle::end::count_final_state;
 use super::schema::alarm::AlarmRow;
 use super::schema::finished_index;
+use super::schema::job_set::SetMemberRow;
 use super::schema::key::Key;
 use super::schema::limits::{
     ALARM_SUBJECTS_MAX, ALARM_TARGETS_MAX, ATTEMPTS_RETAINED, CLIENT_WINDOW, JOB_LINES_MAX, PLAN_AHEAD_MAX,
 };
+use super::schema::revision::RevisionRow;
 use super::schema::row::{
     ActiveRun, ActiveState, Attempt, AttemptEnd, ClientRow, FeedbackGroupRow, FeedbackRow, FeedbackState,
     FinalState, GroupRow, HistoryRow, Hold, JobRow, LogAgeRow, NodeEvent, NodeEventRow, NodeType, OldSpecRow,
     PeriodicRow, Recurrence, Row, TrackerRow,
 };
+use super::schema::run_summary::RunSummaryRow;
 use super::schema::stats::{MINUTE, minute_of};
+use super::schema::target::TARGETS_MAX;
 use super::schema::token::TokenRow;
 use super::tables::base_store::BaseError;
 use super::tables::job_log;
@@ -74,6 +80,8 @@ pub enum Violation {
     StatsRows(u64, u64),
     #[error("statistics row {0} is not at a whole minute, or is in the future")]
     StatsMinute(String),
+    #[error("{0} notification targets are stored, but at most {TARGETS_MAX} are allowed")]
+    TooManyTargets(usize),
 }
 
 impl StateMachine {
@@ -111,6 +119,10 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
         alarms_are_bounded_and_consistent,
         feedback_matches_history_and_counters,
         active_runs_have_their_feedback_group,
+        job_sets::members_refer_to_their_jobs,
+        job_sets::revisions_are_the_last_changes_of_a_job,
+        job_sets::summaries_are_bounded_and_have_a_job,
+        job_sets::targets_are_bounded,
     ];
     invariants.iter().for_each(|invariant| invariant(&rows, &mut violations));
     indexes_mirror_rows(tables, &rows, &mut violations);
@@ -150,6 +162,10 @@ struct AllRows {
     sampled: BTreeMap<NodeGroup, GroupRow>,
     alarms: BTreeMap<(AlarmRule, AlarmSubject), AlarmRow>,
     tokens: BTreeMap<TokenId, Box<TokenRow>>,
+    members: BTreeMap<(NodeGroup, TaskId), SetMemberRow>,
+    revisions: BTreeMap<(JobId, u32), Arc<RevisionRow>>,
+    summaries: BTreeMap<JobId, Arc<RunSummaryRow>>,
+    targets: usize,
 }
 
 impl AllRows {
@@ -227,6 +243,14 @@ impl AllRows {
             }
             (Key::Audit(number), Row::Audit(row)) => drop(self.audit.insert(number, row.at)),
             (Key::Token(id), Row::Token(row)) => drop(self.tokens.insert(id, row)),
+            (Key::SetMember(group, task), Row::SetMember(row)) => {
+                drop(self.members.insert((group, task), *row))
+            }
+            (Key::Revision(job, revision), Row::Revision(row)) => {
+                drop(self.revisions.insert((job, revision), row))
+            }
+            (Key::RunSummary(job), Row::RunSummary(row)) => drop(self.summaries.insert(job, row)),
+            (Key::Target(_), Row::Target(_)) => self.targets += 1,
             (Key::Silence(..), Row::Silence(_)) => {}
             (key, _) => return Some(key),
         }
@@ -811,7 +835,9 @@ fn alarms_are_bounded_and_consistent(rows: &AllRows, violations: &mut Vec<Violat
         let problem = match () {
             () if row.seen < row.raised => "it was seen before it was raised",
             () if row.recovered.is_some_and(|at| at < row.raised) => "it recovered before it was raised",
-            () if row.notified.len() > ALARM_TARGETS_MAX => "it records too many notified targets",
+            () if row.notified.len() > ALARM_TARGETS_MAX + TARGETS_MAX => {
+                "it records too many notified targets"
+            }
             () if subjects[rule] > ALARM_SUBJECTS_MAX => "its rule has too many subjects",
             _ => continue,
         };
