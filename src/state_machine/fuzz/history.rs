@@ -3,6 +3,8 @@
 //! There are two targets. `log` decodes the input as log entries, so it can reach every decodable command.
 //! `history` uses the input to choose commands that refer to existing ids, so that the commands interact.
 
+mod job_sets;
+
 use bytes::Bytes;
 
 use super::{Source, apply, new_state_machine};
@@ -108,6 +110,7 @@ impl KnownIds {
                 self.executions.extend(started.pushes.iter().map(|push| (push.execution, push.run)));
                 self.runs.extend(started.pushes.iter().map(|push| push.run));
             }
+            Reply::Applied(results) => self.jobs.extend(results.iter().filter_map(|result| result.job)),
             Reply::Online(session) => self.sessions.push(*session),
             Reply::ClientOpened(client) => self.clients.push(*client),
             Reply::Retried(run) | Reply::Operation(OperationReply::Triggered(run)) => self.runs.push(*run),
@@ -115,6 +118,7 @@ impl KnownIds {
             | Reply::Done
             | Reply::Updated(_)
             | Reply::Changed(_)
+            | Reply::Pruned(_)
             | Reply::Cancelled(_)
             | Reply::Terminating(_)
             | Reply::Completed(_)
@@ -128,6 +132,9 @@ impl KnownIds {
         let choice = source.byte();
         if choice >= 216 {
             return self.job_command(source, choice);
+        }
+        if choice >= 196 {
+            return self.job_set_command(source, at);
         }
         match choice % 22 {
             0..=2 => Command::Submit(Submit {

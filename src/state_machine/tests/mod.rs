@@ -10,6 +10,8 @@ mod filtered_listing;
 mod formats;
 mod guard;
 mod io_budget;
+mod job_alarms;
+mod job_sets;
 mod listing;
 mod memory_base;
 mod model;

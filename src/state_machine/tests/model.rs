@@ -8,6 +8,7 @@
 mod drain;
 mod executions;
 mod feedback;
+mod job_sets;
 mod jobs;
 mod manual_retries;
 mod operations;
@@ -21,8 +22,8 @@ use std::sync::Arc;
 
 use super::alarm_model::Alarms;
 use crate::domain::{
-    Action, AlarmId, ClientId, ExecutionId, Identity, JobId, JobSpec, Millis, NodeGroup, Position, RequestId,
-    RunId, SessionId, TaskId, Timestamp, TokenId,
+    Action, AlarmId, AlarmTarget, ClientId, ExecutionId, Identity, JobId, JobSpec, Millis, NodeGroup,
+    Position, RequestId, RunId, RunOverrides, SessionId, TaskId, Timestamp, TokenId,
 };
 use crate::state_machine::schema::command::{Command, Fingerprint, LogEntry, RequestKey, RetryTarget};
 use crate::state_machine::schema::limits::Limits;
@@ -37,6 +38,8 @@ pub(super) struct Model {
     /// The feature level, or 0 if it was never raised.
     level: u32,
     tokens: BTreeSet<TokenId>,
+    targets: BTreeSet<AlarmTarget>,
+    pub(super) members: BTreeMap<(NodeGroup, TaskId), job_sets::Member>,
     index: u64,
     ordinal: u32,
     pub(super) jobs: BTreeMap<JobId, Job>,
@@ -157,6 +160,7 @@ pub(super) struct Run {
     /// The results that were accepted.
     recorded: BTreeSet<(ExecutionId, Action)>,
     pub(super) retry: manual_retries::RetryState,
+    overrides: Option<Arc<RunOverrides>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -298,8 +302,9 @@ impl Model {
             .commands
             .iter()
             .map(|command| {
-                let reply = self.command(command);
+                let mut reply = self.command(command);
                 self.settle_retries();
+                self.settle_job_sets(&mut reply);
                 reply
             })
             .collect()
@@ -355,7 +360,7 @@ impl Model {
                 self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::trigger))
             }
             Command::Delete(operation) => {
-                self.deduplicate(&operation.request, |model| model.apply_operation(operation, Model::delete))
+                self.deduplicate(&operation.request, |model| model.delete_job(operation))
             }
             Command::Update(it) => self.deduplicate(&it.request, |model| Reply::Updated(model.update(it))),
             Command::PauseQueue(it) => Reply::Changed(self.paused.insert(it.node_group.clone())),
@@ -462,6 +467,13 @@ impl Model {
             Command::Guarded(_) => unreachable!("the model has no tokens; `guard` tests these"),
             Command::Audited(audited) => self.command(&audited.inner),
             Command::Note(_) => Reply::Done,
+            Command::ApplyJobs(it) => self.deduplicate(&it.request, |model| model.apply_jobs(it)),
+            Command::PruneJobs(it) => self.deduplicate(&it.request, |model| model.prune_jobs(it)),
+            Command::TriggerWith(it) => {
+                self.deduplicate(&it.operation.request, |model| model.trigger_with(it))
+            }
+            Command::SetTarget(it) => self.set_target(it),
+            Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! cases that it reaches and fails if there are too few, because it would then prove little.
 //! `RAFTSMAN_RECORD=file` saves the log of the last seed for `released`.
 
+mod job_sets;
 mod manual_retries;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -34,7 +35,7 @@ use crate::state_machine::schema::command::{
     SetAlarms, SetLimits, SetSlots, SilenceAlarm, SkippedRange, Stats, Submit, Terminate, TrackerOffline,
     TrackerOnline, TrackerSample, Undrain, Update,
 };
-use crate::state_machine::schema::level::{EXTENSIONS, FIRST, PURGE};
+use crate::state_machine::schema::level::{EXTENSIONS, FIRST, JOB_SETS, PURGE};
 use crate::state_machine::schema::limits::Limits;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::{ActiveState, FeedbackState, NodeEvent, Recurrence, Row};
@@ -240,7 +241,13 @@ impl Simulation {
     fn step(&mut self) {
         self.advance_time();
         let is_retry = self.level >= EXTENSIONS && self.rng.one_in(3);
-        let mut commands = if is_retry { self.retry_commands() } else { self.commands() };
+        let mut commands = if self.level >= JOB_SETS && self.rng.one_in(5) {
+            self.job_set_commands()
+        } else if is_retry {
+            self.retry_commands()
+        } else {
+            self.commands()
+        };
         if self.alarm_rng.one_in(8) {
             // The alarm command goes first, because the model does not count the ids that job log lines
             // consume.
@@ -257,12 +264,12 @@ impl Simulation {
         let entry = LogEntry { at: Timestamp::from_millis(self.at), commands };
         let index = self.memory.applied_index() + 1 + self.rng.below(2);
         let applied = self.memory.apply(index, &entry).unwrap();
-        let replies = &applied.replies;
+        let replies: Vec<Reply> = applied.replies.iter().map(job_sets::without_explanations).collect();
         let expected = self.model.apply(index, &entry);
-        assert_eq!(*replies, expected, "machine and model, after {index}: {entry:#?}");
+        assert_eq!(replies, expected, "machine and model, after {index}: {entry:#?}");
         assert_eq!(self.disk.machine.apply(index, &entry).unwrap(), applied, "on disk, after {entry:?}");
         assert_eq!(self.disk.machine.digest(), self.memory.digest(), "after {entry:?}");
-        for reply in replies {
+        for reply in &replies {
             if let Reply::Dispatched(dispatched) = reply {
                 self.executions.extend(dispatched.pushes.iter().map(|push| (push.execution, push.run)));
             }
@@ -357,6 +364,7 @@ impl Simulation {
             assert!(violations.is_empty(), "{violations:#?}, after {:#?}", self.log.last());
         }
         assert_eq!(rows(&self.disk.machine), rows(&self.memory));
+        self.compare_members();
         let (machine, model) = (view_of_machine(&self.memory), view_of_model(&self.model));
         let differ = differing_lines(&machine, &model);
         assert!(differ.is_empty(), "machine and model differ:\n{differ}after {:#?}", self.log.last());
@@ -490,6 +498,8 @@ impl Simulation {
         spec.on_conflict = rng.choose(&[OnConflict::Ignore, OnConflict::Replace, OnConflict::Reject]);
         spec.submit_node_group = rng.one_in(2).then(|| group(rng));
         spec.need_feedback = spec.submit_node_group.is_some() && !rng.one_in(4);
+        // The model has no alarms about jobs, which failures raise from feature level 8 on.
+        spec.extension.notify.on_failure = self.level < JOB_SETS;
         spec
     }
 

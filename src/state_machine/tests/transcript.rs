@@ -53,6 +53,8 @@ fn reply(reply: &Reply) -> String {
         Reply::Rejected(rejection) => rejected(rejection),
         Reply::FeedbackMoved(count) => format!("{count} moved"),
         Reply::Updated(result) => updated(result),
+        Reply::Applied(results) => format!("{results:?}"),
+        Reply::Pruned(results) => format!("pruned {results:?}"),
         Reply::Changed(true) => "switched".into(),
         Reply::Changed(false) => "as before".into(),
         Reply::Duplicate(first) => format!("again: {}", self::reply(first)),

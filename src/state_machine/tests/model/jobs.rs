@@ -47,7 +47,7 @@ impl Model {
         }
     }
 
-    fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitReply {
+    pub(super) fn replace(&mut self, id: JobId, spec: &Arc<JobSpec>) -> SubmitReply {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the holder of a task key exists");
         job.recurrence = None;
@@ -85,7 +85,7 @@ impl Model {
     }
 
     /// Starts the schedule of the newest revision.
-    fn start(&mut self, id: JobId) {
+    pub(super) fn start(&mut self, id: JobId) {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job exists");
         let next = match &job.spec.schedule {
@@ -130,6 +130,7 @@ impl Model {
             ignores_suspension: manual && job.suspended,
             recorded: BTreeSet::new(),
             retry: Default::default(),
+            overrides: None,
         };
         job.runs.insert(job.next_number, run);
         job.next_number += 1;

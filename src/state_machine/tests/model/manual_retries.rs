@@ -62,8 +62,11 @@ impl Model {
         let job = &self.jobs[&id.job];
         let is_queued = planned.is_some() && job.spec.rely_on_previous_cycle && job.active_runs() > 0;
         let new = self.create_manual_run(id.job)?;
-        self.run_mut(id).expect("the original run exists").retry.retried_by = Some(new.number);
+        let original = self.run_mut(id).expect("the original run exists");
+        original.retry.retried_by = Some(new.number);
+        let overrides = original.overrides.clone().filter(|_| planned.is_some());
         let run = self.run_mut(new).expect("the run was created above");
+        run.overrides = overrides;
         run.retry = RetryState { planned, resolves, ..RetryState::default() };
         if is_queued {
             run.state = QUEUED;

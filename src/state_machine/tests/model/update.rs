@@ -39,6 +39,16 @@ impl Model {
             self.coverage("key taken by another job");
             return UpdateReply::KeyTaken(holder);
         }
+        self.settle_before_update(id, &new);
+        if !self.jobs[&id].active {
+            return self.already_finished(id);
+        }
+        self.next_id();
+        self.revise(id, Arc::new(new));
+        UpdateReply::Updated(id, self.jobs[&id].revision)
+    }
+
+    pub(super) fn settle_before_update(&mut self, id: JobId, new: &JobSpec) {
         if self.jobs[&id].spec.schedule == new.schedule {
             while self.settle_next(id) {}
             self.end_job_if_done(id);
@@ -51,12 +61,6 @@ impl Model {
             }
             self.end_job_if_done(id);
         }
-        if !self.jobs[&id].active {
-            return self.already_finished(id);
-        }
-        self.next_id();
-        self.revise(id, Arc::new(new));
-        UpdateReply::Updated(id, self.jobs[&id].revision)
     }
 
     fn already_finished(&mut self, id: JobId) -> UpdateReply {
@@ -64,7 +68,7 @@ impl Model {
         UpdateReply::AlreadyFinished(id, self.jobs[&id].last_final_state())
     }
 
-    fn revise(&mut self, id: JobId, new: Arc<JobSpec>) {
+    pub(super) fn revise(&mut self, id: JobId, new: Arc<JobSpec>) {
         let now = self.now;
         let job = self.jobs.get_mut(&id).expect("the job is active");
         let old = std::mem::replace(&mut job.spec, Arc::clone(&new));

@@ -1,4 +1,4 @@
-//! Runs the differential test at the newest feature level, with many retries, dismissals and unchanged
+//! Runs the differential test at feature level 7, with many retries, dismissals and unchanged
 //! replacements.
 
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use crate::domain::{JobSpec, Millis, OnConflict, RunId};
 use crate::state_machine::schema::command::{
     Command, Dismiss, Reclaim, ReclaimReason, Retry, RetryTarget, RunRef, SetLimits, Submit,
 };
-use crate::state_machine::schema::level::NEWEST;
+use crate::state_machine::schema::level::EXTENSIONS;
 use crate::state_machine::schema::row::FinalState;
 use crate::state_machine::tests::model::State;
 
@@ -27,7 +27,7 @@ const REQUIRED_CASES: &[(&str, u64)] = &[
 
 #[test]
 fn machine_model_and_disk_agree_on_retries_and_dead_runs() {
-    run_seeds(|_| NEWEST, REQUIRED_CASES);
+    run_seeds(|_| EXTENSIONS, REQUIRED_CASES);
 }
 
 impl Simulation {

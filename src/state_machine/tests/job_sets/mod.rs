@@ -1,0 +1,303 @@
+//! Tests of feature level 8, and the fixture that they share. It checks the invariants after every command.
+
+mod access;
+mod applying;
+mod overrides;
+mod pruning;
+mod revisions;
+mod targets;
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::domain::{
+    Action, CronSchedule, DstRule, Identity, JobId, JobPatch, JobSet, JobSpec, Kind, Millis, NodeGroup,
+    Outcome, RepeatSchedule, Schedule, SecretParams, SessionId, TaskId, Timestamp,
+};
+use crate::state_machine::query::job_set::StoredJob;
+use crate::state_machine::schema::command::{
+    Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
+    TrackerOnline, Update,
+};
+use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, JobDefinition, PruneJobs};
+use crate::state_machine::schema::level::JOB_SETS;
+use crate::state_machine::schema::reply::{Push, SubmitReply, UpdateReply};
+use crate::state_machine::schema::row::{JobRow, Row};
+use crate::state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
+use crate::state_machine::{Command, EmptyBaseStore, Key, LogEntry, Reply, StateMachine};
+
+const START_MS: u64 = 1_000_000;
+const MINUTE_MS: u64 = 60_000;
+const YEAR_MS: u64 = 365 * 24 * 60 * MINUTE_MS;
+
+/// A state machine with one TaskTracker in the node group `trade`.
+struct Fixture {
+    machine: StateMachine,
+    now_ms: u64,
+    session: SessionId,
+}
+
+impl Fixture {
+    fn new() -> Fixture {
+        Fixture::at_level(JOB_SETS)
+    }
+
+    fn at_level(level: u32) -> Fixture {
+        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+        let mut it = Fixture { machine, now_ms: START_MS, session: SessionId::default() };
+        it.run(Command::RaiseLevel(RaiseLevel { to: level }));
+        let reply = it.run(Command::TrackerOnline(TrackerOnline {
+            node_group: group("trade"),
+            identity: Identity::new("w").unwrap(),
+            incarnation: 1,
+            capacity: 8,
+            kinds: Vec::new(),
+            held_executions: Vec::new(),
+        }));
+        let Reply::Online(session) = reply else { panic!("{reply:?}") };
+        Fixture { session, ..it }
+    }
+
+    fn run(&mut self, command: Command) -> Reply {
+        let entry = LogEntry { at: Timestamp::from_millis(self.now_ms), commands: vec![command] };
+        let mut applied = self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
+        let violations = self.machine.check().unwrap();
+        assert!(violations.is_empty(), "after {entry:?}: {violations:?}");
+        applied.replies.pop().unwrap()
+    }
+
+    /// Runs a command that must write nothing.
+    fn run_without_writes(&mut self, command: Command) -> Reply {
+        let digest = self.machine.digest();
+        let reply = self.run(command);
+        assert_eq!(self.machine.digest(), digest, "the command with the reply {reply:?} wrote a row");
+        reply
+    }
+
+    fn apply(&mut self, spec: &JobSpec) -> AppliedJob {
+        only_result(self.run(apply(&[spec])))
+    }
+
+    fn apply_without_writes(&mut self, spec: &JobSpec) -> ApplyOutcome {
+        only_result(self.run_without_writes(apply(&[spec]))).outcome
+    }
+
+    fn create(&mut self, spec: &JobSpec) -> JobId {
+        let result = self.apply(spec);
+        assert_eq!(result.outcome, ApplyOutcome::Created);
+        result.job.unwrap()
+    }
+
+    fn submit(&mut self, spec: &JobSpec) -> JobId {
+        let reply = self.run(submit(spec));
+        let Reply::Submitted(results) = &reply else { panic!("{reply:?}") };
+        let [SubmitReply::Accepted(job)] = results[..] else { panic!("{reply:?}") };
+        job
+    }
+
+    fn prune(&mut self) {
+        assert_eq!(self.run(prune("files")), Reply::Pruned(vec![true]));
+    }
+
+    fn update(&mut self, job: JobId, patch: JobPatch) {
+        let reply = self.run(update(job, patch));
+        assert!(matches!(reply, Reply::Updated(UpdateReply::Updated(..))), "{reply:?}");
+    }
+
+    fn move_away(&mut self, job: JobId) {
+        self.update(job, JobPatch { node_group: Some(group("stock")), ..JobPatch::default() });
+    }
+
+    fn cancel(&mut self, job: JobId) {
+        self.run(Command::Cancel(Cancel {
+            request: RequestKey::None,
+            job: JobRef::Id(job),
+            reason: String::new(),
+        }));
+    }
+
+    /// Starts every run that is due.
+    fn dispatch(&mut self) -> Vec<Push> {
+        self.run(Command::Tick);
+        let reply = self.run(Command::Dispatch(Dispatch { session: self.session, runs_max: 8 }));
+        let Reply::Dispatched(dispatched) = reply else { panic!("{reply:?}") };
+        dispatched.pushes
+    }
+
+    /// Starts the only run that is due.
+    fn start(&mut self) -> Push {
+        let mut pushes = self.dispatch();
+        assert_eq!(pushes.len(), 1, "{pushes:?}");
+        pushes.remove(0)
+    }
+
+    /// Ends an execution. A retry is due after one second.
+    fn complete(&mut self, push: &Push, action: Action) {
+        let retry_after = Some(Millis::from_secs(1));
+        let outcome = Outcome { action, result: Bytes::new(), error: String::new(), retry_after };
+        let results = vec![Completion { execution: push.execution, run: push.run, outcome, resent: false }];
+        self.run(Command::Complete(Complete { results }));
+    }
+
+    fn succeed(&mut self) -> Push {
+        let push = self.start();
+        self.complete(&push, Action::ExecuteSuccess);
+        push
+    }
+
+    /// Lets retention remove a job that has ended.
+    fn purge(&mut self, job: JobId) {
+        self.now_ms += YEAR_MS;
+        self.run(Command::Expire);
+        self.run(Command::Expire);
+        assert_eq!(self.machine.tables().job_row(job).unwrap(), None);
+    }
+
+    fn job(&self, job: JobId) -> Arc<JobRow> {
+        self.machine.tables().job_row(job).unwrap().unwrap()
+    }
+
+    fn is_active(&self, job: JobId) -> bool {
+        StoredJob::read(self.machine.tables(), job).unwrap().is_some_and(|job| job.is_active())
+    }
+
+    fn rows(&self) -> Vec<(Key, Row)> {
+        let (from, to) = (Key::Job(JobId::default()), Key::end());
+        self.machine.tables().scan(Bound::Included(&from), &to).map(Result::unwrap).collect()
+    }
+
+    fn members(&self) -> usize {
+        self.rows().iter().filter(|(key, _)| matches!(key, Key::SetMember(..))).count()
+    }
+}
+
+fn group(name: &str) -> NodeGroup {
+    NodeGroup::new(name).unwrap()
+}
+
+fn set(name: &str) -> JobSet {
+    JobSet::new(name).unwrap()
+}
+
+fn real_time() -> JobSpec {
+    JobSpec::new(group("trade"), TaskId::new("t").unwrap(), Kind::new("own").unwrap())
+}
+
+fn trigger_at(at_ms: u64) -> JobSpec {
+    JobSpec { schedule: Schedule::TriggerTime(Timestamp::from_millis(at_ms)), ..real_time() }
+}
+
+fn every_minute() -> JobSpec {
+    let repeat = RepeatSchedule { interval: Millis::new(MINUTE_MS), count: None, first: None };
+    JobSpec { schedule: Schedule::Repeat(repeat), ..real_time() }
+}
+
+fn cron() -> JobSpec {
+    let cron = CronSchedule { expression: "@daily".into(), time_zone: "UTC".into(), dst: DstRule::Auto };
+    JobSpec { schedule: Schedule::Cron(cron), ..real_time() }
+}
+
+fn with_priority(spec: &JobSpec, priority: i32) -> JobSpec {
+    JobSpec { priority, ..spec.clone() }
+}
+
+fn with_secret(spec: &JobSpec, value: &str) -> JobSpec {
+    let secret_params = SecretParams::new(BTreeMap::from([("key".to_owned(), value.to_owned())]));
+    JobSpec { secret_params, ..spec.clone() }
+}
+
+fn described(spec: &JobSpec) -> JobSpec {
+    let mut spec = spec.clone();
+    spec.extension.description = "Sends the report".into();
+    spec
+}
+
+fn definitions(specs: &[&JobSpec]) -> ApplyJobs {
+    let definition =
+        |spec: &&JobSpec| JobDefinition { spec: Arc::new(JobSpec::clone(spec)), stored_secrets: Vec::new() };
+    let jobs = specs.iter().map(definition).collect();
+    ApplyJobs {
+        request: RequestKey::None,
+        set: set("files"),
+        take_over: false,
+        reason: "abc123".into(),
+        jobs,
+    }
+}
+
+fn apply(specs: &[&JobSpec]) -> Command {
+    Command::ApplyJobs(definitions(specs))
+}
+
+/// Applies a definition that names the secret param `key` without a value.
+fn apply_keeping_secret(spec: &JobSpec) -> Command {
+    let mut command = definitions(&[spec]);
+    command.jobs[0].stored_secrets.push("key".into());
+    Command::ApplyJobs(command)
+}
+
+fn prune(name: &str) -> Command {
+    let tasks = vec![(group("trade"), TaskId::new("t").unwrap())];
+    Command::PruneJobs(PruneJobs {
+        request: RequestKey::None,
+        set: set(name),
+        reason: "abc123".into(),
+        tasks,
+    })
+}
+
+fn submit(spec: &JobSpec) -> Command {
+    Command::Submit(Submit {
+        request: RequestKey::None,
+        jobs: vec![Arc::new(spec.clone())],
+        rejected: Vec::new(),
+    })
+}
+
+fn update(job: JobId, patch: JobPatch) -> Command {
+    let (job, patch) = (JobRef::Id(job), Some(Box::new(patch)));
+    Command::Update(Update {
+        request: RequestKey::None,
+        job,
+        expected_revision: 0,
+        patch,
+        reason: "by hand".into(),
+    })
+}
+
+fn priority(priority: i32) -> JobPatch {
+    JobPatch { priority: Some(priority), ..JobPatch::default() }
+}
+
+fn on(job: JobId) -> JobOperation {
+    JobOperation {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        expected_revision: 0,
+        reason: String::new(),
+    }
+}
+
+fn results(reply: Reply) -> Vec<AppliedJob> {
+    let Reply::Applied(results) = reply else { panic!("{reply:?}") };
+    results
+}
+
+fn only_result(reply: Reply) -> AppliedJob {
+    let mut results = results(reply);
+    assert_eq!(results.len(), 1);
+    results.remove(0)
+}
+
+pub(super) fn webhook() -> Box<TargetRow> {
+    Box::new(TargetRow {
+        format: TargetFormat::Webhook,
+        url: WriteOnly::new("https://example.com/hook".into()),
+        secret: WriteOnly::default(),
+        recipients: Vec::new(),
+        route: TargetRoute::default(),
+    })
+}

@@ -1,0 +1,82 @@
+//! Triggers that override the payload and params of one run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Fixture, MINUTE_MS, START_MS, cron, group, on, trigger_at, with_secret};
+use crate::domain::{Action, JobId, JobSpec, RunOverrides, limits};
+use crate::state_machine::schema::command::{RequestKey, Retry, RetryTarget, TriggerWith};
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::{Command, Reply};
+
+pub(super) fn trigger_with(job: JobId, param: &str) -> Command {
+    let params = BTreeMap::from([(param.to_owned(), "monday".to_owned())]);
+    let overrides = Arc::new(RunOverrides { payload: Some("once".into()), content_type: None, params });
+    Command::TriggerWith(TriggerWith { operation: on(job), overrides })
+}
+
+fn is_invalid(reply: &Reply) -> bool {
+    matches!(reply, Reply::Rejected(Rejection::InvalidOverrides(_)))
+}
+
+#[test]
+fn overrides_reach_every_attempt_the_feedback_and_a_manual_retry_but_no_other_run() {
+    let mut it = Fixture::new();
+    let params =
+        |day: &str| BTreeMap::from([("day".to_owned(), day.to_owned()), ("zone".into(), "eu".into())]);
+    let spec = JobSpec {
+        params: params("today"),
+        submit_node_group: Some(group("app")),
+        need_feedback: true,
+        ..cron()
+    };
+    let overridden = JobSpec { params: params("monday"), payload: "once".into(), ..spec.clone() };
+    let job = it.submit(&spec);
+    it.run(trigger_with(job, "day"));
+    let first = it.start();
+    assert_eq!(*first.spec, overridden);
+    it.complete(&first, Action::ExecuteLater);
+    it.now_ms += 1000;
+    assert_eq!(*it.succeed().spec, overridden);
+    let feedback = it.machine.tables().feedback_row(&group("app"), first.run).unwrap().unwrap();
+    assert_eq!(feedback.params, overridden.params);
+    let target = RetryTarget::Run(first.run);
+    it.run(Command::Retry(Retry { request: RequestKey::None, target, reason: String::new() }));
+    assert_eq!(*it.succeed().spec, overridden);
+    it.run(Command::Trigger(on(job)));
+    assert_eq!(*it.succeed().spec, spec);
+}
+
+/// A new leader rebuilds the push of an execution from the tables.
+#[test]
+fn a_resent_push_has_the_overrides() {
+    let mut it = Fixture::new();
+    let job = it.submit(&cron());
+    it.run(trigger_with(job, "day"));
+    let push = it.start();
+    let tables = it.machine.tables();
+    let active = tables.active_run(push.run).unwrap().unwrap();
+    assert_eq!(tables.spec_of(push.run, &active).unwrap(), Some(push.spec));
+}
+
+#[test]
+fn the_run_of_a_one_shot_job_takes_overrides_only_while_it_waits() {
+    let mut it = Fixture::new();
+    let job = it.submit(&trigger_at(START_MS + MINUTE_MS));
+    it.run(trigger_with(job, "day"));
+    assert!(is_invalid(&it.run_without_writes(trigger_with(job, "week"))));
+    assert_eq!(it.start().spec.params["day"], "monday");
+    assert!(is_invalid(&it.run_without_writes(trigger_with(job, "week"))));
+}
+
+#[test]
+fn overrides_may_neither_name_a_secret_nor_exceed_the_limits() {
+    let mut it = Fixture::new();
+    let params = (1..limits::PARAMS_MAX).map(|number| (number.to_string(), String::new())).collect();
+    let job = it.submit(&with_secret(&JobSpec { params, ..cron() }, "value"));
+    for (param, problem) in [("key", "secret"), ("day", "entries")] {
+        let reply = it.run_without_writes(trigger_with(job, param));
+        let Reply::Rejected(Rejection::InvalidOverrides(text)) = reply else { panic!("{reply:?}") };
+        assert!(text.contains(problem), "{text}");
+    }
+}

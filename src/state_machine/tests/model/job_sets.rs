@@ -1,0 +1,301 @@
+//! The model of feature level 8: job sets, overrides and targets. A member holds its whole definition instead of a
+//! hash. Secret params and revision rows are not modelled.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Job, Model, Recurrence, Run, Upcoming};
+use crate::domain::{JobId, JobSet, JobSpec, NodeGroup, OnConflict, Schedule, TaskId};
+use crate::state_machine::schema::command::{JobOperation, JobRef, TriggerWith};
+use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome, ApplyRefusal, PruneJobs};
+use crate::state_machine::schema::reply::{OperationReply, Rejection, Reply, SubmitReply};
+use crate::state_machine::schema::row::StopReason;
+use crate::state_machine::schema::target::SetTarget;
+
+type TaskKey = (NodeGroup, TaskId);
+
+#[derive(Clone, Debug)]
+pub(in crate::state_machine::tests) struct Member {
+    /// `None` if the job was pruned.
+    pub(in crate::state_machine::tests) set: Option<JobSet>,
+    pub(in crate::state_machine::tests) job: JobId,
+    /// `None` if the job was deleted before it ended.
+    pub(in crate::state_machine::tests) definition: Option<JobSpec>,
+}
+
+/// The expected outcome of a definition, and the job that it was compared with.
+type Verdict = (ApplyOutcome, Option<JobId>);
+
+impl Job {
+    fn is_scheduled(&self) -> bool {
+        match &self.recurrence {
+            Some(recurrence) => recurrence.next != Upcoming::Stopped { restart: false },
+            None => self.has_active_run(|run| !run.manual && run.stop != Some(StopReason::Cancel)),
+        }
+    }
+
+    fn has_active_run(&self, condition: impl Fn(&Run) -> bool) -> bool {
+        self.runs.values().any(|run| run.is_active() && condition(run))
+    }
+}
+
+impl Model {
+    pub(super) fn apply_jobs(&mut self, command: &ApplyJobs) -> Reply {
+        let specs: Vec<&JobSpec> = command.jobs.iter().map(|job| job.spec.as_ref()).collect();
+        let mut claimed: BTreeSet<JobId> =
+            specs.iter().filter_map(|spec| self.keys.get(&key_of(spec)).copied()).collect();
+        let mut verdicts = Vec::new();
+        for spec in &specs {
+            let (outcome, job) = self.verdict(command, spec, &claimed);
+            let job = job.filter(|_| !matches!(outcome, ApplyOutcome::Refused(_) | ApplyOutcome::Created));
+            claimed.extend(job);
+            verdicts.push((outcome, job));
+        }
+        let is_refused = verdicts.iter().any(|(outcome, _)| matches!(outcome, ApplyOutcome::Refused(_)));
+        let mut results = Vec::new();
+        for (spec, verdict) in specs.into_iter().zip(verdicts) {
+            let joined =
+                self.members.get(&key_of(spec)).is_none_or(|it| it.set.as_ref() != Some(&command.set));
+            let (outcome, id) = if is_refused { verdict } else { self.execute(&command.set, spec, verdict) };
+            self.coverage(match outcome {
+                _ if is_refused => "apply refused",
+                ApplyOutcome::Created => "apply created",
+                ApplyOutcome::Updated => "apply updated",
+                ApplyOutcome::Ended => "apply ended",
+                ApplyOutcome::Unchanged | ApplyOutcome::Refused(_) => "apply unchanged",
+            });
+            let job = id.map(|id| &self.jobs[&id]);
+            let (revision, suspended) = job.map_or((0, false), |job| (job.revision, job.suspended));
+            results.push(AppliedJob { outcome, job: id, revision, suspended, joined });
+        }
+        Reply::Applied(results)
+    }
+
+    fn verdict(&self, command: &ApplyJobs, spec: &JobSpec, claimed: &BTreeSet<JobId>) -> Verdict {
+        let refused = |refusal| (ApplyOutcome::Refused(refusal), None);
+        let invalid = || refused(ApplyRefusal::Invalid(String::new()));
+        let key = key_of(spec);
+        let owned = self.members.get(&key).filter(|member| member.set.is_some());
+        if let Some(other) = owned.and_then(|member| member.set.clone())
+            && other != command.set
+            && !command.take_over
+        {
+            return refused(ApplyRefusal::OtherSet(other));
+        }
+        let is_active = |id: &JobId| self.jobs.get(id).is_some_and(Job::is_active);
+        let mut compared = self.keys.get(&key).copied().filter(|id| self.jobs.contains_key(id));
+        let moved = owned.map(|member| member.job).filter(|id| Some(*id) != compared && is_active(id));
+        if let Some(moved) = moved.filter(|id| !claimed.contains(id) && self.applied_job(&key).is_some()) {
+            if compared.as_ref().is_some_and(is_active) {
+                return invalid();
+            }
+            compared = Some(moved);
+        }
+        if let Some(job) = compared.map(|id| &self.jobs[&id]).filter(|job| job.is_scheduled()) {
+            let next = self.next_spec(spec, job);
+            let next_time = job.recurrence.as_ref().and_then(Recurrence::first).filter(|_| !job.suspended);
+            let is_busy = next_time.is_some_and(|time| time <= self.now)
+                || job.has_active_run(|run| run.executions > 0 || run.due <= self.now);
+            let is_postponed = matches!(next.schedule, Schedule::TriggerTime(at) if at > self.now)
+                && next.schedule != job.spec.schedule;
+            return if next == *job.spec {
+                (ApplyOutcome::Unchanged, compared)
+            } else if next.job_type() != job.spec.job_type() && is_busy {
+                refused(ApplyRefusal::TypeChangeWhileBusy)
+            } else if is_postponed && job.recurrence.is_none() && job.has_active_run(|run| run.executions > 0)
+            {
+                invalid()
+            } else {
+                (ApplyOutcome::Updated, compared)
+            };
+        }
+        let is_released = moved.is_some() && moved != compared;
+        if !is_released && owned.is_some_and(|member| member.definition == Some(essence(spec))) {
+            return (ApplyOutcome::Ended, compared);
+        }
+        let Some(job) = compared.map(|id| &self.jobs[&id]) else { return (ApplyOutcome::Created, None) };
+        let is_pruned = self.members.get(&key).is_some_and(|it| it.set.is_none() && Some(it.job) == compared);
+        if !is_pruned && essence(&self.next_spec(spec, job)) == essence(&job.spec) {
+            (ApplyOutcome::Ended, compared)
+        } else if !job.active {
+            (ApplyOutcome::Created, None)
+        } else if job.has_active_run(|run| run.stop == Some(StopReason::Cancel)) {
+            refused(ApplyRefusal::BeingCancelled)
+        } else if !is_pruned || job.recurrence.is_none() {
+            invalid()
+        } else if spec.job_type() != job.spec.job_type() {
+            refused(ApplyRefusal::TypeChangeWhileBusy)
+        } else {
+            (ApplyOutcome::Updated, compared)
+        }
+    }
+
+    fn execute(&mut self, set: &JobSet, spec: &JobSpec, verdict: Verdict) -> Verdict {
+        let (key, definition) = (key_of(spec), Some(essence(spec)));
+        if verdict.0 == ApplyOutcome::Ended
+            && let Some(member) = self.members.get_mut(&key)
+            && member.set.is_some()
+            && member.definition == definition
+            && self.jobs.get(&member.job).is_none_or(|job| !job.active || verdict.1 == Some(member.job))
+        {
+            member.set = Some(set.clone());
+            return verdict;
+        }
+        let (outcome, job) = match verdict {
+            (ApplyOutcome::Updated, Some(id)) => self.update_member(id, spec),
+            (outcome, Some(id)) => (outcome, id),
+            (_, None) => (ApplyOutcome::Created, self.create(spec)),
+        };
+        self.members.insert(key, Member { set: Some(set.clone()), job, definition });
+        (outcome, Some(job))
+    }
+
+    fn update_member(&mut self, id: JobId, spec: &JobSpec) -> (ApplyOutcome, JobId) {
+        let job = &self.jobs[&id];
+        let (old, next) = (Arc::clone(&job.spec), Arc::new(self.next_spec(spec, job)));
+        if !job.is_scheduled() {
+            self.next_id();
+            self.revise(id, next);
+            let job = self.jobs.get_mut(&id).expect("the job is active");
+            job.schedule_revision = job.revision;
+            job.recurrence = Some(Recurrence::new(self.now, Upcoming::Stopped { restart: true }));
+            if spec.is_periodic() {
+                self.start(id);
+            }
+        } else if next.job_type() != old.job_type() {
+            self.keys.remove(&key_of(&old));
+            self.keys.insert(key_of(&next), id);
+            self.replace(id, &next);
+        } else {
+            self.settle_before_update(id, &next);
+            if !self.jobs[&id].active {
+                return match essence(&old) == essence(&next) {
+                    true => (ApplyOutcome::Ended, id),
+                    false => (ApplyOutcome::Created, self.create(&next)),
+                };
+            }
+            self.next_id();
+            self.revise(id, next);
+        }
+        (ApplyOutcome::Updated, id)
+    }
+
+    fn create(&mut self, spec: &JobSpec) -> JobId {
+        let spec = Arc::new(spec.clone());
+        let SubmitReply::Accepted(id) = self.submit(&spec) else { panic!("the task key must be free") };
+        id
+    }
+
+    /// Returns the definition as the next revision of the job.
+    fn next_spec(&self, spec: &JobSpec, job: &Job) -> JobSpec {
+        let mut next = JobSpec { on_conflict: job.spec.on_conflict, ..spec.clone() };
+        if let (Schedule::Repeat(new), Schedule::Repeat(old)) = (&mut next.schedule, &job.spec.schedule) {
+            new.first = new.first.or(old.first.filter(|first| *first <= self.now));
+        }
+        next
+    }
+
+    /// Returns the job that was applied under this key, unless it has become a member under another key.
+    fn applied_job(&self, key: &TaskKey) -> Option<JobId> {
+        let id = self.members.get(key)?.job;
+        let current = key_of(&self.jobs.get(&id)?.spec);
+        (current == *key || self.members.get(&current).is_none_or(|member| member.job != id)).then_some(id)
+    }
+
+    pub(super) fn prune_jobs(&mut self, command: &PruneJobs) -> Reply {
+        let jobs: Vec<Option<JobId>> = command.tasks.iter().map(|key| self.applied_job(key)).collect();
+        let mut results = Vec::new();
+        for (key, job) in command.tasks.iter().zip(jobs) {
+            let member = self.members.get(key).filter(|it| it.set.as_ref() == Some(&command.set)).cloned();
+            results.push(member.is_some());
+            let Some(member) = member else { continue };
+            self.coverage("pruned");
+            self.members.remove(key);
+            if let Some(id) = job
+                && (self.end_schedule(id) || self.jobs[&id].spec.is_periodic())
+            {
+                self.members.insert(key.clone(), Member { set: None, ..member });
+            }
+        }
+        Reply::Pruned(results)
+    }
+
+    /// Returns whether the job had a schedule left to end.
+    fn end_schedule(&mut self, id: JobId) -> bool {
+        self.settle_all_due(id);
+        let now = self.now;
+        let job = self.jobs.get_mut(&id).expect("the job was looked up above");
+        let is_scheduled = job.is_scheduled();
+        if let Some(recurrence) = &mut job.recurrence {
+            if !is_scheduled || job.spec.one_shot_due(now) == Some(now) {
+                return false;
+            }
+            recurrence.next = Upcoming::Stopped { restart: false };
+            self.next_id();
+            self.end_job_if_done(id);
+            return true;
+        }
+        if !job.has_active_run(|run| run.executions == 0 && run.due > now) {
+            return false;
+        }
+        job.revision = job.revision.max(2);
+        self.cancel(&JobRef::Id(id));
+        true
+    }
+
+    pub(super) fn delete_job(&mut self, operation: &JobOperation) -> Reply {
+        let scheduled = self.find_job(&operation.job).filter(|id| self.jobs[id].is_scheduled());
+        let reply = self.apply_operation(operation, Model::delete);
+        if let Some(id) = scheduled.filter(|id| !self.jobs.contains_key(id)) {
+            self.members.values_mut().filter(|it| it.job == id).for_each(|it| it.definition = None);
+        }
+        reply
+    }
+
+    pub(super) fn trigger_with(&mut self, command: &TriggerWith) -> Reply {
+        match self.apply_operation(&command.operation, Model::trigger) {
+            Reply::Operation(OperationReply::Triggered(run)) => {
+                self.run_mut(run).expect("the run is ready").overrides = Some(Arc::clone(&command.overrides));
+                Reply::Operation(OperationReply::Triggered(run))
+            }
+            Reply::Operation(OperationReply::AlreadyReady(_) | OperationReply::AlreadyRunning(_)) => {
+                Reply::Rejected(Rejection::InvalidOverrides(String::new()))
+            }
+            reply => reply,
+        }
+    }
+
+    pub(super) fn set_target(&mut self, command: &SetTarget) -> Reply {
+        Reply::Changed(match command.target {
+            Some(_) => !self.targets.insert(command.name.clone()),
+            None => self.targets.remove(&command.name),
+        })
+    }
+
+    /// Runs after each command. Pushes get the overrides of their runs, and pruned members go with their jobs.
+    pub(super) fn settle_job_sets(&mut self, reply: &mut Reply) {
+        if let Reply::Dispatched(dispatched) = reply {
+            for push in &mut dispatched.pushes {
+                if let Some(overrides) = self.run(push.run).and_then(|run| run.overrides.clone()) {
+                    push.spec = Arc::new(overrides.applied_to(&push.spec));
+                    self.coverage("dispatched with overrides");
+                }
+            }
+        }
+        let jobs = &self.jobs;
+        self.members.retain(|key, member| {
+            member.set.is_some() || jobs.get(&member.job).is_some_and(|job| key_of(&job.spec) == *key)
+        });
+    }
+}
+
+fn key_of(spec: &JobSpec) -> TaskKey {
+    (spec.node_group.clone(), spec.task_id.clone())
+}
+
+/// Returns the specification without the fields that the random test varies and that do not decide what runs.
+fn essence(spec: &JobSpec) -> JobSpec {
+    let mut spec = JobSpec { on_conflict: OnConflict::Ignore, ..spec.clone() };
+    spec.extension.description.clear();
+    spec
+}

@@ -1,0 +1,116 @@
+//! Runs the differential test at feature level 8, with job sets, overrides and targets.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Simulation, rows, run_seeds};
+use crate::domain::{AlarmTarget, JobSet, JobSpec, OnConflict, RunOverrides};
+use crate::state_machine::schema::command::{Command, RequestKey, TriggerWith};
+use crate::state_machine::schema::job_set::{
+    ApplyJobs, ApplyOutcome, ApplyRefusal, JobDefinition, PruneJobs,
+};
+use crate::state_machine::schema::level::JOB_SETS;
+use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::schema::target::SetTarget;
+use crate::state_machine::tests::job_sets::webhook;
+use crate::state_machine::{Key, Reply};
+
+const REQUIRED_CASES: &[(&str, u64)] = &[
+    ("apply created", 50),
+    ("apply updated", 30),
+    ("apply unchanged", 30),
+    ("apply ended", 10),
+    ("apply refused", 30),
+    ("pruned", 30),
+    ("dispatched with overrides", 3),
+];
+
+#[test]
+fn machine_model_and_disk_agree_on_job_sets() {
+    run_seeds(|_| JOB_SETS, REQUIRED_CASES);
+}
+
+impl Simulation {
+    /// The commands have no request key, so that their replies are never replayed with an explanation.
+    pub(super) fn job_set_commands(&mut self) -> Vec<Command> {
+        let set = JobSet::new(self.rng.choose(&["a", "a", "a", "a", "b"])).unwrap();
+        let (request, reason) = (RequestKey::None, String::new());
+        match self.rng.below(12) {
+            0..=7 => {
+                let mut jobs = BTreeMap::new();
+                for _ in 0..=self.rng.below(3) {
+                    let spec = Arc::new(self.definition());
+                    let key = (spec.node_group.clone(), spec.task_id.clone());
+                    jobs.insert(key, JobDefinition { spec, stored_secrets: Vec::new() });
+                }
+                let (take_over, jobs) = (self.rng.one_in(2), jobs.into_values().collect());
+                vec![Command::ApplyJobs(ApplyJobs { request, set, take_over, reason, jobs })]
+            }
+            8 | 9 => {
+                let keys: Vec<_> = self.model.members.keys().cloned().collect();
+                let tasks = (0..2).filter_map(|_| self.rng.pick(&keys)).collect();
+                vec![Command::PruneJobs(PruneJobs { request, set, reason, tasks })]
+            }
+            10 => {
+                let mut operation = self.on_job();
+                operation.request = request;
+                let params = BTreeMap::from([("day".to_owned(), self.at.to_string())]);
+                let overrides = Arc::new(RunOverrides { params, ..RunOverrides::default() });
+                vec![Command::TriggerWith(TriggerWith { operation, overrides }), self.dispatch()]
+            }
+            _ => {
+                let name = AlarmTarget::new(self.rng.choose(&["ops", "mail"])).unwrap();
+                vec![Command::SetTarget(SetTarget { name, target: self.rng.one_in(2).then(webhook) })]
+            }
+        }
+    }
+
+    /// Returns an earlier definition, the specification of a job, or a new one. Some are slightly changed.
+    fn definition(&mut self) -> JobSpec {
+        let known: Vec<JobSpec> = match self.rng.below(4) {
+            0 | 1 => self.model.members.values().filter_map(|member| member.definition.clone()).collect(),
+            2 => self.model.jobs.values().map(|job| JobSpec::clone(&job.spec)).collect(),
+            _ => Vec::new(),
+        };
+        let other = self.spec();
+        let mut spec = self.rng.pick(&known).unwrap_or_else(|| other.clone());
+        match self.rng.below(8) {
+            0 => spec.priority = other.priority,
+            1 => spec.schedule = other.schedule,
+            2 => spec.extension.description = self.at.to_string(),
+            _ => {}
+        }
+        JobSpec { on_conflict: OnConflict::Ignore, ..spec }
+    }
+
+    pub(super) fn compare_members(&self) {
+        let stored = rows(&self.memory).into_iter().filter_map(|row| match row {
+            (Key::SetMember(group, task), Row::SetMember(it)) => {
+                Some(((group, task), it.set.clone(), it.job, it.definition.is_some()))
+            }
+            _ => None,
+        });
+        let members = self.model.members.iter();
+        let expected =
+            members.map(|(key, it)| (key.clone(), it.set.clone(), it.job, it.definition.is_some()));
+        assert_eq!(stored.collect::<Vec<_>>(), expected.collect::<Vec<_>>(), "after {:#?}", self.log.last());
+    }
+}
+
+/// Removes the texts that explain a refusal, which the model does not produce.
+pub(super) fn without_explanations(reply: &Reply) -> Reply {
+    let mut reply = reply.clone();
+    match &mut reply {
+        Reply::Rejected(Rejection::InvalidOverrides(text)) => text.clear(),
+        Reply::Applied(results) => {
+            for result in results {
+                if let ApplyOutcome::Refused(ApplyRefusal::Invalid(text)) = &mut result.outcome {
+                    text.clear();
+                }
+            }
+        }
+        _ => {}
+    }
+    reply
+}
