@@ -1,5 +1,5 @@
 //! A reference model of alarms and silences, written as simply as possible. It does not model the limit on
-//! subjects per rule.
+//! subjects per rule or the alarms about jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -118,6 +118,7 @@ pub(super) fn view_of(machine: &StateMachine) -> String {
     let ((from, _), (_, end)) = (Key::alarms(), Key::silences());
     for row in machine.tables().scan(std::ops::Bound::Included(&from), &end) {
         match row.unwrap() {
+            (Key::Alarm(rule, _), _) if rule.is_about_jobs() => {}
             (Key::Alarm(rule, subject), Row::Alarm(row)) => {
                 let notified = |event| -> BTreeSet<String> {
                     row.notified

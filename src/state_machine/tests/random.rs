@@ -498,8 +498,6 @@ impl Simulation {
         spec.on_conflict = rng.choose(&[OnConflict::Ignore, OnConflict::Replace, OnConflict::Reject]);
         spec.submit_node_group = rng.one_in(2).then(|| group(rng));
         spec.need_feedback = spec.submit_node_group.is_some() && !rng.one_in(4);
-        // The model has no alarms about jobs, which failures raise from feature level 8 on.
-        spec.extension.notify.on_failure = self.level < JOB_SETS;
         spec
     }
 
