@@ -3,13 +3,13 @@
 
 use bytes::Bytes;
 
-use super::{dead_queue, feedback, manual_retry, revision, start};
+use super::{dead_queue, feedback, job_alarms, manual_retry, revision, start};
 use crate::domain::{Action, JobId, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::HistoryExtension;
 use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::schema::level::{EXTENSIONS, JOB_SETS};
 use crate::state_machine::schema::row::{
     ActiveRun, FinalState, GroupRow, HistoryRow, JobRow, PeriodicRow, Recurrence, Row, SkipReason,
 };
@@ -61,10 +61,18 @@ pub(crate) fn end_run(
         attempts: live.attempts,
         result: end.result,
         error: end.error,
-        extension: HistoryExtension { planned: live.extension.planned, ..HistoryExtension::default() },
+        extension: HistoryExtension {
+            planned: live.extension.planned,
+            overrides: live.extension.overrides,
+            ..HistoryExtension::default()
+        },
     };
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &history)?;
+    }
+    let newest = change.job(run.job)?;
+    if let Some(job) = newest.as_ref().filter(|_| change.feature_level() >= JOB_SETS) {
+        job_alarms::on_run_ended(change, run, &job.spec, &history, live.stop)?;
     }
     change.put_history(run, history)?;
     if final_state == FinalState::Dead && change.feature_level() >= EXTENSIONS {
@@ -83,7 +91,6 @@ pub(crate) fn end_run(
         count_final_state(group, final_state);
     })?;
     change.effect(Effect::Finished(run));
-    let newest = change.job(run.job)?;
     if newest.as_ref().is_some_and(|newest| newest.revision != live.revision) {
         revision::release_spec(change, run.job, live.revision)?;
     }

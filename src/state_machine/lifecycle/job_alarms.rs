@@ -1,0 +1,122 @@
+//! Raises and recovers the alarms about failed runs, in the command that ends the run. No failure can
+//! therefore fall between two evaluations or be lost with a leader.
+//!
+//! Each periodic job has its own `job_failed` alarm. The failures of one-shot jobs share `run_failures`
+//! alarms. `docs/decisions/job-alarms.md` explains the design.
+
+mod failure_group;
+pub(crate) mod rows;
+
+use super::run_summary::{self, RunResult};
+use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject, JobId, JobSpec, JobType, RunId};
+use crate::state_machine::schema::alarm::AlarmReading;
+use crate::state_machine::schema::job_alarm::AlarmJob;
+use crate::state_machine::schema::row::{HistoryRow, StopReason};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Updates the summary and the alarms of a job whose run has ended. `spec` is the job's newest revision. The
+/// success of a one-shot job reads and writes nothing.
+pub(crate) fn on_run_ended(
+    change: &mut Change<'_>,
+    run: RunId,
+    spec: &JobSpec,
+    history: &HistoryRow,
+    stop: Option<StopReason>,
+) -> Result<(), BaseError> {
+    let Some(result) = RunResult::of(history, stop) else { return Ok(()) };
+    let policy = spec.extension.notify;
+    let failed_job =
+        |error: &str| AlarmJob { error: error.to_owned(), ..AlarmJob::new(run.job, spec, Some(run)) };
+    if !matches!(spec.job_type(), JobType::Cron | JobType::Repeat) {
+        return match result {
+            RunResult::Failure(error) if policy.on_failure => one_shot_failed(change, failed_job(error)),
+            RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
+        };
+    }
+    let failures_before = run_summary::record(change, run, history, result)?;
+    let failures = failures_before.saturating_add(1);
+    match result {
+        RunResult::Failure(error) if policy.on_failure && failures >= policy.failures_in_a_row => {
+            periodic_failed(change, failed_job(error), failures, policy.failures_in_a_row)
+        }
+        RunResult::Success if failures_before > 0 => {
+            periodic_succeeded(change, &AlarmJob::new(run.job, spec, Some(run)))
+        }
+        RunResult::Failure(_) | RunResult::Success | RunResult::Cancelled => Ok(()),
+    }
+}
+
+fn periodic_failed(
+    change: &mut Change<'_>,
+    job: AlarmJob,
+    failures: u32,
+    threshold: u32,
+) -> Result<(), BaseError> {
+    let times = if failures == 1 { String::new() } else { format!(" {failures} times in a row") };
+    let text = format!("job {} in node group {} failed{times}", job.task_id, job.node_group);
+    let reading = reading(i64::from(failures), i64::from(threshold), text, &job.error);
+    rows::raise(change, AlarmRule::JobFailed, &job.subject(), reading, Some(job))
+}
+
+fn periodic_succeeded(change: &mut Change<'_>, job: &AlarmJob) -> Result<(), BaseError> {
+    let subject = job.subject();
+    let Some(mut row) = change.alarm(AlarmRule::JobFailed, &subject)? else { return Ok(()) };
+    let Some(failed) = row.extension.job.as_mut().filter(|failed| failed.job == job.job) else {
+        return Ok(());
+    };
+    failed.notify_recovery = job.notify_recovery;
+    rows::recover(change, AlarmRule::JobFailed, &subject, &row)
+}
+
+fn one_shot_failed(change: &mut Change<'_>, job: AlarmJob) -> Result<(), BaseError> {
+    let group = failure_group::choose(change, &job)?;
+    let raised = change.alarm(AlarmRule::RunFailures, &group)?.filter(|row| row.is_raised());
+    let count = raised.map_or(0, |row| row.reading.value).saturating_add(1);
+    let AlarmJob { task_id, kind, node_group, .. } = &job;
+    let errors = if rows::is_shared(&group) { "various errors" } else { "similar errors" };
+    let text = match count {
+        1 => format!("job {task_id} of kind {kind} in node group {node_group} failed"),
+        _ => format!(
+            "{count} runs of kind {kind} in node group {node_group} failed with {errors}, most recently job \
+             {task_id}"
+        ),
+    };
+    let reading = reading(count, 1, text, &job.error);
+    rows::raise(change, AlarmRule::RunFailures, &group, reading, Some(job))
+}
+
+/// The severity is the default one, because `apply` must not depend on a node's configuration. A node applies
+/// its `alarms.severities` when it reads the row.
+fn reading(value: i64, threshold: i64, text: String, error: &str) -> AlarmReading {
+    let error = error.trim();
+    let text = if error.is_empty() { text } else { format!("{text}: {error}") };
+    AlarmReading { severity: AlarmSeverity::Warning, value, threshold, text }
+}
+
+impl AlarmJob {
+    /// The subject of the alarm that stands for all jobs for which a rule has no room. It contains no slash,
+    /// so it differs from the subject of any job.
+    pub const OVERFLOW_SUBJECT: &'static str = "other jobs";
+
+    /// Describes a job, without an error.
+    pub fn new(job: JobId, spec: &JobSpec, run: Option<RunId>) -> AlarmJob {
+        AlarmJob {
+            node_group: spec.node_group.clone(),
+            task_id: spec.task_id.clone(),
+            kind: spec.kind.clone(),
+            owner: spec.extension.owner.clone(),
+            tags: spec.extension.tags.clone(),
+            job,
+            run,
+            error: String::new(),
+            notify_recovery: spec.extension.notify.on_recovery,
+        }
+    }
+
+    /// Returns the subject of the job's own alarms, which is `node_group/task_id`.
+    pub fn subject(&self) -> AlarmSubject {
+        AlarmSubject::new(format!("{}/{}", self.node_group, self.task_id))
+            .expect("two names and a separator fit in a subject")
+    }
+}

@@ -1,0 +1,165 @@
+//! Writes the alarm rows of the rules about jobs, and keeps their number bounded without hiding a failure.
+//!
+//! The meta row holds an upper bound of each rule's rows, so a new alarm needs no scan until that bound
+//! reaches the limit. Recovered alarms are then evicted in a batch. If there are none, the rule's overflow
+//! alarm reports the job.
+
+use crate::domain::{AlarmId, AlarmRule, AlarmSubject, Millis, Position};
+use crate::state_machine::lifecycle::run_summary::excerpt;
+use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
+use crate::state_machine::schema::job_alarm::AlarmJob;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::limits::{ALARM_SUBJECTS_MAX, ALARM_TEXT_BYTES_MAX};
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// The end of the subject of the `run_failures` alarm that counts the errors without an alarm of their own.
+pub(super) const OTHER_ERRORS: &str = "-other";
+/// One subject of each rule is reserved for the overflow alarm.
+const ROWS_MAX: usize = ALARM_SUBJECTS_MAX - 1;
+/// How many recovered alarms one scan evicts, so that the next new alarms need no scan.
+const EVICTED_MAX: usize = 100;
+/// A recovered alarm is kept for at least this long, because its notifications may still be pending.
+const EVICT_AFTER: Millis = Millis::from_secs(60);
+/// While a rule overflows, it is scanned for room once in each period of this length.
+const RESCAN_PERIOD_MS: u64 = 10_000;
+/// An alarm that unrelated failures share notifies again for a failure this long after its last notification.
+const RENOTIFY_AFTER: Millis = Millis::from_secs(600);
+
+/// Raises or refreshes an alarm. `rule` must be a rule about jobs.
+pub(crate) fn raise(
+    change: &mut Change<'_>,
+    rule: AlarmRule,
+    subject: &AlarmSubject,
+    mut reading: AlarmReading,
+    job: Option<AlarmJob>,
+) -> Result<(), BaseError> {
+    let mut subject = subject.clone();
+    let mut existing = change.alarm(rule, &subject)?;
+    if existing.is_none() && !reserve_row(change, rule)? {
+        subject = overflow_subject();
+        existing = change.alarm(rule, &subject)?;
+        reading.text =
+            format!("too many jobs have this alarm to list each one; the latest: {}", reading.text);
+    }
+    let is_overflow = subject.as_str() == AlarmJob::OVERFLOW_SUBJECT;
+    let job_id = job.as_ref().map(|job| job.job);
+    // The alarm of an earlier job with the same task id must not hide the failure of its successor.
+    let is_continued = |row: &&AlarmRow| {
+        let is_same_job = row.extension.job.as_ref().map(|job| job.job) == job_id;
+        row.is_raised() && (is_same_job || is_overflow || rule == AlarmRule::RunFailures)
+    };
+    let continued = existing.as_deref().filter(is_continued);
+    let id = continued.map_or_else(|| new_id(change), |row| row.id);
+    reading.text = one_line(&reading.text);
+    let now = change.now();
+    let mut row = AlarmRow::raise(continued, id, reading, now);
+    row.extension.job = job.map(Box::new);
+    if is_overflow || rule == AlarmRule::RunFailures && is_shared(&subject) {
+        row.notified.retain(|notified| now.since(notified.at) < RENOTIFY_AFTER);
+    }
+    if continued.is_none() {
+        change.meta_extension().job_alarm_transitions += 1;
+    }
+    change.put_untyped(Key::Alarm(rule, subject), Row::Alarm(Box::new(row)))
+}
+
+/// Stores `row` as recovered, unless it has recovered already.
+pub(crate) fn recover(
+    change: &mut Change<'_>,
+    rule: AlarmRule,
+    subject: &AlarmSubject,
+    row: &AlarmRow,
+) -> Result<(), BaseError> {
+    let mut is_silenced = change.is_silenced(rule, subject)?;
+    if let Some(group) = row.dead_run_subject(rule) {
+        is_silenced |= change.is_silenced(AlarmRule::DeadRun, &group)?;
+    }
+    let Some(mut row) = row.recover(change.now(), is_silenced) else { return Ok(()) };
+    row.reading.text = one_line(&row.reading.text);
+    change.meta_extension().job_alarm_transitions += 1;
+    change.put_untyped(Key::Alarm(rule, subject.clone()), Row::Alarm(Box::new(row)))
+}
+
+/// Whether a `run_failures` alarm counts unrelated errors.
+pub(super) fn is_shared(subject: &AlarmSubject) -> bool {
+    subject.as_str().ends_with(OTHER_ERRORS)
+}
+
+/// Deletes an alarm of the rule.
+pub(super) fn evict(change: &mut Change<'_>, rule: AlarmRule, key: Key) -> Result<(), BaseError> {
+    let count = row_count(change, rule);
+    *count = count.saturating_sub(1);
+    change.delete(key)
+}
+
+/// Counts a new row of the rule. Returns false if there is no room for it.
+fn reserve_row(change: &mut Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {
+    let is_full = |change: &mut Change<'_>| *row_count(change, rule) as usize >= ROWS_MAX;
+    if is_full(change) && !has_just_overflowed(change, rule)? {
+        recount_and_evict(change, rule)?;
+    }
+    if is_full(change) {
+        return Ok(false);
+    }
+    *row_count(change, rule) += 1;
+    Ok(true)
+}
+
+fn has_just_overflowed(change: &Change<'_>, rule: AlarmRule) -> Result<bool, BaseError> {
+    let period = change.now().as_millis() / RESCAN_PERIOD_MS;
+    let overflow = change.alarm(rule, &overflow_subject())?;
+    Ok(overflow.is_some_and(|row| row.seen.as_millis() / RESCAN_PERIOD_MS == period))
+}
+
+/// Corrects the count, which retention cleanup does not lower, and evicts the oldest recovered alarms if the
+/// rule is nearly full.
+fn recount_and_evict(change: &mut Change<'_>, rule: AlarmRule) -> Result<(), BaseError> {
+    let (from, to) = Key::alarms_of(rule);
+    let (overflow, now) = (Key::Alarm(rule, overflow_subject()), change.now());
+    let mut rows = change.scan(&from, &to, ALARM_SUBJECTS_MAX)?;
+    rows.retain(|(key, _)| *key != overflow);
+    *row_count(change, rule) = rows.len() as u32;
+    let excess = rows.len().saturating_sub(ROWS_MAX - EVICTED_MAX);
+    let evictable = rows.into_iter().filter_map(|(key, row)| match row {
+        Row::Alarm(row) => row.recovered.filter(|at| now.since(*at) >= EVICT_AFTER).map(|at| (at, key)),
+        _ => None,
+    });
+    let mut evictable: Vec<_> = evictable.collect();
+    evictable.sort();
+    evictable.into_iter().take(excess).try_for_each(|(_, key)| evict(change, rule, key))
+}
+
+fn row_count<'a>(change: &'a mut Change<'_>, rule: AlarmRule) -> &'a mut u32 {
+    &mut change.meta_extension().job_alarm_rows[usize::from(rule.number() - AlarmRule::JobFailed.number())]
+}
+
+/// Returns an id from the top of the entry's ordinals. All other ids count up from zero, so an alarm does not
+/// shift the ids of the jobs and executions that the same entry creates.
+fn new_id(change: &mut Change<'_>) -> AlarmId {
+    let meta = change.rows_before().meta();
+    let index = meta.id_base + meta.applied;
+    let last = &mut change.meta_extension().last_job_alarm_id;
+    let ordinal =
+        if last.index() == index { last.ordinal().saturating_sub(1) } else { Position::ORDINAL_MAX };
+    *last = Position::new(index, ordinal);
+    AlarmId(*last)
+}
+
+fn overflow_subject() -> AlarmSubject {
+    AlarmSubject::new(AlarmJob::OVERFLOW_SUBJECT).expect("the overflow subject is a valid name")
+}
+
+fn one_line(text: &str) -> String {
+    excerpt(text, ALARM_TEXT_BYTES_MAX).replace(char::is_control, " ")
+}
+
+impl AlarmRow {
+    /// For an alarm about failed runs, returns the subject of the `dead_run` silence that also covers it.
+    pub fn dead_run_subject(&self, rule: AlarmRule) -> Option<AlarmSubject> {
+        let is_about_failures = matches!(rule, AlarmRule::JobFailed | AlarmRule::RunFailures);
+        let job = self.extension.job.as_ref().filter(|_| is_about_failures)?;
+        AlarmSubject::new(job.node_group.as_str()).ok()
+    }
+}

@@ -1,0 +1,78 @@
+//! Classifies the result of a finished run, and records it in the summary of its periodic job.
+
+use crate::domain::RunId;
+use crate::state_machine::schema::row::{FinalState, HistoryRow, StopReason};
+use crate::state_machine::schema::run_summary::{
+    ERROR_EXCERPT_BYTES_MAX, RECENT_RUNS_MAX, RecentRun, RunSummaryRow,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// What a finished run says about the health of its job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RunResult<'a> {
+    Success,
+    /// The run failed or died with this error, which is at most [`ERROR_EXCERPT_BYTES_MAX`] bytes long.
+    Failure(&'a str),
+    /// An operator cancelled the run, so it is neither a success nor a failure.
+    Cancelled,
+}
+
+impl<'a> RunResult<'a> {
+    /// Returns `None` for a skipped run.
+    pub(crate) fn of(history: &'a HistoryRow, stop: Option<StopReason>) -> Option<RunResult<'a>> {
+        let last_attempt = history.attempts.last().map_or("", |attempt| attempt.error.as_str());
+        let error = match history.final_state {
+            FinalState::Skipped { .. } => return None,
+            FinalState::Succeeded => return Some(RunResult::Success),
+            FinalState::Cancelled => return Some(RunResult::Cancelled),
+            // A runner may report the interruption of a cancelled run as a failure.
+            FinalState::Failed | FinalState::Dead if stop == Some(StopReason::Cancel) => {
+                return Some(RunResult::Cancelled);
+            }
+            // If the retries were cut short, the run's own error only says why there was no further attempt.
+            FinalState::Failed | FinalState::Dead if !last_attempt.is_empty() => last_attempt,
+            FinalState::Failed | FinalState::Dead => history.error.as_str(),
+        };
+        Some(RunResult::Failure(excerpt(error, ERROR_EXCERPT_BYTES_MAX)))
+    }
+}
+
+/// Adds a run to its job's summary. Returns how many runs had failed in a row before it.
+pub(crate) fn record(
+    change: &mut Change<'_>,
+    run: RunId,
+    history: &HistoryRow,
+    result: RunResult<'_>,
+) -> Result<u32, BaseError> {
+    let mut summary = change.run_summary(run.job)?.map(|row| RunSummaryRow::clone(&row)).unwrap_or_default();
+    let failures_before = summary.failures_in_a_row;
+    let recent = RecentRun {
+        number: run.number,
+        final_state: history.final_state,
+        ended: history.ended,
+        duration: history.attempts.last().map(|attempt| attempt.ended.since(attempt.started)),
+    };
+    summary.recent.truncate(RECENT_RUNS_MAX - 1);
+    summary.recent.insert(0, recent);
+    match result {
+        RunResult::Success => {
+            summary.failures_in_a_row = 0;
+            summary.last_success = Some(history.ended);
+        }
+        RunResult::Failure(error) => {
+            summary.failures_in_a_row = failures_before.saturating_add(1);
+            summary.last_failure = Some(recent);
+            summary.last_error = error.to_owned();
+        }
+        RunResult::Cancelled => {}
+    }
+    change.put_run_summary(run.job, summary)?;
+    Ok(failures_before)
+}
+
+/// Returns the longest prefix of whole characters that fits in `bytes_max`.
+pub(crate) fn excerpt(text: &str, bytes_max: usize) -> &str {
+    let end = (0..=bytes_max.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or_default()]
+}
