@@ -19,6 +19,23 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="RaftsmanDown",alertstate="firing",severity="warning",job="r",instance="n1"}', value: 1}
 
+  - name: a total outage is critical, also if the pods have new addresses or are gone
+    interval: 15s
+    input_series:
+      - {series: 'raftsman_build_info{job="r",instance="old",version="1"}', values: "1x8 stale"}
+      - {series: 'up{job="r",instance="old"}', values: "1x8 stale"}
+      - {series: 'up{job="r",instance="new"}', values: "_x10 0x80"}
+      - {series: 'raftsman_build_info{job="gone",instance="old",version="1"}', values: "1x8 stale"}
+      - {series: 'raftsman_build_info{job="moved",instance="old",version="1"}', values: "1x8 stale"}
+      - {series: 'raftsman_build_info{job="moved",instance="new",version="1"}', values: "_x10 1x80"}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 2m45s, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="RaftsmanClusterDown",alertstate="firing",severity="critical",job="r"}', value: 1}
+          - {labels: 'ALERTS{alertname="RaftsmanClusterDown",alertstate="firing",severity="critical",job="gone"}', value: 1}
+
   - name: a cluster without a leader
     interval: 15s
     input_series:

@@ -33,6 +33,15 @@ groups:
           summary: "JobTracker {{ $labels.instance }} is down"
           description: "Prometheus has been unable to scrape it for one minute. Another failure may leave the cluster without a majority."
           runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmandown
+      - alert: RaftsmanClusterDown
+        # The other alerts need metrics from a running JobTracker. This one ignores `instance`, because pods restart with new addresses.
+        expr: count by (job) (last_over_time(raftsman_build_info[1d])) unless on (job) raftsman_build_info
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "All JobTrackers of {{ $labels.job }} are down"
+          description: "Prometheus has been unable to scrape any of them for one minute. No jobs run, and no built-in alarms are sent."
+          runbook_url: https://github.com/raftsman/raftsman/blob/main/docs/operations/monitoring.md#raftsmanclusterdown
       - alert: RaftsmanNoLeader
         expr: sum by (job) (raftsman_raft_is_leader) == 0
         for: 30s
