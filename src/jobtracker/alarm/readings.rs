@@ -20,7 +20,7 @@ const CANDIDATES_MAX: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClusterReadings {
     pub(super) now: Timestamp,
-    /// Groups that have ready runs.
+    /// Groups that have ready runs and are not paused.
     pub(super) groups: BTreeMap<NodeGroup, Backlog>,
     pub(super) online: BTreeMap<NodeGroup, usize>,
     /// TaskTrackers that went offline because their heartbeats stopped, with the time at which they did.
@@ -103,14 +103,15 @@ impl ClusterReadings {
     }
 }
 
-/// Returns each group's backlog according to the index, with the candidates for its oldest run.
+/// Returns each group's backlog according to the index, with the candidates for its oldest run. A paused
+/// group is left out, because its runs wait on purpose.
 fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
     let of_group = |(group, ready): (&NodeGroup, &ReadyGroup)| {
         let late = ready.first_occurrence().map(|(due, run)| (run, due));
         let backlog = Backlog { count: ready.len(), oldest: None, late };
         (group.clone(), backlog, ready.first_due().take(CANDIDATES_MAX).collect())
     };
-    indexes.ready_groups().map(of_group).collect()
+    indexes.ready_groups().filter(|(group, _)| !indexes.is_paused(group)).map(of_group).collect()
 }
 
 fn backlogs(

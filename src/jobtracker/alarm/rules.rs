@@ -130,7 +130,7 @@ fn backlog_rules(
         let age = numbers.now.since(oldest);
         let text = format!(
             "the oldest of {count} ready runs in node group {name} has waited {} (threshold: {}); \
-             check that the group is not paused and has free TaskTrackers for the job's kind",
+             check that the group has free TaskTrackers for the job's kind",
             format_duration(age),
             format_duration(age_max)
         );
@@ -140,7 +140,7 @@ fn backlog_rules(
         let late = numbers.now.since(due);
         let text = format!(
             "run {run} in node group {name} was due {} ago and has not started (threshold: {}); \
-             check that the group is not paused and has free TaskTrackers",
+             check that the group has free TaskTrackers",
             format_duration(late),
             format_duration(late_max)
         );
@@ -354,12 +354,12 @@ fn integer(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-fn ms(duration: Millis) -> i64 {
+pub(super) fn ms(duration: Millis) -> i64 {
     integer(duration.get())
 }
 
 /// Formats a duration for an alarm text, rounded down to a single unit.
-fn format_duration(duration: Millis) -> String {
+pub(super) fn format_duration(duration: Millis) -> String {
     let seconds = duration.get() / 1000;
     match seconds {
         0 => format!("{} ms", duration.get()),
