@@ -1,0 +1,225 @@
+//! Tests the run summaries and the alarms that the state machine writes when a run ends.
+
+use std::sync::Arc;
+
+use super::script::{self, Names};
+use crate::domain::{AlarmRule, AlarmSubject, JobSpec, Timestamp};
+use crate::state_machine::schema::alarm::AlarmRow;
+use crate::state_machine::schema::command::{AlarmChange, AlarmState};
+use crate::state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
+use crate::state_machine::schema::row::{FinalState, Row};
+use crate::state_machine::schema::run_summary::RunSummaryRow;
+use crate::state_machine::{Command, EmptyBaseStore, Key, LogEntry, StateMachine};
+
+/// A state machine with one TaskTracker in the node group `trade`. The first job gets the id 2.0.
+struct Harness {
+    machine: StateMachine,
+    names: Names,
+}
+
+impl Harness {
+    fn at_level(level: u32) -> Harness {
+        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+        let mut harness = Harness { machine, names: Names::default() };
+        harness.run(&format!("at 0 level {level} + online w1 trade 200"));
+        harness
+    }
+
+    fn apply(&mut self, entry: &LogEntry) {
+        let applied = self.machine.apply(self.machine.applied_index() + 1, entry).unwrap();
+        self.names.remember(entry, &applied);
+    }
+
+    fn run(&mut self, line: &str) {
+        self.run_with(line, |_| ());
+    }
+
+    /// Applies a script line after `edit` has changed the jobs that it submits.
+    fn run_with(&mut self, line: &str, edit: impl Fn(&mut JobSpec)) {
+        let mut entry = script::entry(line, &self.names, self.machine.tables().meta().limits);
+        for command in &mut entry.commands {
+            if let Command::Submit(submit) = command {
+                submit.jobs.iter_mut().for_each(|spec| edit(Arc::make_mut(spec)));
+            }
+        }
+        self.apply(&entry);
+    }
+
+    /// Starts all runs that are due, and ends them with `outcome`, in which `{n}` is the execution's id.
+    fn execute(&mut self, at: u64, outcome: &str) {
+        loop {
+            self.run(&format!("at {at} tick + dispatch w1 100"));
+            let executing = self.machine.tables().indexes().executing_after(None);
+            let results: Vec<String> = executing
+                .map(|(id, _)| format!("{id} {}", outcome.replace("{n}", &id.to_string())))
+                .collect();
+            if results.is_empty() {
+                return;
+            }
+            self.run(&format!("at {at} complete {}", results.join(" , ")));
+        }
+    }
+
+    fn alarms(&self, rule: AlarmRule) -> Vec<(AlarmSubject, AlarmRow)> {
+        let (from, to) = Key::alarms_of(rule);
+        let rows = self.machine.tables().scan(std::ops::Bound::Included(&from), &to);
+        rows.map(|row| match row.unwrap() {
+            (Key::Alarm(_, subject), Row::Alarm(row)) => (subject, *row),
+            other => panic!("{other:?} is not an alarm"),
+        })
+        .collect()
+    }
+
+    fn only_alarm(&self, rule: AlarmRule) -> AlarmRow {
+        let mut alarms = self.alarms(rule);
+        assert_eq!(alarms.len(), 1, "{alarms:?}");
+        alarms.remove(0).1
+    }
+
+    fn summary(&self) -> Option<Arc<RunSummaryRow>> {
+        self.machine.tables().run_summary("2.0".parse().unwrap()).unwrap()
+    }
+
+    fn check(&self) {
+        let violations: Vec<String> = self.machine.check().unwrap().iter().map(ToString::to_string).collect();
+        assert!(violations.is_empty(), "{violations:#?}");
+    }
+}
+
+#[test]
+fn nothing_is_recorded_below_level_8() {
+    let mut harness = Harness::at_level(7);
+    harness.run("at 0 submit nightly trade every=1000 , once trade");
+    harness.execute(0, "failed error=boom");
+    assert_eq!(harness.summary(), None);
+    assert!(harness.alarms(AlarmRule::JobFailed).is_empty());
+    assert!(harness.alarms(AlarmRule::RunFailures).is_empty());
+}
+
+#[test]
+fn periodic_job_alarms_after_its_failures_in_a_row_and_recovers_on_success() {
+    let mut harness = Harness::at_level(8);
+    harness
+        .run_with("at 0 submit nightly trade every=1000", |spec| spec.extension.notify.failures_in_a_row = 2);
+    harness.execute(0, "failed error=first");
+    assert!(harness.alarms(AlarmRule::JobFailed).is_empty());
+    harness.execute(1000, "exception error=second");
+    let (subject, raised) = harness.alarms(AlarmRule::JobFailed).remove(0);
+    assert_eq!(subject.as_str(), "trade/nightly");
+    assert_eq!(raised.reading.text, "job nightly in node group trade failed 2 times in a row: second");
+    assert_eq!(raised.extension.job.as_ref().unwrap().run, Some("2.0/1".parse().unwrap()));
+    harness.execute(2000, "failed error=third");
+    let refreshed = harness.only_alarm(AlarmRule::JobFailed);
+    assert_eq!((refreshed.id, refreshed.reading.value), (raised.id, 3));
+
+    harness.execute(3000, "success");
+    assert_eq!(harness.only_alarm(AlarmRule::JobFailed).recovered, Some(Timestamp::from_millis(3000)));
+    let summary = harness.summary().unwrap();
+    let recent: Vec<_> = summary.recent.iter().map(|run| run.final_state).collect();
+    assert_eq!(recent, [FinalState::Succeeded, FinalState::Failed, FinalState::Dead, FinalState::Failed]);
+    assert_eq!((summary.failures_in_a_row, summary.last_error.as_str()), (0, "third"));
+    harness.check();
+}
+
+#[test]
+fn run_whose_retries_are_cut_short_counts_as_failed() {
+    let mut harness = Harness::at_level(8);
+    harness.run("at 0 submit nightly trade every=1000 retries=3 delay=5000");
+    harness.execute(0, "exception error=boom");
+    assert_eq!(harness.only_alarm(AlarmRule::JobFailed).extension.job.unwrap().error, "boom");
+}
+
+#[test]
+fn cancelled_run_and_job_that_opted_out_raise_no_alarm() {
+    let mut harness = Harness::at_level(8);
+    harness.run("at 0 submit nightly trade every=1000");
+    harness.run("at 0 tick + dispatch w1 1");
+    harness.run("at 1 cancel trade/nightly");
+    harness.run_with("at 1 submit quiet trade every=1000 , once trade", |spec| {
+        spec.extension.notify.on_failure = false;
+    });
+    harness.execute(1, "failed error=boom");
+    assert_eq!(harness.summary().unwrap().failures_in_a_row, 0);
+    assert!(harness.alarms(AlarmRule::JobFailed).is_empty());
+    assert!(harness.alarms(AlarmRule::RunFailures).is_empty());
+}
+
+#[test]
+fn failure_after_a_success_notifies_again_and_survives_a_stale_recovery() {
+    let mut harness = Harness::at_level(8);
+    harness.run("at 0 submit nightly trade every=1000");
+    harness.execute(0, "failed");
+    let first = harness.only_alarm(AlarmRule::JobFailed);
+    harness.run(&format!("at 1 told job_failed trade/nightly {} ops raised", first.id));
+    harness.execute(1000, "success");
+    harness.execute(2000, "failed");
+    let second = harness.only_alarm(AlarmRule::JobFailed);
+    assert!(second.id != first.id && second.notified.is_empty(), "{second:?}");
+
+    for (seen, stays_raised) in [(first, true), (second, false)] {
+        let subject = "trade/nightly".parse().unwrap();
+        let change = AlarmChange { rule: AlarmRule::JobFailed, subject, to: AlarmState::Recovered };
+        let changes = vec![(change, seen.extension.job.map(|job| *job))];
+        let commands = vec![Command::SetJobAlarms(SetJobAlarms { changes })];
+        harness.apply(&LogEntry { at: Timestamp::from_millis(2001), commands });
+        assert_eq!(harness.only_alarm(AlarmRule::JobFailed).is_raised(), stays_raised);
+    }
+}
+
+#[test]
+fn one_shot_failures_that_differ_in_numbers_share_an_alarm_per_owner() {
+    let mut harness = Harness::at_level(8);
+    harness.run("at 0 submit a trade , b trade , c trade");
+    harness.execute(0, "failed error=order:{n}");
+    let alarm = harness.only_alarm(AlarmRule::RunFailures);
+    assert_eq!((alarm.reading.value, alarm.extension.job.unwrap().task_id.as_str()), (3, "c"));
+    harness.run_with("at 1 submit d trade", |spec| spec.extension.owner = Some("billing".parse().unwrap()));
+    harness.execute(1, "failed error=order:{n}");
+    assert_eq!(harness.alarms(AlarmRule::RunFailures).len(), 2);
+    harness.check();
+}
+
+#[test]
+fn many_different_errors_become_six_alarms() {
+    let mut harness = Harness::at_level(8);
+    for n in 1..=50 {
+        harness.run(&format!("at {n} submit t{n} trade"));
+        harness.execute(n, &format!("failed error={}", "x".repeat(n as usize)));
+    }
+    let alarms = harness.alarms(AlarmRule::RunFailures);
+    let counts: Vec<i64> = alarms.iter().map(|(_, row)| row.reading.value).collect();
+    assert_eq!(counts, [1, 1, 1, 1, 1, 45]);
+    assert!(alarms[5].0.as_str().starts_with("trade/k#") && alarms[5].0.as_str().ends_with("-other"));
+}
+
+#[test]
+fn alarm_does_not_shift_the_ids_of_its_entry() {
+    let mut harness = Harness::at_level(8);
+    harness.run("at 0 submit a trade + dispatch w1 1");
+    harness.run("at 1 complete 2.1 failed + submit b trade");
+    assert!(harness.only_alarm(AlarmRule::RunFailures).is_raised());
+    let found = harness.machine.tables().find_job(&"trade".parse().unwrap(), &"b".parse().unwrap());
+    assert_eq!(found.unwrap(), Some("3.0".parse().unwrap()));
+}
+
+#[test]
+fn full_rule_reports_failures_in_its_overflow_alarm_until_alarms_have_recovered() {
+    let mut harness = Harness::at_level(8);
+    for n in 0..1005 {
+        harness.run(&format!("at 0 submit t{n} trade every=1000000"));
+    }
+    harness.execute(0, "failed");
+    let alarms = harness.alarms(AlarmRule::JobFailed);
+    let (subject, overflow) = &alarms[0];
+    assert_eq!((alarms.len(), subject.as_str()), (1000, AlarmJob::OVERFLOW_SUBJECT));
+    assert_eq!(overflow.extension.job.as_ref().unwrap().task_id.as_str(), "t1004");
+
+    harness.run("at 1 trigger trade/t0");
+    harness.execute(1, "success");
+    harness.run("at 70000 submit late trade every=1000000");
+    harness.execute(70_000, "failed");
+    let alarms = harness.alarms(AlarmRule::JobFailed);
+    let has = |name: &str| alarms.iter().any(|(subject, _)| subject.as_str() == name);
+    assert_eq!((alarms.len(), has("trade/late"), has("trade/t0")), (1000, true, false));
+    harness.check();
+}
