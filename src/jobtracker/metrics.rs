@@ -331,7 +331,7 @@ fn node(tracker: &JobTracker) {
     for (rule, raised) in tracker.raised_alarms() {
         gauge!("raftsman_alarm_raised", "rule" => rule.as_str()).set(raised as f64);
     }
-    for target in tracker.alarm_targets() {
+    for target in tracker.target_views() {
         for (outcome, count) in [("sent", target.sent), ("failed", target.failed)] {
             let name = target.name.to_string();
             let reported =

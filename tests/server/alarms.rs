@@ -25,11 +25,11 @@ use crate::support::cluster::Cluster;
 
 /// Longer than any of this takes; only a test that fails waits for so long.
 const PATIENCE: Duration = Duration::from_secs(120);
-const SECRET: &[u8] = b"s3cret";
+pub(crate) const SECRET: &[u8] = b"s3cret";
 
 /// The notifications that a receiver got, in order. A test can wait for new ones.
 #[derive(Clone)]
-struct Inbox<T>(watch::Sender<Vec<T>>);
+pub(crate) struct Inbox<T>(watch::Sender<Vec<T>>);
 
 impl<T: Clone + Send + Sync + 'static> Inbox<T> {
     fn new() -> Inbox<T> {
@@ -45,7 +45,7 @@ impl<T: Clone + Send + Sync + 'static> Inbox<T> {
     }
 
     /// The first one that is as wanted, now or when it comes.
-    async fn wait_for(&self, what: &str, is: impl Fn(&T) -> bool) -> T {
+    pub(crate) async fn wait_for(&self, what: &str, is: impl Fn(&T) -> bool) -> T {
         let mut seen = self.0.subscribe();
         let come = seen.wait_for(|all| all.iter().any(&is));
         let come =
@@ -55,7 +55,7 @@ impl<T: Clone + Send + Sync + 'static> Inbox<T> {
 }
 
 /// A webhook that refuses the first `failures` calls.
-async fn webhook(failures: usize) -> (String, Inbox<Value>) {
+pub(crate) async fn webhook(failures: usize) -> (String, Inbox<Value>) {
     let received = Inbox::new();
     let (all, left) = (received.clone(), Arc::new(AtomicUsize::new(failures)));
     let take = move |headers: HeaderMap, body: Bytes| {
@@ -135,18 +135,18 @@ fn hasty() -> AlarmOptions {
     alarms
 }
 
-fn tells_webhook(options: &mut NodeOptions, url: &str, secret: &Path) {
+pub(crate) fn tells_webhook(options: &mut NodeOptions, url: &str, secret: &Path) {
     let name = AlarmTarget::new("ops").expect("it is printable");
     let webhook =
         WebhookOptions { name, url: url.to_owned(), secret_file: Some(secret.to_owned()), bot: None };
     options.alarms = AlarmOptions { webhooks: vec![webhook], ..hasty() };
 }
 
-fn is(event: &Value, rule: &str, state: &str) -> bool {
+pub(crate) fn is(event: &Value, rule: &str, state: &str) -> bool {
     event["rule"] == rule && event["state"] == state
 }
 
-async fn alarms(cluster: &Cluster, node: usize) -> AlarmServiceClient<Channel> {
+pub(crate) async fn alarms(cluster: &Cluster, node: usize) -> AlarmServiceClient<Channel> {
     AlarmServiceClient::new(cluster.channel(node).await)
 }
 

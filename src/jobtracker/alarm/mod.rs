@@ -2,25 +2,20 @@
 //!
 //! The leader evaluates the cluster-wide rules and writes state changes to the Raft log, so an alarm keeps
 //! its identity across leader changes. Each node evaluates its local rules (no leader, disk, open files,
-//! memory) itself and holds those alarms in memory. Each notification target has its own task, so an
+//! memory) itself and holds those alarms in memory. The state machine raises the alarms about failed runs.
+//! Each notification target has its own task, so an
 //! unresponsive target does not delay the others. `docs/operations/alarms.md` is the guide for on-call
 //! engineers. The options and the in-memory state are in `node_state`, because the node owns them.
 
 #[cfg(feature = "server")]
-mod chat;
+mod delivery;
 mod evaluate;
-#[cfg(feature = "server")]
-mod mail;
-#[cfg(feature = "server")]
-mod notification;
+mod job_monitor;
+mod job_rules;
 mod readings;
 mod rules;
-#[cfg(feature = "server")]
-mod targets;
 mod token_expiry;
 mod view;
-#[cfg(feature = "server")]
-mod webhook;
 mod window;
 
 use std::time::{Duration, Instant};
@@ -37,14 +32,16 @@ use crate::domain::{AlarmId, Timestamp};
 use crate::platform::Probe;
 use crate::state_machine::schema::alarm::AlarmRow;
 use crate::state_machine::schema::command::{AlarmChange, AlarmState, SetAlarms};
+use crate::state_machine::schema::job_alarm::SetJobAlarms;
 use crate::state_machine::{BaseError, Command};
-use evaluate::{EvaluationTime, Evaluator};
 #[cfg(feature = "server")]
-pub(super) use mail::is_address;
+pub use delivery::TestError;
+#[cfg(feature = "server")]
+pub(super) use delivery::is_address;
+use evaluate::{EvaluationTime, Evaluator};
+use job_monitor::JobMonitor;
 use readings::ClusterReadings;
 use rules::{LocalReadings, RecentRuns};
-#[cfg(feature = "server")]
-pub use targets::TestError;
 pub use view::{AlarmView, SilenceView, TargetView};
 use window::SlidingWindow;
 
@@ -53,12 +50,38 @@ use window::SlidingWindow;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Beyond this number of local alarms, the oldest recovered ones are dropped.
 const LOCAL_ALARMS_MAX: usize = 64;
+/// The minimum interval between two checks for alarms that the state machine raised. A busy node applies
+/// thousands of entries in that time.
+#[cfg(feature = "server")]
+const WAKE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Starts the tasks that evaluate rules and send notifications until the node stops.
 pub(super) fn start(tracker: &JobTracker) {
     tokio::spawn(watch(tracker.clone()));
     #[cfg(feature = "server")]
-    targets::start(tracker);
+    {
+        tokio::spawn(wake_targets_for_job_alarms(tracker.clone()));
+        delivery::start(tracker);
+    }
+}
+
+/// Wakes the targets when an applied entry has raised or recovered an alarm about a job.
+#[cfg(feature = "server")]
+async fn wake_targets_for_job_alarms(tracker: JobTracker) {
+    let (mut applied, mut known) = (tracker.applied(), 0);
+    let wake = async {
+        while applied.changed().await.is_ok() {
+            let count = tracker.with_state(|machine| machine.tables().meta().extension.job_alarm_transitions);
+            if std::mem::replace(&mut known, count) != count {
+                tracker.alarms().wake_targets();
+            }
+            tokio::time::sleep(WAKE_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = wake => {}
+        () = tracker.stopping().cancelled() => {}
+    }
 }
 
 async fn watch(tracker: JobTracker) {
@@ -76,6 +99,9 @@ async fn watch(tracker: JobTracker) {
             // A disk failure here also fails the next log entry, which stops the node.
             tracing::warn!(%error, "failed to evaluate alarm rules");
         }
+        if let Err(error) = monitor.evaluate_job_rules(&tracker).await {
+            tracing::warn!(%error, "failed to evaluate the alarm rules about jobs");
+        }
     }
 }
 
@@ -83,6 +109,7 @@ async fn watch(tracker: JobTracker) {
 struct AlarmMonitor {
     options: AlarmOptions,
     cluster: Evaluator,
+    jobs: JobMonitor,
     node: Evaluator,
     window: SlidingWindow,
     /// The term in which this node led at the last evaluation, or `None` if it was not the leader.
@@ -98,6 +125,7 @@ impl AlarmMonitor {
         let thresholds = &options.thresholds;
         AlarmMonitor {
             cluster: Evaluator::new(now),
+            jobs: JobMonitor::new(now),
             node: Evaluator::new(now),
             window: SlidingWindow::new(thresholds.failure_window.max(thresholds.dead_run_window)),
             term: None,
@@ -175,12 +203,13 @@ impl AlarmMonitor {
         let term = tracker.leader().map(|leader| leader.term);
         if term != self.term {
             self.cluster.reset();
+            self.jobs = JobMonitor::new(now.monotonic);
             self.term = term;
         }
         if term.is_none() {
             return Ok(());
         }
-        let known = tracker.with_state(|machine| view::rows(machine.tables()))?;
+        let known = tracker.with_state(|machine| view::cluster_rows(machine.tables()))?;
         let readings = ClusterReadings::read(tracker).await?;
         let thresholds = &self.options.thresholds;
         let recent = RecentRuns {
@@ -195,6 +224,24 @@ impl AlarmMonitor {
         changes.iter().for_each(|change| log(change, known.get(&(change.rule, change.subject.clone()))));
         let command = Command::SetAlarms(SetAlarms { changes });
         // If the command fails, the next evaluation produces the changes again.
+        if tracker.command(AdmissionQueue::Completion, command, COMMIT_TIMEOUT).await.is_ok() {
+            tracker.alarms().wake_targets();
+        }
+        Ok(())
+    }
+
+    async fn evaluate_job_rules(&mut self, tracker: &JobTracker) -> Result<(), BaseError> {
+        if self.term.is_none() {
+            return Ok(());
+        }
+        let (now, jobs, options) = (AlarmMonitor::now(tracker), &mut self.jobs, &self.options);
+        let executing = tracker.with_state(|machine| jobs.next_executions(machine.tables().indexes()));
+        let changes = tracker.read_rows(|_| (), |rows, ()| jobs.step(rows, &executing, now, options)).await?;
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let command = Command::SetJobAlarms(SetJobAlarms { changes });
+        // If the command fails, a later evaluation produces the changes again.
         if tracker.command(AdmissionQueue::Completion, command, COMMIT_TIMEOUT).await.is_ok() {
             tracker.alarms().wake_targets();
         }

@@ -2,7 +2,8 @@
 
 use std::ops::Bound;
 
-use crate::domain::{AlarmRule, AlarmSubject, AlarmTarget, Timestamp};
+use super::AlarmOptions;
+use crate::domain::{AlarmRule, AlarmSubject, AlarmTarget, NodeGroup, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::node_state::alarms::AlarmRows;
 use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
@@ -19,6 +20,36 @@ pub struct AlarmView {
     pub row: AlarmRow,
     /// No notifications are sent for the alarm until this time.
     pub silenced_until: Option<Timestamp>,
+}
+
+impl AlarmView {
+    /// Returns the node group that the alarm is about, if it is about one or about one of its jobs or
+    /// TaskTrackers.
+    pub fn node_group(&self) -> Option<NodeGroup> {
+        let subject = self.subject.as_str();
+        let name = match self.rule {
+            AlarmRule::JobFailed | AlarmRule::RunFailures | AlarmRule::JobSlow | AlarmRule::JobStale => {
+                return self.row.extension.job.as_ref().map(|job| job.node_group.clone());
+            }
+            AlarmRule::NoTaskTracker
+            | AlarmRule::BacklogAge
+            | AlarmRule::BacklogCount
+            | AlarmRule::FailureRatio
+            | AlarmRule::DeadRun
+            | AlarmRule::CronLateness
+            | AlarmRule::FeedbackBacklog => subject,
+            AlarmRule::TaskTrackerOffline => subject.split_once('/')?.0,
+            AlarmRule::JobTrackerDown
+            | AlarmRule::ClockSkew
+            | AlarmRule::NoLeader
+            | AlarmRule::DiskLow
+            | AlarmRule::OpenFiles
+            | AlarmRule::Memory
+            | AlarmRule::OpenPorts
+            | AlarmRule::TokenExpiry => return None,
+        };
+        NodeGroup::new(name).ok()
+    }
 }
 
 /// A silence, which suppresses notifications for a rule until a given time.
@@ -42,8 +73,36 @@ pub struct TargetView {
     pub error: Option<String>,
 }
 
-pub(super) fn rows(tables: &state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
-    let (from, to) = Key::alarms();
+/// Returns the replicated alarms of the rules that are not about jobs.
+pub(super) fn cluster_rows(tables: &state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
+    let (first_job_key, after_job_keys) = job_keys();
+    let mut all = rows(tables, (Key::alarms().0, first_job_key))?;
+    all.extend(rows(tables, (after_job_keys, Key::alarms().1))?);
+    Ok(all)
+}
+
+/// Returns the alarms of the rules about jobs.
+pub(super) fn job_rows(tables: &state_machine::Rows<'_>) -> Result<AlarmRows, BaseError> {
+    rows(tables, job_keys())
+}
+
+/// The rules about jobs have consecutive numbers, so their alarms form one key range.
+fn job_keys() -> (Key, Key) {
+    (Key::alarms_of(AlarmRule::JobFailed).0, Key::alarms_of(AlarmRule::JobStale).1)
+}
+
+/// Returns the replicated alarms with this node's settings applied. The state machine raises alarms about jobs
+/// without knowing the settings. The leader applies them to the other rules when it evaluates those.
+fn configured_rows(tables: &state_machine::Rows<'_>, options: &AlarmOptions) -> Result<AlarmRows, BaseError> {
+    let mut all = rows(tables, Key::alarms())?;
+    all.retain(|(rule, _), _| !rule.is_about_jobs() || options.is_enabled(*rule));
+    for ((rule, _), row) in all.iter_mut().filter(|(key, _)| key.0.is_about_jobs()) {
+        row.reading.severity = options.severity(*rule);
+    }
+    Ok(all)
+}
+
+fn rows(tables: &state_machine::Rows<'_>, (from, to): (Key, Key)) -> Result<AlarmRows, BaseError> {
     let mut rows = AlarmRows::new();
     for row in tables.scan(Bound::Included(&from), &to) {
         if let (Key::Alarm(rule, subject), Row::Alarm(row)) = row? {
@@ -76,7 +135,9 @@ fn silenced_until(silences: &[SilenceView], rule: AlarmRule, subject: &AlarmSubj
 
 fn views(rows: AlarmRows, local: bool, silences: &[SilenceView]) -> impl Iterator<Item = AlarmView> {
     rows.into_iter().map(move |((rule, subject), row)| {
-        let silenced_until = silenced_until(silences, rule, &subject);
+        let as_dead_run =
+            row.dead_run_subject(rule).and_then(|group| silenced_until(silences, AlarmRule::DeadRun, &group));
+        let silenced_until = silenced_until(silences, rule, &subject).max(as_dead_run);
         AlarmView { rule, subject, local, row, silenced_until }
     })
 }
@@ -87,11 +148,12 @@ impl JobTracker {
     /// # Errors
     /// Fails if the disk cannot be read.
     pub fn alarms_of(
+        &self,
         tables: &state_machine::Rows<'_>,
         now: Timestamp,
     ) -> Result<(Vec<AlarmView>, Vec<SilenceView>), BaseError> {
         let silences = silences(tables, now)?;
-        let alarms = views(rows(tables)?, false, &silences).collect();
+        let alarms = views(configured_rows(tables, &self.options().alarms)?, false, &silences).collect();
         Ok((alarms, silences))
     }
 
@@ -106,7 +168,10 @@ impl JobTracker {
         let mut all = self.alarms().local.lock().clone();
         if self.leader().is_some() {
             // A disk failure here also fails the next log entry, which stops the node.
-            all.extend(self.with_state(|machine| rows(machine.tables())).unwrap_or_default());
+            let options = &self.options().alarms;
+            all.extend(
+                self.with_state(|machine| configured_rows(machine.tables(), options)).unwrap_or_default(),
+            );
         }
         let raised = |rule: AlarmRule| {
             let is_raised =
@@ -114,11 +179,5 @@ impl JobTracker {
             (rule, all.iter().filter(is_raised).count())
         };
         AlarmRule::ALL.iter().copied().map(raised).collect()
-    }
-
-    /// Returns the statistics of each target. They cover only deliveries that this node attempted.
-    #[cfg(feature = "server")]
-    pub fn alarm_targets(&self) -> Vec<TargetView> {
-        self.alarms().targets.iter().map(|target| target.view()).collect()
     }
 }

@@ -26,6 +26,7 @@ pub(super) fn options(config: &Config) -> AlarmOptions {
         off: settings.off.iter().filter_map(|rule| rule.parse().ok()).collect(),
         severities: settings.severities.iter().filter_map(|text| severity(text).ok()).collect(),
         routes: settings.routes.iter().filter_map(|text| route(text).ok()).collect(),
+        console_url: Some(settings.console_url.clone()).filter(|url| !url.is_empty()),
         thresholds: thresholds(settings),
         webhooks: webhooks(settings),
         webhook_timeout: settings.webhook_timeout.into(),
@@ -105,6 +106,7 @@ pub(super) fn check_list_entries(config: &Config) -> Vec<Constraint> {
     for text in &settings.severities {
         report("alarms.severities", severity(text).err());
     }
+    report("alarms.console_url", check_console_url(&settings.console_url).err());
     let mut targets = BTreeSet::new();
     for text in &settings.webhooks {
         report("alarms.webhooks", webhook(text, &mut targets).err());
@@ -132,6 +134,18 @@ pub(super) fn check_list_entries(config: &Config) -> Vec<Constraint> {
         (count > WEBHOOKS_MAX).then(|| format!("has {count} entries; must be at most {WEBHOOKS_MAX}")),
     );
     rules
+}
+
+/// A link appends its own fragment, and its recipients must not learn a password.
+fn check_console_url(text: &str) -> Result<(), String> {
+    let is_valid = |url: Url| {
+        ["http", "https"].contains(&url.scheme()) && url.fragment().is_none() && url.password().is_none()
+    };
+    if text.is_empty() || Url::parse(text).is_ok_and(is_valid) {
+        Ok(())
+    } else {
+        Err("is invalid; expected a URL without a password or `#`, such as https://raftsman.example/".into())
+    }
 }
 
 fn bot(text: &str) -> Result<(AlarmTarget, ChatBot), String> {

@@ -244,9 +244,12 @@ settings! {
         /// The files with the secrets that sign webhook requests, each as `NAME=FILE`. `NAME` refers to an
         /// entry of `alarms.webhooks`.
         webhook_secrets: Vec<String> = Vec::new(),
-        /// The entries of `alarms.webhooks` that are group chat bots, each as `NAME=dingtalk`, `NAME=feishu`
-        /// or `NAME=wecom`.
+        /// The entries of `alarms.webhooks` that need the format of a chat or paging service, each as
+        /// `NAME=dingtalk`, `NAME=feishu`, `NAME=wecom`, `NAME=slack` or `NAME=pagerduty`.
         webhook_chats: Vec<String> = Vec::new(),
+        /// The URL at which the recipients of notifications reach the console, such as
+        /// `https://raftsman.example/`. Links to runs start with it.
+        console_url: String = String::new(),
         /// How long a webhook may take to respond before the attempt counts as failed.
         webhook_timeout: Millis = Millis::from_secs(10),
         /// The targets to notify for a rule, each as `RULE=NAME+NAME`. `RULE=` notifies no target, and the
@@ -278,9 +281,10 @@ settings! {
         /// The sliding window over which `failure_ratio` counts finished runs.
         failure_window: Millis = Millis::from_secs(300),
         /// Raises `dead_run` while a node group has a run that became dead within this time.
+        /// `run_failures` recovers after this long without a failure.
         dead_run_window: Millis = Millis::from_secs(600),
         /// Raises `cron_lateness` when a ready run of a periodic job has not started this long after its
-        /// scheduled time.
+        /// scheduled time, and `job_slow` when a run that makes its job skip occurrences has executed this long.
         cron_lateness_max: Millis = Millis::from_secs(60),
         /// Raises `tasktracker_offline` when a TaskTracker whose heartbeats stopped has been offline for this
         /// long.

@@ -145,7 +145,7 @@ fn invalid_alarm_settings_are_rejected() {
                 failure_percent = 101\ndead_run_window = \"0ms\"\ntasktracker_missed_for = \"1s\"\n\
                 [smtp]\nto = [\"ops\"]\nport = 0\nuser = \"u\"\n";
     expect_test::expect![[r#"
-        alarms.off: unknown rule "backlog"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry (raftsman.toml:2)
+        alarms.off: unknown rule "backlog"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale (raftsman.toml:2)
         alarms.severities: "bad" is neither "warning" nor "critical" (raftsman.toml:3)
         alarms.webhooks: webhook ops has an invalid URL; expected a URL such as https://ops.example/hook (raftsman.toml:4)
         alarms.webhooks: invalid webhook name mail; a name must not be `mail` or contain `+` (raftsman.toml:4)
@@ -153,7 +153,7 @@ fn invalid_alarm_settings_are_rejected() {
         alarms.webhooks: has "http://h/"; expected NAME=VALUE (raftsman.toml:4)
         alarms.webhook_secrets: unknown target b; configured targets: a (raftsman.toml:5)
         alarms.routes: unknown target mail; configured targets: a (raftsman.toml:6)
-        alarms.routes: unknown rule "dead"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry (raftsman.toml:6)
+        alarms.routes: unknown rule "dead"; the rules are no_tasktracker, backlog_age, backlog_count, failure_ratio, dead_run, cron_lateness, tasktracker_offline, jobtracker_down, clock_skew, no_leader, disk_low, open_files, memory, feedback_backlog, open_ports, token_expiry, job_failed, run_failures, job_slow, job_stale (raftsman.toml:6)
         alarms.dead_run_window: is 0ms; must be at least 10ms (raftsman.toml:8)
         alarms.failure_percent: is 101; must be 1 to 100 (raftsman.toml:7)
         alarms.tasktracker_missed_for: is 1s; must be more than alarms.tasktracker_offline_after, 30s (raftsman.toml:9)
@@ -163,7 +163,7 @@ fn invalid_alarm_settings_are_rejected() {
         smtp.to: is "ops"; expected an email address such as ops@example.com (raftsman.toml:11)"#]].assert_eq(&errors_of(file));
     let chats = "[alarms]\nwebhooks = [\"a=http://h/\"]\nwebhook_chats = [\"a=icq\", \"b=wecom\"]\n";
     expect_test::expect![[r#"
-        alarms.webhook_chats: unknown chat service "icq"; expected dingtalk, feishu or wecom (raftsman.toml:3)
+        alarms.webhook_chats: unknown chat service "icq"; expected dingtalk, feishu, wecom, slack or pagerduty (raftsman.toml:3)
         alarms.webhook_chats: unknown target b; configured targets: a (raftsman.toml:3)"#]]
     .assert_eq(&errors_of(chats));
     let mail = "[smtp]\nhost = \"mail.example\"\nsecurity = \"ssl\"\n";
@@ -195,6 +195,31 @@ fn alarm_settings_become_node_options() {
         alarms.mail,
         alarms.thresholds.memory_max
     ));
+}
+
+#[test]
+fn console_url_must_be_a_base_for_links() {
+    for url in ["raftsman.example", "ftp://h/", "https://h/#/jobs", "https://ann:secret@h/"] {
+        let errors = errors_of(&format!("[alarms]\nconsole_url = \"{url}\"\n"));
+        assert!(errors.starts_with("alarms.console_url: is invalid"), "{url}: {errors}");
+    }
+    let (_directory, layers) = sources("[alarms]\nconsole_url = \"https://h/console/\"\n", &[], &[]);
+    let alarms = load(&layers).unwrap().config.node_options("n1").alarms;
+    assert_eq!(alarms.console_url.as_deref(), Some("https://h/console/"));
+}
+
+#[test]
+fn failure_rules_follow_the_route_of_dead_run_unless_they_have_their_own() {
+    let file = "[alarms]\nwebhooks = [\"a=http://h/\", \"b=http://h/\"]\n\
+                routes = [\"dead_run=a\", \"run_failures=b\"]\n";
+    let (_directory, layers) = sources(file, &[], &[]);
+    let alarms = load(&layers).unwrap().config.node_options("n1").alarms;
+    let routed = |rule: &str| {
+        ["a", "b"].map(|name| alarms.is_routed_to(&name.parse().unwrap(), rule.parse().unwrap()))
+    };
+    assert_eq!(routed("job_failed"), [true, false]);
+    assert_eq!(routed("run_failures"), [false, true]);
+    assert_eq!(routed("job_slow"), [true, true]);
 }
 
 #[test]

@@ -23,6 +23,8 @@ pub struct AlarmOptions {
     pub severities: BTreeMap<AlarmRule, AlarmSeverity>,
     /// The targets of each rule. A rule without an entry notifies all targets.
     pub routes: BTreeMap<AlarmRule, BTreeSet<AlarmTarget>>,
+    /// The address at which recipients reach the console, for links in notifications.
+    pub console_url: Option<String>,
     pub thresholds: Thresholds,
     pub webhooks: Vec<WebhookOptions>,
     /// How long a webhook may take to respond.
@@ -67,12 +69,14 @@ pub struct WebhookOptions {
     pub bot: Option<ChatBot>,
 }
 
-/// A bot that posts messages to a group chat.
+/// A chat or paging service that expects its own message format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChatBot {
     DingTalk,
     Feishu,
     WeCom,
+    Slack,
+    PagerDuty,
 }
 
 impl FromStr for ChatBot {
@@ -83,7 +87,11 @@ impl FromStr for ChatBot {
             "dingtalk" => Ok(ChatBot::DingTalk),
             "feishu" | "lark" => Ok(ChatBot::Feishu),
             "wecom" => Ok(ChatBot::WeCom),
-            _ => Err(format!("unknown chat service {text:?}; expected dingtalk, feishu or wecom")),
+            "slack" => Ok(ChatBot::Slack),
+            "pagerduty" => Ok(ChatBot::PagerDuty),
+            _ => Err(format!(
+                "unknown chat service {text:?}; expected dingtalk, feishu, wecom, slack or pagerduty"
+            )),
         }
     }
 }
@@ -126,6 +134,7 @@ impl Default for AlarmOptions {
             off: BTreeSet::new(),
             severities: BTreeMap::new(),
             routes: BTreeMap::new(),
+            console_url: None,
             thresholds: Thresholds::default(),
             webhooks: Vec::new(),
             webhook_timeout: Duration::from_secs(10),
@@ -178,7 +187,11 @@ pub const fn default_severity(rule: AlarmRule) -> AlarmSeverity {
         | AlarmRule::Memory
         | AlarmRule::FeedbackBacklog
         | AlarmRule::OpenPorts
-        | AlarmRule::TokenExpiry => AlarmSeverity::Warning,
+        | AlarmRule::TokenExpiry
+        | AlarmRule::JobFailed
+        | AlarmRule::RunFailures
+        | AlarmRule::JobSlow
+        | AlarmRule::JobStale => AlarmSeverity::Warning,
     }
 }
 
@@ -191,9 +204,12 @@ impl AlarmOptions {
         self.severities.get(&rule).copied().unwrap_or(default_severity(rule))
     }
 
-    /// Returns whether `target` receives notifications for `rule`.
+    /// Returns whether `target` receives notifications for `rule`. The rules about failed runs follow the route
+    /// of `dead_run` unless they have their own.
     pub fn is_routed_to(&self, target: &AlarmTarget, rule: AlarmRule) -> bool {
-        self.routes.get(&rule).is_none_or(|targets| targets.contains(target))
+        let follows_dead_run = matches!(rule, AlarmRule::JobFailed | AlarmRule::RunFailures);
+        let inherited = self.routes.get(&AlarmRule::DeadRun).filter(|_| follows_dead_run);
+        self.routes.get(&rule).or(inherited).is_none_or(|targets| targets.contains(target))
     }
 
     /// Returns the names of all configured targets.
@@ -220,7 +236,11 @@ impl AlarmOptions {
             | AlarmRule::Memory
             | AlarmRule::FeedbackBacklog
             | AlarmRule::OpenPorts
-            | AlarmRule::TokenExpiry => Duration::ZERO,
+            | AlarmRule::TokenExpiry
+            | AlarmRule::JobFailed
+            | AlarmRule::RunFailures
+            | AlarmRule::JobSlow
+            | AlarmRule::JobStale => Duration::ZERO,
         }
     }
 
@@ -243,7 +263,11 @@ impl AlarmOptions {
             | AlarmRule::Memory
             | AlarmRule::FeedbackBacklog
             | AlarmRule::OpenPorts
-            | AlarmRule::TokenExpiry => Duration::ZERO,
+            | AlarmRule::TokenExpiry
+            | AlarmRule::JobFailed
+            | AlarmRule::RunFailures
+            | AlarmRule::JobSlow
+            | AlarmRule::JobStale => Duration::ZERO,
         }
     }
 }

@@ -1,0 +1,174 @@
+//! Tests the leader's rules about jobs against a real state machine.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::*;
+use crate::domain::{Action, JobSpec, Millis, Outcome, RepeatSchedule, Schedule, Timestamp};
+use crate::state_machine::schema::command::{
+    Cancel, Complete, Completion, Dispatch, JobRef, PauseQueue, RaiseLevel, RequestKey, Submit, TrackerOnline,
+};
+use crate::state_machine::schema::job_alarm::SetJobAlarms;
+use crate::state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
+
+const NOTHING: [&str; 0] = [];
+
+/// A leader with one TaskTracker, whose alarms recover without delay. Times are in seconds.
+struct Harness {
+    machine: StateMachine,
+    monitor: JobMonitor,
+    options: AlarmOptions,
+    start: Instant,
+}
+
+impl Harness {
+    fn new(level: u32) -> Harness {
+        #[expect(clippy::disallowed_methods, reason = "the test only needs an arbitrary starting point")]
+        let start = Instant::now();
+        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+        let options = AlarmOptions { recover_after: Duration::ZERO, ..AlarmOptions::default() };
+        let mut harness = Harness { machine, monitor: JobMonitor::new(start), options, start };
+        let online = TrackerOnline {
+            node_group: "trade".parse().unwrap(),
+            identity: "w1".parse().unwrap(),
+            incarnation: 1,
+            capacity: 9,
+            kinds: Vec::new(),
+            held_executions: Vec::new(),
+        };
+        harness.apply(0, Command::TrackerOnline(online));
+        harness.apply(0, Command::RaiseLevel(RaiseLevel { to: level }));
+        harness
+    }
+
+    fn apply(&mut self, second: u64, command: Command) {
+        let entry = LogEntry { at: Timestamp::from_millis(second * 1000), commands: vec![command] };
+        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap();
+    }
+
+    fn submit(&mut self, spec: JobSpec) {
+        let jobs = vec![Arc::new(spec)];
+        self.apply(0, Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+    }
+
+    fn start_runs(&mut self, second: u64) {
+        self.apply(second, Command::Tick);
+        self.apply(second, Command::Dispatch(Dispatch { session: "1.0".parse().unwrap(), runs_max: 9 }));
+    }
+
+    fn end_runs(&mut self, second: u64, action: Action) {
+        let outcome =
+            Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after: None };
+        let executing = self.machine.tables().indexes().executing_after(None);
+        let results = executing
+            .map(|(execution, run)| Completion { execution, run, outcome: outcome.clone(), resent: false })
+            .collect();
+        self.apply(second, Command::Complete(Complete { results }));
+    }
+
+    /// Evaluates once, applies the changes and describes them.
+    fn evaluate(&mut self, second: u64) -> Vec<String> {
+        let monotonic = self.start + Duration::from_secs(second);
+        let now = EvaluationTime { monotonic, time: Timestamp::from_millis(second * 1000) };
+        let executing = self.monitor.next_executions(self.machine.tables().indexes());
+        let changes = self.monitor.step(self.machine.tables(), &executing, now, &self.options).unwrap();
+        let describe = |(change, _): &JobChange| match change.to {
+            AlarmState::Raised(_) => format!("raise {} {}", change.rule, change.subject),
+            AlarmState::Recovered => format!("recover {}", change.rule),
+        };
+        let described = changes.iter().map(describe).collect();
+        if !changes.is_empty() {
+            self.apply(second, Command::SetJobAlarms(SetJobAlarms { changes }));
+        }
+        described
+    }
+}
+
+fn one_shot(task: &str) -> JobSpec {
+    JobSpec::new("trade".parse().unwrap(), task.parse().unwrap(), "k".parse().unwrap())
+}
+
+fn repeating(task: &str, seconds: u64, count: Option<u64>) -> JobSpec {
+    let mut spec = one_shot(task);
+    spec.schedule =
+        Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(seconds), count, first: None });
+    spec
+}
+
+fn stale_after_100_seconds(task: &str) -> JobSpec {
+    let mut spec = repeating(task, 3600, None);
+    spec.extension.notify.no_success_for = Some(Millis::from_secs(100));
+    spec
+}
+
+#[test]
+fn hung_run_is_slow_only_if_it_makes_its_job_skip_occurrences() {
+    for (level, expected) in [(7, &NOTHING[..]), (8, &["raise job_slow trade/often"][..])] {
+        let mut harness = Harness::new(level);
+        harness.submit(repeating("often", 10, None));
+        harness.submit(repeating("hourly", 3600, None));
+        harness.submit(one_shot("once"));
+        harness.start_runs(0);
+        harness.apply(10, Command::Tick);
+        assert_eq!(harness.evaluate(60), NOTHING);
+        assert_eq!(harness.evaluate(61), expected);
+    }
+}
+
+#[test]
+fn own_limit_raises_job_slow_until_the_run_ends() {
+    let mut harness = Harness::new(8);
+    let mut spec = one_shot("once");
+    spec.extension.notify.running_longer_than = Some(Millis::from_secs(5));
+    harness.submit(spec);
+    harness.start_runs(0);
+    assert_eq!(harness.evaluate(5), NOTHING);
+    assert_eq!(harness.evaluate(6), ["raise job_slow trade/once"]);
+    assert_eq!(harness.evaluate(7), NOTHING);
+    harness.end_runs(8, Action::ExecuteSuccess);
+    assert_eq!(harness.evaluate(9), ["recover job_slow"]);
+}
+
+#[test]
+fn job_is_stale_counted_from_its_last_success_unless_its_group_is_paused() {
+    let mut harness = Harness::new(8);
+    harness.submit(stale_after_100_seconds("sync"));
+    harness.start_runs(0);
+    assert_eq!(harness.evaluate(100), NOTHING);
+    assert_eq!(harness.evaluate(101), ["raise job_stale trade/sync"]);
+    harness.end_runs(110, Action::ExecuteSuccess);
+    assert_eq!(harness.evaluate(210), ["recover job_stale"]);
+    assert_eq!(harness.evaluate(211), ["raise job_stale trade/sync"]);
+    let pause = PauseQueue { node_group: "trade".parse().unwrap(), by: "ann".into(), reason: String::new() };
+    harness.apply(212, Command::PauseQueue(pause));
+    assert_eq!(harness.evaluate(213), ["recover job_stale"]);
+}
+
+#[test]
+fn sweep_reaches_a_job_beyond_the_first_page() {
+    let mut harness = Harness::new(8);
+    (0..PAGE_ROWS_MAX).for_each(|n| harness.submit(repeating(&format!("t{n}"), 3600, None)));
+    harness.submit(stale_after_100_seconds("last"));
+    assert_eq!(harness.evaluate(101), NOTHING);
+    assert_eq!(harness.evaluate(102), ["raise job_stale trade/last"]);
+}
+
+#[test]
+fn failure_alarms_end_with_a_cancel_or_after_the_quiet_period() {
+    let mut harness = Harness::new(8);
+    harness.submit(repeating("broken", 3600, None));
+    harness.submit(repeating("cancelled", 3600, None));
+    harness.submit(repeating("ended", 3600, Some(1)));
+    harness.submit(one_shot("once"));
+    harness.start_runs(0);
+    harness.end_runs(1, Action::ExecuteFailed);
+    assert_eq!(harness.evaluate(2), NOTHING);
+    let job = JobRef::Key("trade".parse().unwrap(), "cancelled".parse().unwrap());
+    harness.apply(3, Command::Cancel(Cancel { request: RequestKey::None, job, reason: String::new() }));
+    assert_eq!(harness.evaluate(4), ["recover job_failed"]);
+    assert_eq!(harness.evaluate(600), NOTHING);
+    assert_eq!(harness.evaluate(601), ["recover job_failed", "recover run_failures"]);
+    let mut rows = view::job_rows(harness.machine.tables()).unwrap();
+    rows.retain(|_, row| row.is_raised());
+    assert_eq!(rows.keys().map(|key| key.1.as_str()).collect::<Vec<_>>(), ["trade/broken"]);
+}
