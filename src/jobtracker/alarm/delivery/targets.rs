@@ -33,7 +33,7 @@ pub enum TestError {
     Failed(anyhow::Error),
 }
 
-pub(super) fn start(tracker: &JobTracker) {
+pub(in crate::jobtracker::alarm) fn start(tracker: &JobTracker) {
     for target in &tracker.alarms().targets {
         tokio::spawn(run(tracker.clone(), Arc::clone(target)));
     }
@@ -174,7 +174,7 @@ impl Target {
         state.error = Some(error.to_owned());
     }
 
-    pub(super) fn view(&self) -> TargetView {
+    pub(in crate::jobtracker::alarm) fn view(&self) -> TargetView {
         let state = self.state.lock();
         let kind = match self.transport {
             Transport::Webhook(..) => "webhook",
