@@ -98,6 +98,7 @@ const IMPURE_CRATES: &[&str] =
 const RESTRICTED_CRATES: &[(&str, &[&str])] = &[
     ("openraft", &["raft", "storage"]),
     ("rocksdb", &["storage"]),
+    ("saphyr_parser", &["cli"]),
     ("bincode", &["state_machine"]),
     ("cron", &["calendar"]),
     ("croner", &["calendar"]),
@@ -117,7 +118,7 @@ const TOP_LEVEL_FOLDERS_MAX: usize = 19;
 /// The aim is about 20 source files directly in a folder, not counting `mod.rs`.
 const LOOSE_FILES_MAX: usize = 22;
 /// The folders with one file per command, which may exceed [`LOOSE_FILES_MAX`].
-const COMMAND_FOLDERS: &[&str] = &["cli", "state_machine/apply"];
+const COMMAND_FOLDERS: &[&str] = &["cli", "cli/job", "state_machine/apply"];
 
 #[test]
 fn imports_follow_the_layers() {

@@ -6,6 +6,8 @@ mod backups;
 mod bulk;
 mod documented_commands;
 mod imports;
+mod job_files;
+mod alarm_targets;
 mod job_metadata;
 mod secrets;
 

@@ -25,7 +25,7 @@ macro_rules! pages {
 }
 
 const PAGES: &[Page] = pages! {
-    "alarms" "operations/alarms" "alarm rules, how to respond to them, and notifications"
+    "alarms" "operations/alarms" "alarm rules and how to respond to them"
     "backup" "operations/backup" "saving and restoring snapshots; recovering from lost or damaged disks"
     "changing-jobs" "guides/changing-jobs" "updating and replacing active jobs"
     "configuration" "reference/configuration" "JobTracker settings and cluster limits"
@@ -33,6 +33,7 @@ const PAGES: &[Page] = pages! {
     "errors" "reference/errors" "error reasons, their meanings and fixes"
     "feedback" "guides/feedback" "delivering run results to JobClients"
     "guarantees" "reference/guarantees" "delivery and durability guarantees, and their limits"
+    "job-files" "guides/job-files" "schedules in YAML or JSON files: apply, diff and export"
     "jobs" "guides/jobs" "submitting, scheduling and stopping jobs; missed runs; exit codes"
     "limits" "operations/limits" "retention, rate limits and backpressure"
     "log-export" "operations/log-export" "the output format of `raftsman log export`"
@@ -40,6 +41,7 @@ const PAGES: &[Page] = pages! {
     "migrating-from-lts" "guides/migrating-from-lts" "migrating from LTS, with the export queries for `raftsman import lts`"
     "migrating-from-others" "guides/migrating-from-others" "importing jobs from XXL-JOB and Dkron"
     "monitoring" "operations/monitoring" "Prometheus, alert runbooks, Grafana and logs"
+    "notifications" "operations/notifications" "notification targets, routes and message formats"
     "operations" "operations/cluster" "starting a cluster, checking its health and replacing nodes"
     "performance" "reference/performance" "benchmarks and capacity planning"
     "retries" "guides/retries" "retry policies, backoff and dead runs"

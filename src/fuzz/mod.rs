@@ -67,6 +67,7 @@ pub fn targets() -> Vec<Target> {
         add("export", reads!(crate::api::fuzz::export));
         add("page", reads!(crate::api::fuzz::page));
         add("command_line", reads!(crate::cli::fuzz::command_line));
+        add("job_file", reads!(crate::cli::job_files::fuzz::job_file));
     }
     targets
 }

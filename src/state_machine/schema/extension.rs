@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::job_alarm::AlarmJob;
 use crate::domain::extension::extension;
-use crate::domain::{Millis, RunOverrides, Timestamp};
+use crate::domain::{Millis, Position, RunOverrides, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
@@ -57,5 +57,12 @@ extension! {
 extension! {
     /// Further fields of the [`MetaRow`](super::row::MetaRow).
     #[derive(Copy)]
-    pub struct MetaExtension {}
+    pub struct MetaExtension {
+        /// For each alarm rule about jobs, an upper bound of its rows, without its overflow alarm.
+        [tag 1, level 8] job_alarm_rows: [u32; 4] = [0; 4],
+        /// The last id that an alarm about a job got.
+        [tag 2, level 8] last_job_alarm_id: Position = Position::MIN,
+        /// How often an alarm about a job was raised or recovered. A change wakes the notification targets.
+        [tag 3, level 8] job_alarm_transitions: u64 = 0,
+    }
 }

@@ -132,7 +132,7 @@ fn is_metadata(path: &str) -> bool {
     matches!(path.split('.').next(), Some("description" | "owner" | "tags" | "notify"))
 }
 
-fn to_response(
+pub(crate) fn to_response(
     done: &Committed,
     result: &UpdateReply,
     violations: Option<Vec<FieldError>>,

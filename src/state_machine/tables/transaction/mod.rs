@@ -26,6 +26,7 @@ use crate::state_machine::index::retained_runs::RetainedRuns;
 use crate::state_machine::schema::alarm::{AlarmRow, SilenceRow};
 use crate::state_machine::schema::audit::{AuditRange, AuditRow};
 use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::extension::MetaExtension;
 use crate::state_machine::schema::finished_index::FinishedBatch;
 use crate::state_machine::schema::job_set::SetMemberRow;
 use crate::state_machine::schema::key::Key;
@@ -161,6 +162,11 @@ impl<'a> Change<'a> {
     /// The total size of the stored job log lines.
     pub(crate) fn job_log_bytes(&mut self) -> &mut u64 {
         &mut self.meta.job_log_bytes
+    }
+
+    /// The counters of the alarms about jobs.
+    pub(crate) fn meta_extension(&mut self) -> &mut MetaExtension {
+        &mut self.meta.extension
     }
 
     /// The number of statistics rows.
