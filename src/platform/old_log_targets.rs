@@ -6,6 +6,7 @@ const MOVED: &[(&str, &str)] = &[
     ("raftsman::dispatch::planner", "raftsman::jobtracker::dispatch::planner"),
     ("raftsman::front", "raftsman::net::http_guard"),
     ("raftsman::jobtracker::access", "raftsman::jobtracker::auth::authenticate"),
+    ("raftsman::jobtracker::alarm::targets", "raftsman::jobtracker::alarm::delivery"),
     ("raftsman::jobtracker::asking", "raftsman::jobtracker::node::audit_events"),
     ("raftsman::jobtracker::disk_guard", "raftsman::jobtracker::background::disk_guard"),
     ("raftsman::jobtracker::leader::leading", "raftsman::jobtracker::leader::term"),
@@ -92,6 +93,10 @@ mod tests {
         assert!(logs_debug("raftsman::store::log=trace", "storage::log::sync_record"));
         assert!(!logs_debug("raftsman::store::log=trace", "storage::rocks::log"));
         assert!(logs_debug("raftsman::raft::network=debug", "raft::transport::network"));
+        assert!(logs_debug(
+            "raftsman::jobtracker::alarm::targets=debug",
+            "jobtracker::alarm::delivery::round"
+        ));
         assert!(logs_debug("raftsman::machine", "state_machine::apply"));
     }
 

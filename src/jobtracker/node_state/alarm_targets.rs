@@ -1,39 +1,71 @@
-//! The configured targets of alarm notifications and their delivery statistics. `alarm::targets` sends to them.
+//! The targets of alarm notifications and their delivery statistics. `alarm::delivery` sends to them.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::path::PathBuf;
 
-use parking_lot::Mutex;
-
-use super::alarm_options::{AlarmOptions, MailOptions, WebhookOptions, mail_target};
+use super::alarm_options::{AlarmOptions, ChatBot, MailOptions, WebhookOptions, mail_target};
 use crate::domain::AlarmTarget;
+use crate::state_machine::schema::target::{TargetFormat, TargetRoute, TargetRow, WriteOnly};
 
-/// A destination for notifications: a webhook or the email recipients.
-#[derive(Debug)]
+/// A destination for notifications.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     pub(crate) name: AlarmTarget,
-    pub(crate) transport: Transport,
-    pub(crate) state: Mutex<DeliveryStats>,
+    pub(crate) settings: TargetRow,
+    pub(crate) origin: Origin,
 }
 
-#[derive(Debug)]
-pub(crate) enum Transport {
-    Webhook(WebhookOptions, Duration),
-    Mail(MailOptions),
+/// Where a target is defined.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// In this node's configuration, which also has its routes and names the file with its secret.
+    Configured { secret_file: Option<PathBuf> },
+    /// In the replicated state.
+    Stored,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct DeliveryStats {
     pub(crate) sent: u64,
     pub(crate) failed: u64,
     pub(crate) error: Option<String>,
 }
 
-pub(crate) fn from_options(options: &AlarmOptions) -> Vec<Arc<Target>> {
-    let target = |name, transport| Arc::new(Target { name, transport, state: Mutex::default() });
-    let webhooks = options.webhooks.iter().map(|webhook| {
-        target(webhook.name.clone(), Transport::Webhook(webhook.clone(), options.webhook_timeout))
-    });
-    let mail = options.mail.iter().map(|mail| target(mail_target(), Transport::Mail(mail.clone())));
-    webhooks.chain(mail).collect()
+/// Returns the configured targets, followed by the stored ones. A configured target hides a stored one with the
+/// same name.
+pub(crate) fn all(options: &AlarmOptions, stored: Vec<(AlarmTarget, TargetRow)>) -> Vec<Target> {
+    let taken = options.targets();
+    let stored = stored.into_iter().filter(|(name, _)| !taken.contains(name));
+    let stored = stored.map(|(name, settings)| Target { name, settings, origin: Origin::Stored });
+    options.webhooks.iter().map(webhook).chain(options.mail.iter().map(mail)).chain(stored).collect()
+}
+
+fn webhook(options: &WebhookOptions) -> Target {
+    let format = match options.bot {
+        None => TargetFormat::Webhook,
+        Some(ChatBot::DingTalk) => TargetFormat::DingTalk,
+        Some(ChatBot::Feishu) => TargetFormat::Feishu,
+        Some(ChatBot::WeCom) => TargetFormat::WeCom,
+        Some(ChatBot::Slack) => TargetFormat::Slack,
+        Some(ChatBot::PagerDuty) => TargetFormat::PagerDuty,
+    };
+    let settings = TargetRow {
+        format,
+        url: WriteOnly::new(options.url.clone()),
+        secret: WriteOnly::default(),
+        recipients: Vec::new(),
+        route: TargetRoute::default(),
+    };
+    let origin = Origin::Configured { secret_file: options.secret_file.clone() };
+    Target { name: options.name.clone(), settings, origin }
+}
+
+fn mail(options: &MailOptions) -> Target {
+    let settings = TargetRow {
+        format: TargetFormat::Mail,
+        url: WriteOnly::default(),
+        secret: WriteOnly::default(),
+        recipients: options.to.clone(),
+        route: TargetRoute::default(),
+    };
+    Target { name: mail_target(), settings, origin: Origin::Configured { secret_file: None } }
 }

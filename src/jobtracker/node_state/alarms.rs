@@ -7,7 +7,9 @@ use tokio::sync::watch;
 
 use super::alarm_options::AlarmOptions;
 #[cfg(feature = "server")]
-use super::alarm_targets;
+use super::alarm_targets::DeliveryStats;
+#[cfg(feature = "server")]
+use crate::domain::AlarmTarget;
 use crate::domain::{AlarmRule, AlarmSubject};
 use crate::state_machine::schema::alarm::AlarmRow;
 
@@ -22,7 +24,7 @@ pub(crate) struct Alarms {
     /// Changes whenever a target may have a notification to send.
     pub(crate) changed: watch::Sender<u64>,
     #[cfg(feature = "server")]
-    pub(crate) targets: Vec<std::sync::Arc<alarm_targets::Target>>,
+    pub(crate) statistics: Mutex<BTreeMap<AlarmTarget, DeliveryStats>>,
 }
 
 impl Alarms {
@@ -33,7 +35,9 @@ impl Alarms {
             local: Mutex::default(),
             changed: watch::Sender::new(0),
             #[cfg(feature = "server")]
-            targets: alarm_targets::from_options(options),
+            statistics: Mutex::new(
+                options.targets().into_iter().map(|name| (name, DeliveryStats::default())).collect(),
+            ),
         }
     }
 

@@ -1,32 +1,102 @@
-//! Formats and signs messages for the group chat bots of DingTalk, Feishu and WeCom. Only the first two
-//! support signatures. All three report a rejection with HTTP status 200 and an error code in the response
+//! Formats messages for Slack and for the group chat bots of DingTalk, Feishu and WeCom. DingTalk and Feishu
+//! support signatures. The three bots report a rejection with HTTP status 200 and an error code in the response
 //! body.
 
+use std::time::Duration;
+
+use anyhow::anyhow;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use serde_json::{Value, json};
 
-use super::ChatBot;
+use super::SendError;
+use super::notification::{Notification, NotificationSource};
+use super::run_log::LOG_LINES_MAX;
 use super::webhook::hmac;
 use crate::domain::Timestamp;
 use crate::protocol::truncate_utf8;
 
-/// WeCom's limit, which is the lowest of the three.
-const TEXT_BYTES_MAX: usize = 2048;
+/// The maximum number of alarms in one message. Few services fit more.
+pub(super) const ALARMS_MAX: usize = 50;
 
-/// Returns the URL and the JSON body that post `text` to the bot.
+/// A service that shows messages in a group chat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Chat {
+    Slack,
+    DingTalk,
+    Feishu,
+    WeCom,
+}
+
+impl Chat {
+    const fn text_bytes_max(self) -> usize {
+        match self {
+            // Slack recommends at most 4,000 characters.
+            Chat::Slack => 4000,
+            // Both accept a request body of 20,000 bytes, and JSON escapes can double the text.
+            Chat::DingTalk | Chat::Feishu => 8000,
+            Chat::WeCom => 2048,
+        }
+    }
+
+    /// Returns the minimum time between two messages.
+    pub(super) const fn interval(self) -> Duration {
+        match self {
+            // Slack allows one message per second, and Feishu 100 per minute.
+            Chat::Slack | Chat::Feishu => Duration::from_secs(1),
+            // Both allow 20 per minute. The other five are left for tests and for other nodes' local alarms.
+            Chat::DingTalk | Chat::WeCom => Duration::from_secs(4),
+        }
+    }
+
+    /// Disables the markup for mentions and for links with a hidden destination.
+    fn escape(self, text: &str) -> String {
+        match self {
+            Chat::Slack => text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;"),
+            // The bots have no escapes, so similar characters take the place of the markup.
+            Chat::DingTalk | Chat::Feishu | Chat::WeCom => {
+                text.replace('<', "‹").replace("](", "] (").replace("@all", "＠all")
+            }
+        }
+    }
+
+    /// Returns the escaped text of a message, which may exceed the size limit.
+    pub(super) fn text(self, (title, text): (String, String)) -> String {
+        self.escape(&format!("{title}\n{text}"))
+    }
+
+    /// Returns how many of the first notifications fit in one message, and its text. Log lines fill the remaining
+    /// room. The first notification is always included.
+    pub(super) fn batch(
+        self,
+        source: &NotificationSource,
+        notifications: &[Notification],
+    ) -> (usize, String) {
+        let text =
+            |count: usize, log_lines: usize| self.text(source.text(&notifications[..count], log_lines));
+        let fits = |count: usize, log_lines: usize| text(count, log_lines).len() <= self.text_bytes_max();
+        let count = (2..=notifications.len()).take_while(|count| fits(*count, 0)).last().unwrap_or(1);
+        let log_lines = (1..=LOG_LINES_MAX).rev().find(|lines| fits(count, *lines)).unwrap_or(0);
+        (count, text(count, log_lines))
+    }
+}
+
+/// Returns the URL and the JSON body that post the escaped `text` to the chat.
 pub(super) fn message(
-    bot: ChatBot,
+    chat: Chat,
     mut url: Url,
     secret: Option<&[u8]>,
     now: Timestamp,
     text: String,
 ) -> (Url, Value) {
-    let text = truncate_utf8(text, TEXT_BYTES_MAX);
+    let text = truncate_utf8(text, chat.text_bytes_max());
     let signed_at = |time: u64, secret: &[u8]| [format!("{time}\n").as_bytes(), secret].concat();
-    match bot {
-        ChatBot::DingTalk => {
+    match chat {
+        Chat::Slack => {
+            (url, json!({ "text": text, "mrkdwn": false, "unfurl_links": false, "unfurl_media": false }))
+        }
+        Chat::DingTalk => {
             if let Some(secret) = secret {
                 let sign = STANDARD.encode(hmac(secret, &signed_at(now.as_millis(), secret)));
                 let time = now.as_millis().to_string();
@@ -34,8 +104,8 @@ pub(super) fn message(
             }
             (url, json!({ "msgtype": "text", "text": { "content": text } }))
         }
-        ChatBot::WeCom => (url, json!({ "msgtype": "text", "text": { "content": text } })),
-        ChatBot::Feishu => {
+        Chat::WeCom => (url, json!({ "msgtype": "text", "text": { "content": text } })),
+        Chat::Feishu => {
             let mut body = json!({ "msg_type": "text", "content": { "text": text } });
             if let Some(secret) = secret {
                 let seconds = now.as_millis() / 1000;
@@ -47,26 +117,37 @@ pub(super) fn message(
     }
 }
 
-/// Returns the error that the bot's response body reports, if any.
-pub(super) fn rejection(response: &[u8]) -> Option<String> {
+/// Returns the error that the bot's response body reports, if any. `redact` removes credentials from the bot's
+/// explanation.
+pub(super) fn rejection(response: &[u8], redact: impl Fn(&str) -> String) -> Option<SendError> {
     let response: Value = serde_json::from_slice(response).ok()?;
     let code = ["errcode", "code", "StatusCode"].iter().find_map(|name| response[name].as_i64());
     let code = code.filter(|code| *code != 0)?;
     let reason = ["errmsg", "msg", "StatusMessage"].iter().find_map(|name| response[name].as_str());
-    Some(format!(
-        "the chat bot rejected the message with code {code}: {}",
-        reason.unwrap_or("no reason given")
-    ))
+    let reason = redact(reason.unwrap_or("no reason given"));
+    let error = anyhow!("the chat bot rejected the message with code {code}: {reason}");
+    Some(match code {
+        // DingTalk blocks a sender that was too fast for ten minutes.
+        130_101 => SendError::Unavailable { error, retry_after: Duration::from_secs(600) },
+        // The other rate limits of DingTalk, WeCom and Feishu count messages per minute.
+        410_100 | 45_009 | 11_232 => SendError::Unavailable { error, retry_after: Duration::from_secs(60) },
+        // The message is too long, has forbidden content or lacks the bot's keyword.
+        460_101 | 430_101..=430_104 | 40_058 | 19_024 => SendError::Rejected(error),
+        _ => error.into(),
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::notification::tests::{job_failure, source};
     use super::*;
+
+    const CHATS: [Chat; 4] = [Chat::Slack, Chat::DingTalk, Chat::Feishu, Chat::WeCom];
 
     #[test]
     fn each_bot_gets_its_own_shape_and_signature() {
         let now = Timestamp::from_millis(1_700_000_000_123);
-        let bots = [ChatBot::DingTalk, ChatBot::Feishu, ChatBot::WeCom];
+        let bots = [Chat::DingTalk, Chat::Feishu, Chat::WeCom];
         let messages = bots.map(|bot| {
             let url = Url::parse("https://chat.example/send?key=k").expect("the URL is valid");
             let (url, body) = message(bot, url, Some(b"SECs3cret"), now, "ops: 坏了".into());
@@ -85,8 +166,67 @@ mod tests {
     }
 
     #[test]
+    fn text_of_a_job_cannot_mention_or_link() {
+        let failure =
+            [job_failure("<!channel>", "<https://a.example|a> & [b](c)", &["<at user_id=\"all\"> @all"])];
+        let (_, slack) = Chat::Slack.batch(&source(), &failure);
+        assert!(slack.contains("&lt;!channel&gt;") && slack.contains("|a&gt; &amp; [b]"), "{slack}");
+        assert!(!slack.contains(['<', '>']), "{slack}");
+        for chat in [Chat::DingTalk, Chat::Feishu, Chat::WeCom] {
+            let (_, text) = chat.batch(&source(), &failure);
+            assert!(
+                text.contains("user_id") && ["<", "](", "@all"].iter().all(|markup| !text.contains(markup)),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn batch_names_every_alarm_that_it_counts() {
+        let failures: Vec<_> =
+            (0..ALARMS_MAX).map(|n| job_failure(&format!("t{n}"), "exit status 1", &[])).collect();
+        for chat in CHATS {
+            let (count, text) = chat.batch(&source(), &failures);
+            assert!(count > 1 && text.len() <= chat.text_bytes_max(), "{chat:?}: {count}");
+            assert_eq!(text.matches("    task t").count(), count, "{chat:?}");
+        }
+    }
+
+    #[test]
+    fn oldest_log_lines_are_dropped_to_fit() {
+        let lines: Vec<String> = (0..LOG_LINES_MAX).map(|n| format!("line{n} {}", "坏".repeat(80))).collect();
+        let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+        let (_, text) = Chat::WeCom.batch(&source(), &[job_failure("t", "failed", &lines)]);
+        assert!(text.len() <= 2048 && text.contains("line9") && !text.contains("line0"), "{text}");
+    }
+
+    #[test]
+    fn oversized_text_is_cut_to_each_limit() {
+        let body = |chat, text: &str| {
+            let url = Url::parse("https://chat.example/send").unwrap();
+            message(chat, url, Some(b"secret"), Timestamp::ZERO, text.repeat(30_000)).1
+        };
+        assert_eq!(body(Chat::Slack, "a")["text"].as_str().unwrap().len(), 4000);
+        assert_eq!(body(Chat::WeCom, "坏")["text"]["content"].as_str().unwrap().len(), 2046);
+        for chat in [Chat::DingTalk, Chat::Feishu] {
+            assert!(body(chat, "\"").to_string().len() <= 20_000);
+        }
+    }
+
+    #[test]
+    fn rate_limit_pauses_the_target_and_size_limit_rejects_the_message() {
+        let error =
+            |code: u32| rejection(json!({ "errcode": code }).to_string().as_bytes(), str::to_owned).unwrap();
+        assert!(
+            matches!(error(130_101), SendError::Unavailable { retry_after, .. } if retry_after.as_secs() == 600)
+        );
+        assert!(matches!(error(460_101), SendError::Rejected(_)));
+    }
+
+    #[test]
     fn error_code_with_status_200_is_a_rejection() {
-        let refusal = |response: &str| rejection(response.as_bytes());
+        let refusal =
+            |response: &str| rejection(response.as_bytes(), str::to_owned).map(|error| error.to_string());
         assert_eq!(refusal(r#"{"errcode":0,"errmsg":"ok"}"#), None);
         assert_eq!(refusal(r#"{"code":0,"msg":"success","data":{}}"#), None);
         assert_eq!(refusal("ok"), None);

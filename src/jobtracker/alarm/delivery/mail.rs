@@ -1,40 +1,124 @@
 //! Sends alarm notifications by email over SMTP.
 
-use anyhow::Context as _;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+use lettre::Address;
 use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message, SinglePart};
-use lettre::transport::smtp::authentication::Credentials;
-use lettre::transport::smtp::client::{Tls, TlsParameters};
-use lettre::transport::smtp::extension::ClientId;
-use lettre::{Address, AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, TlsParameters};
+use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
+use lettre::transport::smtp::extension::{ClientId, Extension, MailBodyParameter, MailParameter};
 
-use super::{MailOptions, MailSecurity};
+use super::run_log::one_line;
+use super::{MailOptions, MailSecurity, SendError};
 use crate::platform::host;
 
-/// Sends one email to all recipients.
+/// How long the server may take to answer `QUIT`. The email is already accepted by then.
+const QUIT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// An email to send.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Email {
+    pub(super) subject: String,
+    pub(super) text: String,
+    pub(super) recipients: Vec<String>,
+}
+
+/// The recipients that the server rejected, although it accepted the email for others.
+#[derive(Debug, Default)]
+pub(super) struct RejectedRecipients {
+    /// One description per recipient.
+    problems: Vec<String>,
+    /// The recipients whose rejection is temporary, as with greylisting.
+    pub(super) deferred: Vec<String>,
+}
+
+impl RejectedRecipients {
+    /// Describes the rejections, if there are any.
+    pub(super) fn error(&self) -> Option<String> {
+        (!self.problems.is_empty()).then(|| format!("the SMTP server rejected {}", self.problems.join("; ")))
+    }
+}
+
+/// Sends one email to the recipients that the server accepts. The timeout covers the whole conversation.
 ///
 /// # Errors
-/// Fails unless the server confirms that it accepted the email.
-pub(super) async fn send(options: &MailOptions, subject: String, text: String) -> anyhow::Result<()> {
-    let message = build_message(options, subject, text)?;
-    transport(options)?.send(message).await?;
-    Ok(())
+/// Fails unless the server confirms that it accepted the email for at least one recipient.
+pub(super) async fn send(options: &MailOptions, email: &Email) -> Result<RejectedRecipients, SendError> {
+    let message = build_message(&options.from, email)?.formatted();
+    let conversation = async {
+        let mut connection = connect(options).await?;
+        let rejected = transfer(&mut connection, &options.from, &email.recipients, &message).await;
+        Ok::<_, SendError>((connection, rejected))
+    };
+    let timeout = options.timeout;
+    let (mut connection, rejected) = tokio::time::timeout(timeout, conversation).await.map_err(|_| {
+        anyhow!("the SMTP server did not accept the email within {timeout:?} (smtp.timeout)")
+    })??;
+    let _ = tokio::time::timeout(QUIT_TIMEOUT, connection.abort()).await;
+    rejected
+}
+
+/// Runs the mail transaction. lettre's own gives up at the first rejected recipient.
+async fn transfer(
+    connection: &mut AsyncSmtpConnection,
+    from: &str,
+    recipients: &[String],
+    message: &[u8],
+) -> Result<RejectedRecipients, SendError> {
+    let mut parameters = Vec::new();
+    let is_ascii = from.is_ascii() && recipients.iter().all(|recipient| recipient.is_ascii());
+    if !is_ascii && connection.server_info().supports_feature(Extension::SmtpUtfEight) {
+        parameters.push(MailParameter::SmtpUtfEight);
+    }
+    if !message.is_ascii() && connection.server_info().supports_feature(Extension::EightBitMime) {
+        parameters.push(MailParameter::Body(MailBodyParameter::EightBitMime));
+    }
+    let sender = Mail::new(Some(mailbox(from)?.email), parameters);
+    connection.command(sender).await.context("the SMTP server did not accept the sender")?;
+    let mut rejected = RejectedRecipients::default();
+    for recipient in recipients {
+        let command = Rcpt::new(mailbox(recipient)?.email, Vec::new());
+        let Err(error) = connection.command(command).await else { continue };
+        if error.is_transient() {
+            rejected.deferred.push(recipient.clone());
+        } else if !error.is_permanent() {
+            return Err(anyhow!(error).into());
+        }
+        rejected.problems.push(format!("{recipient}: {error}"));
+    }
+    if rejected.problems.len() == recipients.len() {
+        return Err(anyhow!(rejected.error().unwrap_or_else(|| "the email has no recipients".into())).into());
+    }
+    connection.command(Data).await.context("the SMTP server did not accept the email")?;
+    match connection.message(message).await {
+        Ok(_) => Ok(rejected),
+        Err(error) if error.is_permanent() => {
+            Err(SendError::Rejected(anyhow!(error).context("the SMTP server rejected the email")))
+        }
+        Err(error) => Err(anyhow!(error).into()),
+    }
 }
 
 /// Builds the email with the headers that large providers expect. They reject an email without a message id,
 /// and guess the encoding of one without a charset.
-fn build_message(options: &MailOptions, subject: String, text: String) -> anyhow::Result<Message> {
-    let from = mailbox(&options.from)?;
+fn build_message(from: &str, email: &Email) -> anyhow::Result<Message> {
+    let from = mailbox(from)?;
     let id = format!("<{:016x}{:016x}@{}>", fastrand::u64(..), fastrand::u64(..), domain(&from.email));
     // This header suppresses out-of-office replies (RFC 3834).
     let automatic = HeaderName::new_from_ascii_str("Auto-Submitted");
     let automatic = HeaderValue::new(automatic, "auto-generated".into());
-    let mut message =
-        Message::builder().message_id(Some(id)).raw_header(automatic).from(from).subject(subject);
-    for to in &options.to {
+    let mut message = Message::builder()
+        .message_id(Some(id))
+        .raw_header(automatic)
+        .from(from)
+        .subject(one_line(&email.subject));
+    for to in &email.recipients {
         message = message.to(mailbox(to)?);
     }
-    message.singlepart(SinglePart::plain(text)).context("cannot build the email")
+    message.singlepart(SinglePart::plain(email.text.clone())).context("cannot build the email")
 }
 
 /// Returns the address's domain, or `localhost` if it is not ASCII, which message ids and the SMTP greeting
@@ -52,26 +136,26 @@ pub(in crate::jobtracker) fn is_address(text: &str) -> bool {
     text.parse::<Mailbox>().is_ok()
 }
 
-fn transport(options: &MailOptions) -> anyhow::Result<AsyncSmtpTransport<Tokio1Executor>> {
+async fn connect(options: &MailOptions) -> anyhow::Result<AsyncSmtpConnection> {
     let tls = || TlsParameters::new(options.host.clone()).context("cannot set up TLS for the SMTP server");
-    let security = match options.security {
-        MailSecurity::StartTls => Tls::Required(tls()?),
-        MailSecurity::Tls => Tls::Wrapper(tls()?),
-        MailSecurity::Plain => Tls::None,
-    };
-    let transport = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(&options.host)
-        .port(options.port)
-        .tls(security)
-        .hello_name(ClientId::Domain(greeting(&mailbox(&options.from)?.email, host())))
-        .timeout(Some(options.timeout));
+    let hello = ClientId::Domain(greeting(&mailbox(&options.from)?.email, host()));
+    let wrapper = (options.security == MailSecurity::Tls).then(tls).transpose()?;
+    let server = (options.host.as_str(), options.port);
+    let mut connection =
+        AsyncSmtpConnection::connect_tokio1(server, Some(options.timeout), &hello, wrapper, None).await?;
+    if options.security == MailSecurity::StartTls {
+        let parameters = tls()?;
+        connection.starttls(parameters, &hello).await?;
+    }
     if options.user.is_empty() {
-        return Ok(transport.build());
+        return Ok(connection);
     }
     let file = &options.password_file;
     let password = std::fs::read_to_string(file)
         .with_context(|| format!("cannot read the SMTP password file {}", file.display()))?;
     let password = password.trim_end_matches(['\r', '\n']).to_owned();
-    Ok(transport.credentials(Credentials::new(options.user.clone(), password)).build())
+    connection.auth(DEFAULT_MECHANISMS, &Credentials::new(options.user.clone(), password)).await?;
+    Ok(connection)
 }
 
 /// Returns the host name for the SMTP greeting. A server may reject a name without a domain, so the sender's
@@ -82,24 +166,13 @@ fn greeting(from: &Address, host: String) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     fn formatted_mail(subject: &str, text: &str) -> String {
-        let options = MailOptions {
-            host: "127.0.0.1".into(),
-            port: 25,
-            security: MailSecurity::Plain,
-            user: String::new(),
-            password_file: "".into(),
-            from: "Raftsman <raftsman@example.com>".into(),
-            to: vec!["ops@example.com".into()],
-            batch: Duration::ZERO,
-            timeout: Duration::ZERO,
-        };
+        let email =
+            Email { subject: subject.into(), text: text.into(), recipients: vec!["ops@example.com".into()] };
         let mail =
-            build_message(&options, subject.into(), text.into()).expect("the email is valid").formatted();
+            build_message("Raftsman <raftsman@example.com>", &email).expect("the email is valid").formatted();
         String::from_utf8(mail).expect("the email is ASCII")
     }
 
@@ -124,6 +197,12 @@ mod tests {
         assert!(mail.is_ascii(), "{mail}");
         assert!(mail.contains("Subject: [raftsman] WARNING backlog_age =?utf-8?b?6K6i5Y2V?="), "{mail}");
         assert!(mail.contains("=E8=AE=A2=E5=8D=95: 3 runs are ready"), "{mail}");
+    }
+
+    #[test]
+    fn subject_cannot_add_a_header() {
+        let mail = formatted_mail("failed\r\nBcc: other@example.com", "text");
+        assert!(mail.contains("Subject: failed") && !mail.contains("\nBcc:"), "{mail}");
     }
 
     #[test]

@@ -1,13 +1,44 @@
-//! Delivers alarm notifications to their targets.
+//! Delivers alarm notifications. `docs/operations/notifications.md` is the guide for operators.
+//!
+//! The alarm rows serve as the queue, so no notification is lost in memory. One loop (`targets`) reads the targets
+//! and the alarms, matches them (`route`), and asks each target's `schedule` what is due. It then starts one task
+//! per target (`round`), which sends the messages and records their delivery. A slow or failing target therefore
+//! does not delay the others.
 
 mod chat;
 mod mail;
 mod notification;
+mod pagerduty;
+mod round;
+mod route;
+mod run_log;
+mod schedule;
+mod send;
+mod settings;
 mod targets;
 mod webhook;
 
+use std::time::Duration;
+
 pub(in crate::jobtracker) use mail::is_address;
-pub use targets::TestError;
+pub use send::TestError;
 pub(super) use targets::start;
 
-use super::{AlarmView, ChatBot, MailOptions, MailSecurity, TargetView, WebhookOptions};
+use super::{AlarmOptions, AlarmView, MailOptions, MailSecurity, TargetView};
+
+/// The reason why a message was not delivered.
+#[derive(Debug, thiserror::Error)]
+enum SendError {
+    /// The receiver objects to this message, and may accept others.
+    #[error("{0:#}")]
+    Rejected(anyhow::Error),
+    /// The receiver is unlikely to accept any message now. `retry_after` is zero unless it asked for a pause.
+    #[error("{error:#}")]
+    Unavailable { error: anyhow::Error, retry_after: Duration },
+}
+
+impl From<anyhow::Error> for SendError {
+    fn from(error: anyhow::Error) -> SendError {
+        SendError::Unavailable { error, retry_after: Duration::ZERO }
+    }
+}

@@ -1,22 +1,27 @@
 //! Builds alarm notifications: the stable JSON body of a webhook and the text of an email.
-//! `docs/operations/alarms.md` documents both.
+//! `docs/operations/notifications.md` documents both.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 use serde::Serialize;
 
 use super::AlarmView;
+use super::run_log::one_line;
 use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject};
 use crate::state_machine::schema::alarm::{AlarmTransition, PendingNotification};
+use crate::state_machine::schema::job_alarm::AlarmJob;
 
 /// The maximum number of alarms that an email lists individually.
-const MAIL_LINES_MAX: usize = 100;
+pub(super) const MAIL_LINES_MAX: usize = 100;
 
 /// A pending notification about one alarm.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Notification {
-    pub(super) alarm: AlarmView,
+    pub(super) alarm: Arc<AlarmView>,
     pub(super) pending: PendingNotification,
+    /// The last log lines of the alarm's run, oldest first. They are read just before sending.
+    pub(super) log: Vec<String>,
 }
 
 /// The node that sends a notification.
@@ -25,6 +30,8 @@ pub(super) struct NotificationSource {
     /// The cluster's id; empty if the node belongs to none yet.
     pub(super) cluster: String,
     pub(super) node: String,
+    /// The base of links to runs.
+    pub(super) console_url: String,
 }
 
 /// The JSON body of a webhook. Fields may be added but never changed.
@@ -34,14 +41,14 @@ pub(super) struct WebhookBody {
     /// Stays the same when a notification is retried.
     event_id: String,
     /// The same for all notifications about one rule and subject.
-    dedup_key: String,
-    state: &'static str,
+    pub(super) dedup_key: String,
+    pub(super) state: &'static str,
     /// How many times the target has already been notified that the alarm is raised.
     repeated: u32,
-    rule: &'static str,
-    subject: String,
-    severity: &'static str,
-    text: String,
+    pub(super) rule: &'static str,
+    pub(super) subject: String,
+    pub(super) severity: &'static str,
+    pub(super) text: String,
     value: i64,
     threshold: i64,
     unit: &'static str,
@@ -50,29 +57,30 @@ pub(super) struct WebhookBody {
     /// `cluster`, or `node` for an alarm that is local to the sending node.
     scope: &'static str,
     cluster: String,
-    node: String,
+    pub(super) node: String,
+    /// Absent unless the alarm is about a job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) job: Option<JobBody>,
 }
 
-/// A notification as a webhook body and as plain text for a chat bot.
-#[derive(Debug)]
-pub(super) struct WebhookMessage {
-    pub(super) body: WebhookBody,
-    pub(super) text: String,
+/// The job and run that an alarm is about.
+#[derive(Debug, Serialize)]
+pub(super) struct JobBody {
+    pub(super) node_group: String,
+    pub(super) task_id: String,
+    kind: String,
+    owner: Option<String>,
+    tags: Vec<String>,
+    job_id: String,
+    run_id: Option<String>,
+    error: String,
+    log: Vec<String>,
+    pub(super) url: String,
 }
 
 impl NotificationSource {
-    pub(super) fn webhook_message(&self, notification: &Notification) -> WebhookMessage {
-        let (title, text) = self.mail(std::slice::from_ref(notification));
-        WebhookMessage { body: self.body(notification), text: format!("{title}\n{text}") }
-    }
-
-    pub(super) fn test_webhook_message(&self) -> WebhookMessage {
-        let (title, text) = self.test_mail();
-        WebhookMessage { body: self.test_body(), text: format!("{title}\n{text}") }
-    }
-
     pub(super) fn body(&self, notification: &Notification) -> WebhookBody {
-        let AlarmView { rule, subject, local, row, .. } = &notification.alarm;
+        let AlarmView { rule, subject, local, row, .. } = &*notification.alarm;
         let state = state(notification.pending.transition);
         let dedup_key = self.dedup_key(*rule, subject, *local);
         WebhookBody {
@@ -93,7 +101,29 @@ impl NotificationSource {
             scope: if *local { "node" } else { "cluster" },
             cluster: self.cluster.clone(),
             node: self.node.clone(),
+            job: row.extension.job.as_deref().map(|job| self.job_body(job, &notification.log)),
         }
+    }
+
+    fn job_body(&self, job: &AlarmJob, log: &[String]) -> JobBody {
+        JobBody {
+            node_group: job.node_group.to_string(),
+            task_id: job.task_id.to_string(),
+            kind: job.kind.to_string(),
+            owner: job.owner.as_ref().map(ToString::to_string),
+            tags: job.tags.iter().map(ToString::to_string).collect(),
+            job_id: job.job.to_string(),
+            run_id: job.run.map(|run| run.to_string()),
+            error: job.error.clone(),
+            log: log.to_vec(),
+            url: self.link(job),
+        }
+    }
+
+    /// Returns the URL of the job's page in the console, with the run opened.
+    fn link(&self, job: &AlarmJob) -> String {
+        let run = job.run.map(|run| format!("?open={}%2F{}", run.job, run.number)).unwrap_or_default();
+        format!("{}/jobs/{}{run}", self.console_url.trim_end_matches('/'), job.job)
     }
 
     /// Returns the body that `raftsman alarm test` sends.
@@ -117,6 +147,7 @@ impl NotificationSource {
             scope: "cluster",
             cluster: self.cluster.clone(),
             node: self.node.clone(),
+            job: None,
         }
     }
 
@@ -127,11 +158,20 @@ impl NotificationSource {
         format!("{cluster}/{rule}/{subject}{node_suffix}")
     }
 
-    /// Returns the subject and the text of one email that covers all `notices`.
+    /// Returns the subject and the text of one email that covers all `notifications`.
     pub(super) fn mail(&self, notifications: &[Notification]) -> (String, String) {
+        self.text(notifications, usize::MAX)
+    }
+
+    /// Returns a title and a text with at most `log_lines_max` log lines per alarm.
+    pub(super) fn text(&self, notifications: &[Notification], log_lines_max: usize) -> (String, String) {
         let mut text = String::new();
         for notification in notifications.iter().take(MAIL_LINES_MAX) {
             write_alarm(&mut text, notification);
+            if let Some(job) = &notification.alarm.row.extension.job {
+                let skipped = notification.log.len().saturating_sub(log_lines_max);
+                self.write_job(&mut text, job, &notification.log[skipped..]);
+            }
         }
         if notifications.len() > MAIL_LINES_MAX {
             let more = notifications.len() - MAIL_LINES_MAX;
@@ -140,6 +180,20 @@ impl NotificationSource {
         write!(text, "\nSent by JobTracker {} of cluster {}.\n", self.node, self.cluster)
             .expect("writing to a String cannot fail");
         (title(notifications), text)
+    }
+
+    /// Indents every line, so that a job's output cannot pass for another alarm.
+    fn write_job(&self, text: &mut String, job: &AlarmJob, log: &[String]) {
+        let owner = job.owner.as_ref().map(|owner| format!(", owner {owner}")).unwrap_or_default();
+        let mut lines =
+            vec![format!("task {}, node group {}{owner}", job.task_id, job.node_group), self.link(job)];
+        if !job.error.is_empty() {
+            lines.push(format!("error: {}", one_line(&job.error)));
+        }
+        lines.extend(log.iter().map(|line| format!("| {line}")));
+        for line in lines {
+            writeln!(text, "    {line}").expect("writing to a String cannot fail");
+        }
     }
 
     pub(super) fn test_mail(&self) -> (String, String) {
@@ -184,12 +238,12 @@ fn status_label(notification: &Notification) -> &'static str {
 }
 
 fn write_alarm(text: &mut String, notification: &Notification) {
-    let AlarmView { rule, subject, row, .. } = &notification.alarm;
+    let AlarmView { rule, subject, row, .. } = &*notification.alarm;
     let over = row.recovered.map_or(String::new(), |at| format!(", recovered {at}"));
-    writeln!(text, "{} {rule} {subject}: {}", status_label(notification), row.reading.text)
+    writeln!(text, "{} {rule} {subject}: {}", status_label(notification), one_line(&row.reading.text))
         .expect("writing to a String cannot fail");
     writeln!(text, "    raised {}{over}", row.raised).expect("writing to a String cannot fail");
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -1,233 +1,196 @@
-//! Delivers alarm notifications. Each target has its own task, which finds pending notifications, sends them
-//! and records the delivery. The alarm rows serve as the queue, so no notification is lost in memory. A
-//! failing target is retried with exponential backoff and does not delay the others.
+//! The loop that follows the targets and starts their rounds of delivery.
+//!
+//! One scan of the alarm rows serves all targets, and runs outside the async runtime. A scan considers only targets
+//! whose last round ended before it began, so it sees every delivery that they have recorded.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::notification::{Notification, NotificationSource};
-use super::{TargetView, mail, webhook};
-use crate::domain::Timestamp;
+use tokio::task::{self, JoinError, JoinSet};
+
+use super::notification::Notification;
+use super::round::Round;
+use super::schedule::Schedule;
+use super::{AlarmView, route};
+use crate::domain::{AlarmTarget, Timestamp};
 use crate::jobtracker::JobTracker;
-use crate::jobtracker::leader::AdmissionQueue;
-use crate::jobtracker::node_state::alarm_targets::{Target, Transport};
-use crate::state_machine::schema::command::{AlarmDelivery, AlarmsNotified};
-use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
-use crate::state_machine::{BaseError, Command};
+use crate::jobtracker::node_state::alarm_targets::{self, Target};
+use crate::state_machine::schema::target::TargetFormat;
+use crate::state_machine::{BaseError, Rows};
 
-/// How often a target checks for work without being woken, because a silence may have expired or a reminder
-/// may be due.
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// The first and the maximum retry delay after a failure.
-const RETRY_DELAY_MIN: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
-/// The timeout for recording a delivery. If it expires, the notification may be sent again.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum time between scans. Nothing wakes the loop when a silence expires, a reminder is due, or another
+/// node changes a target.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The minimum time between scans, so that many wake-ups share one.
+const SCAN_GAP: Duration = Duration::from_millis(100);
 
-/// The reason why a test notification was not delivered.
-#[derive(Debug, thiserror::Error)]
-pub enum TestError {
-    #[error("unknown alarm target; {0}")]
-    Unknown(String),
-    #[error("{0:#}")]
-    Failed(anyhow::Error),
-}
-
+/// Starts the delivery of notifications, which runs until the node stops.
 pub(in crate::jobtracker::alarm) fn start(tracker: &JobTracker) {
-    for target in &tracker.alarms().targets {
-        tokio::spawn(run(tracker.clone(), Arc::clone(target)));
-    }
+    tokio::spawn(run(tracker.clone()));
 }
 
-async fn run(tracker: JobTracker, target: Arc<Target>) {
+async fn run(tracker: JobTracker) {
     let mut changed = tracker.alarms().changed.subscribe();
-    let mut failures = 0_u32;
+    let poll_interval = POLL_INTERVAL.min(tracker.options().alarms.evaluate_every);
+    let mut targets = Targets::default();
+    let mut rounds = JoinSet::new();
     loop {
-        let delivered = target.send_pending(&tracker).await;
-        let delay = match delivered {
-            Ok(()) => {
-                failures = 0;
-                POLL_INTERVAL
-            }
-            Err(error) => {
-                target.record_failure(&format!("{error:#}"));
-                failures = failures.saturating_add(1);
-                retry_delay(failures)
-            }
+        let scan = Scan {
+            tracker: &tracker,
+            is_leader: tracker.leader().is_some(),
+            time: tracker.now(),
+            now: tracker.clock().monotonic(),
         };
-        // New alarms do not cut a failing target's backoff short. Otherwise an alarm storm would flood a
-        // target that is already overloaded.
-        let woken = async {
-            match failures {
-                0 => drop(changed.changed().await),
-                _ => std::future::pending().await,
-            }
+        let due = tokio::select! {
+            () = tracker.stopping().cancelled() => return,
+            due = tracker.read_rows(|_| (), |rows, ()| targets.find_due(rows, &scan)) => due,
         };
+        match due {
+            Ok(due) => targets.start_rounds(&tracker, due, &mut rounds),
+            // A disk failure here also fails the next log entry, which stops the node.
+            Err(error) => tracing::warn!(%error, "failed to read alarms for their notifications"),
+        }
+        let delay = targets.next_due(scan.now).map_or(poll_interval, |due| {
+            poll_interval.min(due.saturating_duration_since(tracker.clock().monotonic()))
+        });
+        let gap = tokio::time::sleep(SCAN_GAP);
         tokio::select! {
             () = tracker.stopping().cancelled() => return,
-            () = woken => {}
+            _ = changed.changed() => {}
             () = tokio::time::sleep(delay) => {}
+            Some(ended) = rounds.join_next_with_id() => targets.end_round(ended),
+        }
+        tokio::select! {
+            () = tracker.stopping().cancelled() => return,
+            () = gap => {}
+        }
+        while let Some(ended) = rounds.try_join_next_with_id() {
+            targets.end_round(ended);
         }
     }
 }
 
-fn retry_delay(failures: u32) -> Duration {
-    RETRY_DELAY_MAX.min(RETRY_DELAY_MIN.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1))))
+/// The inputs of one scan, besides the rows.
+struct Scan<'a> {
+    tracker: &'a JobTracker,
+    is_leader: bool,
+    time: Timestamp,
+    now: Instant,
 }
 
-impl Target {
-    /// Sends all pending notifications.
-    async fn send_pending(&self, tracker: &JobTracker) -> anyhow::Result<()> {
-        let mut pending = self.pending(tracker)?;
-        if pending.is_empty() {
-            self.state.lock().error = None;
-            return Ok(());
+impl Scan<'_> {
+    /// Returns the alarms that this node sends: the cluster's if it is the leader, and its local ones.
+    fn alarms(&self, rows: &Rows<'_>) -> Result<Vec<Arc<AlarmView>>, BaseError> {
+        if !self.is_leader && self.tracker.alarms().local.lock().is_empty() {
+            return Ok(Vec::new());
         }
-        match &self.transport {
-            Transport::Webhook(webhook, timeout) => {
-                for notice in pending {
-                    webhook::post(webhook, *timeout, source(tracker).webhook_message(&notice)).await?;
-                    self.record_delivery(tracker, vec![notice]).await?;
-                }
-            }
-            Transport::Mail(options) => {
-                // An outage raises many alarms within seconds, so wait and send them in one email.
-                tokio::select! {
-                    () = tracker.stopping().cancelled() => return Ok(()),
-                    () = tokio::time::sleep(options.batch) => {}
-                }
-                pending = self.pending(tracker)?;
-                if !pending.is_empty() {
-                    let (subject, text) = source(tracker).mail(&pending);
-                    mail::send(options, subject, text).await?;
-                    self.record_delivery(tracker, pending).await?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns this target's pending notifications. The leader sends cluster alarms, and each node sends its
-    /// local alarms.
-    fn pending(&self, tracker: &JobTracker) -> Result<Vec<Notification>, BaseError> {
-        let (now, options) = (tracker.now(), &tracker.options().alarms);
-        let (mut alarms, silences) =
-            tracker.with_state(|machine| JobTracker::alarms_of(machine.tables(), now))?;
-        if tracker.leader().is_none() {
+        let (mut alarms, silences) = self.tracker.alarms_of(rows, self.time)?;
+        if !self.is_leader {
             alarms.clear();
         }
-        alarms.extend(tracker.local_alarms(&silences));
-        let is_wanted = |alarm: &super::AlarmView| {
-            alarm.silenced_until.is_none() && options.is_routed_to(&self.name, alarm.rule)
-        };
-        let pending = alarms.into_iter().filter(is_wanted).filter_map(|alarm| {
-            let pending = alarm.row.pending_notification(&self.name, now, options.repeat_every)?;
-            Some(Notification { alarm, pending })
-        });
-        Ok(pending.take(ALARM_CHANGES_MAX).collect())
-    }
-
-    /// Records that the notifications were delivered. Until the record is committed, they may be sent again.
-    async fn record_delivery(&self, tracker: &JobTracker, notices: Vec<Notification>) -> anyhow::Result<()> {
-        {
-            let mut state = self.state.lock();
-            state.sent += notices.len() as u64;
-            state.error = None;
-        }
-        let (local, replicated): (Vec<Notification>, Vec<Notification>) =
-            notices.into_iter().partition(|notice| notice.alarm.local);
-        self.record_local_delivery(tracker, &local);
-        let delivered = |Notification { alarm, pending }: Notification| AlarmDelivery {
-            rule: alarm.rule,
-            subject: alarm.subject,
-            id: alarm.row.id,
-            target: self.name.clone(),
-            transition: pending.transition,
-        };
-        let delivered: Vec<AlarmDelivery> = replicated.into_iter().map(delivered).collect();
-        if !delivered.is_empty() {
-            let command = Command::AlarmsNotified(AlarmsNotified { deliveries: delivered });
-            tracker.command(AdmissionQueue::Completion, command, COMMIT_TIMEOUT).await?;
-        }
-        Ok(())
-    }
-
-    fn record_local_delivery(&self, tracker: &JobTracker, delivered: &[Notification]) {
-        let now: Timestamp = tracker.now();
-        let mut rows = tracker.alarms().local.lock();
-        for Notification { alarm, pending } in delivered {
-            let key = (alarm.rule, alarm.subject.clone());
-            let row = rows
-                .get(&key)
-                .and_then(|row| row.record_notification(alarm.row.id, &self.name, pending.transition, now));
-            rows.extend(row.map(|row| (key, row)));
-        }
-    }
-
-    fn record_failure(&self, error: &str) {
-        let mut state = self.state.lock();
-        state.failed += 1;
-        // Log each distinct error once instead of on every attempt.
-        if state.error.as_deref() != Some(error) {
-            tracing::warn!(target_name = %self.name, error, "failed to notify an alarm target; retrying");
-        }
-        state.error = Some(error.to_owned());
-    }
-
-    pub(in crate::jobtracker::alarm) fn view(&self) -> TargetView {
-        let state = self.state.lock();
-        let kind = match self.transport {
-            Transport::Webhook(..) => "webhook",
-            Transport::Mail(_) => "mail",
-        };
-        let (sent, failed) = (state.sent, state.failed);
-        TargetView { name: self.name.clone(), kind, sent, failed, error: state.error.clone() }
-    }
-
-    async fn test(&self, tracker: &JobTracker) -> anyhow::Result<()> {
-        let teller = source(tracker);
-        match &self.transport {
-            Transport::Webhook(webhook, timeout) => {
-                webhook::post(webhook, *timeout, teller.test_webhook_message()).await
-            }
-            Transport::Mail(options) => {
-                let (subject, text) = teller.test_mail();
-                mail::send(options, subject, text).await
-            }
-        }
+        alarms.extend(self.tracker.local_alarms(&silences));
+        Ok(alarms.into_iter().map(Arc::new).collect())
     }
 }
 
-fn source(tracker: &JobTracker) -> NotificationSource {
-    let cluster = tracker.raft().identity().cluster().unwrap_or_default();
-    NotificationSource { cluster, node: tracker.name().to_owned() }
+#[derive(Default)]
+struct Targets(BTreeMap<AlarmTarget, TargetState>);
+
+struct TargetState {
+    target: Arc<Target>,
+    /// The cluster time at which this node first saw the target with its current route.
+    since: Timestamp,
+    schedule: Schedule,
+    /// The task of the round in progress.
+    round: Option<task::Id>,
+}
+
+/// The notifications to send now, per target.
+type Due = Vec<(AlarmTarget, Vec<Notification>)>;
+
+impl Targets {
+    fn find_due(&mut self, rows: &Rows<'_>, scan: &Scan<'_>) -> Result<Due, BaseError> {
+        let options = &scan.tracker.options().alarms;
+        self.update(alarm_targets::all(options, rows.targets()?), rows.meta().now);
+        let statistics = &scan.tracker.alarms().statistics;
+        statistics.lock().retain(|name, _| self.0.contains_key(name));
+        let is_ready = |state: &TargetState| state.round.is_none() && state.schedule.is_ready(scan.now);
+        let mut all_due = Due::new();
+        if !self.0.values().any(is_ready) {
+            return Ok(all_due);
+        }
+        let alarms = scan.alarms(rows)?;
+        for (name, state) in self.0.iter_mut().filter(|(_, state)| is_ready(state)) {
+            let pending = alarms.iter().filter_map(|alarm| {
+                let pending = route::pending(&state.target, state.since, alarm, options, scan.time)?;
+                Some(Notification { alarm: Arc::clone(alarm), pending, log: Vec::new() })
+            });
+            let pending: Vec<Notification> = pending.collect();
+            if pending.is_empty() && state.schedule.has_failures() {
+                statistics.lock().entry(name.clone()).or_default().error = None;
+            }
+            // An outage raises many alarms within seconds, so wait and send them in one email.
+            let mail = options.mail.as_ref().filter(|_| state.target.settings.format == TargetFormat::Mail);
+            let due =
+                state.schedule.select(pending, mail.map_or(Duration::ZERO, |mail| mail.batch), scan.now);
+            if !due.is_empty() || state.schedule.has_due_email(scan.now) {
+                all_due.push((name.clone(), due));
+            }
+        }
+        Ok(all_due)
+    }
+
+    /// Adds, changes and removes targets. A target whose round is in progress is left to a later scan.
+    fn update(&mut self, current: Vec<Target>, time: Timestamp) {
+        self.0
+            .retain(|name, state| state.round.is_some() || current.iter().any(|target| target.name == *name));
+        for target in current {
+            let Some(state) = self.0.get_mut(&target.name) else {
+                let (name, target) = (target.name.clone(), Arc::new(target));
+                self.0.insert(
+                    name,
+                    TargetState { target, since: time, schedule: Schedule::default(), round: None },
+                );
+                continue;
+            };
+            if state.round.is_none() && *state.target != target {
+                if state.target.settings.route != target.settings.route {
+                    state.since = time;
+                }
+                state.target = Arc::new(target);
+                state.schedule.reset();
+            }
+        }
+    }
+
+    fn start_rounds(&mut self, tracker: &JobTracker, all_due: Due, rounds: &mut JoinSet<Schedule>) {
+        for (name, due) in all_due {
+            let Some(state) = self.0.get_mut(&name) else { continue };
+            let (target, schedule) = (Arc::clone(&state.target), state.schedule.clone());
+            state.round =
+                Some(rounds.spawn(Round { tracker: tracker.clone(), target, schedule }.run(due)).id());
+        }
+    }
+
+    fn end_round(&mut self, ended: Result<(task::Id, Schedule), JoinError>) {
+        let id = ended.as_ref().map_or_else(JoinError::id, |(id, _)| *id);
+        let Some(state) = self.0.values_mut().find(|state| state.round == Some(id)) else { return };
+        state.round = None;
+        if let Ok((_, schedule)) = ended {
+            state.schedule = schedule;
+        }
+    }
+
+    fn next_due(&self, now: Instant) -> Option<Instant> {
+        let idle = self.0.values().filter(|state| state.round.is_none());
+        idle.filter_map(|state| state.schedule.next_due(now)).min()
+    }
 }
 
 impl JobTracker {
-    /// Sends a test notification from this node immediately.
-    ///
-    /// # Errors
-    /// Fails if the target is unknown or the delivery fails.
-    pub async fn test_alarm_target(&self, name: &str) -> Result<(), TestError> {
-        let targets = &self.alarms().targets;
-        match targets.iter().find(|target| target.name.as_str() == name) {
-            Some(target) => target.test(self).await.map_err(TestError::Failed),
-            None if targets.is_empty() => Err(TestError::Unknown("no targets are configured".into())),
-            None => {
-                let names: Vec<&str> = targets.iter().map(|target| target.name.as_str()).collect();
-                Err(TestError::Unknown(format!("the configured targets are {}", names.join(", "))))
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn retry_delay_doubles_up_to_the_maximum() {
-        assert_eq!([1, 2, 3].map(retry_delay), [1, 2, 4].map(Duration::from_secs));
-        assert_eq!(retry_delay(u32::MAX), RETRY_DELAY_MAX);
+    /// Makes this node apply a change to the stored targets now instead of at its next scan.
+    pub(crate) fn reload_targets(&self) {
+        self.alarms().wake_targets();
     }
 }

@@ -1,57 +1,148 @@
-//! Sends each notification to a webhook as one POST request, signed if a secret is configured. Any status
-//! other than 2xx is a failure, and so is a chat bot's response that contains an error code.
+//! Posts one message to a target's URL. Any status other than 2xx is a failure, and so is a chat bot's response
+//! that contains an error code. Redirects are not followed, and errors contain neither the URL nor the secret.
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use hmac::{Hmac, Mac as _};
-use reqwest::Url;
-use reqwest::header::CONTENT_TYPE;
+use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
+use reqwest::{Response, StatusCode, Url};
 use sha2::Sha256;
 
-use super::notification::WebhookMessage;
-use super::{WebhookOptions, chat};
+use super::chat::{self, Chat};
+use super::notification::WebhookBody;
+use super::run_log::one_line;
+use super::{SendError, pagerduty};
 use crate::domain::{Clock as _, SystemClock};
+use crate::jobtracker::node_state::alarm_targets::{Origin, Target};
 use crate::net::http_client::{ProxyPolicy, Trust, client};
+use crate::protocol::truncate_utf8;
 
 /// The header that holds `sha256=` followed by the hexadecimal HMAC of the body.
 const SIGNATURE_HEADER: &str = "x-raftsman-signature";
+/// Reading a response stops after this many bytes. A chat service's response is a short line.
+const RESPONSE_BYTES_MAX: usize = 16 * 1024;
+/// The maximum length of a service's explanation in an error.
+const REASON_BYTES_MAX: usize = 200;
+/// Shorter parts of a URL, such as `send` or `v2`, are not credentials.
+const CREDENTIAL_BYTES_MIN: usize = 6;
 
-/// Posts one notification.
+/// The content of one request.
+#[derive(Debug)]
+pub(super) enum Message {
+    Webhook(WebhookBody),
+    PagerDuty(WebhookBody),
+    /// Escaped text.
+    Chat(Chat, String),
+}
+
+/// Posts one message. The timeout covers the connection, the request and the response.
 ///
 /// # Errors
-/// Fails unless the receiver confirms that it accepted the notification.
-pub(super) async fn post(
-    options: &WebhookOptions,
-    timeout: Duration,
-    message: WebhookMessage,
-) -> anyhow::Result<()> {
-    let url: Url = options.url.parse().context("invalid webhook URL")?;
-    let client = client(&url, &Trust::System, ProxyPolicy::Never)?.timeout(timeout).build()?;
-    let secret = options.secret_file.as_deref().map(secret).transpose()?;
-    let request = if let Some(bot) = options.bot {
-        let (url, body) = chat::message(bot, url, secret.as_deref(), SystemClock.wall(), message.text);
-        client.post(url).body(body.to_string())
-    } else {
-        let body = serde_json::to_vec(&message.body).context("cannot serialize the webhook body")?;
-        let signature = secret.map(|secret| signature(&secret, &body));
-        let request = client.post(url).body(body);
-        signature.into_iter().fold(request, |request, signature| request.header(SIGNATURE_HEADER, signature))
+/// Fails unless the receiver confirms that it accepted the message.
+pub(super) async fn post(target: &Target, timeout: Duration, message: Message) -> Result<(), SendError> {
+    let url: Url = target.settings.url.reveal().parse().context("invalid webhook URL")?;
+    let client = client(&url, &Trust::System, ProxyPolicy::Never)?.timeout(timeout).build();
+    let client = client.context("cannot create the HTTP client")?;
+    let secret = secret_of(target)?;
+    let (request, chat) = match message {
+        Message::Webhook(body) => {
+            let body = serde_json::to_vec(&body).context("cannot serialize the webhook body")?;
+            let mut request = client.post(url.clone());
+            if let Some(secret) = &secret {
+                request = request.header(SIGNATURE_HEADER, signature(secret, &body));
+            }
+            (request.body(body), None)
+        }
+        Message::PagerDuty(body) => {
+            let key = secret
+                .as_deref()
+                .context("the PagerDuty target has no integration key; set it as the target's secret")?;
+            let event = pagerduty::event(&String::from_utf8_lossy(key), &body);
+            (client.post(url.clone()).body(event.to_string()), None)
+        }
+        Message::Chat(chat, text) => {
+            let (url, body) = chat::message(chat, url.clone(), secret.as_deref(), SystemClock.wall(), text);
+            (client.post(url).body(body.to_string()), Some(chat))
+        }
     };
     // The URL may contain a token, so it is removed from errors.
     let response = request.header(CONTENT_TYPE, "application/json").send().await;
     let response = response.map_err(|error| anyhow!(error.without_url()))?;
+    check_response(response, chat, |reason| redact(reason, &url, secret.as_deref())).await
+}
+
+async fn check_response(
+    response: Response,
+    chat: Option<Chat>,
+    redact: impl Fn(&str) -> String,
+) -> Result<(), SendError> {
     let status = response.status();
-    if status.is_success() && options.bot.is_some() {
-        let response_body = response.bytes().await.map_err(|error| anyhow!(error.without_url()))?;
-        return chat::rejection(&response_body).map_or(Ok(()), |why| Err(anyhow!(why)));
-    }
     if status.is_success() {
-        return Ok(());
+        return match chat {
+            None | Some(Chat::Slack) => Ok(()),
+            Some(Chat::DingTalk | Chat::Feishu | Chat::WeCom) => {
+                let body = read_body(response).await?;
+                chat::rejection(&body, redact).map_or(Ok(()), Err)
+            }
+        };
     }
-    let not_followed = if status.is_redirection() { "; redirects are not followed" } else { "" };
-    Err(anyhow!("the webhook responded with {status}{not_followed}"))
+    let retry_after =
+        response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+    let mut detail =
+        if status.is_redirection() { "; redirects are not followed".to_owned() } else { String::new() };
+    if chat == Some(Chat::Slack) {
+        // Slack explains an error with a code such as `channel_is_archived`.
+        let body = read_body(response).await.unwrap_or_default();
+        if !body.is_empty() && body.iter().all(|byte| byte.is_ascii_lowercase() || *byte == b'_') {
+            detail = format!(": {}{detail}", redact(&String::from_utf8_lossy(&body)));
+        }
+    }
+    let error = anyhow!("the webhook responded with {status}{detail}");
+    Err(match status {
+        StatusCode::BAD_REQUEST
+        | StatusCode::CONFLICT
+        | StatusCode::PAYLOAD_TOO_LARGE
+        | StatusCode::UNPROCESSABLE_ENTITY => SendError::Rejected(error),
+        _ => SendError::Unavailable { error, retry_after: Duration::from_secs(retry_after.unwrap_or(0)) },
+    })
+}
+
+async fn read_body(mut response: Response) -> anyhow::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    while body.len() < RESPONSE_BYTES_MAX {
+        let Some(chunk) = response.chunk().await.map_err(|error| anyhow!(error.without_url()))? else {
+            break;
+        };
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}
+
+/// Removes the secret and the parts of the URL from a service's explanation, which may quote the request.
+fn redact(reason: &str, url: &Url, secret: Option<&[u8]>) -> String {
+    let parts =
+        url.path().split('/').chain(url.query().unwrap_or_default().split(['&', '='])).chain(url.password());
+    let mut credentials: Vec<String> = parts.map(str::to_owned).collect();
+    credentials.extend(url.query_pairs().map(|(_, value)| value.into_owned()));
+    credentials.retain(|part| part.len() >= CREDENTIAL_BYTES_MIN);
+    credentials.extend(secret.map(|secret| String::from_utf8_lossy(secret).into_owned()));
+    credentials.sort_by_key(|credential| std::cmp::Reverse(credential.len()));
+    let reason = credentials
+        .iter()
+        .fold(reason.to_owned(), |reason, credential| reason.replace(credential.as_str(), "***"));
+    truncate_utf8(one_line(&reason), REASON_BYTES_MAX)
+}
+
+fn secret_of(target: &Target) -> anyhow::Result<Option<Vec<u8>>> {
+    match &target.origin {
+        Origin::Configured { secret_file } => secret_file.as_deref().map(secret).transpose(),
+        Origin::Stored => {
+            let stored = target.settings.secret.reveal();
+            Ok((!stored.is_empty()).then(|| stored.as_bytes().to_vec()))
+        }
+    }
 }
 
 fn secret(file: &Path) -> anyhow::Result<Vec<u8>> {
@@ -84,6 +175,13 @@ mod tests {
             signature(b"Jefe", b"what do ya want for nothing?"),
             "sha256=5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843"
         );
+    }
+
+    #[test]
+    fn explanation_loses_the_url_and_the_secret() {
+        let url = Url::parse("https://chat.example/send/path-token?key=query%2Btoken").unwrap();
+        let reason = "/send/path-token, query%2Btoken, query+token\nand pw are wrong";
+        assert_eq!(redact(reason, &url, Some(b"pw")), "/send/***, ***, *** and *** are wrong");
     }
 
     #[test]

@@ -3,10 +3,15 @@
 use expect_test::expect;
 
 use super::*;
-use crate::domain::{AlarmId, Timestamp};
+use crate::domain::{AlarmId, RunId, Timestamp};
 use crate::state_machine::schema::alarm::{AlarmReading, AlarmRow};
 
-fn notification(rule: AlarmRule, subject: &str, severity: AlarmSeverity, recovered: bool) -> Notification {
+pub(in crate::jobtracker::alarm::delivery) fn notification(
+    rule: AlarmRule,
+    subject: &str,
+    severity: AlarmSeverity,
+    recovered: bool,
+) -> Notification {
     let reading = AlarmReading { severity, value: 3, threshold: 1, text: format!("{subject} is bad") };
     let raised = Timestamp::from_millis(1_000);
     let row = AlarmRow::raise(None, AlarmId::from_u64(7 << 20), reading, raised);
@@ -14,11 +19,43 @@ fn notification(rule: AlarmRule, subject: &str, severity: AlarmSeverity, recover
     let event = if recovered { AlarmTransition::Recovered } else { AlarmTransition::Raised };
     let subject = AlarmSubject::new(subject).unwrap();
     let alarm = AlarmView { rule, subject, local: rule == AlarmRule::DiskLow, row, silenced_until: None };
-    Notification { alarm, pending: PendingNotification { transition: event, times: 0 } }
+    Notification {
+        alarm: Arc::new(alarm),
+        pending: PendingNotification { transition: event, times: 0 },
+        log: Vec::new(),
+    }
 }
 
-fn source() -> NotificationSource {
-    NotificationSource { cluster: "c1".into(), node: "n1".into() }
+/// Returns the notification of a failed job of the node group `reports`.
+pub(in crate::jobtracker::alarm::delivery) fn job_failure(
+    task: &str,
+    error: &str,
+    log: &[&str],
+) -> Notification {
+    let mut failure =
+        notification(AlarmRule::JobFailed, &format!("reports/{task}"), AlarmSeverity::Warning, false);
+    let job = "42.0".parse().unwrap();
+    Arc::make_mut(&mut failure.alarm).row.extension.job = Some(Box::new(AlarmJob {
+        node_group: "reports".parse().unwrap(),
+        task_id: task.parse().unwrap(),
+        kind: "sh".parse().unwrap(),
+        owner: Some("finance".parse().unwrap()),
+        tags: vec!["nightly".parse().unwrap()],
+        job,
+        run: Some(RunId { job, number: 3 }),
+        error: error.into(),
+        notify_recovery: true,
+    }));
+    failure.log = log.iter().map(|line| (*line).to_owned()).collect();
+    failure
+}
+
+pub(in crate::jobtracker::alarm::delivery) fn source() -> NotificationSource {
+    NotificationSource {
+        cluster: "c1".into(),
+        node: "n1".into(),
+        console_url: "https://console.example/".into(),
+    }
 }
 
 #[test]
@@ -62,4 +99,23 @@ fn a_mail_about_very_many_alarms_stays_readable() {
     assert_eq!(subject, "[raftsman] WARNING dead_run trade and 249 more");
     assert_eq!(text.matches("WARNING").count(), MAIL_LINES_MAX);
     assert!(text.contains("and 150 more: raftsman alarm list"), "{text}");
+}
+
+#[test]
+fn message_about_a_job_has_its_owner_error_log_and_link() {
+    let failure = job_failure("ledger", "exit status 3\nCRITICAL forged", &["connecting", "refused"]);
+    expect![[r#"
+        WARNING job_failed reports/ledger: reports/ledger is bad
+            raised 1970-01-01T00:00:01.000Z
+            task ledger, node group reports, owner finance
+            https://console.example/jobs/42.0?open=42.0%2F3
+            error: exit status 3 CRITICAL forged
+            | connecting
+            | refused
+
+        Sent by JobTracker n1 of cluster c1.
+    "#]]
+    .assert_eq(&source().mail(std::slice::from_ref(&failure)).1);
+    expect![[r#"{"node_group":"reports","task_id":"ledger","kind":"sh","owner":"finance","tags":["nightly"],"job_id":"42.0","run_id":"42.0/3","error":"exit status 3\nCRITICAL forged","log":["connecting","refused"],"url":"https://console.example/jobs/42.0?open=42.0%2F3"}"#]]
+        .assert_eq(&serde_json::to_string(&source().body(&failure).job).unwrap());
 }

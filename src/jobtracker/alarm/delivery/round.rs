@@ -1,0 +1,153 @@
+//! Sends a target's due notifications and records the results. Each target has at most one round at a time.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::SendError;
+use super::notification::Notification;
+use super::schedule::Schedule;
+use super::send::{self, Sent};
+use crate::jobtracker::JobTracker;
+use crate::jobtracker::leader::AdmissionQueue;
+use crate::jobtracker::node_state::alarm_targets::Target;
+use crate::state_machine::Command;
+use crate::state_machine::schema::command::{AlarmDelivery, AlarmsNotified};
+use crate::state_machine::schema::limits::ALARM_TARGETS_MAX;
+use crate::state_machine::schema::target::TARGETS_MAX;
+
+/// A round starts no message after this time, because its view of the alarms and of the target gets old.
+const DURATION_MAX: Duration = Duration::from_secs(1);
+/// The timeout for recording a delivery. If it expires, the notification may be sent again.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The work of one delivery task.
+pub(super) struct Round {
+    pub(super) tracker: JobTracker,
+    pub(super) target: Arc<Target>,
+    pub(super) schedule: Schedule,
+}
+
+impl Round {
+    /// Sends the notifications until the schedule or the time limit stops it, and returns the updated schedule.
+    pub(super) async fn run(mut self, mut due: Vec<Notification>) -> Schedule {
+        let ends = self.now() + DURATION_MAX;
+        loop {
+            if self.tracker.leader().is_none() {
+                due.retain(|notification| notification.alarm.local);
+            }
+            if due.is_empty() {
+                break;
+            }
+            self.send_next(&mut due).await;
+            if self.now() >= ends || !self.schedule.is_ready(self.now()) {
+                break;
+            }
+        }
+        self.retry_deferred_email().await;
+        self.schedule
+    }
+
+    /// Sends one message, and removes its notifications from `due`.
+    async fn send_next(&mut self, due: &mut Vec<Notification>) {
+        let size = self.schedule.batch_size(due);
+        let (count, sent) = send::notifications(&self.tracker, &self.target, &mut due[..size]).await;
+        let batch: Vec<Notification> = due.drain(..count).collect();
+        self.schedule.pace(self.now() + send::interval(&self.target));
+        let recorded = match sent {
+            Ok(sent) => {
+                self.count_sent(count, sent, 1);
+                self.record_delivery(&batch).await.map_err(SendError::from)
+            }
+            Err(error) => Err(error),
+        };
+        let Err(error) = recorded else { return self.schedule.record_success(&batch) };
+        self.count_failure(&error.to_string());
+        let given_up = self.schedule.record_failure(&batch, &error, self.now());
+        if given_up > 0 {
+            tracing::error!(
+                target_name = %self.target.name, %error, notifications = given_up,
+                "gave up notifications that an alarm target keeps rejecting"
+            );
+        }
+    }
+
+    async fn retry_deferred_email(&mut self) {
+        let Some(deferred) = self.schedule.take_due_email(self.now()) else { return };
+        let attempts = deferred.attempts + 1;
+        match send::email(&self.tracker, deferred.email.clone()).await {
+            Ok(sent) => self.count_sent(0, sent, attempts),
+            Err(error) => {
+                self.count_failure(&error.to_string());
+                self.schedule.defer(deferred.email, attempts, self.now());
+            }
+        }
+    }
+
+    /// Records that the notifications were delivered. Until the record is committed, they may be sent again.
+    async fn record_delivery(&self, batch: &[Notification]) -> anyhow::Result<()> {
+        self.record_local_delivery(batch);
+        let delivery = |Notification { alarm, pending, .. }: &Notification| AlarmDelivery {
+            rule: alarm.rule,
+            subject: alarm.subject.clone(),
+            id: alarm.row.id,
+            target: self.target.name.clone(),
+            transition: pending.transition,
+        };
+        let deliveries: Vec<AlarmDelivery> =
+            batch.iter().filter(|notification| !notification.alarm.local).map(delivery).collect();
+        if !deliveries.is_empty() {
+            let command = Command::AlarmsNotified(AlarmsNotified { deliveries });
+            self.tracker.command(AdmissionQueue::Completion, command, COMMIT_TIMEOUT).await?;
+        }
+        Ok(())
+    }
+
+    fn record_local_delivery(&self, batch: &[Notification]) {
+        let (now, name) = (self.tracker.now(), &self.target.name);
+        let mut rows = self.tracker.alarms().local.lock();
+        for Notification { alarm, pending, .. } in
+            batch.iter().filter(|notification| notification.alarm.local)
+        {
+            let key = (alarm.rule, alarm.subject.clone());
+            let row = rows.get(&key).and_then(|row| {
+                row.record_notification_of(
+                    alarm.row.id,
+                    name,
+                    pending.transition,
+                    now,
+                    ALARM_TARGETS_MAX + TARGETS_MAX,
+                )
+            });
+            rows.extend(row.map(|row| (key, row)));
+        }
+    }
+
+    /// Updates the statistics, and keeps an email for the recipients that have deferred it `attempts` times.
+    fn count_sent(&mut self, notifications: usize, sent: Sent, attempts: u32) {
+        if let Some(email) = sent.deferred {
+            self.schedule.defer(email, attempts, self.now());
+        }
+        if let Some(error) = &sent.error {
+            self.count_failure(error);
+        }
+        let mut statistics = self.tracker.alarms().statistics.lock();
+        let statistics = statistics.entry(self.target.name.clone()).or_default();
+        statistics.sent += notifications as u64;
+        statistics.error = sent.error;
+    }
+
+    fn count_failure(&self, error: &str) {
+        let mut statistics = self.tracker.alarms().statistics.lock();
+        let statistics = statistics.entry(self.target.name.clone()).or_default();
+        statistics.failed += 1;
+        // Log each distinct error once instead of on every attempt.
+        if statistics.error.as_deref() != Some(error) {
+            tracing::warn!(target_name = %self.target.name, error, "failed to notify an alarm target; retrying");
+        }
+        statistics.error = Some(error.to_owned());
+    }
+
+    fn now(&self) -> Instant {
+        self.tracker.clock().monotonic()
+    }
+}

@@ -1,0 +1,98 @@
+//! Decides which notification about an alarm a target should receive. Pure: the time is an input.
+
+use super::{AlarmOptions, AlarmView};
+use crate::domain::Timestamp;
+use crate::jobtracker::node_state::alarm_targets::{Origin, Target};
+use crate::state_machine::schema::alarm::PendingNotification;
+use crate::state_machine::schema::target::TargetRoute;
+
+/// Returns the notification that is due. `since` is the time at which a stored target got its route.
+pub(super) fn pending(
+    target: &Target,
+    since: Timestamp,
+    alarm: &AlarmView,
+    options: &AlarmOptions,
+    now: Timestamp,
+) -> Option<PendingNotification> {
+    let row = &alarm.row;
+    let pending = row.pending_notification(&target.name, now, options.repeat_every)?;
+    let is_wanted = match (&target.origin, row.recovered) {
+        (Origin::Configured { .. }, _) => options.is_routed_to(&target.name, alarm.rule),
+        (Origin::Stored, None) => is_selected(&target.settings.route, alarm),
+        // A target that knows of an alarm learns of its recovery even if the route has changed, so that no
+        // incident stays open.
+        (Origin::Stored, Some(recovered)) => {
+            row.notified.iter().any(|notified| notified.target == target.name)
+                || (recovered > since && is_selected(&target.settings.route, alarm))
+        }
+    };
+    (is_wanted && alarm.silenced_until.is_none()).then_some(pending)
+}
+
+fn is_selected(route: &TargetRoute, alarm: &AlarmView) -> bool {
+    let job = alarm.row.extension.job.as_deref();
+    let has_group = || alarm.node_group().is_some_and(|group| route.node_groups.contains(&group));
+    let has_owner =
+        || job.and_then(|job| job.owner.as_ref()).is_some_and(|owner| route.owners.contains(owner));
+    let has_tag = || job.is_some_and(|job| job.tags.iter().any(|tag| route.tags.contains(tag)));
+    (route.rules.is_empty() || route.rules.contains(&alarm.rule))
+        && (route.node_groups.is_empty() || has_group())
+        && (route.owners.is_empty() || has_owner())
+        && (route.tags.is_empty() || has_tag())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::notification::tests::{job_failure, notification};
+    use super::*;
+    use crate::domain::{AlarmRule, AlarmSeverity};
+    use crate::state_machine::schema::alarm::AlarmTransition;
+    use crate::state_machine::schema::target::{TargetFormat, TargetRow, WriteOnly};
+
+    fn route(group: &str, owner: &str, tag: &str, rule: &str) -> TargetRoute {
+        TargetRoute {
+            node_groups: group.split_whitespace().map(|name| name.parse().unwrap()).collect(),
+            owners: owner.split_whitespace().map(|name| name.parse().unwrap()).collect(),
+            tags: tag.split_whitespace().map(|name| name.parse().unwrap()).collect(),
+            rules: rule.split_whitespace().map(|name| name.parse().unwrap()).collect(),
+        }
+    }
+
+    fn is_pending(route: TargetRoute, since_ms: u64, alarm: &AlarmView) -> bool {
+        let (url, secret) = (WriteOnly::default(), WriteOnly::default());
+        let settings =
+            TargetRow { format: TargetFormat::Webhook, url, secret, recipients: Vec::new(), route };
+        let target = Target { name: "ops".parse().unwrap(), settings, origin: Origin::Stored };
+        let (since, now) = (Timestamp::from_millis(since_ms), Timestamp::from_millis(70_000));
+        pending(&target, since, alarm, &AlarmOptions::default(), now).is_some()
+    }
+
+    #[test]
+    fn alarm_must_match_every_list_that_is_not_empty() {
+        let failure = job_failure("ledger", "", &[]).alarm;
+        assert!(is_pending(route("", "", "", ""), 0, &failure));
+        assert!(is_pending(route("trade reports", "finance", "daily nightly", "job_failed"), 0, &failure));
+        for other in [
+            route("trade", "finance", "", ""),
+            route("reports", "sales", "", ""),
+            route("reports", "", "daily", ""),
+            route("reports", "", "", "job_slow"),
+        ] {
+            assert!(!is_pending(other.clone(), 0, &failure), "{other:?}");
+        }
+        let backlog = notification(AlarmRule::BacklogAge, "reports", AlarmSeverity::Warning, false).alarm;
+        assert!(is_pending(route("reports", "", "", ""), 0, &backlog));
+        assert!(!is_pending(route("", "finance", "", ""), 0, &backlog));
+    }
+
+    #[test]
+    fn earlier_recovery_reaches_only_a_target_that_knows_the_alarm() {
+        let recovery = notification(AlarmRule::BacklogAge, "reports", AlarmSeverity::Warning, true);
+        let mut alarm = AlarmView::clone(&recovery.alarm);
+        assert!(is_pending(TargetRoute::default(), 60_000, &alarm));
+        assert!(!is_pending(TargetRoute::default(), 62_000, &alarm));
+        let (row, name) = (&alarm.row, "ops".parse().unwrap());
+        alarm.row = row.record_notification(row.id, &name, AlarmTransition::Raised, row.raised).unwrap();
+        assert!(is_pending(route("trade", "", "", ""), 62_000, &alarm));
+    }
+}

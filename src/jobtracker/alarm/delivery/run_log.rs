@@ -1,0 +1,79 @@
+//! Reads the last log lines of a run for a notification, and makes a job's output safe to show.
+
+use super::notification::Notification;
+use crate::domain::{Position, RunId};
+use crate::jobtracker::JobTracker;
+use crate::protocol::truncate_utf8;
+use crate::state_machine::schema::alarm::AlarmTransition;
+use crate::state_machine::schema::row::{JobLogKind, Row};
+use crate::state_machine::{BaseError, Key, Rows};
+
+/// Enough lines for the end of a stack trace, and few enough for a chat message.
+pub(super) const LOG_LINES_MAX: usize = 10;
+const LINE_BYTES_MAX: usize = 256;
+/// The maximum number of rows to read per run. Not every row holds output.
+const ROWS_MAX: usize = 4 * LOG_LINES_MAX;
+
+/// Adds the log lines to the notifications that report a problem with a run.
+pub(super) async fn attach(tracker: &JobTracker, notifications: &mut [Notification]) {
+    if notifications.iter().all(|notification| run_of(notification).is_none()) {
+        return;
+    }
+    let read = |rows: &Rows<'_>, ()| {
+        for notification in notifications {
+            if let Some(run) = run_of(notification) {
+                // The alarm matters more than its log, so it is sent even if the log cannot be read.
+                notification.log = last_lines(rows, run).unwrap_or_default();
+            }
+        }
+    };
+    tracker.read_rows(|_| (), read).await;
+}
+
+fn run_of(notification: &Notification) -> Option<RunId> {
+    let job = notification.alarm.row.extension.job.as_ref()?;
+    job.run.filter(|_| notification.pending.transition == AlarmTransition::Raised)
+}
+
+fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
+    let (from, to) = (Key::JobLog(run, Position::MIN), Key::JobLog(run, Position::MAX));
+    let mut lines = Vec::new();
+    for row in rows.scan_back(&from, &to).take(ROWS_MAX) {
+        if let (_, Row::JobLog(row)) = row?
+            && let JobLogKind::Biz { text, .. } = &row.kind
+        {
+            let newest_first = text.lines().rev().take(LOG_LINES_MAX - lines.len());
+            lines.extend(newest_first.map(|line| truncate_utf8(one_line(line), LINE_BYTES_MAX)));
+        }
+    }
+    lines.reverse();
+    Ok(lines)
+}
+
+/// Removes ANSI control sequences such as colours, and replaces line breaks and other control characters with
+/// spaces.
+pub(super) fn one_line(text: &str) -> String {
+    let mut line = String::with_capacity(text.len());
+    let mut chars = text.chars().peekable();
+    while let Some(c) = chars.next() {
+        if c == '\u{1b}' && chars.next_if_eq(&'[').is_some() {
+            while chars.next_if(|c| (' '..='?').contains(c)).is_some() {}
+            chars.next();
+        } else if c.is_control() || matches!(c, '\u{2028}' | '\u{2029}') {
+            line.push(' ');
+        } else {
+            line.push(c);
+        }
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn colours_and_line_breaks_are_removed() {
+        assert_eq!(one_line("\u{1b}[1;31m坏了\u{1b}[0m\r\n[ok]\u{1b}["), "坏了  [ok]");
+    }
+}
