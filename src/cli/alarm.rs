@@ -1,4 +1,6 @@
-//! `raftsman alarm`: lists and silences alarms, and tests notification targets.
+//! `raftsman alarm`: lists and silences alarms, and manages notification targets.
+
+mod set_target;
 
 use clap::Subcommand;
 
@@ -12,7 +14,7 @@ use crate::domain::Millis;
 use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
 use crate::protocol::{duration, pb};
 
-/// List and silence alarms; test notification targets
+/// List and silence alarms; manage notification targets
 #[derive(Debug, clap::Args)]
 pub(super) struct AlarmCommand {
     #[command(subcommand)]
@@ -41,6 +43,26 @@ enum Subcommands {
         /// Query the JobTracker at --addr instead of the leader
         #[arg(long = "local", alias = "here")]
         here: bool,
+    },
+    /// Create a notification target, or replace its settings
+    ///
+    /// The URL and the secret are write-only. An existing target keeps them unless you give new ones, but
+    /// loses its secret if its URL or type changes. The route and the recipients are always replaced.
+    /// An alarm must match each kind of route option that you give; repeat an option to allow more values.
+    ///
+    /// Examples:
+    ///   raftsman alarm set-target payroll --type webhook --url https://ops.example/hook --owner payroll-team
+    ///   raftsman alarm set-target payroll --type webhook --owner payroll-team --tag nightly
+    #[command(verbatim_doc_comment)]
+    SetTarget(Box<set_target::SetTarget>),
+    /// Delete a notification target that `set-target` created
+    ///
+    /// Example:
+    ///   raftsman alarm delete-target payroll
+    #[command(verbatim_doc_comment)]
+    DeleteTarget {
+        /// Name of the target
+        target: String,
     },
     /// List active silences
     ///
@@ -82,7 +104,7 @@ enum Subcommands {
     ///   raftsman alarm test mail
     #[command(verbatim_doc_comment)]
     Test {
-        /// Name of a webhook, or `mail`
+        /// Name of the target, as listed by `raftsman alarm targets`
         target: String,
     },
 }
@@ -108,7 +130,7 @@ struct AlarmSelector {
     subject: Option<String>,
 }
 
-const COLUMNS: [Column; 11] = [
+const COLUMNS: [Column; 14] = [
     column("RULE"),
     column("SUBJECT"),
     column("STATE"),
@@ -120,9 +142,21 @@ const COLUMNS: [Column; 11] = [
     wide("VALUE"),
     wide("THRESHOLD"),
     wide("NOTIFIED"),
+    column("JOB"),
+    wide("OWNER"),
+    wide("RUN"),
 ];
-const TARGETS: [Column; 5] =
-    [column("TARGET"), column("KIND"), column("SENT"), column("FAILED"), column("ERROR")];
+const TARGETS: [Column; 9] = [
+    column("TARGET"),
+    column("KIND"),
+    column("SENT"),
+    column("FAILED"),
+    column("ERROR"),
+    column("TYPE"),
+    column("ROUTE"),
+    wide("DESTINATION"),
+    wide("SOURCE"),
+];
 const SILENCES: [Column; 4] = [column("RULE"), column("SUBJECT"), column("UNTIL"), column("BY")];
 
 impl AlarmCommand {
@@ -134,6 +168,8 @@ impl AlarmCommand {
                 let rows: Vec<_> = response.targets.iter().map(target).collect();
                 Ok(global.output().print(Shape::Many, &TARGETS, &rows)?)
             }
+            Subcommands::SetTarget(set) => set.run(global).await,
+            Subcommands::DeleteTarget { target } => set_target::delete(global, target).await,
             Subcommands::Silences => {
                 let response = fetch_alarms(global, pb::ListAlarmsRequest::default(), false).await?;
                 let rows: Vec<_> = response.silences.iter().map(silence).collect();
@@ -262,6 +298,7 @@ fn alarm(alarm: &pb::Alarm) -> Row<JsonObject> {
     let state = if alarm.raised { "raised" } else { "recovered" };
     let since = if alarm.raised { alarm.raised_time } else { alarm.recovered_time };
     let notified: Vec<String> = alarm.told.iter().map(|notified| notified.target.clone()).collect();
+    let job = alarm.job.clone().unwrap_or_default();
     Row {
         id: format!("{}/{}", alarm.rule, alarm.subject),
         cells: vec![
@@ -276,6 +313,9 @@ fn alarm(alarm: &pb::Alarm) -> Row<JsonObject> {
             format!("{} {}", alarm.value, alarm.unit),
             format!("{} {}", alarm.threshold, alarm.unit),
             notified.join(","),
+            job.task_id,
+            job.owner,
+            job.run_id,
         ],
         json: json::to_json(alarm),
     }
@@ -290,6 +330,7 @@ fn severity(alarm: &pb::Alarm) -> &'static str {
 }
 
 fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
+    let format = target.format().as_str_name().trim_start_matches("TARGET_FORMAT_").to_lowercase();
     Row {
         id: target.name.clone(),
         cells: vec![
@@ -298,9 +339,26 @@ fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
             target.sent.to_string(),
             target.failed.to_string(),
             target.error.clone(),
+            // A JobTracker of an earlier release reports only the transport.
+            if target.format() == pb::TargetFormat::Unspecified { target.kind.clone() } else { format },
+            target.route.as_ref().map(route).unwrap_or_default(),
+            if target.recipients.is_empty() { target.host.clone() } else { target.recipients.join(",") },
+            if target.configured { "configuration" } else { "stored" }.to_owned(),
         ],
         json: json::to_json(target),
     }
+}
+
+fn route(route: &pb::TargetRoute) -> String {
+    let lists = [
+        ("group", &route.node_groups),
+        ("owner", &route.owners),
+        ("tag", &route.tags),
+        ("rule", &route.rules),
+    ];
+    let lists = lists.iter().filter(|(_, values)| !values.is_empty());
+    let parts: Vec<String> = lists.map(|(name, values)| format!("{name}={}", values.join(","))).collect();
+    if parts.is_empty() { "all".into() } else { parts.join(" ") }
 }
 
 fn silence(silence: &pb::Silence) -> Row<JsonObject> {

@@ -1,4 +1,4 @@
-//! `AlarmService`: lists alarms and their notifications, manages silences and sends test notifications.
+//! `AlarmService`: lists alarms and their notifications, manages silences and targets, and sends test notifications.
 
 use tonic::{Request, Response, Status};
 
@@ -7,13 +7,18 @@ use crate::api::common::handler_support::{
 };
 use crate::api::common::idempotency::IdempotencyKey;
 use crate::api::common::local_operations;
-use crate::domain::{AlarmRule, AlarmSeverity, AlarmSubject, FieldError, Identity, Millis, Timestamp};
-use crate::jobtracker::alarm::{AlarmView, SilenceView, TargetView, TestError};
+use crate::domain::{
+    AlarmRule, AlarmSeverity, AlarmSubject, AlarmTarget, FieldError, Identity, Millis, Timestamp,
+};
+use crate::jobtracker::alarm::{AlarmView, SilenceView, TestError};
 use crate::jobtracker::{Committed, JobTracker};
 use crate::protocol::pb::alarm_service_server::AlarmService;
 use crate::protocol::{pb, read_duration, timestamp};
 use crate::state_machine::schema::alarm::{AlarmTransition, LastNotification};
 use crate::state_machine::schema::command::SilenceAlarm;
+use crate::state_machine::schema::job_alarm::AlarmJob;
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::target::{SetTarget, TargetRow};
 use crate::state_machine::{Command, Reply};
 
 /// The maximum duration of a silence. A longer one is likely to be overlooked and to hide real problems.
@@ -32,9 +37,13 @@ impl AlarmService for AlarmHandler {
         let only =
             only.map(str::parse::<AlarmRule>).transpose().map_err(|error| invalid_argument(vec![error]))?;
         let now = self.0.now();
-        let ((mut alarms, silences), mark) =
-            read_rows(&self.0, request.consistency, |_| (), |rows, ()| JobTracker::alarms_of(rows, now))
-                .await?;
+        let (((mut alarms, silences), stored), mark) = read_rows(
+            &self.0,
+            request.consistency,
+            |_| (),
+            |rows, ()| Ok((self.0.alarms_of(rows, now)?, rows.targets()?)),
+        )
+        .await?;
         alarms.extend(self.0.local_alarms(&silences));
         alarms.retain(|alarm| {
             only.is_none_or(|rule| rule == alarm.rule) && (!request.raised_only || alarm.row.is_raised())
@@ -42,7 +51,7 @@ impl AlarmService for AlarmHandler {
         Ok(Response::new(pb::ListAlarmsResponse {
             alarms: alarms.iter().map(|alarm| self.alarm(alarm)).collect(),
             silences: silences.iter().map(silence).collect(),
-            targets: self.0.alarm_targets().into_iter().map(target).collect(),
+            targets: self.0.describe_targets(stored),
             read: mark,
         }))
     }
@@ -80,6 +89,35 @@ impl AlarmService for AlarmHandler {
         local_operations::run_once(&self.0, key, send_test_notification(self.0.clone(), request.target))
             .await
             .map(Response::new)
+    }
+
+    async fn set_target(
+        &self,
+        request: Request<pb::SetTargetRequest>,
+    ) -> Result<Response<pb::SetTargetResponse>, Status> {
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "set_target", &request)?;
+        let (name, stored) = self.stored_target(&request.target).await?;
+        self.check_not_configured(&name)?;
+        let row = self.0.target_settings(request, stored.as_deref()).map_err(invalid_argument)?;
+        let (existed, committed) =
+            self.propose_target(key, SetTarget { name, target: Some(Box::new(row)) }).await?;
+        Ok(Response::new(pb::SetTargetResponse { created: !existed, committed }))
+    }
+
+    async fn delete_target(
+        &self,
+        request: Request<pb::DeleteTargetRequest>,
+    ) -> Result<Response<pb::DeleteTargetResponse>, Status> {
+        let mut request = request.into_inner();
+        let key = IdempotencyKey::of(request.idempotency.take(), "delete_target", &request)?;
+        let (name, stored) = self.stored_target(&request.target).await?;
+        // A stored target can be deleted even if a configured one has since taken its name.
+        if stored.is_none() {
+            self.check_not_configured(&name)?;
+        }
+        let (deleted, committed) = self.propose_target(key, SetTarget { name, target: None }).await?;
+        Ok(Response::new(pb::DeleteTargetResponse { deleted, committed }))
     }
 }
 
@@ -138,6 +176,41 @@ fn silence_command(
 }
 
 impl AlarmHandler {
+    /// Parses a target's name and reads its current settings, if the cluster supports stored targets.
+    async fn stored_target(&self, name: &str) -> Result<(AlarmTarget, Option<Box<TargetRow>>), Status> {
+        let name = AlarmTarget::new(name).map_err(|error| invalid_argument(vec![error]))?;
+        let consistency = pb::Consistency::Linearizable.into();
+        let (stored, _) = read_rows(&self.0, consistency, |_| (), |rows, ()| rows.target(&name)).await?;
+        require_level(&self.0, level::JOB_SETS, "stored notification targets")?;
+        Ok((name, stored))
+    }
+
+    fn check_not_configured(&self, name: &AlarmTarget) -> Result<(), Status> {
+        if !self.0.options().alarms.targets().contains(name) {
+            return Ok(());
+        }
+        let problem = format!(
+            "{name} is defined in the configuration of JobTracker {}; change it there, or use another name",
+            self.0.name()
+        );
+        Err(invalid_argument(vec![FieldError::new("target", problem)]))
+    }
+
+    /// Commits the change, and returns whether the target existed before.
+    async fn propose_target(
+        &self,
+        key: IdempotencyKey,
+        change: SetTarget,
+    ) -> Result<(bool, Option<pb::Committed>), Status> {
+        let done = key.propose(&self.0, Command::SetTarget(change)).await?;
+        self.0.reload_targets();
+        match &done.reply {
+            Reply::Changed(existed) => Ok((*existed, commit_info(&done))),
+            Reply::Rejected(rejection) => Err(rejection_status(&done, rejection)),
+            _ => Err(mismatch_status(&done)),
+        }
+    }
+
     /// Returns the command if it is valid and all JobTrackers support its alarm rule.
     fn supported_command(&self, silence: Result<Command, Vec<FieldError>>) -> Result<Command, Status> {
         let silence = silence.map_err(invalid_argument)?;
@@ -163,6 +236,7 @@ impl AlarmHandler {
             silenced_until: view.silenced_until.map(timestamp),
             told: row.notified.iter().map(notification_to_wire).collect(),
             id: row.id.to_string(),
+            job: row.extension.job.as_deref().map(job),
         }
     }
 }
@@ -193,12 +267,15 @@ fn silence(view: &SilenceView) -> pb::Silence {
     }
 }
 
-fn target(view: TargetView) -> pb::AlarmTarget {
-    pb::AlarmTarget {
-        name: view.name.to_string(),
-        kind: view.kind.to_owned(),
-        sent: view.sent,
-        failed: view.failed,
-        error: view.error.unwrap_or_default(),
+fn job(job: &AlarmJob) -> pb::AlarmJob {
+    pb::AlarmJob {
+        node_group: job.node_group.to_string(),
+        task_id: job.task_id.to_string(),
+        kind: job.kind.to_string(),
+        owner: job.owner.as_ref().map(ToString::to_string).unwrap_or_default(),
+        tags: job.tags.iter().map(ToString::to_string).collect(),
+        job_id: job.job.to_string(),
+        run_id: job.run.map(|run| run.to_string()).unwrap_or_default(),
+        error: job.error.clone(),
     }
 }
