@@ -1,0 +1,120 @@
+//! Tests `raftsman alarm set-target` and `delete-target`, and the notification about a failed job.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpListener;
+use std::process::Stdio;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use crate::{DevCluster, raftsman, told};
+
+/// Only a test that fails waits this long.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Starts a webhook on loopback, and returns its URL and the bodies that it receives.
+fn webhook() -> (String, Receiver<Value>) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let url = format!("http://{}/t0ken", listener.local_addr().expect("the listener is bound"));
+    let (sender, bodies) = channel();
+    std::thread::spawn(move || {
+        for socket in listener.incoming() {
+            let mut socket = BufReader::new(socket.expect("the connection is accepted"));
+            let headers: Vec<String> =
+                socket.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+            let length =
+                headers.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
+            let mut body = vec![0; length.expect("the request has a length")];
+            socket.read_exact(&mut body).expect("the body arrives");
+            socket.get_mut().write_all(b"HTTP/1.1 204 No Content\r\n\r\n").expect("the sender waits");
+            if sender.send(serde_json::from_slice(&body).expect("the body is JSON")).is_err() {
+                return;
+            }
+        }
+    });
+    (url, bodies)
+}
+
+fn succeed(dev: &DevCluster, arguments: &[&str]) -> String {
+    let (code, stdout, stderr) = dev.told(arguments);
+    assert_eq!(code, 0, "{arguments:?}: {stderr}");
+    stdout
+}
+
+#[test]
+fn target_takes_credentials_from_stdin_a_file_and_the_environment() {
+    let dev = DevCluster::start();
+    let (url, bodies) = webhook();
+    let set =
+        ["alarm", "set-target", "pager", "--type", "pagerduty", "--owner", "finance", "--tag", "nightly"];
+    let tested_key = || {
+        succeed(&dev, &["alarm", "test", "pager"]);
+        bodies.recv_timeout(TIMEOUT).expect("the test arrives")["routing_key"].clone()
+    };
+
+    let mut process = raftsman(&[&set[..], &["--url-file", "-"]].concat())
+        .env("RAFTSMAN_ADDR", &dev.address)
+        .env("RAFTSMAN_TARGET_SECRET", "first-key")
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .expect("the binary is built");
+    writeln!(process.stdin.take().expect("stdin is piped"), "{url}").expect("the command reads");
+    let (code, stdout, _) = told(process.wait_with_output().expect("the command ends"));
+    assert!(code == 0 && stdout.contains("created"), "{stdout}");
+    assert_eq!(tested_key(), "first-key");
+
+    let file = tempfile::NamedTempFile::new().expect("a temporary file can be created");
+    let from_file =
+        [&set[..], &["--url", &url, "--secret-file", file.path().to_str().expect("the path is UTF-8")]]
+            .concat();
+    let (code, _, stderr) = dev.told(&from_file);
+    assert!(code == 2 && stderr.contains("is empty"), "{stderr}");
+    std::fs::write(file.path(), "second-key\n").expect("the file is writable");
+    assert!(succeed(&dev, &from_file).contains("updated"));
+    assert_eq!(tested_key(), "second-key");
+
+    let listed = succeed(&dev, &["alarm", "targets", "-o", "wide"])
+        + &succeed(&dev, &["alarm", "targets", "-o", "json"]);
+    assert!(listed.contains("pagerduty") && listed.contains("owner=finance tag=nightly"), "{listed}");
+    assert!(!listed.contains("t0ken") && !listed.contains("second-key"), "{listed}");
+    assert!(succeed(&dev, &["alarm", "delete-target", "pager"]).contains("deleted"));
+    assert_eq!(succeed(&dev, &["alarm", "targets", "--no-headers"]), "");
+}
+
+#[test]
+fn failed_job_is_reported_with_its_owner_log_and_link() {
+    let dev = DevCluster::start();
+    let (url, bodies) = webhook();
+    succeed(
+        &dev,
+        &["alarm", "set-target", "finance", "--type", "webhook", "--url", &url, "--owner", "finance"],
+    );
+    let script = "seq 30; exit 3";
+    succeed(
+        &dev,
+        &[
+            "job",
+            "submit",
+            "sh",
+            "--task-id",
+            "ledger",
+            "--owner",
+            "finance",
+            "--retries",
+            "0",
+            "--payload",
+            script,
+        ],
+    );
+
+    let body = bodies.recv_timeout(TIMEOUT).expect("the notification arrives");
+    let job = &body["job"];
+    assert!(job["task_id"] == "ledger" && job["owner"] == "finance" && job["error"] != "", "{body}");
+    let log = job["log"].as_array().expect("the log is a list");
+    assert!(log.len() == 10 && log.contains(&"30".into()) && !log.contains(&"1".into()), "{body}");
+    let page = format!("{}/jobs/{}?open=", dev.address, job["job_id"].as_str().expect("the id is a string"));
+    assert!(job["url"].as_str().is_some_and(|url| url.contains(&page)), "{body}");
+    assert!(succeed(&dev, &["alarm", "list", "--raised"]).contains("ledger"));
+}
