@@ -1,13 +1,13 @@
 //! Tests the `raftsman` binary through its stdout, stderr and exit code. Each test starts its own
 //! `raftsman dev` on ports that the operating system assigns.
 
+mod alarm_targets;
 mod arguments;
 mod backups;
 mod bulk;
 mod documented_commands;
 mod imports;
 mod job_files;
-mod alarm_targets;
 mod job_metadata;
 mod secrets;
 
