@@ -152,7 +152,7 @@ impl JobMonitor {
             matches!(rule, AlarmRule::JobFailed | AlarmRule::RunFailures)
                 && self.last_logged.is_some_and(|last| row.id > last)
         };
-        for ((rule, subject), row) in known.iter().filter(|(key, row)| is_new(key.0, row)) {
+        for ((rule, subject), _) in known.iter().filter(|(key, row)| is_new(key.0, row)) {
             // The text is left out, because it quotes the job's error, which may contain private data.
             tracing::warn!(%rule, %subject, "alarm: a job failed; `raftsman alarm list` shows the error");
         }
