@@ -61,7 +61,7 @@ pub mod refusals {
 #[doc(hidden)]
 pub mod store {
     #[cfg(feature = "server")]
-    pub use crate::storage::bootstrap as anew;
+    pub use crate::storage::new_cluster as anew;
     #[cfg(feature = "simulation")]
     pub use crate::storage::simulated_disk as mem_disk;
     pub use crate::storage::*;

@@ -23,7 +23,7 @@ pub(super) const BATCH_BYTES_MAX: usize = 1 << 20;
 /// The cluster's result for one job, and the log position at which it was committed.
 pub(super) type CommitResult = Result<(pb::SubmitResult, pb::Committed), ClientError>;
 
-/// The result of submitting one job.
+/// A submitted job: committed by the cluster, or saved in the FailStore to be sent later.
 #[derive(Clone, Debug)]
 pub(super) enum BatchItem {
     Committed(pb::SubmitResult, pb::Committed),

@@ -3,7 +3,7 @@
 /// The old and the current path of each module that logs and has moved. The state machine does not log, but
 /// is listed because filters name it.
 const MOVED: &[(&str, &str)] = &[
-    ("raftsman::dispatch::planner", "raftsman::jobtracker::dispatch::planner"),
+    ("raftsman::dispatch::planner", "raftsman::jobtracker::dispatch::cron_planner"),
     ("raftsman::front", "raftsman::net::http_guard"),
     ("raftsman::jobtracker::access", "raftsman::jobtracker::auth::authenticate"),
     ("raftsman::jobtracker::alarm::targets", "raftsman::jobtracker::alarm::delivery"),
@@ -33,7 +33,7 @@ const MOVED: &[(&str, &str)] = &[
     ("raftsman::rpc::relay", "raftsman::api::forwarding::peer_calls"),
     ("raftsman::rpc::session_stream", "raftsman::api::streams::session_stream"),
     ("raftsman::rpc::upgrade", "raftsman::api::services::cluster::feature_level"),
-    ("raftsman::store::anew", "raftsman::storage::bootstrap"),
+    ("raftsman::store::anew", "raftsman::storage::new_cluster"),
     ("raftsman::store::blocking", "raftsman::storage::blocking"),
     ("raftsman::store::damage", "raftsman::storage::damage"),
     ("raftsman::store::data_dir", "raftsman::storage::data_dir"),

@@ -11,7 +11,7 @@ use super::pagination::PAGE_EVERY;
 use super::tracker::{FromTracker, Ms, RECLAIM_AFTER, ToTracker};
 use super::world::{SKEW, SimEvent, World};
 use crate::domain::Millis;
-use crate::jobtracker::dispatch::{DispatchConfig, planner};
+use crate::jobtracker::dispatch::{DispatchConfig, cron_planner};
 
 /// After leading for this long, a leader has processed everything that was due at its election.
 const SETTLES_WITHIN: Ms = 2_000;
@@ -56,7 +56,7 @@ impl World {
         let unplanned = leader_term.take_unplanned(machine);
         if !unplanned.is_empty() {
             let at = self.cluster.time(true_time);
-            let plans = unplanned.iter().filter_map(|unplanned| planner::plan(unplanned, at)).collect();
+            let plans = unplanned.iter().filter_map(|unplanned| cron_planner::plan(unplanned, at)).collect();
             // Planning a rarely firing expression is slow, and the job may be replaced in the meantime.
             let longest = *self.rng.pick(&[40, 40, 40, 1_500]);
             let delay = self.rng.between(1, longest);

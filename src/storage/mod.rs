@@ -6,8 +6,6 @@
 //! contains no consensus logic and no job logic.
 
 mod blocking;
-#[cfg(feature = "server")]
-pub mod bootstrap;
 mod damage;
 pub mod data_dir;
 pub mod encoding;
@@ -18,6 +16,8 @@ mod files;
 pub(crate) mod fuzz;
 pub mod log;
 pub mod mem;
+#[cfg(feature = "server")]
+pub mod new_cluster;
 mod node_file;
 #[cfg(feature = "server")]
 mod rocks;

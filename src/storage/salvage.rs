@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use openraft::storage::RaftLogStorage;
 
-use super::bootstrap::BootstrapError;
 use super::damage::MARKER;
 use super::data_dir::{DataDir, Repair};
 use super::engine::{Engines, LogEngine};
 use super::files::{self, OwnedDir};
 use super::log::{self, FlushedIndex, LogStore};
+use super::new_cluster::BootstrapError;
 use super::state::{self, DurableIndex, StateOptions, StateStore};
 use super::types::Vote;
 use super::{RocksEngines, StoreError, rocks};

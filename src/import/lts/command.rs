@@ -59,7 +59,9 @@ pub fn parse_job_command(text: &str, options: &Options, now: Timestamp) -> Resul
     let object = match serde_json::from_str(text) {
         Ok(Value::Object(object)) => object,
         Ok(_) => return Err(invalid("is JSON, but not an object".into())),
-        Err(error) => return Err(invalid(format!("is not JSON: {error}"))),
+        Err(error) => {
+            return Err(invalid(format!("is not JSON; send the LTS job as a JSON object: {error}")));
+        }
     };
     let known: BTreeSet<String> =
         FIELDS.iter().chain(&ACCEPTED_EXTRA_FIELDS).map(|name| snake_case(name)).collect();

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::domain::Timestamp;
 use crate::state_machine::BaseError;
-use crate::storage::bootstrap::{BootstrapError, StoppedNode};
+use crate::storage::new_cluster::{BootstrapError, StoppedNode};
 use crate::storage::{DataDirError, DiskSpace};
 
 /// The reason why a data directory cannot be checked.

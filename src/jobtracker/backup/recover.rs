@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::domain::Timestamp;
 use crate::state_machine::IdFloor;
 use crate::storage::blocking;
-use crate::storage::bootstrap::{BootstrapError, KnownCluster, StoppedNode};
+use crate::storage::new_cluster::{BootstrapError, KnownCluster, StoppedNode};
 
 /// The timeout for connecting to another node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

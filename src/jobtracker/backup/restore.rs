@@ -8,7 +8,7 @@ use crate::jobtracker::NodeOptions;
 use crate::state_machine::schema::level::NEWEST;
 use crate::state_machine::{IdFloor, MissedPolicy, Restore};
 use crate::storage::Node;
-use crate::storage::bootstrap::{self, BootstrapError};
+use crate::storage::new_cluster::{self, BootstrapError};
 
 /// The reason why a restore failed. The data directory is unchanged.
 #[derive(Debug, thiserror::Error)]
@@ -51,10 +51,10 @@ pub async fn restore(
     if *reader.head() != summary.head {
         return Err(SnapshotFileError::ChecksumMismatch.into());
     }
-    let rows = (Box::new(all_rows(reader)) as bootstrap::RowsToRestore, summary.content.inventory.clone());
+    let rows = (Box::new(all_rows(reader)) as new_cluster::RowsToRestore, summary.content.inventory.clone());
     let mut work = Restore::new(floor.now, missed);
     let begun =
-        bootstrap::restore(&options.data_dir, node(options), rows, (summary.head.term, floor), |machine| {
+        new_cluster::restore(&options.data_dir, node(options), rows, (summary.head.term, floor), |machine| {
             work.step(machine)
         });
     let begun = begun.await?;

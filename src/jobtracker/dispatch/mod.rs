@@ -8,7 +8,7 @@
 
 mod assignment;
 pub mod client_notifier;
-pub mod planner;
+pub mod cron_planner;
 mod tasktrackers;
 mod timeouts;
 
@@ -18,6 +18,10 @@ use std::time::{Duration, Instant};
 pub use assignment::ReadyCounts;
 pub use tasktrackers::{Attachment, Roster};
 pub use timeouts::{OverdueAction, RunTimeouts};
+
+// The name in earlier releases; see `compat.rs`.
+#[doc(hidden)]
+pub use cron_planner as planner;
 
 use crate::domain::{ExecutionId, Kind, NodeGroup, RunId, SessionId};
 use crate::fault_injection::planted::{self, Bug};

@@ -33,7 +33,7 @@ use crate::domain::{Clock, Millis, Timestamp};
 use crate::fault_injection::failpoint::failpoint;
 use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::dispatch::DispatchConfig;
-use crate::jobtracker::dispatch::planner::{self, UnplannedJob};
+use crate::jobtracker::dispatch::cron_planner::{self, UnplannedJob};
 use crate::raft::{Leadership, ProposeError, RaftNode};
 use crate::state_machine::{Applied, BaseError, find_purge};
 use crate::storage::{StateStore, blocking};
@@ -234,7 +234,7 @@ impl LeaderTerm<'_> {
             let plan = move || {
                 unplanned
                     .iter()
-                    .filter_map(|unplanned| planner::plan_catching_panics(unplanned, now))
+                    .filter_map(|unplanned| cron_planner::plan_catching_panics(unplanned, now))
                     .collect()
             };
             if let Ok(plans) = blocking(plan).await {

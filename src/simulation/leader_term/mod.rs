@@ -12,7 +12,7 @@ use sessions::executions_of;
 
 use super::tracker::{Hello, Ms, ToTracker};
 use crate::domain::{ExecutionId, Kind, NodeGroup, SessionId, Timestamp};
-use crate::jobtracker::dispatch::planner::UnplannedJob;
+use crate::jobtracker::dispatch::cron_planner::UnplannedJob;
 use crate::jobtracker::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts};
 use crate::state_machine::schema::command::{Dispatch, JobPlan, OfflineReason, Plan, Reclaim, ReclaimReason};
 use crate::state_machine::schema::limits::PLAN_JOBS_MAX;

@@ -189,11 +189,13 @@ impl LogDisk {
             let log_id = encoding::peek_entry_log_id(verify_checksum(index, &value)?)
                 .map_err(|error| LogError::Damaged { index, problem: error.to_string() })?;
             let newest = found.last.or(purged);
-            if log_id.index != index || newest.is_some_and(|newest| log_id < newest) {
-                return Err(LogError::Damaged {
-                    index,
-                    problem: format!("its log id {log_id} does not follow {newest:?}"),
-                });
+            if log_id.index != index {
+                let problem = format!("its log id {log_id} has another index");
+                return Err(LogError::Damaged { index, problem });
+            }
+            if let Some(newest) = newest.filter(|newest| log_id < *newest) {
+                let problem = format!("its log id {log_id} is older than the previous entry's, {newest}");
+                return Err(LogError::Damaged { index, problem });
             }
             found.last = Some(log_id);
         }

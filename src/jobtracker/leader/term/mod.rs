@@ -25,7 +25,7 @@ use super::admission::queues::CommandQueues;
 use crate::domain::{JobId, Millis, NodeGroup, RunId, SessionId, Timestamp};
 use crate::fault_injection::failpoint::failpoint;
 use crate::fault_injection::planted::{self, Bug};
-use crate::jobtracker::dispatch::planner::UnplannedJob;
+use crate::jobtracker::dispatch::cron_planner::UnplannedJob;
 use crate::jobtracker::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts};
 use crate::jobtracker::session_messages::{SessionRejection, ToTracker};
 use crate::state_machine::schema::command::{OfflineReason, Plan, Reclaim, ReclaimReason};

@@ -7,7 +7,7 @@
 
 mod audit_records;
 mod dead_runs;
-mod index_removals;
+mod deleted_job_runs;
 mod planned_purge;
 mod range_deletes;
 
@@ -29,7 +29,7 @@ use crate::state_machine::schema::stats::minute_of;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::job_log;
 use crate::state_machine::tables::transaction::Change;
-use index_removals::IndexRemovals;
+use deleted_job_runs::IndexRemovals;
 
 pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Reply, BaseError> {
     if planted::is(Bug::OldPushesAreUndone) {
