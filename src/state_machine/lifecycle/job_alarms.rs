@@ -26,8 +26,10 @@ pub(crate) fn on_run_ended(
 ) -> Result<(), BaseError> {
     let Some(result) = RunResult::of(history, stop) else { return Ok(()) };
     let policy = spec.extension.notify;
-    let failed_job =
-        |error: &str| AlarmJob { error: error.to_owned(), ..AlarmJob::new(run.job, spec, Some(run)) };
+    let failed_job = |error: &str| AlarmJob {
+        error: run_summary::without_colours(error),
+        ..AlarmJob::new(run.job, spec, Some(run))
+    };
     if !matches!(spec.job_type(), JobType::Cron | JobType::Repeat) {
         return match result {
             RunResult::Failure(error) if policy.on_failure => one_shot_failed(change, failed_job(error)),
