@@ -1,9 +1,11 @@
 //! Code shared by the importers for other schedulers: file readers, typed cells and the import plan.
 //!
-//! It is pure: its inputs are the file contents and the current time. The `lts`, `xxl_job` and `dkron`
-//! modules interpret the rows, and `cli` submits the jobs.
+//! It is pure: its inputs are the file contents and the current time. The `crontab`, `lts`, `xxl_job` and
+//! `dkron` modules interpret the rows, and `cli` submits the jobs.
 
 mod cells;
+pub mod crontab;
+mod details;
 pub mod dkron;
 mod expression;
 pub mod lts;
@@ -17,6 +19,7 @@ pub mod xxl_job;
 use std::fmt;
 
 pub use cells::CellReader;
+pub use details::{Details, description};
 pub use expression::{CronZone, check_field_count, cron, quartz};
 #[cfg(test)]
 pub(crate) use plan::format_plan;

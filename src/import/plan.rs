@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::details::Details;
 use super::reason::{Note, Reason};
 use crate::domain::{Millis, Timestamp};
 use crate::protocol::{parse_job, pb};
@@ -20,6 +21,7 @@ pub struct ImportedJob {
     /// The idempotency key, which is the same for this row in any later export.
     pub request_id: String,
     pub grid: Option<RepeatGrid>,
+    pub details: Details,
 }
 
 /// The scheduled times of a repeat job: `origin` plus multiples of `interval`.
@@ -53,7 +55,7 @@ impl ImportedJob {
             Note::new(Reason::FieldInvalid, errors.join("; "))
         })?;
         let request_id = format!("{from}-{:032x}", xxhash_rust::xxh3::xxh3_128(content.as_bytes()));
-        Ok(ImportedJob { job, suspended: false, request_id, grid: None })
+        Ok(ImportedJob { job, suspended: false, request_id, grid: None, details: Details::default() })
     }
 
     /// Returns the job to submit at `now`. A repeat job starts at the next point of its grid.

@@ -55,6 +55,8 @@ reasons! {
     ClusterRefused = "CLUSTER_REFUSED",
     /// The job was not submitted because the cluster became unreachable. Run the import again.
     NotTried = "NOT_TRIED",
+    /// The job is suspended, or runs once and is already due, so it is left out of the job file.
+    NotForJobFile = "NOT_FOR_JOB_FILE",
 
     /// The job was due before the import and runs immediately.
     OverdueRunsNow = "OVERDUE_RUNS_NOW",

@@ -9,7 +9,9 @@ use super::job::{FileJobs, Job};
 use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
 use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
-use crate::import::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, RepeatGrid, cron};
+use crate::import::{
+    CronZone, Details, Disposition, Entry, ImportedJob, Note, Plan, Reason, RepeatGrid, cron,
+};
 use crate::protocol::{JSON, duration, pb};
 
 /// The import settings that a Dkron export does not contain.
@@ -130,7 +132,17 @@ fn convert(
     let content =
         format!("{:?}", (&job.name, &job.schedule, &job.timezone, &job.executor, &job.executor_config));
     let imported = ImportedJob::validated(imported, "dkron", &content, now)?;
-    Ok(ImportedJob { suspended: job.disabled || starts_later, grid, ..imported })
+    Ok(ImportedJob { suspended: job.disabled || starts_later, grid, details: details(job), ..imported })
+}
+
+fn details(job: &Job) -> Details {
+    let owner = if job.owner.is_empty() { &job.owner_email } else { &job.owner };
+    // The part after a colon is a node count.
+    let tags = job
+        .tags
+        .iter()
+        .map(|(name, value)| format!("{name}={}", value.split(':').next().unwrap_or_default()));
+    Details { description: job.displayname.clone(), owner: owner.clone(), tags: tags.collect() }
 }
 
 /// Returns how late an `@after` job may start. If the grace period is zero or exceeds the maximum start

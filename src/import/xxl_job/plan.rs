@@ -13,7 +13,7 @@ use crate::domain::{
     Backoff, DstRule, Millis, MisfirePolicy, RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
 use crate::import::{
-    CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, Record, RepeatGrid, quartz,
+    CronZone, Details, Disposition, Entry, ImportedJob, Note, Plan, Reason, Record, RepeatGrid, quartz,
 };
 use crate::protocol::{duration, pb};
 
@@ -137,7 +137,8 @@ impl Planner<'_> {
             ..pb::Job::default()
         };
         let imported = ImportedJob::validated(job, "xxl", &row.fingerprint(), self.now)?;
-        Ok(ImportedJob { suspended: row.is_started != Some(true), grid, ..imported })
+        let details = Details { description: row.title.clone(), owner: row.author.clone(), tags: Vec::new() };
+        Ok(ImportedJob { suspended: row.is_started != Some(true), grid, details, ..imported })
     }
 
     fn schedule(&self, row: &Row, notes: &mut Vec<Note>) -> Result<(Schedule, Option<RepeatGrid>), Note> {

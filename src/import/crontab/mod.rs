@@ -1,0 +1,69 @@
+//! Converts the crontabs of Vixie cron, cronie and Debian's cron into jobs for the shell runner.
+//!
+//! The conversion is pure: its inputs are the file contents and the current time. `line` splits a line,
+//! `schedule` translates the time fields, `script` builds the payload, `task_id` names the job, and `plan`
+//! converts each line or records why it is skipped. `cli` submits the jobs.
+//!
+//! Any line may contain a password, so messages never quote a command or the value of an ordinary variable.
+
+#[cfg(all(feature = "server", any(test, feature = "fuzzing")))]
+pub(crate) mod fuzz;
+mod line;
+mod plan;
+mod schedule;
+mod script;
+mod task_id;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+pub use plan::{Options, needs_zone, plan};
+
+use crate::import::read_to_string;
+
+/// The largest crontab in bytes.
+pub const BYTES_MAX: usize = 1 << 20;
+/// The most lines in one crontab. Each job repeats the variables above it, so this bounds the size of the plan.
+const LINES_MAX: usize = 10_000;
+
+/// The layout of a crontab.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Table {
+    /// The command follows the schedule. The owner is known only if the file comes from cron's spool directory.
+    User { owner: Option<String> },
+    /// A user name stands between the schedule and the command, as in `/etc/crontab`.
+    System,
+}
+
+/// One crontab.
+#[derive(Clone, Debug)]
+pub struct Crontab {
+    name: Arc<str>,
+    table: Table,
+    text: String,
+}
+
+impl Crontab {
+    /// Decodes a file. Bytes that are not UTF-8 invalidate only their own line.
+    ///
+    /// # Errors
+    /// Fails if the file exceeds a size limit.
+    pub fn read(name: &str, table: Table, bytes: &[u8]) -> Result<Crontab, String> {
+        if bytes.len() > BYTES_MAX {
+            return Err(format!("has more than {BYTES_MAX} bytes, which is the limit; split the file"));
+        }
+        // Guessing another encoding would change the bytes of file names in the commands.
+        let text = match bytes {
+            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+                read_to_string(bytes).map_err(|error| error.to_string())?
+            }
+            _ => String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').to_owned(),
+        };
+        let lines = text.lines().count();
+        if lines > LINES_MAX {
+            return Err(format!("has {lines} lines, and the limit is {LINES_MAX}; split the file"));
+        }
+        Ok(Crontab { name: name.into(), table, text })
+    }
+}

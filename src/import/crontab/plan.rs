@@ -1,0 +1,222 @@
+//! Plans a crontab import: converts each line, or records why it is skipped.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Crontab;
+use super::line::{self, JobLine, Line};
+use super::schedule::expression;
+use super::script::{Variables, script};
+use super::task_id::{hash, task_id};
+use crate::domain::{DstRule, Millis, MisfirePolicy, Schedule, Timestamp};
+use crate::import::{CronZone, Disposition, Entry, ImportedJob, Note, Plan, Reason, cron, description};
+use crate::protocol::{duration, pb};
+
+/// The import settings that a crontab does not contain.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The node group for lines that name no user.
+    pub node_group: String,
+    /// For each user, the node group whose TaskTrackers run as that user. The lines of other users are skipped.
+    pub user_groups: BTreeMap<String, String>,
+    /// The job kind for generated scripts.
+    pub kind: String,
+    /// The time zone of the host, for lines without `CRON_TZ`, and the DST rule.
+    pub zone: CronZone,
+    /// How long a run waits for a TaskTracker. Without a limit, an outage would end with a burst of overlapping runs.
+    pub start_deadline: Millis,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            node_group: "default".into(),
+            user_groups: BTreeMap::new(),
+            kind: "sh".into(),
+            zone: CronZone { name: None, dst: DstRule::Auto },
+            start_deadline: Millis::from_secs(600),
+        }
+    }
+}
+
+/// Returns whether any line depends on the time zone of the host.
+pub fn needs_zone(files: &[Crontab]) -> bool {
+    files.iter().any(|file| {
+        let mut has_zone = false;
+        file.text.lines().any(|text| match line::parse(text, &file.table) {
+            Ok(Line::Variable { name: "CRON_TZ", value }) => {
+                has_zone = !value.is_empty();
+                false
+            }
+            Ok(Line::Job(_)) => !has_zone,
+            Ok(_) | Err(_) => false,
+        })
+    })
+}
+
+/// Plans the import of all lines as of `now`.
+pub fn plan(files: &[Crontab], options: &Options, now: Timestamp) -> Plan {
+    let mut entries = Vec::new();
+    for_each_entry(files, options, now, |entry| entries.push(entry));
+    Plan { entries }
+}
+
+/// Calls `emit` for each line that schedules a command or is invalid.
+pub(super) fn for_each_entry(
+    files: &[Crontab],
+    options: &Options,
+    now: Timestamp,
+    mut emit: impl FnMut(Entry),
+) {
+    let mut planner = Planner { options, now, occurrences: BTreeMap::new() };
+    for file in files {
+        let (mut variables, mut comments) = (Variables::new(), Vec::new());
+        for (text, row) in file.text.lines().zip(1..) {
+            match line::parse(text, &file.table) {
+                Ok(Line::Comment(comment)) if !line::is_boilerplate(comment) => {
+                    comments.extend(Some(comment).filter(|comment| comment.contains(char::is_alphanumeric)));
+                    continue;
+                }
+                Ok(Line::Blank | Line::Comment(_)) => {}
+                Ok(Line::Variable { name, value }) => {
+                    variables.insert(name, value);
+                }
+                Ok(Line::Job(line)) => {
+                    let source = Source { line, variables: &variables, comment: comments.join(" ") };
+                    emit(planner.entry(file, row, &source));
+                }
+                Err(problem) => {
+                    emit(unnamed_entry(
+                        file,
+                        row,
+                        Disposition::Skipped(Note::new(Reason::RowUnreadable, problem)),
+                    ));
+                }
+            }
+            comments.clear();
+        }
+    }
+}
+
+fn unnamed_entry(file: &Crontab, row: usize, disposition: Disposition) -> Entry {
+    Entry {
+        file: Arc::clone(&file.name),
+        row,
+        table: file.name.to_string(),
+        task_id: String::new(),
+        node_group: String::new(),
+        job_id: format!("{}:{row}", file.name),
+        disposition,
+        notes: Vec::new(),
+    }
+}
+
+/// A line with what stands above it.
+struct Source<'a> {
+    line: JobLine<'a>,
+    variables: &'a Variables<'a>,
+    comment: String,
+}
+
+impl Source<'_> {
+    /// Returns the value of a variable unless it is empty.
+    fn variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).copied().filter(|value| !value.is_empty())
+    }
+}
+
+struct Planner<'a> {
+    options: &'a Options,
+    now: Timestamp,
+    /// How many lines had each task id so far. Cron runs each of several identical lines.
+    occurrences: BTreeMap<String, usize>,
+}
+
+impl Planner<'_> {
+    fn entry(&mut self, file: &Crontab, row: usize, source: &Source<'_>) -> Entry {
+        let mut task_id = task_id(&source.line);
+        let count = self.occurrences.entry(task_id.clone()).or_default();
+        *count += 1;
+        if *count > 1 {
+            task_id = format!("{task_id}-{count}");
+        }
+        let mut notes = Vec::new();
+        let disposition = match self.job(source, &task_id, &mut notes) {
+            Ok(imported) => Disposition::Import(Box::new(imported)),
+            Err(note) => {
+                notes.clear();
+                Disposition::Skipped(note)
+            }
+        };
+        let node_group = self.node_group(source.line.user).unwrap_or_default();
+        Entry { task_id, node_group, notes, ..unnamed_entry(file, row, disposition) }
+    }
+
+    fn node_group(&self, user: Option<&str>) -> Result<String, Note> {
+        let Some(user) = user else { return Ok(self.options.node_group.clone()) };
+        self.options.user_groups.get(user).cloned().ok_or_else(|| {
+            let message = format!(
+                "the line runs as the user {user}, but a script runs as its TaskTracker's user; start a TaskTracker as \
+                 {user} and pass --node-group {user}=GROUP"
+            );
+            Note::new(Reason::NoCounterpart, message)
+        })
+    }
+
+    fn job(&self, source: &Source<'_>, task_id: &str, notes: &mut Vec<Note>) -> Result<ImportedJob, Note> {
+        let expression = expression(&source.line.schedule, hash(&source.line), notes)?;
+        let Some(zone) = source.variable("CRON_TZ").or(self.options.zone.name.as_deref()) else {
+            return Err(Note::new(Reason::CronInvalid, "the time zone is unknown; pass --time-zone"));
+        };
+        let schedule =
+            cron(expression, &CronZone { name: Some(zone.into()), dst: self.options.zone.dst }, self.now)?;
+        let node_group = self.node_group(source.line.user)?;
+        let script = script(source.line.command, source.variables, notes)?;
+        self.note_differences(source, zone, notes);
+        let content = format!("{:?}", (&node_group, task_id, &schedule.time_zone, &script.text));
+        let job = pb::Job {
+            task_id: task_id.to_owned(),
+            node_group,
+            kind: self.options.kind.clone(),
+            content_type: "text/plain".into(),
+            payload: script.text.into(),
+            secret_params: script.secrets,
+            description: description(&source.comment),
+            schedule: Some(Schedule::Cron(schedule).into()),
+            // Cron neither waits for the previous run nor makes up for missed ones.
+            rely_on_previous_cycle: Some(false),
+            misfire: Some(MisfirePolicy::Skip.into()),
+            start_deadline: Some(duration(self.options.start_deadline)),
+            ..pb::Job::default()
+        };
+        ImportedJob::validated(job, "crontab", &content, self.now)
+    }
+
+    /// Adds a note for each variable whose effect is lost or is easily misunderstood.
+    fn note_differences(&self, source: &Source<'_>, zone: &str, notes: &mut Vec<Note>) {
+        let mut note = |reason: Reason, message: String| notes.push(Note::new(reason, message));
+        if let Some(address) = source.variable("MAILTO") {
+            let message =
+                format!("MAILTO {address}: output is kept with the run, and failures raise alarms instead");
+            note(Reason::NotCarried, message);
+        }
+        if let Some(minutes) = source.variable("RANDOM_DELAY").filter(|minutes| *minutes != "0") {
+            note(Reason::NotCarried, format!("RANDOM_DELAY {minutes}: the job starts without a delay"));
+        }
+        if let Some(other) = source.variable("TZ").filter(|other| *other != zone) {
+            note(
+                Reason::CronAsItRan,
+                format!("TZ {other} applies only to the command; the schedule uses {zone}"),
+            );
+        }
+        if self.options.zone.name.as_deref().is_some_and(|host| host != zone) {
+            let message = format!(
+                "the schedule uses CRON_TZ {zone}, as in cronie; Debian's cron ignores that variable"
+            );
+            note(Reason::CronAsItRan, message);
+        }
+        if source.variable("PATH").is_some_and(|path| path.contains('$')) {
+            note(Reason::CronAsItRan, "PATH contains a $, which stays unexpanded, as in cron".into());
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Builds the script that runs a command as cron does: with the table's variables, in the home directory, through
+//! `SHELL`, and with the text after `%` as standard input.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::import::{Note, Reason, quoted};
+
+/// The variables that apply to a line.
+pub(super) type Variables<'a> = BTreeMap<&'a str, &'a str>;
+
+/// The longest script. Cron itself limits a command to about 1,000 bytes.
+const SCRIPT_BYTES_MAX: usize = 16 << 10;
+
+/// A payload, and the secret params that it reads.
+pub(super) struct Script {
+    pub(super) text: String,
+    pub(super) secrets: BTreeMap<String, String>,
+}
+
+/// Translates the command of a line.
+pub(super) fn script(
+    written: &str,
+    variables: &Variables<'_>,
+    notes: &mut Vec<Note>,
+) -> Result<Script, Note> {
+    let mut lines = vec!["#!/bin/sh".to_owned()];
+    let (mut secrets, mut params) = (BTreeMap::new(), BTreeSet::new());
+    if !variables.contains_key("SHELL") {
+        lines.push("export SHELL='/bin/sh'".into());
+    }
+    for (name, value) in variables {
+        if !is_credential(name, value) {
+            lines.push(format!("export {name}={}", quoted(value)));
+            continue;
+        }
+        let param = format!("RAFTSMAN_PARAM_{}", name.to_ascii_uppercase());
+        // The `?` stops the script if the param is missing.
+        lines.push(format!("export {name}=\"${{{param}?}}\""));
+        secrets.insert((*name).to_owned(), (*value).to_owned());
+        if !params.insert(param) {
+            let message = format!("{name} and another credential differ only in letter case; rename one");
+            return Err(Note::new(Reason::FieldInvalid, message));
+        }
+    }
+    lines.push("cd \"${HOME:-/}\" || exit 1".into());
+    let (command, input) = split_input(written);
+    let run = format!("\"$SHELL\" -c {}", quoted(&command));
+    lines.push(match &input {
+        Some(input) => format!("printf %s {} | {run}", quoted(input)),
+        None => format!("exec {run} </dev/null"),
+    });
+    if input.is_some() {
+        let message = "the command ends at its first %, and the rest is its standard input; write \\% for a percent sign";
+        notes.push(Note::new(Reason::CronAsItRan, message));
+    }
+    let mut assignments = command.split_whitespace().filter_map(|word| word.split_once('='));
+    if assignments.any(|(name, value)| is_credential(name, value) && !value.contains('$')) {
+        let message = "the command seems to contain a credential, which anyone who may read the job can see; move it \
+                       to a variable on its own line";
+        notes.push(Note::new(Reason::NotCarried, message));
+    }
+    let text = lines.join("\n") + "\n";
+    if text.len() > SCRIPT_BYTES_MAX {
+        let message = format!(
+            "the command and its variables take {} bytes, and the limit is {SCRIPT_BYTES_MAX}; move them to a script file",
+            text.len()
+        );
+        return Err(Note::new(Reason::FieldInvalid, message));
+    }
+    Ok(Script { text, secrets })
+}
+
+/// Splits a command at its first unescaped `%`. Further ones are line feeds, and the input always ends with one.
+fn split_input(written: &str) -> (String, Option<String>) {
+    let (mut command, mut input) = (String::new(), None::<String>);
+    let mut chars = written.chars();
+    while let Some(c) = chars.next() {
+        if c == '%' && input.is_none() {
+            input = Some(String::new());
+            continue;
+        }
+        let out = input.as_mut().unwrap_or(&mut command);
+        match c {
+            '%' => out.push('\n'),
+            '\\' => match chars.next() {
+                Some('%') => out.push('%'),
+                next => out.extend(std::iter::once('\\').chain(next)),
+            },
+            _ => out.push(c),
+        }
+    }
+    if let Some(input) = input.as_mut().filter(|input| !input.is_empty() && !input.ends_with('\n')) {
+        input.push('\n');
+    }
+    (command, input)
+}
+
+/// Guesses from the name, or from a URL with a password, whether a variable is a credential.
+fn is_credential(name: &str, value: &str) -> bool {
+    let name = name.to_ascii_uppercase();
+    let is_location = ["FILE", "PATH", "_DIR", "_SOCK"].iter().any(|end| name.ends_with(end));
+    let is_named =
+        ["PASS", "SECRET", "TOKEN", "CREDENTIAL", "WEBHOOK"].iter().any(|part| name.contains(part))
+            || name
+                .split(['_', '-'])
+                .any(|word| word.ends_with("KEY") || ["PW", "PWD", "AUTH", "DSN"].contains(&word));
+    let login = value.split_once("://").and_then(|(_, rest)| rest.split_once('@'));
+    !value.is_empty() && ((is_named && !is_location) || login.is_some_and(|(login, _)| login.contains(':')))
+}

@@ -1,0 +1,65 @@
+//! Names the job of a line after its program and a hash of the line, such as `backup-3fa4c2d1`.
+//!
+//! The name depends on nothing outside the line. A repeated import finds its jobs by name, so these rules must not change.
+
+use super::line::JobLine;
+
+/// Commands that only prepare or guard the next command.
+const GUARDS: [&str; 9] = ["cd", "test", "[", "[[", "sleep", "command", "source", ".", "export"];
+/// Programs that run the program in their arguments.
+#[rustfmt::skip]
+const WRAPPERS: [&str; 20] = [
+    "bash", "bundle", "chronic", "env", "exec", "flock", "if", "ionice", "nice", "node", "nohup", "perl", "php", "python",
+    "ruby", "sh", "then", "time", "timeout", "zsh",
+];
+const PROGRAM_CHARS_MAX: usize = 40;
+
+/// Hashes a line, ignoring the amount and kind of white space.
+pub(super) fn hash(line: &JobLine<'_>) -> u64 {
+    let words = line.schedule.iter().copied().chain(line.user).chain(line.command.split_whitespace());
+    xxhash_rust::xxh3::xxh3_64(words.collect::<Vec<_>>().join(" ").as_bytes())
+}
+
+pub(super) fn task_id(line: &JobLine<'_>) -> String {
+    let command = without_values(line.command);
+    let program = command.split([';', '&', '|']).find_map(program).unwrap_or("job");
+    let stem = program.rsplit_once('.').map_or(program, |(stem, _)| stem);
+    let words = stem.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
+    let name: String = words.collect::<Vec<_>>().join("-").chars().take(PROGRAM_CHARS_MAX).collect();
+    format!("{}-{:08x}", if name.is_empty() { "job" } else { &name }, hash(line) >> 32)
+}
+
+/// Removes the standard input and everything that is assigned with `=`, because either may be a password.
+fn without_values(command: &str) -> String {
+    let (mut out, mut is_value, mut quote) = (String::new(), false, None::<char>);
+    let mut chars = command.chars();
+    while let Some(c) = chars.next() {
+        match (c, quote) {
+            ('%', _) => break,
+            ('\\', _) => {
+                chars.next();
+            }
+            (_, Some(open)) => quote = (c != open).then_some(open),
+            ('"' | '\'', None) if is_value => quote = Some(c),
+            _ if is_value && !c.is_whitespace() && c != ';' => {}
+            _ => {
+                is_value = c == '=';
+                out.push(c);
+            }
+        }
+    }
+    out
+}
+
+/// Returns the file name of the program that a simple command runs, unless it is a guard.
+fn program(command: &str) -> Option<&str> {
+    let words = command.split_whitespace().map(|word| word.trim_matches(['\'', '"', '(', ')', '{', '}']));
+    let mut names = words.filter(|word| !word.ends_with('=')).filter_map(|word| word.rsplit('/').next());
+    let name = names.find(|name| {
+        let unversioned = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+        let is_argument =
+            name.starts_with(|c: char| c.is_ascii_digit() || c == '-') || name.contains(".lock");
+        !name.is_empty() && !is_argument && !WRAPPERS.contains(&unversioned)
+    })?;
+    (!GUARDS.contains(&name)).then_some(name)
+}

@@ -1,0 +1,120 @@
+//! Tests of the crontab import: typical crontabs (`samples`), the generated scripts (`scripts`), and the rules here.
+
+mod samples;
+#[cfg(unix)]
+mod scripts;
+
+use super::{BYTES_MAX, Crontab, Options, Table, needs_zone, plan};
+use crate::domain::{Millis, MisfirePolicy, Timestamp};
+use crate::import::{Disposition, Entry, format_plan};
+use crate::protocol::{duration, pb};
+
+/// 2026-12-24T00:00:00Z.
+const NOW: Timestamp = Timestamp::from_millis(1_798_070_400_000);
+const USER: Table = Table::User { owner: None };
+
+fn file(table: Table, text: &str) -> Crontab {
+    Crontab::read("tab", table, text.as_bytes()).expect("the file is small")
+}
+
+fn options() -> Options {
+    let mut options = Options { user_groups: [("root".into(), "admin".into())].into(), ..Options::default() };
+    options.zone.name = Some("UTC".into());
+    options
+}
+
+fn entries(table: Table, text: &str) -> Vec<Entry> {
+    plan(&[file(table, text)], &options(), NOW).entries
+}
+
+fn job(entry: &Entry) -> &pb::Job {
+    match &entry.disposition {
+        Disposition::Import(imported) => &imported.job,
+        other => panic!("line {}: {other:?}", entry.row),
+    }
+}
+
+fn schedule(entry: &Entry) -> &pb::CronSchedule {
+    match &job(entry).schedule {
+        Some(pb::job::Schedule::Cron(cron)) => cron,
+        other => panic!("line {}: {other:?}", entry.row),
+    }
+}
+
+#[test]
+fn task_ids_survive_reordering_and_identical_lines_differ() {
+    let ids = |text: &str| entries(USER, text).into_iter().map(|entry| entry.task_id).collect::<Vec<_>>();
+    let before = ids("0 1 * * * backup db\n0 2 * * * backup db\n0 1 * * * backup db\n");
+    assert_ne!(before[0], before[1]);
+    assert_eq!(before[2], format!("{}-2", before[0]));
+    let after = ids("A=1\n@daily backup www\n# Moved\n0  2 * * *\tbackup db\n0 1 * * * backup db\n");
+    assert_eq!([&after[2], &after[1]], [&before[0], &before[1]]);
+}
+
+#[test]
+fn jobs_overlap_and_skip_missed_runs() {
+    let entries = entries(USER, "@daily true");
+    let job = job(&entries[0]);
+    assert_eq!(job.rely_on_previous_cycle, Some(false));
+    assert_eq!(job.misfire, Some(pb::MisfirePolicy::from(MisfirePolicy::Skip)));
+    assert_eq!(job.start_deadline, Some(duration(Millis::from_secs(600))));
+}
+
+#[test]
+fn description_is_the_comment_directly_above() {
+    let text = "# Far\n\n####\n# Nightly\n# backup\n@daily a\n@daily b\n# m h dom mon dow command\n@daily c\n\
+                # Old\n#0 1 * * * old\n@daily d\n#TOKEN=hunter2\n@daily e\n";
+    let entries = entries(USER, text);
+    let descriptions: Vec<&str> = entries.iter().map(|entry| job(entry).description.as_str()).collect();
+    assert_eq!(descriptions, ["Nightly backup", "", "", "", ""]);
+}
+
+#[test]
+fn only_cron_tz_replaces_the_time_zone_option() {
+    let needs = |text: &str| needs_zone(&[file(USER, text)]);
+    assert!(!needs("CRON_TZ=Asia/Tokyo\n@daily a\n"));
+    assert!(needs("TZ=Asia/Tokyo\n@daily a\n"));
+    assert!(needs("@daily a\nCRON_TZ=Asia/Tokyo\n"));
+    assert!(needs("CRON_TZ=Asia/Tokyo\n@daily a\nCRON_TZ=\n@daily b\n"));
+    let plan = plan(&[file(USER, "@daily a")], &Options::default(), NOW);
+    assert!(format_plan(&plan).contains("pass --time-zone"));
+}
+
+#[test]
+fn random_ranges_give_one_stable_value_inside_the_range() {
+    let text: String = (0..40).map(|number| format!("10~20 ~ * * * job{number}\n")).collect();
+    let (first, second) = (entries(USER, &text), entries(USER, &text));
+    assert_eq!(first, second);
+    for entry in &first {
+        let fields = schedule(entry).expression.split(' ').take(2);
+        let values: Vec<u32> = fields.map(|field| field.parse().expect("a number")).collect();
+        assert!((10..=20).contains(&values[0]) && values[1] < 24, "{values:?}");
+    }
+    assert!(first.iter().any(|entry| schedule(entry) != schedule(&first[0])));
+}
+
+#[test]
+fn credentials_become_secret_params_and_stay_out_of_reports() {
+    let text = "PGPASSWORD=hunter2\nDB=postgres://app:hunter2@db/app\nKEY_FILE=/etc/key\n@daily dump\n\
+                export TOKEN=hunter2\nTOKEN=\"hunter2\n0 1 * * TOKEN=hunter2 dump\nhunter2\n\
+                @daily TOKEN='a;b hunter2' dump -phunter2\n";
+    let plan = plan(&[file(USER, text)], &options(), NOW);
+    let job = job(&plan.entries[0]);
+    assert_eq!(job.secret_params.keys().collect::<Vec<_>>(), ["DB", "PGPASSWORD"]);
+    assert!(!String::from_utf8_lossy(&job.payload).contains("hunter2"));
+    let report = format_plan(&plan);
+    assert_eq!(report.matches("SKIPPED").count(), 4, "{report}");
+    assert!(report.contains("seems to contain a credential") && !report.contains("hunter2"), "{report}");
+}
+
+#[test]
+fn limits_are_stated_and_invalid_bytes_lose_only_their_line() {
+    let error = |bytes: &[u8]| Crontab::read("tab", USER, bytes).expect_err("the file is too large");
+    assert!(error(&vec![b'#'; BYTES_MAX + 1]).contains("1048576 bytes"));
+    assert!(error(&[b'\n'; 10_001]).contains("the limit is 10000"));
+    let file =
+        Crontab::read("tab", USER, b"# caf\xe9\n@daily ls caf\xe9\n@daily ls\n").expect("the file is small");
+    let plan = plan(&[file], &options(), NOW);
+    assert!(format_plan(&plan).starts_with("tab 2 \"\" \"\" SKIPPED ROW_UNREADABLE"));
+    assert_eq!(schedule(&plan.entries[1]).expression, "@daily");
+}

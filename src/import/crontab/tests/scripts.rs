@@ -1,0 +1,52 @@
+//! Runs generated scripts with `/bin/sh -c`, as the shell runner does.
+
+use std::process::Command;
+
+use super::{USER, entries, job};
+
+/// Returns the exit code and the output of the last job of a crontab.
+fn run(text: &str) -> (Option<i32>, String) {
+    let entries = entries(USER, text);
+    let job = job(entries.last().expect("there is a job"));
+    let secrets = job
+        .secret_params
+        .iter()
+        .map(|(name, value)| (format!("RAFTSMAN_PARAM_{}", name.to_uppercase()), value));
+    let mut shell = Command::new("/bin/sh");
+    shell.arg("-c").arg(std::str::from_utf8(&job.payload).expect("the script is text"));
+    shell.env("HOME", "/").env("SHELL", "/bin/false").env_remove("LATER").envs(secrets);
+    let output = shell.output().expect("there is a shell");
+    (output.status.code(), String::from_utf8(output.stdout).expect("the output is text"))
+}
+
+#[test]
+fn variables_are_literal_and_apply_to_the_following_lines() {
+    let text = r#"
+A=old
+A = it's $HOME `id` # 100%
+B=" padded "
+'C'='say "hi"'
+db_password=p'a$s
+@daily echo "$A|$B|$C|$db_password|$LATER|$SHELL"
+LATER=1
+"#;
+    assert_eq!(run(text).1, "it's $HOME `id` # 100%| padded |say \"hi\"|p'a$s||/bin/sh\n");
+}
+
+#[test]
+fn percent_signs_start_the_input_unless_they_are_escaped() {
+    assert_eq!(run(r"@daily cat%Dear 'Joe',%%50\% of $A\n").1, "Dear 'Joe',\n\n50% of $A\\n\n");
+    assert_eq!(run("@daily cat%one%").1, "one\n");
+    assert_eq!(run(r"@daily printf '\%s-\%s\n' a 'b c'; cat").1, "a-b c\n");
+    assert_eq!(run("@daily exit 3%ignored").0, Some(3));
+}
+
+#[test]
+fn home_is_the_working_directory_and_shell_runs_the_command() {
+    let folder = tempfile::Builder::new().prefix("my home").tempdir().expect("a temporary directory");
+    std::fs::write(folder.path().join("note"), "found").expect("the file is written");
+    let home = folder.path().display();
+    assert_eq!(run(&format!("HOME={home}\n@daily cat note")).1, "found");
+    assert_eq!(run(&format!("HOME={home}/gone\n@daily echo ran")), (Some(1), String::new()));
+    assert_eq!(run("SHELL=/bin/echo\n@daily a  'b'").1, "-c a  'b'\n");
+}
