@@ -1,6 +1,7 @@
 //! Tests that an import either reads a file exported by a database tool correctly, or fails and reports the
 //! cause.
 
+mod crontab;
 mod file_formats;
 
 use serde_json::{Value, json};

@@ -9,6 +9,7 @@ use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
 use super::execute::execute;
 use super::file::read_bytes;
+use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
 use crate::calendar::normalize_zone;
 use crate::domain::{Clock, FieldError, Millis, SystemClock};
@@ -70,6 +71,8 @@ pub(super) struct Import {
     /// Write the outcome for each job to this file as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
+    #[command(flatten)]
+    job_file: JobFileFlags,
 }
 
 impl Import {
@@ -97,7 +100,7 @@ impl Import {
             json!({ "file": name.as_ref(), "table": "jobs", "rows": jobs.len(), "assumed": [] })
         };
         let report = Report::new(DKRON, plan, files.iter().map(file).collect(), self.dry_run);
-        execute(global, report, self.report.as_deref()).await
+        execute(global, report, self.report.as_deref(), &self.job_file).await
     }
 }
 

@@ -9,8 +9,9 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::super::GlobalOptions;
 use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
-use super::super::common::output::print_stderr;
+use super::super::common::output::{print_stderr, warn};
 use super::deleted::{Attempt, EarlierJob, check_earlier};
+use super::job_file::JobFileFlags;
 use super::preview::preview;
 use super::report::{JobOutcome, Report};
 use crate::client::{ClientError, JobClient, JobRef};
@@ -24,19 +25,29 @@ const IN_FLIGHT_MAX: usize = 64;
 const PLACEHOLDER_DUE_MS: u64 = 253_370_764_800_000;
 /// How many times one job can be deleted and imported again within the 24 hours for which the cluster remembers a request.
 const REIMPORTS_MAX: u32 = 100;
+/// The feature level from which jobs have a description.
+const DESCRIPTION_LEVEL: u32 = 8;
 
-/// Submits the planned jobs, unless this is a dry run, and prints the report. Fails if any row was skipped or
-/// no row was found.
+/// Submits the planned jobs or writes them to a job file, unless this is a dry run, and prints the report. Fails
+/// if any row was skipped or no row was found.
 pub(super) async fn execute(
     global: &GlobalOptions,
     mut report: Report,
     path: Option<&Path>,
+    job_file: &JobFileFlags,
 ) -> CommandResult {
+    if let Some(to_file) = job_file.to_file.as_deref() {
+        if path == Some(to_file) {
+            return Err(Failure::usage("--report", "is the same file as --to-file; choose another name"));
+        }
+        report.clear_cluster_checked();
+        job_file.write(to_file, &mut report)?;
+    }
     if report.is_dry_run() && !report.is_empty() {
         preview(global, &mut report).await;
     }
-    let outcome =
-        if report.is_dry_run() || report.is_empty() { Ok(()) } else { submit(global, &mut report).await };
+    let is_done = report.is_dry_run() || report.is_empty() || job_file.to_file.is_some();
+    let outcome = if is_done { Ok(()) } else { submit(global, &mut report).await };
     if let Some(path) = path {
         write(path, &report)?;
     }
@@ -69,7 +80,8 @@ fn write(path: &Path, report: &Report) -> CommandResult {
 /// are awaited so that the report includes them.
 async fn submit(global: &GlobalOptions, report: &mut Report) -> CommandResult {
     let client = &global.connect.client().await?;
-    let planned = report.planned_jobs();
+    let mut planned = report.planned_jobs();
+    drop_unsupported_descriptions(client, &mut planned).await?;
     let bar = progress_bar(planned.len());
     let (unavailable, origin) = (&Cell::new(false), report.origin().name);
     let mut results = futures_util::stream::iter(planned)
@@ -91,6 +103,26 @@ async fn submit(global: &GlobalOptions, report: &mut Report) -> CommandResult {
     }
     bar.finish_and_clear();
     failed.map_or(Ok(()), |error| Err(error.into()))
+}
+
+/// Removes the descriptions if the cluster cannot store them yet. Only jobs from crontabs have any.
+async fn drop_unsupported_descriptions(
+    client: &JobClient,
+    planned: &mut [(usize, ImportedJob)],
+) -> Result<(), ClientError> {
+    if planned.iter().all(|(_, planned)| planned.job.description.is_empty()) {
+        return Ok(());
+    }
+    match client.require_feature_level(DESCRIPTION_LEVEL, "descriptions").await {
+        Err(error) if error.reason() == Some(protocol::Reason::NodeBehind) => {
+            warn(
+                "the cluster's feature level is too low for descriptions, so the jobs are imported without them",
+            );
+            planned.iter_mut().for_each(|(_, planned)| planned.job.description.clear());
+            Ok(())
+        }
+        other => other,
+    }
 }
 
 /// Creates a progress bar on stderr. It is hidden if stderr is not a terminal.

@@ -1,9 +1,11 @@
 //! `raftsman import`: imports jobs from other schedulers.
 
+mod crontab;
 mod deleted;
 mod dkron;
 mod execute;
 mod file;
+mod job_file;
 mod lts;
 mod preview;
 mod report;
@@ -26,6 +28,7 @@ enum Scheduler {
     Lts(Box<lts::Import>),
     XxlJob(Box<xxl_job::Import>),
     Dkron(Box<dkron::Import>),
+    Crontab(Box<crontab::Import>),
 }
 
 impl ImportCommand {
@@ -34,6 +37,7 @@ impl ImportCommand {
             Scheduler::Lts(import) => import.run(global).await,
             Scheduler::XxlJob(import) => import.run(global).await,
             Scheduler::Dkron(import) => import.run(global).await,
+            Scheduler::Crontab(import) => import.run(global).await,
         }
     }
 }

@@ -23,6 +23,10 @@ pub(super) enum JobOutcome {
     },
     /// An earlier import created it and it is missing now, but the caller cannot find out whether it was deleted.
     Missing,
+    /// The job is in the job file. The notes name what the file lacks.
+    Written {
+        notes: Vec<Note>,
+    },
     Rejected(Note),
 }
 
@@ -44,7 +48,7 @@ pub(super) struct Report {
     /// Problems of the import as a whole.
     warnings: Vec<String>,
     dry_run: bool,
-    /// The outcomes take the cluster's jobs into account. False only for a dry run that could not read them.
+    /// The outcomes take the cluster's jobs into account. False for a job file, and for a dry run that could not read them.
     cluster_checked: bool,
     outcomes: BTreeMap<usize, JobOutcome>,
 }
@@ -52,6 +56,7 @@ pub(super) struct Report {
 /// The outcome codes of the report. They are stable.
 const IMPORTED: &str = "IMPORTED";
 const WOULD_IMPORT: &str = "WOULD_IMPORT";
+const WRITTEN: &str = "WRITTEN";
 const ALREADY_THERE: &str = "ALREADY_THERE";
 const FOLDED: &str = "FOLDED";
 const LEFT: &str = "LEFT";
@@ -114,6 +119,10 @@ impl Report {
         self.cluster_checked = true;
     }
 
+    pub(super) fn clear_cluster_checked(&mut self) {
+        self.cluster_checked = false;
+    }
+
     /// Returns the jobs to submit, each with its row index.
     pub(super) fn planned_jobs(&self) -> Vec<(usize, ImportedJob)> {
         let planned = |(index, entry): (usize, &Entry)| match &entry.disposition {
@@ -126,6 +135,9 @@ impl Report {
     pub(super) fn outcomes(&mut self, index: usize, job_outcome: JobOutcome) {
         if let JobOutcome::AlreadyExists { note: Some(note), .. } = &job_outcome {
             self.plan.entries[index].notes.push(note.clone());
+        }
+        if let JobOutcome::Written { notes } = &job_outcome {
+            self.plan.entries[index].notes.extend_from_slice(notes);
         }
         if matches!(job_outcome, JobOutcome::Missing)
             && !self.warnings.iter().any(|warning| warning == MISSING_WARNING)
@@ -150,6 +162,7 @@ impl Report {
             (Disposition::Import(planned), Some(JobOutcome::Missing)) => {
                 (ALREADY_THERE, None, "", planned.suspended)
             }
+            (Disposition::Import(_), Some(JobOutcome::Written { .. })) => (WRITTEN, None, "", false),
             (Disposition::Import(planned), None) if self.dry_run => {
                 (WOULD_IMPORT, None, "", planned.suspended)
             }

@@ -7,6 +7,7 @@ use super::super::common::failure::{CommandResult, Failure};
 use super::super::cron::Dst;
 use super::execute::execute;
 use super::file::{Files, read_files};
+use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
 use crate::calendar::normalize_zone;
 use crate::domain::{Clock, Millis, SystemClock};
@@ -68,6 +69,8 @@ pub(super) struct Import {
     /// Write the outcome for each job to this file as JSON
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
+    #[command(flatten)]
+    job_file: JobFileFlags,
 }
 
 impl Import {
@@ -89,7 +92,7 @@ impl Import {
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(XXL_JOB, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
-        execute(global, report, self.report.as_deref()).await
+        execute(global, report, self.report.as_deref(), &self.job_file).await
     }
 
     fn options(&self) -> Result<Options, Failure> {

@@ -1,0 +1,91 @@
+//! `--to-file`: writes the jobs of an import to a job file instead of submitting them.
+
+use std::fs::OpenOptions;
+use std::io::{ErrorKind, Write as _};
+use std::path::{Path, PathBuf};
+
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::output::{print_stderr, warn};
+use super::super::job_files::{FileFormat, write_jobs};
+use super::report::{JobOutcome, Report};
+use crate::domain::{Clock, SystemClock, Timestamp};
+use crate::import::{ImportedJob, Note, Reason};
+use crate::protocol::{pb, read_timestamp};
+
+// The flags that all importers share. A doc comment would replace the help of the commands.
+#[derive(Debug, clap::Args)]
+pub(super) struct JobFileFlags {
+    /// Write a job file for `raftsman apply` instead of submitting; needs no cluster. The format is JSON for
+    /// a .json file and otherwise YAML
+    #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
+    pub(super) to_file: Option<PathBuf>,
+    /// Replace the job file if it exists
+    #[arg(long, requires = "to_file")]
+    overwrite: bool,
+}
+
+impl JobFileFlags {
+    /// Writes the planned jobs to `path` and records their outcomes. Without any job, no file is written.
+    pub(super) fn write(&self, path: &Path, report: &mut Report) -> CommandResult {
+        let now = SystemClock.wall();
+        let (mut definitions, mut outcomes) = (Vec::new(), Vec::new());
+        for (row, planned) in report.planned_jobs() {
+            if let Some(problem) = obstacle(&planned, now) {
+                outcomes.push((row, JobOutcome::Rejected(Note::new(Reason::NotForJobFile, problem))));
+                continue;
+            }
+            let (mut job, mut notes) = (planned.job_at(now), Vec::new());
+            planned.details.add_to(&mut job, &mut notes);
+            let stored_secret_params: Vec<String> =
+                std::mem::take(&mut job.secret_params).into_keys().collect();
+            notes.extend(stored_secret_params.iter().map(|name| {
+                let message = format!(
+                    "secret param {name}: the file has no value; write `{name}: {{env: {name}}}` there"
+                );
+                Note::new(Reason::NotCarried, message)
+            }));
+            definitions.push(pb::JobDefinition { job: Some(job), stored_secret_params });
+            outcomes.push((row, JobOutcome::Written { notes }));
+        }
+        if definitions.is_empty() {
+            warn(format!("{} was not written, because there is no job for it", path.display()));
+        } else {
+            self.create(path, &write_jobs(&definitions, None, FileFormat::of_path(path)))?;
+            print_stderr(format!(
+                "job file written; review it, then run `raftsman apply -f {}`",
+                path.display()
+            ));
+        }
+        for (row, outcome) in outcomes {
+            report.outcomes(row, outcome);
+        }
+        Ok(())
+    }
+
+    fn create(&self, path: &Path, text: &str) -> CommandResult {
+        let file =
+            OpenOptions::new().write(true).create(true).truncate(true).create_new(!self.overwrite).open(path);
+        file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(|error| {
+            let problem = match error.kind() {
+                ErrorKind::AlreadyExists => "already exists; pass --overwrite to replace it".to_owned(),
+                _ => error.to_string(),
+            };
+            Failure::usage("--to-file", format!("{}: {problem}", path.display()))
+        })
+    }
+}
+
+/// Returns why applying the job from a file would start work that the user does not expect.
+fn obstacle(planned: &ImportedJob, now: Timestamp) -> Option<&'static str> {
+    if planned.suspended {
+        return Some(
+            "the job must be suspended, which a job file cannot express; import it without --to-file",
+        );
+    }
+    let is_due = match &planned.job.schedule {
+        Some(pb::job::Schedule::Cron(_) | pb::job::Schedule::Repeat(_)) => false,
+        Some(pb::job::Schedule::TriggerTime(at)) => read_timestamp(*at).is_ok_and(|at| at <= now),
+        _ => true,
+    };
+    is_due.then_some("the job runs once and is already due, so applying the file would run it; import it without --to-file")
+}
