@@ -30,6 +30,7 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ("storage", &["domain", "platform", "state_machine", "fault_injection/failpoint", "fault_injection/planted"]),
     ("connection", &["domain", "platform", "net/tls", "protocol"]),
     ("import", &["domain", "calendar", "protocol"]),
+    ("import/crontab", &["domain", "calendar", "protocol", "import"]),
     ("import/dkron", &["domain", "calendar", "protocol", "import"]),
     ("import/lts", &["domain", "calendar", "protocol", "import"]),
     ("import/xxl_job", &["domain", "calendar", "protocol", "import"]),
@@ -62,7 +63,7 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
     ]),
     ("cli", &[
         "domain", "platform", "calendar", "protocol", "connection", "client", "tasktracker", "jobtracker", "api",
-        "import", "import/dkron", "import/lts", "import/xxl_job", "net/tls",
+        "import", "import/crontab", "import/dkron", "import/lts", "import/xxl_job", "net/tls",
         "fault_injection/failpoint", "fault_injection/planted",
     ]),
     ("fuzz", &["calendar", "protocol", "state_machine", "storage", "connection", "raft", "jobtracker", "api", "cli"]),

@@ -38,6 +38,7 @@ const PAGES: &[Page] = pages! {
     "limits" "operations/limits" "retention, rate limits and backpressure"
     "log-export" "operations/log-export" "the output format of `raftsman log export`"
     "metrics" "reference/metrics" "metrics and time series"
+    "migrating-from-cron" "guides/migrating-from-cron" "importing jobs from crontabs"
     "migrating-from-lts" "guides/migrating-from-lts" "migrating from LTS, with the export queries for `raftsman import lts`"
     "migrating-from-others" "guides/migrating-from-others" "importing jobs from XXL-JOB and Dkron"
     "monitoring" "operations/monitoring" "Prometheus, alert runbooks, Grafana and logs"

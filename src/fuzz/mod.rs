@@ -68,6 +68,7 @@ pub fn targets() -> Vec<Target> {
         add("page", reads!(crate::api::fuzz::page));
         add("command_line", reads!(crate::cli::fuzz::command_line));
         add("job_file", reads!(crate::cli::job_files::fuzz::job_file));
+        add("crontab", reads!(crate::import::crontab::fuzz::crontab));
     }
     targets
 }

@@ -3,6 +3,7 @@
 
 /// Setup commands that create the files or jobs that a documented command assumes.
 const SETUP: &[(&str, &str)] = &[
+    ("raftsman import crontab", "rm -f cron-jobs.yaml; echo '30 2 * * * /opt/backup.sh' > my.crontab"),
     ("raftsman jobtracker --config", "raftsman config init > /etc/raftsman/raftsman.toml"),
     ("raftsman job submit order.ship -g trade --payload-file", r#"echo '{"order_id":1}' > order.json"#),
     ("raftsman job resume --task-id", "raftsman job suspend --task-id nightly -g reports"),
