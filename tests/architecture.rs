@@ -66,7 +66,7 @@ const ALLOWED_IMPORTS: &[(&str, &[&str])] = &[
         "import", "import/crontab", "import/dkron", "import/lts", "import/xxl_job", "net/tls",
         "fault_injection/failpoint", "fault_injection/planted",
     ]),
-    ("fuzz", &["calendar", "protocol", "state_machine", "storage", "connection", "raft", "jobtracker", "api", "cli"]),
+    ("fuzz", &["calendar", "protocol", "import/crontab", "state_machine", "storage", "connection", "raft", "jobtracker", "api", "cli"]),
     ("bin", &["simulation"]),
 ];
 
