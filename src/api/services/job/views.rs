@@ -198,6 +198,8 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         Some(RunView { state: RunState::Ended(row), .. }) if view.periodic.is_none() => {
             Some(timestamp(row.ended))
         }
+        // A periodic job can end without a retained run.
+        None if view.periodic.is_none() => view.row.end_marker.as_ref().map(|(_, at)| timestamp(*at)),
         Some(_) | None => None,
     };
     let stop = matches!(&view.run, Some(RunView { state: RunState::Active(active), .. }) if active.stop == Some(StopReason::Cancel));
