@@ -163,6 +163,10 @@ fn mark_end(change: &mut Change<'_>, id: JobId) -> Result<(), BaseError> {
     let Some(row) = change.job(id)? else { return Ok(()) };
     unmark_end(change, id, &row)?;
     let mark = (row.spec.node_group.clone(), change.now());
+    // Retention visits only node groups that have counters. A job that was moved may be the first in its group.
+    if change.feature_level() >= JOB_SETS && !change.has(&Key::Group(mark.0.clone()))? {
+        change.count(&mark.0, |_| ())?;
+    }
     let end = RunId::of_whole(id);
     change.effect(Effect::Finished(end));
     change.put_untyped(Key::Finished(mark.0.clone(), mark.1, end), Row::Finished(Vec::new()))?;
