@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use clap::builder::NonEmptyStringValueParser;
+
 use crate::cli::GlobalOptions;
 use crate::cli::common::connect::new_idempotency;
 use crate::cli::common::failure::{CommandResult, Failure};
@@ -20,7 +22,7 @@ pub(super) struct SetTarget {
     /// Name of the target
     target: String,
     /// Service that receives the notifications, which determines their format
-    #[arg(long = "type", value_enum, value_name = "TYPE")]
+    #[arg(long = "type", value_enum, ignore_case = true, value_name = "TYPE")]
     target_type: TargetType,
     /// URL to post to. Other users of this host can see a flag's value, so prefer --url-file or the variable
     #[arg(long, env = "RAFTSMAN_TARGET_URL", hide_env_values = true, value_name = "URL")]
@@ -44,13 +46,13 @@ pub(super) struct SetTarget {
     #[arg(short = 'g', long = "node-group", visible_alias = "group", value_name = "GROUP")]
     groups: Vec<String>,
     /// Only alarms about jobs with this owner
-    #[arg(long = "owner", value_name = "OWNER")]
+    #[arg(long = "owner", value_name = "OWNER", value_parser = NonEmptyStringValueParser::new())]
     owners: Vec<String>,
     /// Only alarms about jobs with this tag
-    #[arg(long = "tag", value_name = "TAG")]
+    #[arg(long = "tag", value_name = "TAG", value_parser = NonEmptyStringValueParser::new())]
     tags: Vec<String>,
     /// Only alarms of this rule, such as job_failed
-    #[arg(long = "rule", value_name = "RULE")]
+    #[arg(long = "rule", value_name = "RULE", value_parser = NonEmptyStringValueParser::new())]
     rules: Vec<String>,
 }
 
