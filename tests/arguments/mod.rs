@@ -39,6 +39,7 @@ fn every_filter_of_every_command_rejects_an_empty_value() {
     for (path, flag) in found {
         let required = match path.as_str() {
             "job bulk" => " cancel --yes --state waiting",
+            "alarm set-target" => " ops --type mail",
             "auth create" => " name --role viewer",
             "cron preview" => " @daily",
             "feedback list" => " shop",

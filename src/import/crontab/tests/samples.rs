@@ -70,7 +70,7 @@ CRON_TZ=Mars/Olympus
 ", &["default/paris 0 9 * * * UTC CRON_AS_IT_RAN", "default/tokyo 0 9 * * * Asia/Tokyo CRON_AS_IT_RAN", "!time_zone"]),
     ("names", USER, "0 8 * jan,Jul mon-fri report\n0 8 * * Sunday rest\n0 8 * * 5-7 weekend\n0 8 * * 0-7 always\n",
         &["default/report 0 8 * jan,Jul mon-fri UTC", "default/rest 0 8 * * 0 UTC CRON_AS_IT_RAN",
-          "default/weekend 0 8 * * 5-7 UTC", "default/always 0 8 * * 0-7 UTC"]),
+          "default/weekend 0 8 * * 5-7 UTC", "default/always 0 8 * * * UTC CRON_AS_IT_RAN"]),
     ("both day fields", USER, "30 4 1,15 * 5 either\n0 0 */2 * 1 both\n0 0 */1 * 1 monday\n0 0 1-31 * 1 daily\n",
         &["default/either 30 4 1,15 * 5 UTC CRON_AS_IT_RAN", "!required both",
           "default/monday 0 0 * * 1 UTC CRON_AS_IT_RAN", "default/daily 0 0 * * * UTC CRON_AS_IT_RAN"]),

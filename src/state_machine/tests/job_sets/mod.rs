@@ -183,7 +183,9 @@ fn set(name: &str) -> JobSet {
 }
 
 fn real_time() -> JobSpec {
-    JobSpec::new(group("trade"), TaskId::new("t").unwrap(), Kind::new("own").unwrap())
+    let mut spec = JobSpec::new(group("trade"), TaskId::new("t").unwrap(), Kind::new("own").unwrap());
+    spec.retry.retries_max = 1;
+    spec
 }
 
 fn trigger_at(at_ms: u64) -> JobSpec {
