@@ -49,6 +49,25 @@ fn a_repeated_import_adds_only_new_lines() {
 }
 
 #[test]
+fn a_repeated_import_reports_the_changes_that_it_does_not_make() {
+    let dev = DevCluster::start();
+    let notes = |flags: &str, stage: &str| {
+        let text = format!("STAGE={stage}\n0 0 1 1 * greet\n");
+        let output = import(Some(&dev), &format!("crontab --time-zone {flags}"), &[("tab", &text)]);
+        assert_eq!(output.code, 0, "{}", output.stderr);
+        output.report["rows"][0]["notes"].to_string()
+    };
+    assert_eq!(notes("UTC", "test"), "[]");
+    for mode in ["", " --dry-run"] {
+        assert_eq!(notes(&format!("UTC{mode}"), "test"), "[]");
+        for (zone, stage, field) in [("UTC", "live", "payload"), ("Asia/Tokyo", "test", "cron.time_zone")] {
+            let found = notes(&format!("{zone}{mode}"), stage);
+            assert!(found.contains(&format!("differs in {field} and")), "{mode}: {found}");
+        }
+    }
+}
+
+#[test]
 fn standard_input_becomes_a_job_file_that_apply_accepts() {
     let folder = folder_with("stdin", "# New year's greeting\n0 0 1 1 * greet --all\n");
     let line = "import crontab - --time-zone UTC --to-file jobs.yaml --report report.json";

@@ -11,6 +11,7 @@ use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{print_stderr, warn};
 use super::deleted::{Attempt, EarlierJob, check_earlier};
+use super::difference::read_difference;
 use super::job_file::JobFileFlags;
 use super::preview::preview;
 use super::report::{JobOutcome, Report};
@@ -173,7 +174,8 @@ async fn import_job(
             SubmitResult::Missing => JobOutcome::Missing,
             SubmitResult::Accepted { job_id, replayed: false } => JobOutcome::Imported { job_id },
             SubmitResult::Accepted { job_id, replayed: true } | SubmitResult::Exists { job_id } => {
-                JobOutcome::AlreadyExists { job_id, note: None }
+                let note = read_difference(client, &job_id, &job).await;
+                JobOutcome::AlreadyExists { job_id, note }
             }
             SubmitResult::ContentMismatch => {
                 let message = "an earlier import used the same request id with different content";

@@ -2,6 +2,7 @@
 
 mod crontab;
 mod deleted;
+mod difference;
 mod dkron;
 mod execute;
 mod file;

@@ -13,6 +13,7 @@ use super::super::common::connect::cluster;
 use super::super::common::failure::Failure;
 use super::super::common::output::warn;
 use super::deleted::{JOB_DELETE, job_audit};
+use super::difference::difference;
 use super::report::{JobOutcome, Report};
 use crate::client::{ClientError, JobClient, JobRef};
 use crate::domain::{Clock, Millis, SystemClock, Timestamp};
@@ -29,8 +30,8 @@ type LastActions = BTreeMap<(String, String), pb::AuditRecord>;
 pub(super) async fn preview(global: &GlobalOptions, report: &mut Report) {
     match existing(global, report).await {
         Ok(rows) => {
-            for (row, job_id) in rows {
-                report.outcomes(row, JobOutcome::AlreadyExists { job_id, note: None });
+            for (row, outcome) in rows {
+                report.outcomes(row, outcome);
             }
             report.set_cluster_checked();
         }
@@ -44,16 +45,16 @@ pub(super) async fn preview(global: &GlobalOptions, report: &mut Report) {
     }
 }
 
-/// Returns the index and job id of each row whose job already exists.
-async fn existing(global: &GlobalOptions, report: &Report) -> Result<Vec<(usize, String)>, Failure> {
+/// Returns the index and outcome of each row whose job already exists.
+async fn existing(global: &GlobalOptions, report: &Report) -> Result<Vec<(usize, JobOutcome)>, Failure> {
     // This fails at once if nothing listens, whereas a JobClient would retry until its timeout.
     global.connect.direct_channel().await?;
     let client = &global.connect.client().await?;
     let since = request_window_start(client).await?;
     let actions = &last_actions(client, since).await?;
     let lookups = stream::iter(report.planned_jobs()).map(|(row, planned)| async move {
-        let job_id = existing_job(client, planned.job, since, actions).await?;
-        Ok::<_, ClientError>(job_id.map(|job_id| (row, job_id)))
+        let outcome = existing_job(client, planned.job, since, actions).await?;
+        Ok::<_, ClientError>(outcome.map(|outcome| (row, outcome)))
     });
     let found: Vec<_> = lookups.buffer_unordered(IN_FLIGHT_MAX).try_collect().await?;
     Ok(found.into_iter().flatten().collect())
@@ -64,17 +65,20 @@ async fn existing_job(
     job: pb::Job,
     since: Timestamp,
     actions: &LastActions,
-) -> Result<Option<String>, ClientError> {
+) -> Result<Option<JobOutcome>, ClientError> {
     match client.get(JobRef::task(&job.node_group, &job.task_id)).await {
         Ok(found) => {
             let created = found.create_time.and_then(|time| read_timestamp(time).ok());
             let is_recent = created.is_some_and(|created| created >= since);
-            Ok((found.end_time.is_none() || is_recent).then_some(found.job_id))
+            let note = difference(&found, &job);
+            let outcome = JobOutcome::AlreadyExists { job_id: found.job_id, note };
+            Ok((found.end_time.is_none() || is_recent).then_some(outcome))
         }
         // It may have moved to another node group, or have been cancelled and removed by retention.
         Err(error) if error.reason() == Some(Reason::JobNotFound) => {
             let action = actions.get(&(job.node_group, job.task_id)).filter(|last| last.what != JOB_DELETE);
-            Ok(action.and_then(|last| last.target.split('/').next()).map(str::to_owned))
+            let job_id = action.and_then(|last| last.target.split('/').next());
+            Ok(job_id.map(|job_id| JobOutcome::AlreadyExists { job_id: job_id.to_owned(), note: None }))
         }
         Err(error) => Err(error),
     }
