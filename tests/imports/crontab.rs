@@ -89,6 +89,21 @@ fn standard_input_becomes_a_job_file_that_apply_accepts() {
 }
 
 #[test]
+fn outputs_replace_neither_an_input_nor_each_other() {
+    let folder = folder_with("tab", CRONTAB);
+    for (flags, cause) in [
+        ("--to-file ./tab --overwrite", "--to-file: is one of the files to import"),
+        ("--dry-run --report tab", "--report: is one of the files to import"),
+        ("--to-file out.json --report ./out.json", "is the same file as --to-file"),
+        ("--to-file -", "name a file"),
+    ] {
+        let (code, output) = offline(folder.path(), &format!("import crontab tab --time-zone UTC {flags}"));
+        assert!(code == 2 && output.contains(cause), "{flags}: {output}");
+    }
+    assert_eq!(std::fs::read_to_string(folder.path().join("tab")).expect("the file exists"), CRONTAB);
+}
+
+#[test]
 fn a_job_file_has_only_the_names_of_credentials() {
     let folder = folder_with("tab", "API_TOKEN=hunter2\n@daily sync\n");
     let (code, output) =

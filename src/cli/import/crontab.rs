@@ -116,7 +116,7 @@ impl Import {
         });
         let read_as = read_as.collect();
         let report = Report::new(CRON, plan, read_as, self.dry_run).with_warnings(warnings);
-        execute(global, report, self.report.as_deref(), &self.job_file).await
+        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
     }
 
     fn options(&self) -> Result<Options, Failure> {

@@ -100,7 +100,7 @@ impl Import {
             json!({ "file": name.as_ref(), "table": "jobs", "rows": jobs.len(), "assumed": [] })
         };
         let report = Report::new(DKRON, plan, files.iter().map(file).collect(), self.dry_run);
-        execute(global, report, self.report.as_deref(), &self.job_file).await
+        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! Executes an import plan: submits the jobs, records each row's outcome, and writes the report.
 
 use std::cell::Cell;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use futures_util::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -34,13 +34,12 @@ const DESCRIPTION_LEVEL: u32 = 8;
 pub(super) async fn execute(
     global: &GlobalOptions,
     mut report: Report,
+    inputs: &[String],
     path: Option<&Path>,
     job_file: &JobFileFlags,
 ) -> CommandResult {
+    check_outputs(inputs, path, job_file.to_file.as_deref())?;
     if let Some(to_file) = job_file.to_file.as_deref() {
-        if path == Some(to_file) {
-            return Err(Failure::usage("--report", "is the same file as --to-file; choose another name"));
-        }
         report.clear_cluster_checked();
         job_file.write(to_file, &mut report)?;
     }
@@ -67,6 +66,29 @@ pub(super) async fn execute(
             Err(anyhow::anyhow!("{skipped} rows were not imported; see the report for the reasons").into())
         }
     }
+}
+
+/// Rejects output paths that would replace an input file or each other. An input has the form `[TABLE=]FILE`.
+fn check_outputs(inputs: &[String], report: Option<&Path>, to_file: Option<&Path>) -> CommandResult {
+    if to_file == Some(Path::new("-")) {
+        return Err(Failure::usage(
+            "--to-file",
+            "cannot be -, because the report uses standard output; name a file",
+        ));
+    }
+    let resolve = |path: &Path| path.canonicalize().or_else(|_| std::path::absolute(path)).ok();
+    if report.zip(to_file).is_some_and(|(report, to_file)| resolve(report) == resolve(to_file)) {
+        return Err(Failure::usage("--report", "is the same file as --to-file; choose another name"));
+    }
+    let without_tables = inputs.iter().filter_map(|input| input.split_once('=')).map(|(_, path)| path);
+    let paths = inputs.iter().map(String::as_str).chain(without_tables).map(Path::new);
+    let files: Vec<PathBuf> = paths.filter(|path| path.is_file()).filter_map(resolve).collect();
+    for (flag, output) in [("--report", report), ("--to-file", to_file)] {
+        if output.and_then(resolve).is_some_and(|output| files.contains(&output)) {
+            return Err(Failure::usage(flag, "is one of the files to import; choose another name"));
+        }
+    }
+    Ok(())
 }
 
 fn write(path: &Path, report: &Report) -> CommandResult {

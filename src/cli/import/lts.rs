@@ -92,7 +92,7 @@ impl Import {
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(LTS, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
-        execute(global, report, self.report.as_deref(), &self.job_file).await
+        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
     }
 
     fn options(&self) -> Options {
