@@ -60,6 +60,8 @@ impl Crontab {
             }
             _ => String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').to_owned(),
         };
+        // Some editors end lines with a carriage return alone.
+        let text = if text.contains('\n') { text } else { text.replace('\r', "\n") };
         let lines = text.lines().count();
         if lines > LINES_MAX {
             return Err(format!("has {lines} lines, and the limit is {LINES_MAX}; split the file"));

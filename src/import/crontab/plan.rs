@@ -77,7 +77,8 @@ pub(super) fn for_each_entry(
                     comments.extend(Some(comment).filter(|comment| comment.contains(char::is_alphanumeric)));
                     continue;
                 }
-                Ok(Line::Blank | Line::Comment(_)) => {}
+                // Cron does not let a crontab change LOGNAME.
+                Ok(Line::Blank | Line::Comment(_) | Line::Variable { name: "LOGNAME", .. }) => {}
                 Ok(Line::Variable { name, value }) => {
                     variables.insert(name, value);
                 }
@@ -109,6 +110,11 @@ fn unnamed_entry(file: &Crontab, row: usize, disposition: Disposition) -> Entry 
         disposition,
         notes: Vec::new(),
     }
+}
+
+/// Returns whether a zone is an offset other than zero. Cron follows POSIX, where `UTC+3` is three hours behind UTC.
+fn is_offset(zone: &str) -> bool {
+    !zone.contains('/') && zone.contains(['+', '-']) && zone.contains(|c: char| matches!(c, '1'..='9'))
 }
 
 /// A line with what stands above it.
@@ -168,6 +174,13 @@ impl Planner<'_> {
         let Some(zone) = source.variable("CRON_TZ").or(self.options.zone.name.as_deref()) else {
             return Err(Note::new(Reason::CronInvalid, "the time zone is unknown; pass --time-zone"));
         };
+        if source.variable("CRON_TZ").is_some_and(is_offset) {
+            let message = format!(
+                "CRON_TZ {zone} is an offset, which cron reads with the opposite of the usual sign; write an IANA name \
+                 such as Europe/Berlin"
+            );
+            return Err(Note::new(Reason::CronInvalid, message));
+        }
         let schedule =
             cron(expression, &CronZone { name: Some(zone.into()), dst: self.options.zone.dst }, self.now)?;
         let node_group = self.node_group(source.line.user)?;

@@ -53,8 +53,12 @@ pub(super) fn script(
         let message = "the command ends at its first %, and the rest is its standard input; write \\% for a percent sign";
         notes.push(Note::new(Reason::CronAsItRan, message));
     }
-    let mut assignments = command.split_whitespace().filter_map(|word| word.split_once('='));
-    if assignments.any(|(name, value)| is_credential(name, value) && !value.contains('$')) {
+    if command.contains(r"\\") {
+        let message =
+            r"the shell receives \\ unchanged, as in cronie; some other crons pass a single backslash";
+        notes.push(Note::new(Reason::CronAsItRan, message));
+    }
+    if has_credential(&command) {
         let message = "the command seems to contain a credential, which anyone who may read the job can see; move it \
                        to a variable on its own line";
         notes.push(Note::new(Reason::NotCarried, message));
@@ -93,6 +97,21 @@ fn split_input(written: &str) -> (String, Option<String>) {
         input.push('\n');
     }
     (command, input)
+}
+
+/// Guesses whether a command contains a credential itself, rather than a variable that holds one.
+fn has_credential(command: &str) -> bool {
+    let words: Vec<&str> = command.split_whitespace().map(|word| word.trim_matches(['\'', '"'])).collect();
+    let runs = |program: &str| words.iter().any(|word| word.contains(program));
+    let (is_mysql, is_curl) = (runs("mysql") || runs("mariadb"), runs("curl"));
+    let previous_words = std::iter::once("").chain(words.iter().copied());
+    previous_words.zip(&words).filter(|(_, word)| !word.contains('$')).any(|(previous, word)| {
+        word.split_once('=').is_some_and(|(name, value)| is_credential(name, value))
+            || is_credential("", word)
+            || (is_mysql && word.starts_with("-p") && word.len() > 2)
+            || (is_curl && matches!(previous, "-u" | "--user") && word.contains(':'))
+            || matches!(previous, "--password" | "--token" | "Bearer")
+    })
 }
 
 /// Guesses from the name, or from a URL with a password, whether a variable is a credential.

@@ -63,10 +63,11 @@ fn jobs_overlap_and_skip_missed_runs() {
 #[test]
 fn description_is_the_comment_directly_above() {
     let text = "# Far\n\n####\n# Nightly\n# backup\n@daily a\n@daily b\n# m h dom mon dow command\n@daily c\n\
-                # Old\n#0 1 * * * old\n@daily d\n#TOKEN=hunter2\n@daily e\n";
+                # Old\n#0 1 * * * old\n@daily d\n#TOKEN=hunter2\n@daily e\n\
+                # Begin Whenever generated tasks for: shop\n@daily f\n";
     let entries = entries(USER, text);
     let descriptions: Vec<&str> = entries.iter().map(|entry| job(entry).description.as_str()).collect();
-    assert_eq!(descriptions, ["Nightly backup", "", "", "", ""]);
+    assert_eq!(descriptions, ["Nightly backup", "", "", "", "", ""]);
 }
 
 #[test]
@@ -105,6 +106,31 @@ fn credentials_become_secret_params_and_stay_out_of_reports() {
     let report = format_plan(&plan);
     assert_eq!(report.matches("SKIPPED").count(), 4, "{report}");
     assert!(report.contains("seems to contain a credential") && !report.contains("hunter2"), "{report}");
+}
+
+#[test]
+fn credentials_in_commands_are_reported() {
+    let is_reported = |command: &str| {
+        let entries = entries(USER, &format!("@daily {command}"));
+        entries[0].notes.iter().any(|note| note.message.contains("seems to contain a credential"))
+    };
+    for command in [
+        "mysqldump -u app -phunter2 shop",
+        "curl -u app:hunter2 https://shop.example/",
+        "curl -H 'Authorization: Bearer hunter2' https://shop.example/",
+        "pg_dump postgres://app:hunter2@db/shop?sslmode=require",
+        "sync --password hunter2",
+    ] {
+        assert!(is_reported(command), "{command}");
+        assert!(!is_reported(&command.replace("hunter2", "$VALUE")), "{command}");
+    }
+    assert!(!is_reported("find /tmp -print") && !is_reported("docker run -u 1000:1000 report"));
+}
+
+#[test]
+fn logname_cannot_be_set() {
+    let entries = entries(USER, "LOGNAME=other\n@daily true");
+    assert!(!String::from_utf8_lossy(&job(&entries[0]).payload).contains("LOGNAME"));
 }
 
 #[test]

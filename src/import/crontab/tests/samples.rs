@@ -88,10 +88,15 @@ CRON_TZ=Mars/Olympus
 0 1 * * /opt/short.sh now
 0 1 * * *
 PATH=$PATH:/opt/bin
+0 1 * * * path
 0 1 * * * first \
   --second
 ", &["!does not know `export`", "!more than five", "!from 0 to 59", "!day of week is missing", "!incomplete",
-     "default/first 0 1 * * * UTC CRON_AS_IT_RAN", "!second line"]),
+     "default/path 0 1 * * * UTC CRON_AS_IT_RAN", "!join the lines", "!second line"]),
+    ("copied from a web page", USER, "0\u{a0}5 * * * spaces\n0 0 L * * last\n", &["!no-break space", "!day of month"]),
+    ("offsets", USER, "CRON_TZ=UTC+3\n@daily posix\nCRON_TZ=Etc/GMT+3\n@daily named\n",
+        &["!opposite of the usual sign", "default/named @daily Etc/GMT+3 CRON_AS_IT_RAN"]),
+    ("backslashes", USER, r"@daily echo a\\", &["default/echo @daily UTC CRON_AS_IT_RAN"]),
 ];
 
 fn outcome(entry: &Entry) -> String {
@@ -133,8 +138,9 @@ fn line_ends_byte_order_marks_tabs_and_comments_change_nothing() {
         format!("\t{}\n", line.replacen(' ', "\t", separators))
     };
     for (name, table, text, _) in SAMPLES {
-        let variants: [String; 5] = [
+        let variants: [String; 6] = [
             text.replace('\n', "\r\n"),
+            text.replace('\n', "\r"),
             format!("\u{feff}{text}"),
             text.lines().map(with_tabs).collect(),
             text.lines().map(|line| format!("\n  # A note, 100% 'harmless\n{line}\n")).collect(),
