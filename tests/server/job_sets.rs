@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::access_control::closed_at_level;
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::{DynamicClient, long_sessions};
+use crate::token_lifetime::run_cli;
 
 const SECRET: &str = "hunter2-9f1c";
 
@@ -256,5 +257,22 @@ async fn below_level_8_reads_work_and_new_writes_name_the_upgrade() {
         api.ok("Trigger", json!({ "task": task("a"), "overrides": {} })).await["outcome"],
         "TRIGGERED"
     );
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn apply_with_a_viewers_token_is_denied_even_if_only_a_secret_differs() {
+    let (cluster, api) = start().await;
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let (file, secret) = (directory.path().join("jobs.json"), directory.path().join("key"));
+    let jobs = json!({ "jobs": [job("a", json!({ "secret_params": { "key": { "file": "key" } } }))] });
+    std::fs::write(&file, jobs.to_string()).expect("the directory is writable");
+    let arguments = ["apply", "-f", file.to_str().expect("the path is UTF-8")];
+    let viewer = api.with_new_token(json!({ "name": "viewer", "role": "VIEWER" })).await;
+    for (caller, value, code) in [(&api, SECRET, 0), (&api, SECRET, 0), (&viewer, "rotated", 5)] {
+        std::fs::write(&secret, value).expect("the directory is writable");
+        let output = run_cli(caller, &arguments).await;
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+    }
     cluster.stop().await;
 }

@@ -265,7 +265,7 @@ async fn the_secret_of_a_member_works_on_every_node_until_the_member_is_removed(
     cluster.stop().await;
 }
 
-async fn run_cli(api: &DynamicClient, arguments: &[&str]) -> Output {
+pub(crate) async fn run_cli(api: &DynamicClient, arguments: &[&str]) -> Output {
     let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_raftsman"));
     command.args(arguments).env_clear().env("RAFTSMAN_ADDR", &api.address).env("RAFTSMAN_TOKEN", &api.token);
     let output =

@@ -92,7 +92,13 @@ async fn write(client: &JobClient, steps: &mut [Step<'_>], template: &pb::ApplyJ
     let needs_write = |step: &Step<'_>| {
         step.changes_job() || step.result.joined || !step.result.manual_revisions.is_empty()
     };
-    let mut pending: Vec<&mut Step<'_>> = steps.iter_mut().filter(|step| needs_write(step)).collect();
+    // The dry run of a caller who may only read ignores secret values, so it cannot show that nothing differs. One
+    // real call is therefore always made, which such a caller is denied. It adds no log entry.
+    let mut pending: Vec<&mut Step<'_>> = if steps.iter().any(needs_write) {
+        steps.iter_mut().filter(|step| needs_write(step)).collect()
+    } else {
+        steps.iter_mut().take(1).collect()
+    };
     let progress = plan::progress_bar("applying", pending.len());
     let mut is_refused = false;
     while !pending.is_empty() && !is_refused {
