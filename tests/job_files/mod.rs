@@ -128,3 +128,18 @@ fn refusal_in_a_late_batch_changes_nothing() {
     check(&dev, "apply --set large --take-over", &file, (0, "1099 created, 0 updated, 1 unchanged"));
     check(&dev, "apply --set large --prune", &file, (0, "1100 unchanged, 0 ended, 0 pruned"));
 }
+
+#[test]
+fn change_at_the_end_of_a_long_script_is_shown() {
+    let dev = DevCluster::start();
+    let start = "      echo the same line\n".repeat(100);
+    let file = |last: &str| format!("{}\n    payload: |\n{start}      echo {last}\n", file_of(["a"]));
+    check(&dev, "apply", &file("old"), (0, "1 created"));
+    let changed = file("new") + "    params: {blank: ''}\n";
+    let output =
+        check(&dev, "diff", &changed, (1, "echo the same line\n      - echo old\n      + echo new\n"));
+    assert!(output.contains("params.blank: (unset) -> (empty)"), "{output}");
+    check(&dev, "apply", &changed, (0, "1 updated"));
+    let history = succeed(&dev, "job history -g reports --task-id a");
+    assert!(history.contains("echo old") && history.contains("echo new"), "{history}");
+}

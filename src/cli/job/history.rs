@@ -5,8 +5,8 @@ use super::super::common::connect::schedules;
 use super::super::common::failure::CommandResult;
 use super::super::common::json::{self, JsonObject};
 use super::super::common::output::{Column, Row, Shape, column};
-use super::shortened;
 use super::target::{Target, target};
+use super::{CELL_CHARS_MAX, shortened};
 use crate::client::JobRef;
 use crate::protocol::pb;
 
@@ -24,6 +24,11 @@ pub(super) struct History {
     target: Target,
 }
 
+/// The number of changed fields that a row lists.
+const CHANGES_SHOWN_MAX: usize = 5;
+/// How much of the text before the first difference is shown if a value has to be shortened.
+const CONTEXT_CHARS_MAX: usize = 30;
+
 const COLUMNS: [Column; 6] = [
     column("REVISION"),
     column("TIME"),
@@ -40,17 +45,13 @@ impl History {
         let request = pb::ListRevisionsRequest { target, ..Default::default() };
         let response =
             client.read(request, async |via, request| schedules(via).list_revisions(request).await).await?;
-        let rows: Vec<_> = response.revisions.iter().map(revision_row).collect();
+        let oldest = response.revisions.last().map_or(0, |revision| revision.revision);
+        let rows: Vec<_> = response.revisions.iter().map(|revision| revision_row(revision, oldest)).collect();
         Ok(global.output().print(Shape::Many, &COLUMNS, &rows)?)
     }
 }
 
-fn revision_row(revision: &pb::Revision) -> Row<JsonObject> {
-    let value = |text: &str| if text.is_empty() { "(unset)".to_owned() } else { shortened(text.as_bytes()) };
-    let describe = |change: &pb::FieldChange| {
-        format!("{}: {} -> {}", change.field, value(&change.before), value(&change.after))
-    };
-    let changes: Vec<String> = revision.changes.iter().map(describe).collect();
+fn revision_row(revision: &pb::Revision, oldest: u64) -> Row<JsonObject> {
     Row {
         id: revision.revision.to_string(),
         cells: vec![
@@ -59,8 +60,52 @@ fn revision_row(revision: &pb::Revision) -> Row<JsonObject> {
             revision.by.clone(),
             revision.job_set.clone(),
             revision.reason.clone(),
-            if revision.revision == 1 { "created".to_owned() } else { changes.join("; ") },
+            changes_cell(revision, oldest),
         ],
         json: json::to_json(revision),
+    }
+}
+
+/// `oldest` is the oldest retained revision, which has no predecessor to be compared with.
+fn changes_cell(revision: &pb::Revision, oldest: u64) -> String {
+    match revision.changes.len() {
+        _ if revision.revision == 1 => "created".to_owned(),
+        0 if revision.revision == oldest => "(not recorded)".to_owned(),
+        0 => "(none)".to_owned(),
+        count => {
+            let shown = revision.changes.iter().take(CHANGES_SHOWN_MAX).map(describe);
+            let more = (count > CHANGES_SHOWN_MAX).then(|| format!("and {} more", count - CHANGES_SHOWN_MAX));
+            shown.chain(more).collect::<Vec<_>>().join("; ")
+        }
+    }
+}
+
+fn describe(change: &pb::FieldChange) -> String {
+    let pb::FieldChange { field, before, after } = change;
+    let common = before.chars().zip(after.chars()).take_while(|(old, new)| old == new).count();
+    let is_long = before.chars().count().max(after.chars().count()) > CELL_CHARS_MAX;
+    let skipped = if is_long { common.saturating_sub(CONTEXT_CHARS_MAX) } else { 0 };
+    let value = |text: &str| match skipped {
+        _ if text.is_empty() => "(unset)".to_owned(),
+        0 => shortened(text.as_bytes()),
+        _ => format!("…{}", shortened(text.chars().skip(skipped).collect::<String>().as_bytes())),
+    };
+    format!("{field}: {} -> {}", value(before), value(after))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_cell_is_never_blank_and_lists_at_most_five_fields() {
+        let cell = |revision: u64, count: usize| {
+            let change =
+                pb::FieldChange { field: "owner".into(), before: String::new(), after: "ops".into() };
+            changes_cell(&pb::Revision { revision, changes: vec![change; count], ..Default::default() }, 2)
+        };
+        assert_eq!(cell(2, 0), "(not recorded)");
+        assert_eq!(cell(3, 0), "(none)");
+        assert_eq!(cell(3, 7), "owner: (unset) -> ops; ".repeat(5) + "and 2 more");
     }
 }

@@ -72,8 +72,7 @@ fn describe(step: &Step<'_>) -> Vec<String> {
         let pb::FieldChange { field, before, after } = change;
         if before.contains('\n') || after.contains('\n') {
             details.push(format!("{field}:"));
-            details.extend(before.lines().map(|line| format!("  - {line}")));
-            details.extend(after.lines().map(|line| format!("  + {line}")));
+            details.extend(changed_lines(before, after));
         } else if result.outcome() == pb::ApplyOutcome::Created && before.is_empty() {
             details.push(format!("{field}: {after}"));
         } else {
@@ -107,6 +106,19 @@ fn describe(step: &Step<'_>) -> Vec<String> {
     };
     let title = format!("{sign} {}/{} ({})", job.node_group, job.task_id, step.definition.place_of(""));
     std::iter::once(title).chain(details.iter().map(|line| format!("    {line}"))).collect()
+}
+
+/// Returns the lines from the first difference to the last, after one common line that shows where they are.
+fn changed_lines(before: &str, after: &str) -> Vec<String> {
+    let [old, new] =
+        [before, after].map(|text| text.split('\n').filter(|_| !text.is_empty()).collect::<Vec<_>>());
+    let leading = old.iter().zip(&new).take_while(|(one, other)| one == other).count();
+    let context = old[..leading].last().map(|line| format!("    {line}"));
+    let (old, new) = (&old[leading..], &new[leading..]);
+    let trailing = old.iter().rev().zip(new.iter().rev()).take_while(|(one, other)| one == other).count();
+    let removed = old[..old.len() - trailing].iter().map(|line| format!("  - {line}"));
+    let added = new[..new.len() - trailing].iter().map(|line| format!("  + {line}"));
+    context.into_iter().chain(removed).chain(added).collect()
 }
 
 fn or<'a>(text: &'a str, fallback: &'a str) -> &'a str {

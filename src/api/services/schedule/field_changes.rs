@@ -12,6 +12,8 @@ use crate::protocol::{pb, truncate_utf8};
 
 /// The length to which paths and values are truncated.
 const TEXT_BYTES_MAX: usize = 1024;
+/// How much of the text before the first difference is shown if a value has to be truncated.
+const CONTEXT_BYTES_MAX: usize = 256;
 const SECRET: &str = "(secret)";
 
 /// Returns the changes, ordered by path. `changed_secrets` names the secret params whose values differ.
@@ -45,8 +47,20 @@ pub(super) fn changed_secrets(before: &JobSpec, after: &JobSpec) -> Vec<String> 
 }
 
 fn change(field: String, before: String, after: String) -> pb::FieldChange {
+    let start = first_shown_byte(&before, &after);
+    let [before, after] =
+        [before, after].map(|text| if start == 0 { text } else { format!("…{}", &text[start..]) });
     let [field, before, after] = [field, before, after].map(|text| truncate_utf8(text, TEXT_BYTES_MAX));
     pb::FieldChange { field, before, after }
+}
+
+/// Returns how much of their common start two values must lose, so that truncation does not hide the difference.
+fn first_shown_byte(before: &str, after: &str) -> usize {
+    if before.len().max(after.len()) <= TEXT_BYTES_MAX {
+        return 0;
+    }
+    let common = before.bytes().zip(after.bytes()).take_while(|(old, new)| old == new).count();
+    (common.saturating_sub(CONTEXT_BYTES_MAX)..common).find(|at| before.is_char_boundary(*at)).unwrap_or(0)
 }
 
 fn secret_path(name: &str) -> String {
@@ -55,7 +69,7 @@ fn secret_path(name: &str) -> String {
 
 fn payload_text(payload: &[u8]) -> String {
     match std::str::from_utf8(payload) {
-        Ok(text) => text.chars().take(TEXT_BYTES_MAX).collect(),
+        Ok(text) => text.to_owned(),
         Err(_) => format!("({} bytes of binary data)", payload.len()),
     }
 }
@@ -82,6 +96,9 @@ fn values(spec: &JobSpec) -> BTreeMap<String, String> {
             flatten(name, value, &mut values);
         }
     }
+    // Empty text stands for an unset field, but a param can be set and empty.
+    let empty_params = spec.params.iter().filter(|(_, value)| value.is_empty());
+    values.extend(empty_params.map(|(name, _)| (format!("params.{name}"), "(empty)".to_owned())));
     values.extend(spec.secret_params.reveal().keys().map(|name| (secret_path(name), SECRET.to_owned())));
     values
 }
@@ -141,5 +158,15 @@ mod tests {
             secret_params.new: "" -> "(secret)""#]]
         .assert_eq(&lines.join("\n"));
         assert!(field_changes(&after, &after, &[]).is_empty());
+    }
+
+    #[test]
+    fn long_values_are_shown_from_just_before_their_first_difference() {
+        let start = "€".repeat(1000);
+        let shown = change("payload".into(), format!("{start}é{start}"), format!("{start}è{start}"));
+        assert!(shown.before.starts_with("…€") && shown.before.contains('é'), "{shown:?}");
+        assert!(shown.after.contains('è') && shown.after.len() <= TEXT_BYTES_MAX, "{shown:?}");
+        let short = "€".repeat(300);
+        assert_eq!(change("payload".into(), short.clone(), format!("{short}!")).before, short);
     }
 }
