@@ -114,7 +114,9 @@ fn prune_removes_only_members_of_the_named_set() {
     check(&dev, "apply --set one --prune", &file_of(["a"]), (0, "1 unchanged, 0 ended, 1 pruned"));
     let is_active = |task_id: &str| !stored(&dev, task_id)["end_time"].is_string();
     assert_eq!(["a", "b", "c"].map(is_active), [true, false, true]);
-    check(&dev, "apply --set two --take-over", &file_of(["a"]), (0, "1 unchanged"));
+    check(&dev, "diff --set two --take-over", &file_of(["a"]), (0, "joins the set two"));
+    let output = check(&dev, "apply --set two --take-over", &file_of(["a"]), (0, "1 unchanged"));
+    assert!(output.contains("1 existing job joining a set"), "{output}");
     check(&dev, "apply --set two --prune --allow-empty", "", (0, "2 pruned"));
 }
 

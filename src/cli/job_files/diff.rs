@@ -60,7 +60,7 @@ impl Diff {
             _ => {}
         }
         if !report.has_differences() {
-            print_stderr("no differences");
+            print_stderr(format_args!("no differences{}", report.joined_note()));
             return Ok(ExitCode::SUCCESS);
         }
         print_stderr(format_args!("after `raftsman apply`: {}", report.summary()));

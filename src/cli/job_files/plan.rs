@@ -97,6 +97,11 @@ impl Step<'_> {
         self.definition.set.as_deref().unwrap_or(SET_DEFAULT)
     }
 
+    /// Returns whether a job that exists becomes a member of the set.
+    pub(super) fn joins_set(&self) -> bool {
+        self.result.joined && self.result.outcome() != pb::ApplyOutcome::Created
+    }
+
     pub(super) fn changes_job(&self) -> bool {
         matches!(self.result.outcome(), pb::ApplyOutcome::Created | pb::ApplyOutcome::Updated)
     }

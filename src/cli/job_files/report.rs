@@ -4,7 +4,7 @@ use std::io;
 
 use serde_json::{Value, json};
 
-use super::plan::{Obsolete, Step};
+use super::plan::{Obsolete, Step, count};
 use crate::cli::common::json::{enum_name, time};
 use crate::cli::common::output::{Column, Format, Output, Row, Shape, column, wide, write_raw};
 use crate::protocol::pb;
@@ -30,7 +30,18 @@ impl Report<'_> {
         let [created, updated, unchanged, ended] = [Created, Updated, Unchanged, Ended]
             .map(|outcome| self.steps.iter().filter(|step| step.result.outcome() == outcome).count());
         let pruned = self.pruned.len();
-        format!("{created} created, {updated} updated, {unchanged} unchanged, {ended} ended, {pruned} pruned")
+        format!(
+            "{created} created, {updated} updated, {unchanged} unchanged, {ended} ended, {pruned} pruned{}",
+            self.joined_note()
+        )
+    }
+
+    /// Returns the end of a summary, which counts the existing jobs that a later `--prune` of their set can now remove.
+    pub(super) fn joined_note(&self) -> String {
+        match self.steps.iter().filter(|step| step.joins_set()).count() {
+            0 => String::new(),
+            joined => format!("; {} joining a set", count(joined, "existing job")),
+        }
     }
 
     pub(super) fn has_differences(&self) -> bool {
@@ -90,6 +101,9 @@ fn describe(step: &Step<'_>) -> Vec<String> {
             or(&time(revision.create_time), "an unknown time"),
             or(&fields.join(", "), "unknown fields"),
         ));
+    }
+    if step.joins_set() {
+        details.push(format!("joins the set {}", step.set()));
     }
     if result.suspended {
         details.push("is suspended, and stays suspended".into());
