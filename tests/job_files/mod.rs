@@ -145,3 +145,14 @@ fn change_at_the_end_of_a_long_script_is_shown() {
     let history = succeed(&dev, "job history -g reports --task-id a");
     assert!(history.contains("echo old") && history.contains("echo new"), "{history}");
 }
+
+#[test]
+fn export_of_a_set_keeps_moved_members_and_counts_removed_ones() {
+    let dev = DevCluster::start();
+    check(&dev, "apply --set one", &file_of(["moved", "deleted"]), (0, "2 created"));
+    succeed(&dev, "job update -g reports --task-id moved --move-to other");
+    succeed(&dev, "job delete -g reports --task-id deleted");
+    let (code, stdout, stderr) = dev.told(&["job", "export", "--set", "one"]);
+    assert!(code == 0 && stdout.starts_with("set: one\n"), "{code}: {stdout}");
+    assert!(stderr.contains("omits 1 job"), "{stderr}");
+}

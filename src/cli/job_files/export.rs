@@ -11,7 +11,7 @@ use super::plan::{self, count};
 use super::{FileFormat, SET_DEFAULT, write_jobs};
 use crate::cli::GlobalOptions;
 use crate::cli::common::failure::{CommandResult, Failure};
-use crate::cli::common::output::{Format, print_stderr, write_raw};
+use crate::cli::common::output::{Format, print_stderr, warn, write_raw};
 use crate::cli::common::pagination::page_size;
 use crate::client::JobClient;
 use crate::protocol::{Reason, pb};
@@ -118,15 +118,26 @@ impl ExportArgs {
                 client.get_job(pb::GetJobRequest { target, ..Default::default() })
             })
             .buffered(CONCURRENT_READS);
-        let mut jobs = Vec::new();
+        let (mut jobs, mut removed) = (Vec::new(), 0);
         while let Some(response) = responses.next().await {
             match response {
                 Ok(response) => jobs.extend(response.job.filter(|job| self.matches(job))),
                 // Retention removes ended jobs, even if they are members of a set.
-                Err(error) if error.reason() == Some(Reason::JobNotFound) => {}
+                Err(error) if error.reason() == Some(Reason::JobNotFound) => removed += 1,
                 Err(error) => return Err(error.into()),
             }
             progress.inc(1);
+        }
+        progress.finish_and_clear();
+        if let Some(set) = &self.set {
+            // A member that was moved to another node group by hand does not name its set.
+            jobs.iter_mut().for_each(|job| job.job_set.clone_from(set));
+            if removed > 0 {
+                warn(format_args!(
+                    "the export omits {} of the set that retention or `job delete` has removed",
+                    count(removed, "job")
+                ));
+            }
         }
         Ok(jobs)
     }
