@@ -6,7 +6,6 @@
 use std::path::PathBuf;
 
 use super::plan::{self, BATCH_JOBS_MAX, FEATURE_LEVEL, MissingSecret, Obsolete, SetFlags, Step, count};
-use super::read::Definition;
 use super::report::Report;
 use super::schema::json_schema;
 use crate::cli::GlobalOptions;
@@ -14,6 +13,7 @@ use crate::cli::common::connect::{new_idempotency, schedules};
 use crate::cli::common::failure::{CommandResult, Failure};
 use crate::cli::common::output::{print_stderr, warn, write_raw};
 use crate::client::JobClient;
+use crate::domain::{Clock as _, SystemClock};
 use crate::protocol::pb;
 
 /// Create and update jobs so that they match job files
@@ -57,7 +57,8 @@ impl Apply {
             warn("the files define no job");
         }
         if self.check {
-            files.definitions.iter().flat_map(Definition::warnings).for_each(warn);
+            let now = SystemClock.wall();
+            files.definitions.iter().flat_map(|definition| definition.warnings(now)).for_each(warn);
             print_stderr(format_args!(
                 "checked {} and found no errors",
                 count(files.definitions.len(), "job")

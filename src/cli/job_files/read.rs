@@ -36,10 +36,14 @@ impl Definition {
         place(&self.path, self.node.locate(field))
     }
 
-    /// Describes the spellings that a cluster accepts only if the stored job already has them.
-    pub(super) fn warnings(&self) -> Vec<String> {
+    /// Describes what a cluster accepts only if the stored job already has it: an outdated spelling, or a schedule
+    /// with no occurrence after `now`.
+    pub(super) fn warnings(&self, now: Timestamp) -> Vec<String> {
         let Some(pb::job::Schedule::Cron(cron)) = &self.job.schedule else { return Vec::new() };
-        let found = normalize_schedule(&cron_schedule(cron)).err().unwrap_or_default();
+        let schedule = cron_schedule(cron);
+        let mut found = normalize_schedule(&schedule).err().unwrap_or_default();
+        let prepared = PreparedCron::new(&schedule).ok();
+        found.extend(prepared.and_then(|prepared| prepared.anchored_at(now).check_fires(now).err()));
         found
             .iter()
             .map(|FieldError { field, problem }| format!("{}: {field}: {problem}", self.place_of(field)))

@@ -10,8 +10,10 @@ use super::tree::{Builder, Collection, Content, Node, Position, Problem};
 /// The first syntax error or exceeded limit.
 pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem> {
     for event in Parser::new_from_str(text) {
-        let (event, span) = event
-            .map_err(|error| position(error.marker()).problem(format!("invalid YAML: {}", error.info())))?;
+        let (event, span) = event.map_err(|error| {
+            let at = position(error.marker());
+            at.problem(format!("invalid YAML: {}{}", error.info(), advice(text, at)))
+        })?;
         let at = position(&span.start);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
@@ -40,6 +42,16 @@ pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Problem
         }
     }
     Ok(())
+}
+
+/// Returns the usual fix for a syntax error at this position, or nothing. It never repeats the text, which may be secret.
+fn advice(text: &str, at: Position) -> &'static str {
+    let line = text.lines().nth(at.line.saturating_sub(1)).unwrap_or_default();
+    match line.chars().nth(at.column.saturating_sub(1)) {
+        Some('*') => "; quote a value that starts with *, such as a cron expression",
+        Some('@') => "; quote a value that starts with @, such as a cron expression",
+        _ => "",
+    }
 }
 
 fn position(marker: &Marker) -> Position {

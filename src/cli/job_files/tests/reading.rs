@@ -5,7 +5,7 @@ use std::fs;
 use super::read;
 use crate::cli::job_files::read::read_paths;
 use crate::cli::job_files::source::FILE_BYTES_MAX;
-use crate::domain::Millis;
+use crate::domain::{Millis, Timestamp};
 use crate::protocol::{duration, pb};
 
 /// Four lines that define a job. More fields can follow, indented by four spaces.
@@ -223,4 +223,22 @@ fn directories_are_read_recursively_in_order_and_once() {
     let expected =
         [("", "large.yaml: the file is larger"), ("", "link.yaml: "), ("", "set.yaml:1:1: set: is")];
     assert_errors(&read_paths(&[root.to_owned()], Some("other")).unwrap_err(), &expected);
+}
+
+#[test]
+fn unquoted_cron_expression_gets_advice() {
+    for expression in ["*/5 * * * *", "@daily"] {
+        let errors = read("a.yaml", format!("{JOB}    cron:\n      expression: {expression}\n")).unwrap_err();
+        assert_errors(&errors, &[("a.yaml:6:19:", "quote a value that starts with")]);
+    }
+}
+
+#[test]
+fn schedule_that_never_fires_gets_a_warning() {
+    let warnings = |expression: &str| {
+        let files = read("a.yaml", format!("{JOB}    cron: {{expression: '{expression}'}}\n")).unwrap();
+        files.definitions[0].warnings(Timestamp::from_millis(1_900_000_000_000))
+    };
+    assert_errors(&warnings("0 0 30 2 *"), &[("a.yaml:5:", "never fires")]);
+    assert_errors(&warnings("0 0 29 2 *"), &[]);
 }
