@@ -78,6 +78,7 @@ fn diff_reports_differences_in_its_exit_code() {
     check(&dev, "apply --dry-run -o json", &file, (0, "\"outcome\": \"CREATED\""));
     check(&dev, "apply", &file, (0, "1 created"));
     check(&dev, "diff", &file, (0, "no differences"));
+    assert!(succeed(&dev, "job get -g reports --task-id a").contains("every 1d"));
     succeed(&dev, "job update -g reports --task-id a --priority 7");
     succeed(&dev, "job suspend -g reports --task-id a");
     let output = check(&dev, "diff", &file, (1, "priority: 7 -> "));

@@ -3,6 +3,7 @@
 use super::super::common::connect::schedules;
 use super::super::common::json;
 use super::super::common::pagination::page_size;
+use crate::cli::job_files::in_largest_unit;
 use crate::client::JobClient;
 use crate::protocol::{display_message, pb};
 
@@ -91,7 +92,7 @@ pub(super) fn schedule_text(spec: &pb::Job) -> String {
     match &spec.schedule {
         Some(Cron(cron)) => format!("{} ({})", cron.expression, cron.time_zone),
         Some(Repeat(repeat)) => {
-            let interval = json::millis(repeat.interval.unwrap_or_default());
+            let interval = duration_text(repeat.interval.unwrap_or_default());
             match repeat.count {
                 Some(count) if count > 0 => format!("every {interval}, {count} in total"),
                 _ => format!("every {interval}"),
@@ -102,6 +103,10 @@ pub(super) fn schedule_text(spec: &pb::Job) -> String {
     }
 }
 
+fn duration_text(duration: prost_types::Duration) -> String {
+    in_largest_unit(json::millis(duration).to_string())
+}
+
 fn notify_text(notify: pb::NotifyPolicy) -> String {
     let failure = match notify.failures_in_a_row {
         None | Some(1) => "on failure".to_owned(),
@@ -109,8 +114,8 @@ fn notify_text(notify: pb::NotifyPolicy) -> String {
     };
     let conditions = [
         notify.on_failure.unwrap_or(true).then_some(failure),
-        notify.running_longer_than.map(|limit| format!("after running for {}", json::millis(limit))),
-        notify.no_success_for.map(|limit| format!("after {} without a success", json::millis(limit))),
+        notify.running_longer_than.map(|limit| format!("after running for {}", duration_text(limit))),
+        notify.no_success_for.map(|limit| format!("after {} without a success", duration_text(limit))),
     ];
     let mut conditions: Vec<String> = conditions.into_iter().flatten().collect();
     if conditions.is_empty() {

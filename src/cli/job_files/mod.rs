@@ -29,6 +29,7 @@ use std::path::Path;
 pub(super) use apply::Apply;
 pub(super) use diff::Diff;
 pub(crate) use export::ExportArgs;
+pub(super) use write::in_largest_unit;
 pub(crate) use write::write_jobs;
 
 use super::GlobalOptions;

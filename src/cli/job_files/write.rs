@@ -128,7 +128,7 @@ fn single(field: &FieldDescriptor, value: &Value) -> Json {
 }
 
 /// Rewrites `7200s` as `2h`.
-fn in_largest_unit(text: String) -> String {
+pub(in crate::cli) fn in_largest_unit(text: String) -> String {
     let Some(seconds) = text.strip_suffix('s').and_then(|number| number.parse::<u64>().ok()) else {
         return text;
     };
