@@ -63,7 +63,7 @@ build: claim ## build the raftsman binary
 	scripts/build/write-cargo-config.sh
 
 # One cargo command, so that all tests share one build.
-test: setup ## run the tests that need no root or other machines; 9 min after the build (ONLY=part of a test name)
+test: setup ## run the tests that need no root or other machines; 10 min after the build (ONLY=part of a test name)
 	$(FOR_TESTS) test -p raftsman -p jepsen-style-tests --features raftsman/server $(ONLY)
 	for check in $(if $(ONLY),,check.sh cli-user.sh); do tests/released/e74a56c/$$check "$(TESTED)/raftsman" || exit 1; done
 
