@@ -267,3 +267,11 @@ fn a_secret_without_a_value_keeps_the_stored_one() {
     assert_eq!(it.job(job).spec.secret_params.reveal()["key"], "old");
     assert_eq!(it.apply(&described(&with_secret(&cron(), "new"))).outcome, Updated);
 }
+
+/// Stored hashes are compared with new ones, so a different value would repeat every job that has ended.
+#[test]
+fn the_definition_hash_never_changes() {
+    let specs = [real_time(), with_secret(&cron(), "s"), every_minute(), trigger_at(START_MS)];
+    let hashes = specs.map(|spec| crate::state_machine::query::job_set::definition_hash(&spec));
+    assert_eq!(hashes, [0; 4]);
+}
