@@ -9,6 +9,7 @@ use crate::state_machine::schema::command::{AlarmChange, AlarmState};
 use crate::state_machine::schema::job_alarm::{AlarmJob, SetJobAlarms};
 use crate::state_machine::schema::row::{FinalState, Row};
 use crate::state_machine::schema::run_summary::RunSummaryRow;
+use crate::state_machine::schema::target::{SetTarget, TargetFormat, TargetRoute, TargetRow, WriteOnly};
 use crate::state_machine::{Command, EmptyBaseStore, Key, LogEntry, StateMachine};
 
 /// A state machine with one TaskTracker in the node group `trade`. The first job gets the id 2.0.
@@ -177,6 +178,31 @@ fn one_shot_failures_that_differ_in_numbers_share_an_alarm_per_owner() {
     harness.execute(1, "failed error=order:{n}");
     assert_eq!(harness.alarms(AlarmRule::RunFailures).len(), 2);
     harness.check();
+}
+
+#[test]
+fn only_tags_that_a_route_names_separate_one_shot_failures() {
+    let mut harness = Harness::at_level(8);
+    let target = TargetRow {
+        format: TargetFormat::Webhook,
+        url: WriteOnly::new("https://ops.example/".into()),
+        secret: WriteOnly::default(),
+        recipients: Vec::new(),
+        route: TargetRoute { tags: vec!["eu".parse().unwrap()], ..TargetRoute::default() },
+    };
+    let set = SetTarget { name: "europe".parse().unwrap(), target: Some(Box::new(target)) };
+    harness.apply(&LogEntry { at: Timestamp::from_millis(0), commands: vec![Command::SetTarget(set)] });
+    for n in 0..20 {
+        let tags = [if n < 5 { "eu" } else { "asia" }.to_owned(), format!("order-{n}")];
+        harness.run_with(&format!("at 0 submit t{n} trade"), |spec| {
+            spec.extension.tags = tags.iter().map(|tag| tag.parse().unwrap()).collect();
+        });
+    }
+    harness.execute(0, "failed error=boom");
+    let mut counts: Vec<i64> =
+        harness.alarms(AlarmRule::RunFailures).iter().map(|(_, row)| row.reading.value).collect();
+    counts.sort_unstable();
+    assert_eq!(counts, [5, 15]);
 }
 
 #[test]

@@ -1,13 +1,14 @@
 //! Chooses the `run_failures` alarm that counts the failure of a one-shot job.
 //!
 //! The subject is `node_group/kind#AUDIENCE-ERROR`. `AUDIENCE` is a hash of everything that routes select by,
-//! so that a failure never joins an alarm that is sent elsewhere. `ERROR` is a hash of the normalised error.
-//! Both hashes are stored in keys, so a change to them needs a feature level.
+//! so that a failure never joins an alarm that is sent elsewhere. Tags that no route names are left out,
+//! because a tag such as an order number would give each job its own alarm. `ERROR` is a hash of the normalised
+//! error. Both hashes are stored in keys, so a change to them needs a feature level.
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::rows::{self, OTHER_ERRORS};
-use crate::domain::{AlarmRule, AlarmSubject};
+use crate::domain::{AlarmRule, AlarmSubject, Tag};
 use crate::state_machine::schema::job_alarm::AlarmJob;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::Row;
@@ -26,7 +27,7 @@ const HEX_ID_CHARS_MIN: usize = 8;
 
 /// Returns the subject for the failure. It may delete a recovered alarm of the audience to make room.
 pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSubject, BaseError> {
-    let audience = audience(job);
+    let audience = audience(job, &routed_tags(change, job)?);
     let subject = |suffix: &str| {
         AlarmSubject::new(format!("{audience}{suffix}"))
             .expect("the shortened kind leaves room for the hashes")
@@ -50,11 +51,21 @@ pub(super) fn choose(change: &mut Change<'_>, job: &AlarmJob) -> Result<AlarmSub
     Ok(own)
 }
 
-fn audience(job: &AlarmJob) -> String {
+/// Returns the job's tags that the route of some target names.
+fn routed_tags(change: &Change<'_>, job: &AlarmJob) -> Result<Vec<Tag>, BaseError> {
+    if job.tags.is_empty() {
+        return Ok(Vec::new());
+    }
+    let targets = change.targets()?;
+    let is_routed = |tag: &&Tag| targets.iter().any(|(_, target)| target.route.tags.contains(tag));
+    Ok(job.tags.iter().filter(is_routed).cloned().collect())
+}
+
+fn audience(job: &AlarmJob, tags: &[Tag]) -> String {
     let owner = job.owner.as_ref().map_or("", |owner| owner.as_str());
     // Names contain no control characters, so a line break separates them unambiguously.
     let mut names = vec![job.node_group.as_str(), job.kind.as_str(), owner];
-    names.extend(job.tags.iter().map(|tag| tag.as_str()));
+    names.extend(tags.iter().map(|tag| tag.as_str()));
     let kind: String = job.kind.as_str().chars().take(KIND_CHARS_MAX).collect();
     format!("{}/{kind}#{}", job.node_group, hash(&names.join("\n")))
 }
