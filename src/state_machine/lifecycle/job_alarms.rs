@@ -68,6 +68,7 @@ fn periodic_succeeded(change: &mut Change<'_>, job: &AlarmJob) -> Result<(), Bas
         return Ok(());
     };
     failed.notify_recovery = job.notify_recovery;
+    row.reading.text = format!("a later run succeeded; {}", row.reading.text);
     rows::recover(change, AlarmRule::JobFailed, &subject, &row)
 }
 

@@ -115,6 +115,10 @@ fn periodic_job_alarms_after_its_failures_in_a_row_and_recovers_on_success() {
 
     harness.execute(3000, "success");
     assert_eq!(harness.only_alarm(AlarmRule::JobFailed).recovered, Some(Timestamp::from_millis(3000)));
+    assert_eq!(
+        harness.only_alarm(AlarmRule::JobFailed).reading.text,
+        "a later run succeeded; job nightly in node group trade failed 3 times in a row: third"
+    );
     let summary = harness.summary().unwrap();
     let recent: Vec<_> = summary.recent.iter().map(|run| run.final_state).collect();
     assert_eq!(recent, [FinalState::Succeeded, FinalState::Failed, FinalState::Dead, FinalState::Failed]);
