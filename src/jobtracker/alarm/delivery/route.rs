@@ -1,7 +1,7 @@
 //! Decides which notification about an alarm a target should receive. Pure: the time is an input.
 
 use super::{AlarmOptions, AlarmView};
-use crate::domain::Timestamp;
+use crate::domain::{AlarmRule, Timestamp};
 use crate::jobtracker::node_state::alarm_targets::{Origin, Target};
 use crate::state_machine::schema::alarm::PendingNotification;
 use crate::state_machine::schema::target::TargetRoute;
@@ -18,24 +18,28 @@ pub(super) fn pending(
     let pending = row.pending_notification(&target.name, now, options.repeat_every)?;
     let is_wanted = match (&target.origin, row.recovered) {
         (Origin::Configured { .. }, _) => options.is_routed_to(&target.name, alarm.rule),
-        (Origin::Stored, None) => is_selected(&target.settings.route, alarm),
+        (Origin::Stored, None) => is_selected(&target.settings.route, alarm, options),
         // A target that knows of an alarm learns of its recovery even if the route has changed, so that no
         // incident stays open.
         (Origin::Stored, Some(recovered)) => {
             row.notified.iter().any(|notified| notified.target == target.name)
-                || (recovered > since && is_selected(&target.settings.route, alarm))
+                || (recovered > since && is_selected(&target.settings.route, alarm, options))
         }
     };
     (is_wanted && alarm.silenced_until.is_none()).then_some(pending)
 }
 
-fn is_selected(route: &TargetRoute, alarm: &AlarmView) -> bool {
+fn is_selected(route: &TargetRoute, alarm: &AlarmView, options: &AlarmOptions) -> bool {
     let job = alarm.row.extension.job.as_deref();
     let has_group = || alarm.node_group().is_some_and(|group| route.node_groups.contains(&group));
     let has_owner =
         || job.and_then(|job| job.owner.as_ref()).is_some_and(|owner| route.owners.contains(owner));
     let has_tag = || job.is_some_and(|job| job.tags.iter().any(|tag| route.tags.contains(tag)));
-    (route.rules.is_empty() || route.rules.contains(&alarm.rule))
+    // `dead_run` repeats the alarms about failed runs, and ignores the notification policy of their jobs.
+    let is_redundant = alarm.rule == AlarmRule::DeadRun
+        && options.is_enabled(AlarmRule::JobFailed)
+        && options.is_enabled(AlarmRule::RunFailures);
+    ((route.rules.is_empty() && !is_redundant) || route.rules.contains(&alarm.rule))
         && (route.node_groups.is_empty() || has_group())
         && (route.owners.is_empty() || has_owner())
         && (route.tags.is_empty() || has_tag())
@@ -45,7 +49,7 @@ fn is_selected(route: &TargetRoute, alarm: &AlarmView) -> bool {
 mod tests {
     use super::super::notification::tests::{job_failure, notification};
     use super::*;
-    use crate::domain::{AlarmRule, AlarmSeverity};
+    use crate::domain::AlarmSeverity;
     use crate::state_machine::schema::alarm::AlarmTransition;
     use crate::state_machine::schema::target::{TargetFormat, TargetRow, WriteOnly};
 
@@ -94,5 +98,14 @@ mod tests {
         let (row, name) = (&alarm.row, "ops".parse().unwrap());
         alarm.row = row.record_notification(row.id, &name, AlarmTransition::Raised, row.raised).unwrap();
         assert!(is_pending(route("trade", "", "", ""), 62_000, &alarm));
+    }
+
+    #[test]
+    fn dead_run_is_sent_only_on_request_or_in_place_of_a_disabled_rule() {
+        let dead = notification(AlarmRule::DeadRun, "reports", AlarmSeverity::Warning, false).alarm;
+        assert!(!is_pending(TargetRoute::default(), 0, &dead));
+        assert!(is_pending(route("", "", "", "dead_run"), 0, &dead));
+        let options = AlarmOptions { off: [AlarmRule::RunFailures].into(), ..AlarmOptions::default() };
+        assert!(is_selected(&TargetRoute::default(), &dead, &options));
     }
 }
