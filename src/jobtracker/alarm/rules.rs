@@ -190,8 +190,8 @@ fn tasktrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
         let offline_for = numbers.now.since(*since);
         if offline_for >= after && offline_for < missed_for {
             let text = format!(
-                "TaskTracker {identity} in node group {group} has been offline for {} (threshold: {}); \
-                 check its process and network",
+                "{} for {} (threshold: {}); check its process and network",
+                offline_text(group.as_str(), identity.as_str()),
                 format_duration(offline_for),
                 format_duration(after)
             );
@@ -200,6 +200,11 @@ fn tasktrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {
             findings.add(AlarmRule::TaskTrackerOffline, &subject, FindingLevel::Breached, numbers, text);
         }
     }
+}
+
+/// Returns the start of the text of a `tasktracker_offline` alarm.
+pub(super) fn offline_text(group: &str, identity: &str) -> String {
+    format!("TaskTracker {identity} in node group {group} has been offline")
 }
 
 fn jobtrackers(findings: &mut Findings<'_>, numbers: &ClusterReadings) {

@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use super::AlarmOptions;
+use super::rules::offline_text;
 use crate::domain::{AlarmRule, AlarmSubject, AlarmTarget, NodeGroup, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::node_state::alarms::AlarmRows;
@@ -38,7 +39,7 @@ impl AlarmView {
             | AlarmRule::DeadRun
             | AlarmRule::CronLateness
             | AlarmRule::FeedbackBacklog => subject,
-            AlarmRule::TaskTrackerOffline => subject.split_once('/')?.0,
+            AlarmRule::TaskTrackerOffline => offline_group(subject, &self.row.reading.text)?,
             AlarmRule::JobTrackerDown
             | AlarmRule::ClockSkew
             | AlarmRule::NoLeader
@@ -50,6 +51,14 @@ impl AlarmView {
         };
         NodeGroup::new(name).ok()
     }
+}
+
+/// Returns the node group of the subject `node_group/identity`. Both names may contain slashes, so the alarm's
+/// text decides which slash separates them.
+fn offline_group<'a>(subject: &'a str, text: &str) -> Option<&'a str> {
+    let mut splits = subject.match_indices('/').map(|(at, _)| (&subject[..at], &subject[at + 1..]));
+    let named = splits.find(|(group, identity)| text.starts_with(&offline_text(group, identity)));
+    named.or_else(|| subject.split_once('/')).map(|(group, _)| group)
 }
 
 /// A silence, which suppresses notifications for a rule until a given time.

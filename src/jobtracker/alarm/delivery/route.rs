@@ -108,4 +108,15 @@ mod tests {
         let options = AlarmOptions { off: [AlarmRule::RunFailures].into(), ..AlarmOptions::default() };
         assert!(is_selected(&TargetRoute::default(), &dead, &options));
     }
+
+    #[test]
+    fn offline_tasktracker_is_routed_to_its_group_although_the_names_have_slashes() {
+        let offline =
+            notification(AlarmRule::TaskTrackerOffline, "eu/trade/pod/1", AlarmSeverity::Warning, false);
+        let mut alarm = AlarmView::clone(&offline.alarm);
+        alarm.row.reading.text = "TaskTracker pod/1 in node group eu/trade has been offline for 30 s".into();
+        for (group, expected) in [("eu", false), ("eu/trade", true), ("eu/trade/pod", false)] {
+            assert_eq!(is_pending(route(group, "", "", ""), 0, &alarm), expected, "{group}");
+        }
+    }
 }
