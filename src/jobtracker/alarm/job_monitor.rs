@@ -9,7 +9,7 @@ use std::ops::Bound;
 use std::time::Instant;
 
 use super::evaluate::{EvaluationTime, Evaluator};
-use super::job_rules::{JobFinding, JobRules};
+use super::job_rules::{GracePeriods, JobFinding, JobRules};
 use super::{AlarmOptions, log, view};
 use crate::domain::{AlarmId, AlarmRule, ExecutionId, JobId, RunId};
 use crate::jobtracker::node_state::alarms::{AlarmKey, AlarmRows};
@@ -39,12 +39,19 @@ pub(super) struct JobMonitor {
     last_periodic: Option<JobId>,
     /// The greatest alarm id at the previous evaluation, or `None` before the first one.
     last_logged: Option<AlarmId>,
+    grace: GracePeriods,
 }
 
 impl JobMonitor {
     pub(super) fn new(started: Instant) -> JobMonitor {
         let evaluator = Evaluator::new(started);
-        JobMonitor { evaluator, last_execution: None, last_periodic: None, last_logged: None }
+        JobMonitor {
+            evaluator,
+            last_execution: None,
+            last_periodic: None,
+            last_logged: None,
+            grace: GracePeriods::new(),
+        }
     }
 
     /// Returns the next page of executions. The sweep goes from the newest to the oldest, so that it ends
@@ -106,11 +113,12 @@ impl JobMonitor {
         executing: &[RunId],
         raised: &AlarmRows,
     ) -> Result<BTreeMap<AlarmKey, JobFinding>, BaseError> {
+        self.grace.retain(|_, until| *until >= rules.now);
         let mut all = Vec::new();
         for ((rule, _), row) in raised {
             match (rule, row.extension.job.as_deref()) {
                 (AlarmRule::JobSlow, Some(AlarmJob { run: Some(run), .. })) => all.extend(rules.slow(*run)?),
-                (AlarmRule::JobStale, Some(job)) => all.extend(rules.stale(job.job)?),
+                (AlarmRule::JobStale, Some(job)) => all.extend(rules.stale(job.job, &mut self.grace)?),
                 _ => {}
             }
         }
@@ -118,7 +126,7 @@ impl JobMonitor {
             all.extend(rules.slow(*run)?);
         }
         for job in self.next_periodic_jobs(rules.rows)? {
-            all.extend(rules.stale(job)?);
+            all.extend(rules.stale(job, &mut self.grace)?);
         }
         let (mut found, mut new) = (BTreeMap::new(), 0);
         for (finding, job) in all {

@@ -1,6 +1,8 @@
 //! The leader's rules about jobs: when a job is slow or stale, and when an alarm about failed runs ends without
 //! a success. Pure: the rows and the time are inputs.
 
+use std::collections::BTreeMap;
+
 use super::AlarmOptions;
 use super::evaluate::{Finding, FindingLevel};
 use super::rules::{format_duration, ms};
@@ -13,6 +15,10 @@ use crate::state_machine::{BaseError, Rows};
 
 /// A condition that holds for a job, and that job.
 pub(super) type JobFinding = (Finding, AlarmJob);
+
+/// For each job that the leader has seen suspended or in a paused node group, the time until which it is not
+/// stale. A resumed job thereby has its whole `no_success_for` to succeed.
+pub(super) type GracePeriods = BTreeMap<JobId, Timestamp>;
 
 /// Evaluates the rules on one snapshot.
 pub(super) struct JobRules<'a> {
@@ -66,7 +72,7 @@ impl JobRules<'_> {
     }
 
     /// Evaluates `job_stale` for a job.
-    pub(super) fn stale(&self, id: JobId) -> Result<Option<JobFinding>, BaseError> {
+    pub(super) fn stale(&self, id: JobId, grace: &mut GracePeriods) -> Result<Option<JobFinding>, BaseError> {
         if !self.options.is_enabled(AlarmRule::JobStale) {
             return Ok(None);
         }
@@ -76,7 +82,10 @@ impl JobRules<'_> {
             .rows
             .periodic_row(id)?
             .is_some_and(|row| !matches!(row.recurrence, Recurrence::Stopped { .. }));
-        if !is_scheduled || job.suspended.is_some() || self.rows.paused(&job.spec.node_group)?.is_some() {
+        if job.suspended.is_some() || self.rows.paused(&job.spec.node_group)?.is_some() {
+            grace.insert(id, self.now + limit);
+        }
+        if !is_scheduled || grace.contains_key(&id) {
             return Ok(None);
         }
         let summary = self.rows.run_summary(id)?.unwrap_or_default();

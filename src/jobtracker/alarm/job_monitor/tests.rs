@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::*;
 use crate::domain::{Action, JobSpec, Millis, Outcome, RepeatSchedule, Schedule, Timestamp};
 use crate::state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, JobRef, PauseQueue, RaiseLevel, RequestKey, Submit, TrackerOnline,
+    Cancel, Complete, Completion, Dispatch, JobRef, PauseQueue, RaiseLevel, RequestKey, ResumeQueue, Submit,
+    TrackerOnline,
 };
 use crate::state_machine::schema::job_alarm::SetJobAlarms;
 use crate::state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
@@ -142,6 +143,9 @@ fn job_is_stale_counted_from_its_last_success_unless_its_group_is_paused() {
     let pause = PauseQueue { node_group: "trade".parse().unwrap(), by: "ann".into(), reason: String::new() };
     harness.apply(212, Command::PauseQueue(pause));
     assert_eq!(harness.evaluate(213), ["recover job_stale"]);
+    harness.apply(214, Command::ResumeQueue(ResumeQueue { node_group: "trade".parse().unwrap() }));
+    assert_eq!(harness.evaluate(313), NOTHING, "the time counts again from the end of the pause");
+    assert_eq!(harness.evaluate(314), ["raise job_stale trade/sync"]);
 }
 
 #[test]
