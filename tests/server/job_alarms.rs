@@ -1,5 +1,8 @@
 //! Tests that failed and hung jobs reach a webhook on loopback, and which settings and silences apply to them.
 
+use std::time::Duration;
+
+use axum::http::StatusCode;
 use raftsman::domain::{AlarmRule, AlarmSeverity, Millis};
 use raftsman::jobtracker::alarm::AlarmOptions;
 use raftsman::protocol::pb;
@@ -10,6 +13,7 @@ use serde_json::Value;
 use crate::alarms::{Inbox, SECRET, alarms, is, tells_webhook, webhook};
 use crate::jobs::{RawTracker, job, message};
 use crate::support::cluster::Cluster;
+use crate::support::receivers::http_receiver;
 
 /// One JobTracker that notifies a webhook.
 struct Fixture {
@@ -140,4 +144,32 @@ async fn paused_group_raises_no_backlog_alarms() {
     let listed = fixture.listed("").await;
     assert!(listed.iter().all(|alarm| alarm.subject != "trade"), "{listed:?}");
     fixture.cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn next_leader_delivers_a_failure_that_its_predecessor_could_not() {
+    let cluster = Cluster::with(3, |options| options.alarms.evaluate_every = Duration::from_millis(50)).await;
+    let first = cluster.leader().await;
+    let (url, inbox) = http_receiver(|_| StatusCode::SERVICE_UNAVAILABLE).await;
+    let target = pb::SetTargetRequest {
+        target: "ops".into(),
+        format: pb::TargetFormat::Webhook.into(),
+        url,
+        route: Some(pb::TargetRoute { rules: vec!["job_failed".into()], ..Default::default() }),
+        ..Default::default()
+    };
+    alarms(&cluster, first).await.set_target(target).await.expect("the target is valid");
+    let mut tracker = RawTracker::attach(cluster.channel(first).await, "trade", 4).await;
+    let request = pb::SubmitRequest { jobs: vec![repeating("nightly", 3600)], idempotency: None };
+    cluster.jobs(first).await.submit(request).await.expect("the job is accepted");
+    fail_next_run(&mut tracker).await;
+    let refused = inbox.wait_for("the first leader sends the failure", |_| true).await.body;
+    drop(tracker);
+
+    cluster.nodes[first].shutdown().await;
+    let sent = inbox.wait_for("the next leader sends it", |post| post.body["node"] != refused["node"]).await;
+    assert_eq!(sent.body["event_id"], refused["event_id"]);
+    assert_eq!(sent.body["job"]["task_id"], "nightly");
+    assert_eq!(sent.body["job"]["error"], "disk full");
+    cluster.stop().await;
 }

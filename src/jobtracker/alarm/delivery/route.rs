@@ -6,7 +6,7 @@ use crate::jobtracker::node_state::alarm_targets::{Origin, Target};
 use crate::state_machine::schema::alarm::PendingNotification;
 use crate::state_machine::schema::target::TargetRoute;
 
-/// Returns the notification that is due. `since` is the time at which a stored target got its route.
+/// Returns the notification that is due. A stored target got its route after `since`.
 pub(super) fn pending(
     target: &Target,
     since: Timestamp,

@@ -95,11 +95,16 @@ impl Scan<'_> {
 }
 
 #[derive(Default)]
-struct Targets(BTreeMap<AlarmTarget, TargetState>);
+struct Targets {
+    states: BTreeMap<AlarmTarget, TargetState>,
+    /// The cluster time of the previous scan, or zero before the first one.
+    scanned: Timestamp,
+}
 
 struct TargetState {
     target: Arc<Target>,
-    /// The cluster time at which this node first saw the target with its current route.
+    /// The cluster time of the last scan that did not see the target with its current route. It is zero for a
+    /// target that exists when the node starts, which therefore gets the notifications that it has missed.
     since: Timestamp,
     schedule: Schedule,
     /// The task of the round in progress.
@@ -114,14 +119,14 @@ impl Targets {
         let options = &scan.tracker.options().alarms;
         self.update(alarm_targets::all(options, rows.targets()?), rows.meta().now);
         let statistics = &scan.tracker.alarms().statistics;
-        statistics.lock().retain(|name, _| self.0.contains_key(name));
+        statistics.lock().retain(|name, _| self.states.contains_key(name));
         let is_ready = |state: &TargetState| state.round.is_none() && state.schedule.is_ready(scan.now);
         let mut all_due = Due::new();
-        if !self.0.values().any(is_ready) {
+        if !self.states.values().any(is_ready) {
             return Ok(all_due);
         }
         let alarms = scan.alarms(rows)?;
-        for (name, state) in self.0.iter_mut().filter(|(_, state)| is_ready(state)) {
+        for (name, state) in self.states.iter_mut().filter(|(_, state)| is_ready(state)) {
             let pending = alarms.iter().filter_map(|alarm| {
                 let pending = route::pending(&state.target, state.since, alarm, options, scan.time)?;
                 Some(Notification { alarm: Arc::clone(alarm), pending, log: Vec::new() })
@@ -143,20 +148,19 @@ impl Targets {
 
     /// Adds, changes and removes targets. A target whose round is in progress is left to a later scan.
     fn update(&mut self, current: Vec<Target>, time: Timestamp) {
-        self.0
+        let since = std::mem::replace(&mut self.scanned, time);
+        self.states
             .retain(|name, state| state.round.is_some() || current.iter().any(|target| target.name == *name));
         for target in current {
-            let Some(state) = self.0.get_mut(&target.name) else {
+            let Some(state) = self.states.get_mut(&target.name) else {
                 let (name, target) = (target.name.clone(), Arc::new(target));
-                self.0.insert(
-                    name,
-                    TargetState { target, since: time, schedule: Schedule::default(), round: None },
-                );
+                self.states
+                    .insert(name, TargetState { target, since, schedule: Schedule::default(), round: None });
                 continue;
             };
             if state.round.is_none() && *state.target != target {
                 if state.target.settings.route != target.settings.route {
-                    state.since = time;
+                    state.since = since;
                 }
                 state.target = Arc::new(target);
                 state.schedule.reset();
@@ -166,7 +170,7 @@ impl Targets {
 
     fn start_rounds(&mut self, tracker: &JobTracker, all_due: Due, rounds: &mut JoinSet<Schedule>) {
         for (name, due) in all_due {
-            let Some(state) = self.0.get_mut(&name) else { continue };
+            let Some(state) = self.states.get_mut(&name) else { continue };
             let (target, schedule) = (Arc::clone(&state.target), state.schedule.clone());
             state.round =
                 Some(rounds.spawn(Round { tracker: tracker.clone(), target, schedule }.run(due)).id());
@@ -175,7 +179,7 @@ impl Targets {
 
     fn end_round(&mut self, ended: Result<(task::Id, Schedule), JoinError>) {
         let id = ended.as_ref().map_or_else(JoinError::id, |(id, _)| *id);
-        let Some(state) = self.0.values_mut().find(|state| state.round == Some(id)) else { return };
+        let Some(state) = self.states.values_mut().find(|state| state.round == Some(id)) else { return };
         state.round = None;
         if let Ok((_, schedule)) = ended {
             state.schedule = schedule;
@@ -183,7 +187,7 @@ impl Targets {
     }
 
     fn next_due(&self, now: Instant) -> Option<Instant> {
-        let idle = self.0.values().filter(|state| state.round.is_none());
+        let idle = self.states.values().filter(|state| state.round.is_none());
         idle.filter_map(|state| state.schedule.next_due(now)).min()
     }
 }
@@ -192,5 +196,32 @@ impl JobTracker {
     /// Makes this node apply a change to the stored targets now instead of at its next scan.
     pub(crate) fn reload_targets(&self) {
         self.alarms().wake_targets();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::jobtracker::node_state::alarm_targets::Origin;
+    use crate::state_machine::schema::target::{TargetRoute, TargetRow, WriteOnly};
+
+    fn stored(name: &str) -> Target {
+        let settings = TargetRow {
+            format: TargetFormat::Webhook,
+            url: WriteOnly::default(),
+            secret: WriteOnly::default(),
+            recipients: Vec::new(),
+            route: TargetRoute::default(),
+        };
+        Target { name: name.parse().unwrap(), settings, origin: Origin::Stored }
+    }
+
+    #[test]
+    fn target_that_exists_at_the_start_is_owed_earlier_alarms() {
+        let mut targets = Targets::default();
+        targets.update(vec![stored("first")], Timestamp::from_millis(5_000));
+        targets.update(vec![stored("first"), stored("second")], Timestamp::from_millis(9_000));
+        let since: Vec<u64> = targets.states.values().map(|state| state.since.as_millis()).collect();
+        assert_eq!(since, [0, 5_000]);
     }
 }
