@@ -232,14 +232,11 @@ async fn email_survives_a_stalled_connection_and_rejected_recipients() {
         user: String::new(),
         password_file: "".into(),
         from: "raftsman@example.com".into(),
-        to: vec!["unused@example.com".into()],
+        to: Vec::new(),
         batch: Duration::ZERO,
         timeout: Duration::from_secs(2),
     };
-    let mut alarms = AlarmOptions { mail: Some(mail), ..quick_alarms() };
-    // The configured target receives nothing.
-    alarms.routes = raftsman::domain::AlarmRule::ALL.iter().map(|rule| (*rule, Default::default())).collect();
-    let cluster = start(1, alarms).await;
+    let cluster = start(1, AlarmOptions { mail: Some(mail), ..quick_alarms() }).await;
     let mut request = target("team", pb::TargetFormat::Mail, "", &[]);
     request.recipients = ["gone", "grey", "ops"].map(|name| format!("{name}@example.com")).to_vec();
     set(&cluster, 0, request).await;

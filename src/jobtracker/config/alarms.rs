@@ -119,7 +119,7 @@ pub(super) fn check_list_entries(config: &Config) -> Vec<Constraint> {
         let known = |(name, _)| check_target(&name, &targets);
         report("alarms.webhook_chats", bot(text).and_then(known).err());
     }
-    if !config.smtp.host.is_empty() {
+    if !config.smtp.host.is_empty() && !config.smtp.to.is_empty() {
         targets.extend(AlarmTarget::new(MAIL_TARGET));
     }
     for text in &settings.routes {

@@ -330,7 +330,6 @@ fn smtp(config: &Config) -> Vec<Constraint> {
         ),
         ((1..=65_535).contains(&smtp.port), "smtp.port", format!("is {}; must be 1 to 65535", smtp.port)),
         (!is_on || address(&smtp.from), "smtp.from", no_address(&smtp.from)),
-        (!is_on || !smtp.to.is_empty(), "smtp.to", "is empty; list at least one recipient".into()),
         (
             smtp.user.is_empty() || !smtp.password_file.as_os_str().is_empty(),
             "smtp.password_file",

@@ -326,11 +326,11 @@ settings! {
         password_file: PathBuf = PathBuf::new(),
         /// The sender address, such as `Raftsman <raftsman@example.com>`.
         from: String = String::new(),
-        /// The recipient addresses.
+        /// The recipients of the target `mail`. If empty, only stored email targets use the server.
         to: Vec<String> = Vec::new(),
         /// How long to collect notifications before sending them together in one email.
         batch: Millis = Millis::from_secs(30),
-        /// The timeout for each step of the exchange with the SMTP server.
+        /// How long the SMTP server may take to accept an email, including the time to connect.
         timeout: Millis = Millis::from_secs(20),
     }
 

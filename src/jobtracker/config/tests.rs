@@ -172,10 +172,18 @@ fn invalid_alarm_settings_are_rejected() {
     ]]
     .assert_eq(&errors_of(mail));
     let mail = "[smtp]\nhost = \"mail.example\"\n";
-    expect_test::expect![[r#"
-        smtp.from: is ""; expected an email address such as ops@example.com (default)
-        smtp.to: is empty; list at least one recipient (default)"#]]
+    expect_test::expect![[
+        r#"smtp.from: is ""; expected an email address such as ops@example.com (default)"#
+    ]]
     .assert_eq(&errors_of(mail));
+}
+
+#[test]
+fn smtp_server_without_recipients_defines_no_target() {
+    let file = "[smtp]\nhost = \"mail.example\"\nfrom = \"r@example.com\"\n";
+    let (_directory, layers) = sources(file, &[], &[]);
+    let alarms = load(&layers).unwrap().config.node_options("n1").alarms;
+    assert!(alarms.mail.is_some() && alarms.targets().is_empty(), "{alarms:?}");
 }
 
 #[test]

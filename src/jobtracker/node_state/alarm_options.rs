@@ -214,8 +214,13 @@ impl AlarmOptions {
 
     /// Returns the names of all configured targets.
     pub fn targets(&self) -> Vec<AlarmTarget> {
-        let mail = self.mail.iter().map(|_| mail_target());
+        let mail = self.configured_mail().map(|_| mail_target());
         self.webhooks.iter().map(|webhook| webhook.name.clone()).chain(mail).collect()
+    }
+
+    /// Returns the settings of the target `mail`, which exists only if it has recipients.
+    pub(crate) fn configured_mail(&self) -> Option<&MailOptions> {
+        self.mail.as_ref().filter(|mail| !mail.to.is_empty())
     }
 
     /// Returns how long a rule's condition must be true before its alarm is raised.

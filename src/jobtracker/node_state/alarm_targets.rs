@@ -36,7 +36,7 @@ pub(crate) fn all(options: &AlarmOptions, stored: Vec<(AlarmTarget, TargetRow)>)
     let taken = options.targets();
     let stored = stored.into_iter().filter(|(name, _)| !taken.contains(name));
     let stored = stored.map(|(name, settings)| Target { name, settings, origin: Origin::Stored });
-    options.webhooks.iter().map(webhook).chain(options.mail.iter().map(mail)).chain(stored).collect()
+    options.webhooks.iter().map(webhook).chain(options.configured_mail().map(mail)).chain(stored).collect()
 }
 
 fn webhook(options: &WebhookOptions) -> Target {

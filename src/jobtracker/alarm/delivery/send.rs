@@ -98,7 +98,7 @@ pub(super) async fn email(tracker: &JobTracker, email: Email) -> Result<Sent, Se
 }
 
 pub(super) fn no_smtp_server(node: &str) -> String {
-    format!("JobTracker {node} has no SMTP server; set smtp.host, smtp.from and smtp.to on all JobTrackers")
+    format!("JobTracker {node} has no SMTP server; set smtp.host and smtp.from on all JobTrackers")
 }
 
 fn addressed(target: &Target, (subject, text): (String, String)) -> Email {
