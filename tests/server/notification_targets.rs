@@ -12,7 +12,9 @@ use crate::health_and_metrics::get;
 use crate::jobs::{RawTracker, job};
 use crate::support::cluster::Cluster;
 use crate::support::dynamic_client::eventually;
-use crate::support::receivers::{Inbox, Post, URL_TOKEN, http_receiver, unreliable_smtp_server};
+use crate::support::receivers::{
+    Inbox, Post, URL_TOKEN, http_receiver, smtp_server_with_login, unreliable_smtp_server,
+};
 
 /// Options under which a job without a TaskTracker raises `no_tasktracker` at once.
 fn quick_alarms() -> AlarmOptions {
@@ -271,4 +273,41 @@ async fn configured_name_and_email_without_smtp_are_refused() {
     }
     assert!(list(&cluster, 0).await.targets[0].configured);
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn email_logs_in_and_never_sends_the_password_without_the_required_tls() {
+    for (security, password, problem, expected) in [
+        (MailSecurity::Plain, "right\n", None, &["EHLO", "AUTH", "MAIL", "RCPT", "DATA"][..]),
+        (MailSecurity::Plain, "wrong\n", Some("bad credentials"), &["EHLO", "AUTH"][..]),
+        (MailSecurity::StartTls, "right\n", Some("smtp.security"), &["EHLO"][..]),
+    ] {
+        let (port, inbox) = smtp_server_with_login().await;
+        let file = tempfile::NamedTempFile::new().expect("a temporary file");
+        std::fs::write(file.path(), password).expect("the password is written");
+        let mail = MailOptions {
+            host: "127.0.0.1".into(),
+            port,
+            security,
+            user: "ann".into(),
+            password_file: file.path().into(),
+            from: "raftsman@example.com".into(),
+            to: Vec::new(),
+            batch: Duration::ZERO,
+            timeout: Duration::from_secs(20),
+        };
+        let cluster = start(1, AlarmOptions { mail: Some(mail), ..quick_alarms() }).await;
+        let mut request = target("team", pb::TargetFormat::Mail, "", &[]);
+        request.recipients = vec!["ops@example.com".into()];
+        set(&cluster, 0, request).await;
+        let request = pb::TestTargetRequest { target: "team".into(), idempotency: None };
+        let tested = client(&cluster, 0).await.test_target(request).await.expect("the target exists");
+        let error = tested.into_inner().error;
+        assert!(problem.map_or(error.is_empty(), |problem| error.matches(problem).count() == 1), "{error}");
+        let commands = inbox.all();
+        let verbs: Vec<&str> =
+            commands.iter().map(|line| &line[..4]).filter(|verb| *verb != "QUIT").collect();
+        assert_eq!(verbs, expected);
+        cluster.stop().await;
+    }
 }

@@ -100,3 +100,40 @@ async fn smtp_session(socket: TcpStream, inbox: Inbox<Vec<String>>) -> std::io::
     }
     Ok(())
 }
+
+/// Starts an SMTP server without STARTTLS that accepts only the user `ann` with the password `right`. Returns its
+/// port and the commands that it has got.
+pub(crate) async fn smtp_server_with_login() -> (u16, Inbox<String>) {
+    let inbox = Inbox::new();
+    let received = inbox.clone();
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+    let port = listener.local_addr().expect("the listener is bound").port();
+    tokio::spawn(async move {
+        while let Ok((socket, _)) = listener.accept().await {
+            tokio::spawn(login_session(socket, received.clone()));
+        }
+    });
+    (port, inbox)
+}
+
+async fn login_session(socket: TcpStream, inbox: Inbox<String>) -> std::io::Result<()> {
+    let (reader, mut writer) = socket.into_split();
+    let mut lines = BufReader::new(reader).lines();
+    writer.write_all(b"220 mail.example\r\n").await?;
+    while let Some(line) = lines.next_line().await? {
+        inbox.add(line.clone());
+        let reply = match line.as_str() {
+            "AUTH PLAIN AGFubgByaWdodA==" => "235 welcome\r\n",
+            "DATA" => {
+                writer.write_all(b"354 continue\r\n").await?;
+                while lines.next_line().await?.is_some_and(|line| line != ".") {}
+                "250 ok\r\n"
+            }
+            other if other.starts_with("AUTH") => "535 bad credentials\r\n",
+            other if other.starts_with("EHLO") => "250-mail.example\r\n250 AUTH PLAIN\r\n",
+            _ => "250 ok\r\n",
+        };
+        writer.write_all(reply.as_bytes()).await?;
+    }
+    Ok(())
+}

@@ -77,7 +77,7 @@ async fn transfer(
         parameters.push(MailParameter::Body(MailBodyParameter::EightBitMime));
     }
     let sender = Mail::new(Some(mailbox(from)?.email), parameters);
-    connection.command(sender).await.context("the SMTP server did not accept the sender")?;
+    connection.command(sender).await.map_err(flatten).context("the SMTP server did not accept the sender")?;
     let mut rejected = RejectedRecipients::default();
     for recipient in recipients {
         let command = Rcpt::new(mailbox(recipient)?.email, Vec::new());
@@ -85,20 +85,20 @@ async fn transfer(
         if error.is_transient() {
             rejected.deferred.push(recipient.clone());
         } else if !error.is_permanent() {
-            return Err(anyhow!(error).into());
+            return Err(flatten(error).into());
         }
         rejected.problems.push(format!("{recipient}: {error}"));
     }
     if rejected.problems.len() == recipients.len() {
         return Err(anyhow!(rejected.error().unwrap_or_else(|| "the email has no recipients".into())).into());
     }
-    connection.command(Data).await.context("the SMTP server did not accept the email")?;
+    connection.command(Data).await.map_err(flatten).context("the SMTP server did not accept the email")?;
     match connection.message(message).await {
         Ok(_) => Ok(rejected),
         Err(error) if error.is_permanent() => {
-            Err(SendError::Rejected(anyhow!(error).context("the SMTP server rejected the email")))
+            Err(SendError::Rejected(flatten(error).context("the SMTP server rejected the email")))
         }
-        Err(error) => Err(anyhow!(error).into()),
+        Err(error) => Err(flatten(error).into()),
     }
 }
 
@@ -142,10 +142,16 @@ async fn connect(options: &MailOptions) -> anyhow::Result<AsyncSmtpConnection> {
     let wrapper = (options.security == MailSecurity::Tls).then(tls).transpose()?;
     let server = (options.host.as_str(), options.port);
     let mut connection =
-        AsyncSmtpConnection::connect_tokio1(server, Some(options.timeout), &hello, wrapper, None).await?;
+        AsyncSmtpConnection::connect_tokio1(server, Some(options.timeout), &hello, wrapper, None)
+            .await
+            .map_err(flatten)?;
     if options.security == MailSecurity::StartTls {
         let parameters = tls()?;
-        connection.starttls(parameters, &hello).await?;
+        connection
+            .starttls(parameters, &hello)
+            .await
+            .map_err(flatten)
+            .context("STARTTLS failed; check smtp.security and the server's certificate")?;
     }
     if options.user.is_empty() {
         return Ok(connection);
@@ -154,8 +160,17 @@ async fn connect(options: &MailOptions) -> anyhow::Result<AsyncSmtpConnection> {
     let password = std::fs::read_to_string(file)
         .with_context(|| format!("cannot read the SMTP password file {}", file.display()))?;
     let password = password.trim_end_matches(['\r', '\n']).to_owned();
-    connection.auth(DEFAULT_MECHANISMS, &Credentials::new(options.user.clone(), password)).await?;
+    connection
+        .auth(DEFAULT_MECHANISMS, &Credentials::new(options.user.clone(), password))
+        .await
+        .map_err(flatten)
+        .context("the SMTP login failed; check smtp.user and smtp.password_file")?;
     Ok(connection)
+}
+
+/// Drops the error's source, which its text already includes.
+fn flatten(error: impl ToString) -> anyhow::Error {
+    anyhow::Error::msg(error.to_string())
 }
 
 /// Returns the host name for the SMTP greeting. A server may reject a name without a domain, so the sender's
