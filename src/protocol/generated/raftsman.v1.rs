@@ -5577,7 +5577,8 @@ pub struct SetTargetRequest {
     /// The addresses of an email target, at most 64.
     #[prost(string, repeated, tag = "5")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The alarms that the target receives. If unset, it receives all alarms.
+    /// The alarms that the target receives. If unset, it receives all alarms except `dead_run`, which repeats the alarms
+    /// about failed jobs. To receive `dead_run`, name it in `rules`.
     #[prost(message, optional, tag = "6")]
     pub route: ::core::option::Option<TargetRoute>,
     /// Makes the call safe to retry. A retry with the same value returns the original response.

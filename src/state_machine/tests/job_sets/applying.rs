@@ -273,5 +273,8 @@ fn a_secret_without_a_value_keeps_the_stored_one() {
 fn the_definition_hash_never_changes() {
     let specs = [real_time(), with_secret(&cron(), "s"), every_minute(), trigger_at(START_MS)];
     let hashes = specs.map(|spec| crate::state_machine::query::job_set::definition_hash(&spec));
-    assert_eq!(hashes, [0; 4]);
+    assert_eq!(
+        hashes,
+        [13033223957670273938, 17246440433181856947, 11523153908177032366, 3193182740688480857]
+    );
 }
