@@ -5,11 +5,12 @@ import { createServer } from 'node:http'
 import { faultsOf, scenario, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
-const YEARLY = { cron: { expression: '0 0 2 1 1 ?' } }
+/** A schedule that never fires during a test, whatever the date. */
+const DISTANT = { cron: { expression: '0 0 2 1 1 ? 2099' } }
 const specOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job.spec
 
 scenario('an edit conflict shows the other change and keeps both, and a rollback undoes them', async ({ page, click, agree, sees }, call) => {
-  const { id } = await submit(call, 'contested', { ...YEARLY, tags: ['old', 'older'], params: { a: '1' } })
+  const { id } = await submit(call, 'contested', { ...DISTANT, tags: ['old', 'older'], params: { a: '1' } })
   const before = await specOf(call, id)
   await page.goto(`/jobs/new?edit=${id}`)
   await page.getByLabel('Owner', { exact: true }).fill('bakery')
@@ -35,7 +36,7 @@ scenario('an edit conflict shows the other change and keeps both, and a rollback
 
 scenario('a large payload loads on request and survives an edit, which warns that files manage the job', async ({ page, click, sees }, call) => {
   const payload = 'large '.repeat(4000)
-  const job = { task_id: 'from-files', node_group: 'default', kind: 'echo', payload, ...YEARLY }
+  const job = { task_id: 'from-files', node_group: 'default', kind: 'echo', payload, ...DISTANT }
   const id = (await call('POST', '/v1/job-sets/kitchen/apply', { jobs: [{ job }] })).results[0].job_id
   await page.goto(`/jobs/${id}`)
   await sees('kitchen', page.getByRole('region', { name: 'Settings' }))
@@ -53,7 +54,7 @@ scenario('a large payload loads on request and survives an edit, which warns tha
 })
 
 scenario('overrides apply to one run and leave the job unchanged', async ({ page, click, agree, sees }, call) => {
-  const { id } = await submit(call, 'overridden', YEARLY)
+  const { id } = await submit(call, 'overridden', DISTANT)
   const before = await specOf(call, id)
   await page.goto(`/jobs/${id}`)
   await click('Run with overrides')

@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs'
 import { faultsOf, scenario, submit } from './browser.mjs'
 import { until } from './until.mjs'
 
-const YEARLY = { cron: { expression: '0 0 2 1 1 ?' } }
+/** A schedule that never fires during a test, whatever the date. */
+const DISTANT = { cron: { expression: '0 0 2 1 1 ? 2099' } }
 const FAILURE = 'echo the oven is cold >&2; exit 3'
 
 const summaryOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job.summary
@@ -20,7 +21,7 @@ async function runOnce(call, id, payload) {
 scenario('two clicks show which schedules failed last night and why, and one more reruns a job', async (reader, call) => {
   const { page, click, sees } = reader
   const names = ['morning-a-healthy', 'morning-b-recovered', 'morning-c-failing']
-  const [healthy, recovered, failing] = await Promise.all(names.map((name) => submit(call, name, { ...YEARLY, owner: 'bakery', tags: ['bread'] })))
+  const [healthy, recovered, failing] = await Promise.all(names.map((name) => submit(call, name, { ...DISTANT, owner: 'bakery', tags: ['bread'] })))
   await Promise.all([runOnce(call, healthy.id), runOnce(call, recovered.id, FAILURE).then(() => runOnce(call, recovered.id)), runOnce(call, failing.id, FAILURE)])
   await page.reload()
   await page.getByRole('link', { name: 'Failing or overdue schedules' }).waitFor()
@@ -49,7 +50,7 @@ scenario('two clicks show which schedules failed last night and why, and one mor
 })
 
 scenario('a failing job says so, and its alarm and notification link open the run with its log', async ({ page, click, sees }, call) => {
-  const { id, task } = await submit(call, 'cold-oven', { ...YEARLY, payload: FAILURE })
+  const { id, task } = await submit(call, 'cold-oven', { ...DISTANT, payload: FAILURE })
   const run = await runOnce(call, id)
   const showsRun = async () => {
     await sees('the oven is cold', page.getByRole('region', { name: `Log of run ${run}` }))
