@@ -11,16 +11,27 @@ import { findNextMatch } from '../components/continue-search.js'
 import { RowActions, suspendOrResume } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { DurationTrend, LastFailure, Ownership, RunStrip } from '../components/run-summary.js'
-import { Schedule } from '../components/schedule.js'
+import { Schedule, waitReason } from '../components/schedule.js'
 import { TimePresets } from '../components/time-filter.js'
 
 const FILTERS = ['search', 'group', 'owner', 'tag', 'failed']
 const PAGE_SIZE = 100
 
-/** The last result. A failure stays visible after a success if it is recent, or if the user searches for failures. @param {{summary?: any}} props */
-function LastResult({ summary }) {
+/** Whether a run has become due and has not ended. @param {any} run */
+const isInProgress = (run) => run?.state === 'EXECUTING' || run?.state === 'READY' || (run?.state === 'WAITING' && run.retries > 0)
+
+/** The run in progress and why it waits, which explains an overdue job. @param {{job: any}} props */
+function CurrentRun({ job }) {
+  const { run_id, state, attempts, due_time } = job.run
+  const executing = state === 'EXECUTING'
+  return html`<a href=${runUrl(run_id)}><${StateBadge} state=${state} /> <${Time} at=${executing ? attempts.at(-1)?.dispatch_time : due_time} /></a>
+    ${!executing && job.why_waiting && html`<p class="muted">${waitReason(job)}</p>`}`
+}
+
+/** The last result. A failure stays visible after a success if it is recent, or if the user searches for failures. @param {{job: any}} props */
+function LastResult({ job: { summary, run } }) {
   const last = summary?.recent_runs[0]
-  if (!last) return html`<span class="muted">${t('runs.none')}</span>`
+  if (!last) return isInProgress(run) ? null : html`<span class="muted">${t('runs.none')}</span>`
   const failure = summary.last_failure
   const showFailure = failure && (summary.failures_in_a_row > 0 || queryParam('failed') || Date.parse(failure.end_time) >= lastNight(now.peek()).from)
   const isShownFailure = showFailure && failure.run_id === last.run_id
@@ -49,7 +60,7 @@ export default function Schedules() {
   const columns = [
     { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ { job }) => html`<a class="row" href=${`/jobs/${job.job_id}`} title=${job.spec.description}>${job.spec.task_id}</a> <span class="muted">${job.spec.node_group}</span><${Ownership} spec=${job.spec} />` },
     { label: t('health'), cell: (/** @type {any} */ { health }) => html`<${StateBadge} state=${health} />` },
-    { label: t('last.result'), class: 'result-cell', cell: (/** @type {any} */ { job }) => html`<${LastResult} summary=${job.summary} />` },
+    { label: t('last.result'), class: 'result-cell', cell: (/** @type {any} */ { job }) => html`${isInProgress(job.run) && html`<${CurrentRun} job=${job} />`}<${LastResult} job=${job} />` },
     { label: t('recent.runs'), class: 'time', cell: (/** @type {any} */ { job }) => html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />` },
     { label: t('next.run'), cell: (/** @type {any} */ { job }) => html`<${Time} at=${job.state === 'SUSPENDED' ? undefined : job.next_time} /><br /><${Schedule} spec=${job.spec} />` },
     { label: '', class: 'end row-actions', cell: (/** @type {any} */ { job }) => html`<${RowActions} names=${['trigger', suspendOrResume(job)]} id=${job.job_id} label=${job.spec.task_id} />` },

@@ -67,6 +67,22 @@ scenario('a failing job says so, and its alarm and notification link open the ru
   }
 })
 
+scenario('a schedule shows its run in progress, and why that run waits', async ({ page, click, sees }, call) => {
+  const hanging = await submit(call, 'unfinished-hanging', { ...DISTANT, payload: 'echo still kneading; sleep 600' })
+  const unserved = await submit(call, 'unfinished-unserved', { ...DISTANT, node_group: 'unserved' })
+  try {
+    const [{ run_id }] = await Promise.all([hanging, unserved].map(({ id }) => call('POST', `/v1/jobs/${id}/trigger`, {})))
+    await page.goto('/schedules?search=unfinished-')
+    await sees('no TaskTracker of node group unserved is online', rowOf(page, unserved.task))
+    await sees('Executing', rowOf(page, hanging.task))
+    assert.equal(await page.getByText('No runs yet.').count(), 0)
+    await click(rowOf(page, hanging.task).getByRole('link', { name: 'Executing' }))
+    await sees('still kneading', page.getByRole('region', { name: `Log of run ${run_id}` }))
+  } finally {
+    for (const { id } of [hanging, unserved]) await call('POST', `/v1/jobs/${id}/cancel`, {})
+  }
+})
+
 scenario('a log shows dates and colours, and markup and other escapes have no effect', async ({ page }, call) => {
   const payload = String.raw`printf '\033[1;31m<b>red</b>\033[0m \033[2J\033]0;title\007\033[38;5;46mgreen\033[m \033[33;44mtinted\033[m plain\n'`
   const { id } = await submit(call, 'coloured', { payload })
