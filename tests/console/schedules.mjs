@@ -101,6 +101,12 @@ scenario('a log shows dates and colours, and markup and other escapes have no ef
   }
 }, { timezoneId: 'Asia/Shanghai' })
 
+scenario('a wait reason uses the time zone of the browser', async ({ page, sees }, call) => {
+  const { id } = await submit(call, 'patient', DISTANT)
+  await page.goto(`/jobs/${id}`)
+  await sees(/Wait reason:.*Jan 1, 2099.*10:00:00/)
+}, { timezoneId: 'Asia/Shanghai' })
+
 scenario('a long log reads oldest first across pages, and its download is complete', async ({ page, click }, call) => {
   const written = Array.from({ length: 300 }, (_, i) => String(i + 1))
   const { id } = await submit(call, 'talkative', { payload: `seq 1 ${written.length}` })
