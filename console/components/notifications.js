@@ -33,7 +33,7 @@ export const errorDetails = (error) =>
  * Runs a request and reports its result in a toast. Returns `false` if the request failed.
  * @template T
  * @param {string} label such as `Pause trade` @param {() => Promise<T>} request
- * @param {(response: T) => {tone: Toast['tone'], text: any}} describe
+ * @param {(response: T) => {tone: Toast['tone'], text: any} | null} describe returns null if the page itself shows the result
  * @returns {Promise<T | false>}
  */
 export async function perform(label, request, describe) {
@@ -43,8 +43,9 @@ export async function perform(label, request, describe) {
   try {
     const response = await request()
     clearTimeout(slow)
-    const { tone, text } = describe(response)
-    notify(tone, text, id)
+    const toast = describe(response)
+    if (toast) notify(toast.tone, toast.text, id)
+    else dismiss(id)
     return response
   } catch (error) {
     clearTimeout(slow)

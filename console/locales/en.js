@@ -375,7 +375,7 @@ export default {
   'notify.running_longer_than': 'Running longer than',
   'notify.no_success_for': 'No success for',
   'recovery': 'Recovery',
-  'edit.conflict': 'Someone else changed this job.',
+  'edit.conflict': 'Nothing was saved, because someone else changed this job.',
   'edit.conflict.text': 'Your input is kept, and the other fields now show the latest values. Review the changes, then save again. Where you both edited a field, your value is saved.',
   'when.now': 'Now',
   'when.at': 'At a set time',

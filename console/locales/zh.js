@@ -377,7 +377,7 @@ export default {
   'notify.running_longer_than': '执行时长超过',
   'notify.no_success_for': '持续未成功超过',
   'recovery': '恢复',
-  'edit.conflict': '任务已被他人修改。',
+  'edit.conflict': '任务已被他人修改，本次未保存。',
   'edit.conflict.text': '你的输入已保留，其他字段已更新为最新值。请检查这些修改后再次保存。双方都修改过的字段以你的输入为准。',
   'when.now': '立即',
   'when.at': '指定时间',

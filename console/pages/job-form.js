@@ -10,7 +10,7 @@ import { CronBuilder } from '../components/cron-builder.js'
 import { Button } from '../components/permissions.js'
 import { changesOf, draftOf, editedFields, emptyDraft, hasBinaryPayload, isTooLargeForUrl, jobOf, loadDraft, newIdentity, rebase, saveDraft } from '../components/job-draft.js'
 import { payloadOf } from '../components/job-payload.js'
-import { perform } from '../components/notifications.js'
+import { errorDetails, notify, perform } from '../components/notifications.js'
 import { readRevisions, RevisionList } from '../components/revisions.js'
 import { Occurrences, previewCron } from '../components/schedule.js'
 
@@ -147,14 +147,17 @@ function Form({ view }) {
     if (editing) {
       const changes = changesOf(original.draft, draft)
       const body = { job: changes.job, update_mask: changes.names.join(','), expected_revision: original.revision }
+      // A conflict has its own banner. A toast would outlast it and contradict the next save.
+      const describe = (/** @type {any} */ { outcome }) =>
+        outcome === 'REVISION_CONFLICT' ? null : { tone: /** @type {'good' | 'warn'} */ (outcome === 'UPDATED' ? 'good' : 'warn'), text: enumLabel('outcome.update', outcome) }
       const response = changes.names.length
-        ? await perform(t('save'), () => write(`${jobPath(original.id)}/update`, body).catch(onRejected), (response) => ({ tone: response.outcome === 'UPDATED' ? 'good' : 'warn', text: enumLabel('outcome.update', response.outcome) }))
+        ? await perform(t('save'), () => write(`${jobPath(original.id)}/update`, body).catch(onRejected), describe)
         : { outcome: 'UPDATED' }
       if (response && response.outcome === 'UPDATED') {
         saveDraft(view)
         navigate(`/jobs/${original.id}`)
       }
-      if (response && response.outcome === 'REVISION_CONFLICT') await showConflict().catch(setFailure)
+      if (response && response.outcome === 'REVISION_CONFLICT') await showConflict().catch((error) => notify('bad', `${enumLabel('outcome.update', response.outcome)}\n${errorDetails(error)}`))
     } else {
       const body = { ...job, on_conflict: draft.on_conflict }
       saveDraft(view, { typed: editedFields(initial, draft), once: identity })
