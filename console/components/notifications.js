@@ -150,8 +150,8 @@ function OpenDialog({ options }) {
       ${options.text && html`<p>${options.text}</p>`}
       ${options.body}
       ${fields?.map((field) => html`<${DialogField} key=${field.name} field=${field} />`)}
-      ${failure && html`<p class="error-text" role="alert">${failure}</p>`}
       <div class="dialog-actions">
+        ${failure && html`<p class="error-text" role="alert">${failure}</p>`}
         <button type="button" onClick=${() => dialog.current?.close()}>${options.cancelLabel ?? t('cancel')}</button>
         <button type="submit" disabled=${saving} class=${options.destructive ? 'danger' : 'primary'}>${options.action}</button>
       </div>
