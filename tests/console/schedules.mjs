@@ -47,6 +47,10 @@ scenario('two clicks show which schedules failed last night and why, and one mor
   await until('only the match is left', async () => (await page.locator('a.row').allInnerTexts()).join() === healthy.task)
   await click('Last night')
   await sees('No matching results')
+  await page.getByRole('button', { name: 'Last night', pressed: true }).waitFor()
+  await click('Last 7 days')
+  await page.getByRole('button', { name: 'Last 7 days', pressed: true }).waitFor()
+  assert.equal(await page.getByRole('group').getByRole('button', { pressed: true }).count(), 1)
 })
 
 scenario('a failing job says so, and its alarm and notification link open the run with its log', async ({ page, click, sees }, call) => {
