@@ -92,8 +92,9 @@ function RunDetails({ run, group }) {
     0,
   )
   const details = useRef(/** @type {HTMLElement | null} */ (null))
-  // A link can open a run that is far down the list.
-  useEffect(() => void details.current?.scrollIntoView({ block: 'nearest' }), [])
+  // A link can open a run that is far down the list. The log arrives later and makes the details taller.
+  const reveal = () => void details.current?.scrollIntoView({ block: 'nearest' })
+  useEffect(reveal, [])
   const { start, bars } = timelineOf(run, now.value)
   const columns = [
     { label: t('execution'), cell: (/** @type {any} */ row) => html`<code title=${t('fencing.token', { number: row.execution })}>${row.execution_id}</code>` },
@@ -130,17 +131,21 @@ function RunDetails({ run, group }) {
     ${run.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(run.error))} />`}
     ${run.overrides && html`<h3>${t('overrides')}</h3>${data?.payload !== undefined && html`<${Code} text=${data.payload} />`}<${Properties} items=${Object.entries(run.overrides.params ?? {})} />`}
     ${data?.result && html`<h3>${t('result')}</h3><${Code} text=${prettyJson(data.result)} />`}
-    ${run.attempts?.length > 0 && html`<${RunLog} run=${run} final=${final} />`}
+    ${run.attempts?.length > 0 && html`<${RunLog} run=${run} final=${final} onLoad=${reveal} />`}
   </div>`
 }
 
-/** The end of a run's log. It is polled, because a stream would hold one of the browser's few connections. @param {{run: any, final: boolean}} props */
-function RunLog({ run, final }) {
+/**
+ * The end of a run's log. It is polled, because a stream would hold one of the browser's few connections.
+ * @param {{run: any, final: boolean, onLoad: () => void}} props `onLoad` is called once, when the log is first shown
+ */
+function RunLog({ run, final, onLoad }) {
   const query = { 'filter.run_id': run.run_id, newest_first: true, page_size: RUN_LOG_LINES }
   const { data, error } = usePolling(async (signal) => {
     const page = await read('/v1/logs', query, signal)
     return { lines: page.entries.reverse(), more: Boolean(page.next_page_token) }
   }, [run.run_id, final], final ? 0 : 2000)
+  useEffect(() => void (data && onLoad()), [Boolean(data)])
   const label = t('log.of.run', { id: run.run_id })
   return html`<h3>${label}</h3><${LoadError} error=${error} />
     ${data?.more && html`<p><a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('log.from.start')}</a></p>`}

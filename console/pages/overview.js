@@ -3,7 +3,7 @@ import { useRef, useState } from 'preact/hooks'
 import { queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { leadership, now, usePolling } from '../app/live.js'
-import { isRestricted, queryParam, setQuery } from '../app/route.js'
+import { isRestricted, queryParam, runUrl, setQuery } from '../app/route.js'
 import { compact, duration, lastNight, parseDuration, toLocalInput } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { alarmText, Card, EmptyState, Heading, LoadError, OptionalGroupFilter, StateBadge, Time, UsageMeter } from '../components/common.js'
@@ -77,7 +77,7 @@ export default function Overview() {
       <${Card} title=${t('upcoming')} note=${html`<a href=${jobs('queue=WAITING')}>${t('all')}</a>`}>
         <${ShortList} rows=${lists.data?.waiting} emptyText=${t('upcoming.none')} cell=${(/** @type {any} */ row) => html`<${Time} at=${row.run?.due_time ?? row.next_time} />`} /><//>
       <${Card} title=${t('recent.failures')} note=${html`<a href=${jobs('queue=DEAD')}>${t('all')}</a>`}>
-        <${ShortList} rows=${lists.data?.failed} emptyText=${t('recent.failures.none')} cell=${(/** @type {any} */ row) => html`<${StateBadge} state=${row.state} />`} /><//>
+        <${ShortList} rows=${lists.data?.failed} emptyText=${t('recent.failures.none')} opensRun=${true} cell=${(/** @type {any} */ row) => html`<${StateBadge} state=${row.state} />`} /><//>
       <${Card} title=${t('menu.groups')} note=${html`<a href="/groups">${t('all')}</a>`}>
         <ul class="short-list">${data.groups.slice(0, 6).map((/** @type {any} */ group) => html`<li>
           <a href=${`/groups?open=${encodeURIComponent(group.name)}`}>${group.name}</a>
@@ -104,13 +104,13 @@ function ScheduleBanners({ group }) {
   return html`${banner('schedules.unhealthy', data.unhealthy)}${banner('schedules.failed', data.failed, toLocalInput(data.since))}`
 }
 
-/** @param {{rows?: any[], emptyText: string, cell: (row: any) => any}} props */
-const ShortList = ({ rows, emptyText, cell }) =>
+/** @param {{rows?: any[], emptyText: string, opensRun?: boolean, cell: (row: any) => any}} props */
+const ShortList = ({ rows, emptyText, opensRun, cell }) =>
   !rows
     ? null
     : rows.length === 0
       ? html`<p class="none">${emptyText}</p>`
-      : html`<ul class="short-list">${rows.map((row) => html`<li><a href=${`/jobs/${row.job_id}`}>${row.spec.task_id}</a><span class="muted"><${Schedule} spec=${row.spec} /></span>${cell(row)}</li>`)}</ul>`
+      : html`<ul class="short-list">${rows.map((row) => html`<li><a href=${opensRun && row.run ? runUrl(row.run.run_id) : `/jobs/${row.job_id}`}>${row.spec.task_id}</a><span class="muted"><${Schedule} spec=${row.spec} /></span>${cell(row)}</li>`)}</ul>`
 
 /**
  * Charts finished runs and queue wait times from the per-minute statistics. The 5-minute range instead samples the counters every two
