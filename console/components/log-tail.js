@@ -126,6 +126,6 @@ function textOf({ type, text = '', tasktracker }) {
 const LogLine = ({ line, showTask }) => html`<div class="entry ${(line.level ?? 'INFO').toLowerCase()} ${line.type === 'BIZ' ? 'biz' : ''}">
   <time datetime=${line.time} title=${`${dateTime(line.time)}\n${line.time}`}>${toLocalInput(line.time).replace('T', ' ')}</time>
   <span class="type">${line.type === 'BIZ' ? line.level : enumLabel('log', line.type)}</span>
-  <a class="source" href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>${showTask ? line.task_id || line.job_id : line.run_id?.split('/')[1] ?? '·'}</a>
+  <a class="source ${showTask ? 'task' : ''}" title=${showTask ? line.task_id : undefined} href=${`/jobs/${line.job_id}${line.run_id ? `?open=${encodeURIComponent(line.run_id)}` : ''}`}>${showTask ? line.task_id || line.job_id : line.run_id?.split('/')[1] ?? '·'}</a>
   <span class="text">${coloured(textOf(line))}</span>
 </div>`

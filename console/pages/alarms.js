@@ -30,8 +30,8 @@ function describe(alarm) {
   const error = plainText(job.error)
   // The English text quotes the error on one line. Translations do not.
   const quotesError = text.includes(error.split('\n')[0])
-  return html`<b>${enumLabel('rule', rule)}</b> <a class="row" href=${`/jobs/${job.job_id}`}>${job.task_id}</a> ${job.run_id && html`<a class="id" href=${runUrl(job.run_id)}>${t('run')} ${job.run_id}</a>`}
-    <p>${text}</p>${!quotesError && html`<p class="error">${error}</p>`}
+  return html`<a class="row" href=${`/jobs/${job.job_id}`}>${job.task_id}</a> · ${enumLabel('rule', rule)}${job.run_id && html` · <a class="run-link" href=${runUrl(job.run_id)}>${t('run')} ${job.run_id}</a>`}
+    <p>${text}</p>${!quotesError && html`<p class="error-text">${error}</p>`}
     <span class="muted">${[rule, job.node_group, job.owner, ...(job.tags ?? [])].filter(Boolean).join(' · ')}</span>`
 }
 
