@@ -44,6 +44,10 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
     let flow =
         ["receiveJobNum", "pushJobNum", "exeSuccessNum", "exeFailedNum", "exeLaterNum", "ready", "runP99"];
     let few = "jobs?page_size=6";
+    // Last night begins at 18:00 yesterday, which is 15 hours before the working day.
+    let last_night = format!("failed_since_time={}", now - Millis::from_secs(15 * 3600));
+    let schedules =
+        |name, filter: &str| page(name, &["groups", &format!("schedules?page_size=100&{filter}")]);
     vec![
         page(
             "overview",
@@ -54,6 +58,8 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
                 &format!("{few}&queue=EXECUTING&newest_first=true"),
                 &format!("{few}&queue=WAITING"),
                 &format!("{few}&queue=FINISHED&states=FAILED&states=DEAD"),
+                "schedules?page_size=21",
+                &format!("schedules?page_size=21&{last_night}"),
                 &series("", &ends),
                 &count("WAITING", ""),
                 &count("CRON", ""),
@@ -62,21 +68,26 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
             ],
         ),
         chosen("jobs", "newest_first=true", ""),
-        chosen("jobs by task id", "newest_first=true", "task_id_prefix=00000070"),
+        chosen("jobs by task id", "newest_first=true", "search=00000070"),
+        chosen("jobs by owner", "newest_first=true", "owner=none"),
         chosen("jobs by state", "newest_first=true", "states=SUCCEEDED"),
         chosen("jobs by kind", "newest_first=true", "kind=none"),
         chosen("finished", "queue=FINISHED", ""),
         chosen("finished, succeeded", "queue=FINISHED", "states=SUCCEEDED"),
         chosen("finished by group", "queue=FINISHED", "node_group=ran"),
-        chosen("finished by task id", "queue=FINISHED", "task_id_prefix=00000070"),
+        chosen("finished by task id", "queue=FINISHED", "search=00000070"),
         chosen("waiting", "queue=WAITING", ""),
         chosen("suspended", "states=SUSPENDED&newest_first=true", ""),
         chosen("cron", "queue=CRON&newest_first=true", ""),
+        schedules("schedules", ""),
+        schedules("schedules by task id", "search=00000070"),
+        schedules("schedules that failed", &last_night),
         page("dead by error", &["groups", "jobs?queue=DEAD&page_size=1000"]),
         page(
             "job",
             &[
-                &format!("jobs/{job}"),
+                &format!("jobs/{job}?payload_bytes_max=16384"),
+                &format!("jobs/{job}/revisions"),
                 &format!("jobs/{job}/runs?newest_first=true&page_size=20"),
                 &format!("logs?filter.job_id={job}&newest_first=true&page_size=200"),
             ],
@@ -85,13 +96,13 @@ pub(crate) fn pages(job: &str) -> Vec<Page> {
         page("node groups", &["groups", "stats"]),
         page("tasktrackers", &["groups", "nodes?type=TASKTRACKER&page_size=100"]),
         page("nodes on and off", &["groups", "nodes/events"]),
-        page("job log", &["groups", "logs?newest_first=true&page_size=100"]),
+        page("job log", &["groups", "logs?newest_first=true&page_size=200"]),
         page(
             "job log by task id",
-            &["groups", "logs?newest_first=true&page_size=100&filter.task_id=000000700"],
+            &["groups", "logs?newest_first=true&page_size=200&filter.task_id=000000700"],
         ),
         page("monitoring", &["groups", &series("scope=NODE_GROUP", &flow)]),
-        page("alarms", &["alarms"]),
+        page("alarms", &["alarms?raised_only=true"]),
         page("audit", &["audit?page_size=100"]),
         page("access", &["access/caller", "access/tokens"]),
         page("feedback", &["feedback", "nodes?type=JOBCLIENT&page_size=200"]),
