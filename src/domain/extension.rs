@@ -5,10 +5,12 @@
 //! default, so an unused field changes neither the bytes nor the digest that released versions compute.
 //! `state_machine::schema::codec` turns the fields into bytes.
 
+use std::sync::Arc;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{NotifyPolicy, Owner, Tag};
+use super::{FanOut, Labels, NotifyPolicy, Owner, Parent, Route, SpawnTarget, Tag, Workflow};
 
 /// A set of tagged fields. Declare one with [`extension!`].
 pub trait Extension: Default {
@@ -136,6 +138,16 @@ extension! {
         [tag 4, level 8] tags: Vec<Tag> = Vec::new(),
         /// The conditions that raise an alarm for the job.
         [tag 5, level 8] notify: NotifyPolicy = NotifyPolicy::default(),
+        /// The steps that each run executes. Only the child of a step that just waits has a workflow without steps.
+        [tag 6, level 9] workflow: Option<Arc<Workflow>> = None,
+        /// Splits each run into shards or a broadcast. It excludes `workflow`.
+        [tag 7, level 9] sharding: Option<Box<FanOut>> = None,
+        /// Restricts the TaskTrackers that may execute the job. It is never an empty route.
+        [tag 8, level 9] route: Option<Box<Route>> = None,
+        /// The steps that an execution of the job may return. Sorted and unique.
+        [tag 9, level 9] may_spawn: Vec<SpawnTarget> = Vec::new(),
+        /// Set if a step created the job. Only the state machine sets it.
+        [tag 10, level 9] parent: Option<Box<Parent>> = None,
     }
 }
 
@@ -150,5 +162,15 @@ extension! {
         [tag 3, level 8] tags: Option<Vec<Tag>> = None,
         /// Replaces the whole notification policy.
         [tag 4, level 8] notify: Option<NotifyPolicy> = None,
+        /// Replaces all steps and `on_failure`. `Some(None)` makes the job a plain one.
+        [tag 5, level 9] workflow: Option<Option<Arc<Workflow>>> = None,
+        /// `Some(None)` removes the sharding.
+        [tag 6, level 9] sharding: Option<Option<Box<FanOut>>> = None,
+        /// Replaces all required labels.
+        [tag 7, level 9] labels: Option<Labels> = None,
+        /// `Some(None)` removes the sticky key.
+        [tag 8, level 9] sticky_key: Option<Option<String>> = None,
+        /// Replaces the whole list.
+        [tag 9, level 9] may_spawn: Option<Vec<SpawnTarget>> = None,
     }
 }

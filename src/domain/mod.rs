@@ -19,11 +19,13 @@ mod notify_policy;
 mod redact;
 mod resubmission;
 mod retry;
+mod route;
 mod run_overrides;
 mod schedule;
 mod secret_params;
 mod spelling;
 mod time;
+pub mod workflow;
 
 pub use access::{Right, Role, Scope};
 pub use action::{Action, Outcome};
@@ -36,17 +38,19 @@ pub use ids::{AlarmId, ClientId, ExecutionId, JobId, ParseIdError, Position, Run
 pub use job::{JobSpec, JobType, OnConflict, PRIORITY_DEFAULT, TraceContext, limits};
 pub use job_patch::{JobPatch, PatchError, SchedulePatch};
 pub use names::{
-    AlarmSubject, AlarmTarget, ContentType, Identity, JobSet, Kind, NodeGroup, Owner, RequestId, Tag, TaskId,
-    TokenId,
+    AlarmSubject, AlarmTarget, ContentType, Identity, JobSet, Kind, NodeGroup, Owner, RequestId, StepName,
+    Tag, TaskId, TokenId,
 };
 pub use notify_policy::NotifyPolicy;
 pub use redact::{id_of_token, redact_tokens};
 pub use retry::{Backoff, RetryPolicy};
+pub use route::{Labels, Route};
 pub use run_overrides::RunOverrides;
 pub use schedule::{CronSchedule, DstRule, MisfirePolicy, RepeatSchedule, Schedule};
 pub use secret_params::SecretParams;
 pub use spelling::{edit_distance, nearest_name};
 pub use time::{Clock, Millis, SystemClock, Timestamp};
+pub use workflow::{Children, FanOut, Item, OnFailure, Parent, SpawnTarget, Step, When, Workflow};
 
 // The name in earlier releases; see `compat.rs`.
 #[doc(hidden)]

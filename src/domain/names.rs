@@ -161,6 +161,10 @@ name!(
     /// The name of a set of jobs that are defined in files and applied together.
     JobSet, "set"
 );
+name!(
+    /// The name of a step, which is unique within its workflow.
+    StepName, "name"
+);
 
 #[cfg(test)]
 mod tests {

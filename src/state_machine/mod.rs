@@ -41,6 +41,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 pub use index::active::{FeedbackGroup, GroupCounts, Indexes, ReadyGroup, ReadyRank, Waiter};
+pub use index::workflows::WorkflowIndex;
 pub use invariants::Violation;
 pub use query::job_log_feed::{Cursor, Feed, FeedBatch, LineNumber, LineRef};
 pub use query::job_view::{JobState, JobView};
@@ -67,6 +68,7 @@ pub use tables::state::Tables;
 pub use tables::write_buffer::WriteBuffer;
 
 use crate::domain::Timestamp;
+use lifecycle::workflow::budget::Budget;
 use schema::command::Purge;
 use schema::row::{MetaRow, Row};
 use tables::digest::Digest;
@@ -125,14 +127,39 @@ impl StateMachine {
         let mut applied =
             Applied { index, replies: Vec::with_capacity(entry.commands.len()), effects: Vec::new() };
         let mut digest = Digest::new(self.tables.meta.digest, index);
+        let mut budget = Budget::default();
         for command in &entry.commands {
+            // A dispatch can start the steps that the results earlier in this entry have released.
+            if matches!(command, Command::Dispatch(_) | Command::DispatchOnly(_)) {
+                self.advance_workflows(&mut applied, &mut ids, &mut digest, &mut budget)?;
+            }
             let mut change = Change::new(&self.tables, &mut ids, &mut applied.effects, &mut self.writes);
             applied.replies.push(apply::apply(&mut change, command)?);
             let (meta, disk_reads) = change.finish();
             self.commit_command(index, meta, disk_reads, &mut digest);
         }
+        self.advance_workflows(&mut applied, &mut ids, &mut digest, &mut budget)?;
         self.tables.rows.meta.digest = digest.finish();
         Ok(applied)
+    }
+
+    /// The advance pass: serves the workflows that have work, in turns, until the entry's budget is used up.
+    fn advance_workflows(
+        &mut self,
+        applied: &mut Applied,
+        ids: &mut IdGenerator,
+        digest: &mut Digest,
+        budget: &mut Budget,
+    ) -> Result<(), BaseError> {
+        while budget.has_room_in_entry()
+            && let Some(run) = self.tables.indexes().next_workflow(self.now(), budget.turns())
+        {
+            let mut change = Change::new(&self.tables, ids, &mut applied.effects, &mut self.writes);
+            lifecycle::workflow::advance::take_turn(&mut change, run, budget)?;
+            let (meta, disk_reads) = change.finish();
+            self.commit_command(applied.index, meta, disk_reads, digest);
+        }
+        Ok(())
     }
 
     /// Commits the writes of one command to the tables and caches the rows that it read from disk.

@@ -9,6 +9,7 @@ use super::StateMachine;
 use super::index::active::Waiter;
 use super::lifecycle::end::{self, RunEnd};
 use super::lifecycle::occurrences;
+use super::lifecycle::workflow::advance;
 use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::schema::key::Key;
 use super::schema::limits::DUE_PER_ENTRY_MAX;
@@ -121,6 +122,8 @@ pub struct Restore {
 #[derive(Debug)]
 enum Phase {
     Begin,
+    /// The workflows that remain to be stopped. This comes first, so that no step reacts to what the restore ends.
+    Workflows(Vec<RunId>),
     Sessions(Vec<SessionId>),
     Ready,
     Due,
@@ -142,7 +145,21 @@ impl Restore {
     pub fn step(&mut self, machine: &mut StateMachine) -> Result<bool, BaseError> {
         let at = self.at.max(machine.now());
         self.next = match std::mem::replace(&mut self.next, Phase::Done) {
-            Phase::Begin => Phase::Sessions(online(machine)?),
+            Phase::Begin if self.missed == MissedPolicy::RunLate => Phase::Sessions(online(machine)?),
+            Phase::Begin => {
+                let workflows = machine.tables.indexes().workflows();
+                Phase::Workflows(
+                    workflows.ready().chain(workflows.parents().values().flatten().copied()).collect(),
+                )
+            }
+            Phase::Workflows(mut left) if !left.is_empty() => {
+                let runs = left.split_off(left.len().saturating_sub(DUE_PER_ENTRY_MAX));
+                machine.apply_unlogged(at, |change| {
+                    runs.iter().try_for_each(|run| stop_workflow(change, *run))
+                })?;
+                Phase::Workflows(left)
+            }
+            Phase::Workflows(_) => Phase::Sessions(online(machine)?),
             Phase::Sessions(mut left) if !left.is_empty() => {
                 let sessions = left.split_off(left.len().saturating_sub(SESSIONS_PER_STEP));
                 disconnect(machine, at, sessions)?;
@@ -214,6 +231,14 @@ fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId
         |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
     let entry = LogEntry { at, commands: sessions.into_iter().map(offline).collect() };
     machine.apply(machine.applied_index() + 1, &entry).map(drop)
+}
+
+/// Skips a workflow that has not started, and stops one that has. The new cluster's first entries end its run.
+fn stop_workflow(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    match change.active_run(run)? {
+        Some(live) if live.parent_state().is_some() => advance::stop_for_restore(change, run),
+        Some(_) | None => finish_missed_run(change, run),
+    }
 }
 
 /// Finishes a missed run. The error texts are stored in the run's row, so they must not change.

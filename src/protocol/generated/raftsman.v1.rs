@@ -79,9 +79,40 @@ pub struct Job {
     /// The conditions that raise an alarm for this job. By default, a failed run and the recovery from it notify.
     #[prost(message, optional, tag = "27")]
     pub notify: ::core::option::Option<NotifyPolicy>,
+    /// Makes the job a workflow: each run executes these steps as child jobs and is never dispatched itself. At most 256
+    /// steps, including nested ones. `run_timeout` then limits the whole run, `retry` is not allowed, and `kind` defaults
+    /// to `workflow`. Requires feature level 9, like all following fields.
+    #[prost(message, repeated, tag = "28")]
+    pub steps: ::prost::alloc::vec::Vec<Step>,
+    /// What happens to the other steps when a step fails. Defaults to CONTINUE.
+    #[prost(enumeration = "OnFailure", tag = "29")]
+    pub on_failure: i32,
+    /// With `sharding`: the maximum number of active children, from 1 to 4,096. Defaults to 1,024.
+    #[prost(int32, optional, tag = "33")]
+    pub parallel: ::core::option::Option<i32>,
+    /// With `sharding`: how many children may end without success before the run fails. -1 means all.
+    #[prost(int32, tag = "34")]
+    pub tolerate: i32,
+    /// The labels that a TaskTracker must have to execute the job. At most 8.
+    #[prost(btree_map = "string, string", tag = "35")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Jobs with the same key and labels run on the same TaskTracker while it is online. At most 256 bytes.
+    #[prost(string, tag = "36")]
+    pub sticky_key: ::prost::alloc::string::String,
+    /// The kinds and node groups of the steps that an execution of this job may return. At most 32. Children inherit the
+    /// list. If it is empty, the job cannot return steps.
+    #[prost(message, repeated, tag = "37")]
+    pub may_spawn: ::prost::alloc::vec::Vec<SpawnTarget>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
+    /// Splits each run into child jobs, which get the params `shard.index` and `shard.total`. `retry` and `run_timeout`
+    /// then apply to each child. It cannot be combined with `steps`.
+    #[prost(oneof = "job::Sharding", tags = "30, 31, 32")]
+    pub sharding: ::core::option::Option<job::Sharding>,
 }
 /// Nested message and enum types in `Job`.
 pub mod job {
@@ -105,6 +136,171 @@ pub mod job {
         #[prost(message, tag = "12")]
         Repeat(super::RepeatSchedule),
     }
+    /// Splits each run into child jobs, which get the params `shard.index` and `shard.total`. `retry` and `run_timeout`
+    /// then apply to each child. It cannot be combined with `steps`.
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Sharding {
+        /// The number of children, from 1 to 1,000,000. A child can run on any eligible TaskTracker.
+        #[prost(int32, tag = "30")]
+        Shards(i32),
+        /// If true, there are as many children as eligible TaskTrackers when the run starts.
+        #[prost(bool, tag = "31")]
+        AutoShards(bool),
+        /// If true, each eligible TaskTracker executes one child.
+        #[prost(bool, tag = "32")]
+        Broadcast(bool),
+    }
+}
+/// A step of a workflow: a template for one or more child jobs. A step with neither `kind` nor `steps` executes nothing
+/// and only waits for its `delay` or its approval.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Step {
+    /// The name, which is unique within its list of steps: 1 to 64 letters, digits, `-`, `_` and `.`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The kind of the step's children, which selects the runner.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    /// The node group of the children. Defaults to that of the workflow.
+    #[prost(string, tag = "3")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The media type of the payload. Defaults to that of the workflow.
+    #[prost(string, tag = "4")]
+    pub content_type: ::prost::alloc::string::String,
+    /// The payload. Defaults to that of the workflow. A child for an item gets the item's payload instead.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub payload: ::core::option::Option<::prost::bytes::Bytes>,
+    /// The name of a step with one child, whose result becomes the payload. It implies `after`.
+    #[prost(string, tag = "6")]
+    pub payload_from: ::prost::alloc::string::String,
+    /// Parameters that are added to those of the workflow, replacing those with the same name.
+    #[prost(btree_map = "string, string", tag = "7")]
+    pub params: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The priority. Defaults to that of the workflow.
+    #[prost(int32, optional, tag = "8")]
+    pub priority: ::core::option::Option<i32>,
+    /// The retry policy of each child. By default, children are not retried.
+    #[prost(message, optional, tag = "9")]
+    pub retry: ::core::option::Option<RetryPolicy>,
+    /// The time limit of each execution or, for nested steps, of each child as a whole.
+    #[prost(message, optional, tag = "10")]
+    pub run_timeout: ::core::option::Option<::prost_types::Duration>,
+    /// A child that has not started this long after it became due is skipped, which counts as a failure.
+    #[prost(message, optional, tag = "11")]
+    pub start_deadline: ::core::option::Option<::prost_types::Duration>,
+    /// The steps that must have ended before this one is evaluated.
+    #[prost(string, repeated, tag = "12")]
+    pub after: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The condition on the predecessors under which the step runs. Defaults to SUCCESS.
+    #[prost(enumeration = "When", tag = "13")]
+    pub when: i32,
+    /// How long each child waits before it becomes due.
+    #[prost(message, optional, tag = "14")]
+    pub delay: ::core::option::Option<::prost_types::Duration>,
+    /// If true, each child is created suspended. Resuming the child approves it, and cancelling the child rejects it.
+    #[prost(bool, tag = "15")]
+    pub approval: bool,
+    /// The maximum number of active children, from 1 to 4,096. Defaults to 1,024.
+    #[prost(int32, optional, tag = "22")]
+    pub parallel: ::core::option::Option<i32>,
+    /// How many children may end without success before the step fails. -1 means all.
+    #[prost(int32, tag = "23")]
+    pub tolerate: i32,
+    /// The labels that a TaskTracker must have. If empty, a step in the workflow's node group requires the workflow's
+    /// labels.
+    #[prost(btree_map = "string, string", tag = "24")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// If true, the key of each item, or otherwise the workflow's `sticky_key`, is the sticky key of the child.
+    #[prost(bool, tag = "25")]
+    pub sticky: bool,
+    /// The steps that the children may return. If empty, they inherit the list of the workflow.
+    #[prost(message, repeated, tag = "26")]
+    pub may_spawn: ::prost::alloc::vec::Vec<SpawnTarget>,
+    /// If true, each child produces feedback for the workflow's `submit_node_group`.
+    #[prost(bool, tag = "27")]
+    pub need_feedback: bool,
+    /// Makes each child a nested workflow with these steps. Workflows nest at most 8 deep.
+    #[prost(message, repeated, tag = "28")]
+    pub steps: ::prost::alloc::vec::Vec<Step>,
+    /// What happens to the other nested steps when one fails. Defaults to CONTINUE.
+    #[prost(enumeration = "OnFailure", tag = "29")]
+    pub on_failure: i32,
+    /// The number of children. If no field is set, the step has one child. Otherwise the children get the params
+    /// `shard.index` and `shard.total`.
+    #[prost(oneof = "step::FanOut", tags = "16, 17, 18, 19, 20, 21")]
+    pub fan_out: ::core::option::Option<step::FanOut>,
+}
+/// Nested message and enum types in `Step`.
+pub mod step {
+    /// The number of children. If no field is set, the step has one child. Otherwise the children get the params
+    /// `shard.index` and `shard.total`.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum FanOut {
+        /// One child for each item that the children of this step emitted. It implies `after`. An item's key is in the param
+        /// `item.key`.
+        #[prost(string, tag = "16")]
+        ItemsFrom(::prost::alloc::string::String),
+        /// Only in returned steps: one child for each item that the returning execution emitted.
+        #[prost(bool, tag = "17")]
+        EachItem(bool),
+        /// A fixed number of children, from 1 to 1,000,000.
+        #[prost(int32, tag = "18")]
+        Shards(i32),
+        /// As many children as there are eligible TaskTrackers when the step starts, and at least one.
+        #[prost(bool, tag = "19")]
+        AutoShards(bool),
+        /// One child on each eligible TaskTracker. The step fails if there is none.
+        #[prost(bool, tag = "20")]
+        Broadcast(bool),
+        /// Output only. One child for each scheduled time of a backfill.
+        #[prost(message, tag = "21")]
+        PlannedTimes(super::PlannedTimes),
+    }
+}
+/// A kind of job that returned steps may create.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SpawnTarget {
+    /// The job kind.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The node group. Defaults to that of the job or step that has this list.
+    #[prost(string, tag = "2")]
+    pub node_group: ::prost::alloc::string::String,
+}
+/// A summary of the scheduled times of a backfill.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlannedTimes {
+    /// The number of scheduled times.
+    #[prost(uint32, tag = "1")]
+    pub count: u32,
+    /// The first scheduled time.
+    #[prost(message, optional, tag = "2")]
+    pub first_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The last scheduled time.
+    #[prost(message, optional, tag = "3")]
+    pub last_time: ::core::option::Option<::prost_types::Timestamp>,
+}
+/// The position of a child job in its workflow.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Parent {
+    /// The run of the job that was submitted, at the top of the tree.
+    #[prost(string, tag = "1")]
+    pub root_run_id: ::prost::alloc::string::String,
+    /// The run that created the child. It differs from the root in a nested workflow.
+    #[prost(string, tag = "2")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The name of the step.
+    #[prost(string, tag = "3")]
+    pub step: ::prost::alloc::string::String,
+    /// The index among the step's children, starting at 0.
+    #[prost(uint32, tag = "4")]
+    pub index: u32,
 }
 /// The conditions that raise an alarm for a job.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -257,6 +453,76 @@ pub struct TaskKey {
     /// The job's task id.
     #[prost(string, tag = "2")]
     pub task_id: ::prost::alloc::string::String,
+}
+/// The condition under which a step runs. It is evaluated once, when all predecessors have ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum When {
+    /// Unspecified. Treated as SUCCESS.
+    Unspecified = 0,
+    /// The step runs if all predecessors succeeded. Otherwise it is blocked.
+    Success = 1,
+    /// The step runs if a predecessor failed or was blocked. Otherwise it is not needed.
+    Failure = 2,
+    /// The step runs regardless of the outcomes of its predecessors.
+    Always = 3,
+}
+impl When {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "WHEN_UNSPECIFIED",
+            Self::Success => "WHEN_SUCCESS",
+            Self::Failure => "WHEN_FAILURE",
+            Self::Always => "WHEN_ALWAYS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "WHEN_UNSPECIFIED" => Some(Self::Unspecified),
+            "WHEN_SUCCESS" => Some(Self::Success),
+            "WHEN_FAILURE" => Some(Self::Failure),
+            "WHEN_ALWAYS" => Some(Self::Always),
+            _ => None,
+        }
+    }
+}
+/// What happens to the other steps of a workflow when a step fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum OnFailure {
+    /// Unspecified. Treated as CONTINUE.
+    Unspecified = 0,
+    /// Steps that do not depend on the failed step continue.
+    Continue = 1,
+    /// All steps with the condition SUCCESS are cancelled or blocked. The other steps still run.
+    Stop = 2,
+}
+impl OnFailure {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ON_FAILURE_UNSPECIFIED",
+            Self::Continue => "ON_FAILURE_CONTINUE",
+            Self::Stop => "ON_FAILURE_STOP",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ON_FAILURE_UNSPECIFIED" => Some(Self::Unspecified),
+            "ON_FAILURE_CONTINUE" => Some(Self::Continue),
+            "ON_FAILURE_STOP" => Some(Self::Stop),
+            _ => None,
+        }
+    }
 }
 /// The handling of local times that a daylight saving time change skips (a gap) or repeats (an overlap).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -695,6 +961,9 @@ pub struct OpenClientResponse {
     /// The log position at which the command was committed.
     #[prost(message, optional, tag = "3")]
     pub committed: ::core::option::Option<Committed>,
+    /// The cluster's feature level. It is 0 if the JobTracker's release is older than level 9.
+    #[prost(uint32, tag = "4")]
+    pub feature_level: u32,
 }
 /// Request message for JobService.SubmitJob.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -870,6 +1139,12 @@ pub struct RetryRequest {
     /// A human-readable reason, recorded in the job log. At most 256 printable characters.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
+    /// For a workflow: steps that run again completely, even if they succeeded. Requires feature level 9.
+    #[prost(string, repeated, tag = "6")]
+    pub rerun_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For a workflow: steps that did not succeed and are to count as successful without running again.
+    #[prost(string, repeated, tag = "7")]
+    pub skip_steps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Selects the most recent dead run of a job, as an alternative to `run_id`.
     #[prost(oneof = "retry_request::LastDeadOf", tags = "4, 5")]
     pub last_dead_of: ::core::option::Option<retry_request::LastDeadOf>,
@@ -1296,6 +1571,9 @@ pub struct StoredJob {
     /// The recent results of a periodic job. Unset before its first finished run. Only GetJob and ListSchedules return it.
     #[prost(message, optional, tag = "19")]
     pub summary: ::core::option::Option<RunSummary>,
+    /// Set if a step of a workflow created the job.
+    #[prost(message, optional, tag = "20")]
+    pub parent: ::core::option::Option<Parent>,
 }
 /// Explains why a waiting, ready or suspended job is not executing.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1683,6 +1961,10 @@ pub struct Run {
     /// The input that replaced the job's own for this run. Unset unless the run was triggered with overrides.
     #[prost(message, optional, tag = "21")]
     pub overrides: ::core::option::Option<RunOverrides>,
+    /// True if the run has started steps. While they are active, its state is EXECUTING, although no TaskTracker executes
+    /// it. WorkflowService.GetSteps returns the steps.
+    #[prost(bool, tag = "22")]
+    pub has_steps: bool,
 }
 /// The progress that a runner reports.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11405,7 +11687,7 @@ pub struct ListNodesResponse {
     pub read: ::core::option::Option<ReadMark>,
 }
 /// A JobTracker, TaskTracker or JobClient.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Node {
     /// The type of the node.
     #[prost(enumeration = "NodeType", tag = "1")]
@@ -11456,6 +11738,12 @@ pub struct Node {
     /// Otherwise 0.
     #[prost(uint32, tag = "36")]
     pub own_capacity: u32,
+    /// The labels that the TaskTracker offers.
+    #[prost(btree_map = "string, string", tag = "37")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// The details of a node group's pause or a TaskTracker's drain.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14467,7 +14755,7 @@ pub mod session_response {
     }
 }
 /// The first message of every Session stream.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Hello {
     /// The node group whose jobs the TaskTracker runs.
     #[prost(string, tag = "1")]
@@ -14516,6 +14804,13 @@ pub struct Hello {
     /// The TaskTracker's process id, for display.
     #[prost(uint32, tag = "14")]
     pub pid: u32,
+    /// The labels that the TaskTracker offers, at most 32. It also gets jobs that require no labels. Below feature level 9
+    /// they are ignored.
+    #[prost(btree_map = "string, string", tag = "15")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Confirms that the session is attached to the stream.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14657,6 +14952,9 @@ pub struct JobPush {
     /// The W3C trace context of the submission.
     #[prost(message, optional, tag = "20")]
     pub trace: ::core::option::Option<TraceContext>,
+    /// Set if a step of a workflow created the job.
+    #[prost(message, optional, tag = "21")]
+    pub parent: ::core::option::Option<Parent>,
 }
 /// Reports the results of executions.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -14955,7 +15253,7 @@ pub struct Leave {
     pub done: bool,
 }
 /// A long poll for jobs. Every poll carries the TaskTracker's complete identity and state.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PollRequest {
     /// The node group whose jobs the TaskTracker runs.
     #[prost(string, tag = "1")]
@@ -14992,6 +15290,12 @@ pub struct PollRequest {
     /// executions and no unacknowledged results.
     #[prost(bool, tag = "10")]
     pub leave: bool,
+    /// The labels that the TaskTracker offers, as in Hello.
+    #[prost(btree_map = "string, string", tag = "11")]
+    pub labels: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// The jobs and instructions for a TaskTracker. The response also acknowledges the poll as a heartbeat: a quorum
 /// confirmed the leader after the poll arrived.
@@ -15095,6 +15399,103 @@ pub struct ReturnRequest {
 /// executions again.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReturnResponse {}
+/// Request message for TaskTrackerService.Emit.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EmitRequest {
+    /// The TaskTracker's node group.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The TaskTracker's identity.
+    #[prost(string, tag = "2")]
+    pub identity: ::prost::alloc::string::String,
+    /// The execution id.
+    #[prost(uint64, tag = "3")]
+    pub execution: u64,
+    /// The number of items that the execution has emitted before these. Items that are already stored are ignored.
+    #[prost(uint32, tag = "4")]
+    pub first: u32,
+    /// At most 1,000 items and 1 MiB.
+    #[prost(message, repeated, tag = "5")]
+    pub items: ::prost::alloc::vec::Vec<Item>,
+    /// The steps with which the run continues as a workflow. They replace the steps of an earlier call, and must stay
+    /// within the job's `may_spawn`.
+    #[prost(message, repeated, tag = "6")]
+    pub steps: ::prost::alloc::vec::Vec<Step>,
+    /// What happens to the other steps when one fails. Defaults to CONTINUE.
+    #[prost(enumeration = "OnFailure", tag = "7")]
+    pub on_failure: i32,
+}
+/// The input of one child of a fan-out.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Item {
+    /// The child's payload.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub payload: ::prost::bytes::Bytes,
+    /// An optional name of at most 256 bytes, for display and sticky routing.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+}
+/// Response message for TaskTrackerService.Emit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EmitResponse {
+    /// The number of items that the execution has emitted so far.
+    #[prost(uint32, tag = "1")]
+    pub items: u32,
+}
+/// Request message for TaskTrackerService.ReadInputs.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadInputsRequest {
+    /// The TaskTracker's node group.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The TaskTracker's identity.
+    #[prost(string, tag = "2")]
+    pub identity: ::prost::alloc::string::String,
+    /// The execution id.
+    #[prost(uint64, tag = "3")]
+    pub execution: u64,
+    /// The name of one predecessor. Empty means all of them.
+    #[prost(string, tag = "4")]
+    pub step: ::prost::alloc::string::String,
+    /// The maximum number of inputs to return, at most 1,000. A page also ends after 1 MiB.
+    #[prost(int32, tag = "5")]
+    pub page_size: i32,
+    /// The `next_page_token` of the previous page.
+    #[prost(string, tag = "6")]
+    pub page_token: ::prost::alloc::string::String,
+}
+/// Response message for TaskTrackerService.ReadInputs.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReadInputsResponse {
+    /// The inputs. The list is empty for a job that is not a step.
+    #[prost(message, repeated, tag = "1")]
+    pub inputs: ::prost::alloc::vec::Vec<Input>,
+    /// The token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// The outcome of one child of a predecessor.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Input {
+    /// The name of the predecessor.
+    #[prost(string, tag = "1")]
+    pub step: ::prost::alloc::string::String,
+    /// The index among the predecessor's children, starting at 0.
+    #[prost(uint32, tag = "2")]
+    pub index: u32,
+    /// The key of the child's item, or the TaskTracker of a broadcast.
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    /// The child's final state.
+    #[prost(enumeration = "RunState", tag = "4")]
+    pub state: i32,
+    /// The value that the child returned.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub result: ::prost::bytes::Bytes,
+    /// The start of the child's error message.
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+}
 /// Whether the cluster accepted a result. In either case, the TaskTracker discards its copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -15417,6 +15818,54 @@ pub mod task_tracker_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Return"));
             crate::protocol::unary::ask(&mut self.inner, req, path).await
         }
+        /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
+        /// execution then succeeds. The call returns after they are committed, and can be retried with the same request. Every
+        /// call must have succeeded before the TaskTracker reports success. Requires feature level 9.
+        pub async fn emit(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EmitRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmitResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/Emit",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "Emit"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lists the outcomes and results of the predecessors of the step that a running execution belongs to, ordered by step
+        /// and index. Only the TaskTracker that holds the execution may call it.
+        pub async fn read_inputs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadInputsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadInputsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.TaskTrackerService/ReadInputs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.TaskTrackerService", "ReadInputs"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
     }
 }
 /// Generated server implementations.
@@ -15473,6 +15922,22 @@ pub mod task_tracker_service_server {
             &self,
             request: tonic::Request<super::ReturnRequest>,
         ) -> std::result::Result<tonic::Response<super::ReturnResponse>, tonic::Status>;
+        /// Stores items, or the steps with which the run continues, for a running execution. They take effect only if the
+        /// execution then succeeds. The call returns after they are committed, and can be retried with the same request. Every
+        /// call must have succeeded before the TaskTracker reports success. Requires feature level 9.
+        async fn emit(
+            &self,
+            request: tonic::Request<super::EmitRequest>,
+        ) -> std::result::Result<tonic::Response<super::EmitResponse>, tonic::Status>;
+        /// Lists the outcomes and results of the predecessors of the step that a running execution belongs to, ordered by step
+        /// and index. Only the TaskTracker that holds the execution may call it.
+        async fn read_inputs(
+            &self,
+            request: tonic::Request<super::ReadInputsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadInputsResponse>,
+            tonic::Status,
+        >;
     }
     /// Dispatches jobs to TaskTrackers and receives their results.
     #[derive(Debug)]
@@ -15778,6 +16243,96 @@ pub mod task_tracker_service_server {
                     };
                     Box::pin(fut)
                 }
+                "/raftsman.v1.TaskTrackerService/Emit" => {
+                    #[allow(non_camel_case_types)]
+                    struct EmitSvc<T: TaskTrackerService>(pub Arc<T>);
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::EmitRequest> for EmitSvc<T> {
+                        type Response = super::EmitResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EmitRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TaskTrackerService>::emit(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(EmitSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.TaskTrackerService/ReadInputs" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadInputsSvc<T: TaskTrackerService>(pub Arc<T>);
+                    impl<
+                        T: TaskTrackerService,
+                    > tonic::server::UnaryService<super::ReadInputsRequest>
+                    for ReadInputsSvc<T> {
+                        type Response = super::ReadInputsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReadInputsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TaskTrackerService>::read_inputs(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ReadInputsSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -15815,6 +16370,924 @@ pub mod task_tracker_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "raftsman.v1.TaskTrackerService";
     impl<T> tonic::server::NamedService for TaskTrackerServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Request message for WorkflowService.GetSteps.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetStepsRequest {
+    /// The consistency of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "4")]
+    pub consistency: i32,
+    /// The run. Exactly one field must be set. A job stands for its newest run that was not skipped.
+    #[prost(oneof = "get_steps_request::Target", tags = "1, 2, 3")]
+    pub target: ::core::option::Option<get_steps_request::Target>,
+}
+/// Nested message and enum types in `GetStepsRequest`.
+pub mod get_steps_request {
+    /// The run. Exactly one field must be set. A job stands for its newest run that was not skipped.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Target {
+        /// The run id, such as `42.0/3`.
+        #[prost(string, tag = "1")]
+        RunId(::prost::alloc::string::String),
+        /// The job id.
+        #[prost(string, tag = "2")]
+        JobId(::prost::alloc::string::String),
+        /// The job's node group and task id.
+        #[prost(message, tag = "3")]
+        Task(super::TaskKey),
+    }
+}
+/// Response message for WorkflowService.GetSteps.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetStepsResponse {
+    /// The run. Unset if the job has no run yet.
+    #[prost(message, optional, tag = "1")]
+    pub run: ::core::option::Option<Run>,
+    /// The steps, in the order of their definition.
+    #[prost(message, repeated, tag = "2")]
+    pub steps: ::prost::alloc::vec::Vec<StepStatus>,
+    /// The time at which the run started its steps.
+    #[prost(message, optional, tag = "3")]
+    pub start_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Set if a retry has taken over the steps. It is the id of that run, whose progress `steps` then shows.
+    #[prost(string, tag = "4")]
+    pub continued_by: ::prost::alloc::string::String,
+    /// Set if the run is a nested workflow.
+    #[prost(message, optional, tag = "5")]
+    pub parent: ::core::option::Option<Parent>,
+    /// The position in the log at which the steps were read.
+    #[prost(message, optional, tag = "6")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// The progress of one step.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StepStatus {
+    /// The step's definition, without payloads and params.
+    #[prost(message, optional, tag = "1")]
+    pub step: ::core::option::Option<Step>,
+    /// The state.
+    #[prost(enumeration = "StepState", tag = "2")]
+    pub state: i32,
+    /// All predecessors: those in `after`, `items_from` and `payload_from`.
+    #[prost(string, repeated, tag = "3")]
+    pub predecessors: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The number of children. It is fixed when the step starts.
+    #[prost(uint32, tag = "4")]
+    pub total: u32,
+    /// The number of children that have been created and have not ended.
+    #[prost(uint32, tag = "5")]
+    pub active: u32,
+    /// The number of children that succeeded.
+    #[prost(uint32, tag = "6")]
+    pub succeeded: u32,
+    /// The number of children that ended without success.
+    #[prost(uint32, tag = "7")]
+    pub failed: u32,
+    /// The number of items that the successful children emitted.
+    #[prost(uint32, tag = "8")]
+    pub items: u32,
+    /// The time at which the step started.
+    #[prost(message, optional, tag = "9")]
+    pub start_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The time at which the step ended.
+    #[prost(message, optional, tag = "10")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The cause of the step's first failure.
+    #[prost(string, tag = "11")]
+    pub error: ::prost::alloc::string::String,
+    /// One sentence that says why the step is waiting or did not run. Empty if there is nothing to explain.
+    #[prost(string, tag = "12")]
+    pub why: ::prost::alloc::string::String,
+    /// The child, if the step has exactly one.
+    #[prost(message, optional, tag = "13")]
+    pub child: ::core::option::Option<Child>,
+    /// True if the step's first active child waits for an approval.
+    #[prost(bool, tag = "14")]
+    pub awaiting_approval: bool,
+}
+/// A child job of a step.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Child {
+    /// The index among the step's children, starting at 0.
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    /// The child's job id. Its only run has the number 0.
+    #[prost(string, tag = "2")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The state of the child's run.
+    #[prost(enumeration = "RunState", tag = "3")]
+    pub state: i32,
+    /// The key of the child's item, the TaskTracker of a broadcast, or the scheduled time of a backfill.
+    #[prost(string, tag = "4")]
+    pub key: ::prost::alloc::string::String,
+    /// The time at which the child was created.
+    #[prost(message, optional, tag = "5")]
+    pub create_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The time at which the child ended.
+    #[prost(message, optional, tag = "6")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The first 4 KiB of the child's result. A fan-out keeps results only if a later step follows it.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub result: ::prost::bytes::Bytes,
+    /// The start of the child's error message.
+    #[prost(string, tag = "8")]
+    pub error: ::prost::alloc::string::String,
+    /// True if the child has started steps of its own.
+    #[prost(bool, tag = "9")]
+    pub has_steps: bool,
+}
+/// Request message for WorkflowService.ListChildren.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListChildrenRequest {
+    /// The run of the workflow.
+    #[prost(string, tag = "1")]
+    pub run_id: ::prost::alloc::string::String,
+    /// The name of the step.
+    #[prost(string, tag = "2")]
+    pub step: ::prost::alloc::string::String,
+    /// Selects children by outcome. Defaults to all children.
+    #[prost(enumeration = "ChildFilter", tag = "3")]
+    pub filter: i32,
+    /// The maximum number of children to return. A filtered page can be empty without being the last one.
+    #[prost(int32, tag = "4")]
+    pub page_size: i32,
+    /// The `next_page_token` of the previous page.
+    #[prost(string, tag = "5")]
+    pub page_token: ::prost::alloc::string::String,
+    /// The consistency of the read. Defaults to LINEARIZABLE.
+    #[prost(enumeration = "Consistency", tag = "6")]
+    pub consistency: i32,
+}
+/// Response message for WorkflowService.ListChildren.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListChildrenResponse {
+    /// The children.
+    #[prost(message, repeated, tag = "1")]
+    pub children: ::prost::alloc::vec::Vec<Child>,
+    /// The token for the next page. Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    /// The position in the log at which the children were read.
+    #[prost(message, optional, tag = "3")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// Request message for WorkflowService.Explain.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExplainRequest {
+    /// Limits the explanation to this step of a workflow.
+    #[prost(string, tag = "4")]
+    pub step: ::prost::alloc::string::String,
+    /// The run. Exactly one field must be set. A job stands for its newest run, or for itself if it has none.
+    #[prost(oneof = "explain_request::Target", tags = "1, 2, 3")]
+    pub target: ::core::option::Option<explain_request::Target>,
+}
+/// Nested message and enum types in `ExplainRequest`.
+pub mod explain_request {
+    /// The run. Exactly one field must be set. A job stands for its newest run, or for itself if it has none.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Target {
+        /// The run id, such as `42.0/3`.
+        #[prost(string, tag = "1")]
+        RunId(::prost::alloc::string::String),
+        /// The job id.
+        #[prost(string, tag = "2")]
+        JobId(::prost::alloc::string::String),
+        /// The job's node group and task id.
+        #[prost(message, tag = "3")]
+        Task(super::TaskKey),
+    }
+}
+/// Response message for WorkflowService.Explain.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExplainResponse {
+    /// The job id.
+    #[prost(string, tag = "1")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The run that is explained. Empty if the job has no run yet.
+    #[prost(string, tag = "2")]
+    pub run_id: ::prost::alloc::string::String,
+    /// One sentence that describes the current state.
+    #[prost(string, tag = "3")]
+    pub summary: ::prost::alloc::string::String,
+    /// The causes, the most important first.
+    #[prost(message, repeated, tag = "4")]
+    pub causes: ::prost::alloc::vec::Vec<Cause>,
+    /// The position in the log at which the state was read.
+    #[prost(message, optional, tag = "5")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// One reason why a run or step is waiting, was skipped, started late or failed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Cause {
+    /// A stable name for programs, such as `no_tasktracker`. Later releases may add names.
+    #[prost(string, tag = "1")]
+    pub code: ::prost::alloc::string::String,
+    /// The step that the cause concerns. Empty if it concerns the whole run.
+    #[prost(string, tag = "2")]
+    pub step: ::prost::alloc::string::String,
+    /// What is the case, in one sentence.
+    #[prost(string, tag = "3")]
+    pub description: ::prost::alloc::string::String,
+    /// What would release the run, in one sentence. Empty if nothing needs to be done.
+    #[prost(string, tag = "4")]
+    pub remedy: ::prost::alloc::string::String,
+    /// Another run to look at, such as a waiting child or an earlier run that is still active.
+    #[prost(string, tag = "5")]
+    pub related_run_id: ::prost::alloc::string::String,
+}
+/// Request message for WorkflowService.Backfill.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackfillRequest {
+    /// The start of the range, inclusive.
+    #[prost(message, optional, tag = "3")]
+    pub from_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The end of the range, exclusive. Scheduled times in the future are left out.
+    #[prost(message, optional, tag = "4")]
+    pub to_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The maximum number of simultaneous runs, from 1 to 4,096. Defaults to 1.
+    #[prost(int32, optional, tag = "5")]
+    pub parallel: ::core::option::Option<i32>,
+    /// If true, scheduled times with a retained successful run of the job are left out.
+    #[prost(bool, tag = "6")]
+    pub missing: bool,
+    /// The priority of the runs. Defaults to the job's priority plus 100, so that scheduled runs go first.
+    #[prost(int32, optional, tag = "7")]
+    pub priority: ::core::option::Option<i32>,
+    /// If true, the call reports the scheduled times and submits nothing.
+    #[prost(bool, tag = "8")]
+    pub dry_run: bool,
+    /// Makes the call safe to retry. A retry with the same value returns the original job.
+    #[prost(message, optional, tag = "9")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+    /// The periodic job. Exactly one field must be set.
+    #[prost(oneof = "backfill_request::Target", tags = "1, 2")]
+    pub target: ::core::option::Option<backfill_request::Target>,
+}
+/// Nested message and enum types in `BackfillRequest`.
+pub mod backfill_request {
+    /// The periodic job. Exactly one field must be set.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Target {
+        /// The job id.
+        #[prost(string, tag = "1")]
+        JobId(::prost::alloc::string::String),
+        /// The job's node group and task id.
+        #[prost(message, tag = "2")]
+        Task(super::TaskKey),
+    }
+}
+/// Response message for WorkflowService.Backfill.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackfillResponse {
+    /// The id of the backfill's job. Empty after a dry run, or if there is no scheduled time to run.
+    #[prost(string, tag = "1")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The task id of the backfill's job, which is derived from the job and the range.
+    #[prost(string, tag = "2")]
+    pub task_id: ::prost::alloc::string::String,
+    /// True if a backfill of the same range is still active. `job_id` is then its id, and nothing was submitted.
+    #[prost(bool, tag = "3")]
+    pub exists: bool,
+    /// The scheduled times that the backfill runs.
+    #[prost(message, optional, tag = "4")]
+    pub planned_times: ::core::option::Option<PlannedTimes>,
+    /// The number of scheduled times that `missing` left out.
+    #[prost(uint32, tag = "5")]
+    pub already_succeeded: u32,
+    /// The position of the submit in the log.
+    #[prost(message, optional, tag = "6")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// The state of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StepState {
+    /// Unspecified, or a value that this version does not recognize.
+    Unspecified = 0,
+    /// The step has not been evaluated yet.
+    Pending = 1,
+    /// The step has active children, or children that are still to be created.
+    Running = 2,
+    /// Final. No more children failed than the step tolerates.
+    Succeeded = 3,
+    /// Final. More children failed than the step tolerates, or the step could not start.
+    Failed = 4,
+    /// Final. The step did not start, because a predecessor did not succeed or the workflow was stopped.
+    Blocked = 5,
+    /// Final. The step handles failures, and none of its predecessors failed.
+    NotNeeded = 6,
+    /// Final. An operator skipped the step, so it counts as successful.
+    Skipped = 7,
+    /// Final. The workflow was stopped while the step was running.
+    Cancelled = 8,
+}
+impl StepState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STEP_STATE_UNSPECIFIED",
+            Self::Pending => "STEP_STATE_PENDING",
+            Self::Running => "STEP_STATE_RUNNING",
+            Self::Succeeded => "STEP_STATE_SUCCEEDED",
+            Self::Failed => "STEP_STATE_FAILED",
+            Self::Blocked => "STEP_STATE_BLOCKED",
+            Self::NotNeeded => "STEP_STATE_NOT_NEEDED",
+            Self::Skipped => "STEP_STATE_SKIPPED",
+            Self::Cancelled => "STEP_STATE_CANCELLED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STEP_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "STEP_STATE_PENDING" => Some(Self::Pending),
+            "STEP_STATE_RUNNING" => Some(Self::Running),
+            "STEP_STATE_SUCCEEDED" => Some(Self::Succeeded),
+            "STEP_STATE_FAILED" => Some(Self::Failed),
+            "STEP_STATE_BLOCKED" => Some(Self::Blocked),
+            "STEP_STATE_NOT_NEEDED" => Some(Self::NotNeeded),
+            "STEP_STATE_SKIPPED" => Some(Self::Skipped),
+            "STEP_STATE_CANCELLED" => Some(Self::Cancelled),
+            _ => None,
+        }
+    }
+}
+/// Selects children by outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ChildFilter {
+    /// All children.
+    Unspecified = 0,
+    /// The children that have not ended.
+    Active = 1,
+    /// The children that succeeded.
+    Succeeded = 2,
+    /// The children that ended without success.
+    Failed = 3,
+}
+impl ChildFilter {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CHILD_FILTER_UNSPECIFIED",
+            Self::Active => "CHILD_FILTER_ACTIVE",
+            Self::Succeeded => "CHILD_FILTER_SUCCEEDED",
+            Self::Failed => "CHILD_FILTER_FAILED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CHILD_FILTER_UNSPECIFIED" => Some(Self::Unspecified),
+            "CHILD_FILTER_ACTIVE" => Some(Self::Active),
+            "CHILD_FILTER_SUCCEEDED" => Some(Self::Succeeded),
+            "CHILD_FILTER_FAILED" => Some(Self::Failed),
+            _ => None,
+        }
+    }
+}
+/// Generated client implementations.
+pub mod workflow_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reads the steps of workflows, explains runs, and starts backfills. Workflows are submitted, cancelled and retried
+    /// through JobService. Every JobTracker accepts every call.
+    #[derive(Debug, Clone)]
+    pub struct WorkflowServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl WorkflowServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> WorkflowServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> WorkflowServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            WorkflowServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns the steps of a run with their progress. If the run has not started, all steps are pending. A run that is
+        /// not a workflow has no steps.
+        pub async fn get_steps(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetStepsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetStepsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/GetSteps",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "GetSteps"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Lists the children of a step in index order. They remain listed after their jobs have expired.
+        pub async fn list_children(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListChildrenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListChildrenResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/ListChildren",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "ListChildren"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
+        pub async fn explain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExplainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ExplainResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/Explain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Explain"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
+        /// 100,000. The periodic job itself is not affected. Requires feature level 9.
+        pub async fn backfill(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackfillRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BackfillResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.WorkflowService/Backfill",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.WorkflowService", "Backfill"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(any(test, feature = "node"))]
+pub mod workflow_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with WorkflowServiceServer.
+    #[async_trait]
+    pub trait WorkflowService: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns the steps of a run with their progress. If the run has not started, all steps are pending. A run that is
+        /// not a workflow has no steps.
+        async fn get_steps(
+            &self,
+            request: tonic::Request<super::GetStepsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetStepsResponse>,
+            tonic::Status,
+        >;
+        /// Lists the children of a step in index order. They remain listed after their jobs have expired.
+        async fn list_children(
+            &self,
+            request: tonic::Request<super::ListChildrenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListChildrenResponse>,
+            tonic::Status,
+        >;
+        /// Explains why a run or step is waiting, was skipped, started late or failed, and what would release it.
+        async fn explain(
+            &self,
+            request: tonic::Request<super::ExplainRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExplainResponse>, tonic::Status>;
+        /// Submits a workflow that runs a copy of a periodic job once for each of its scheduled times in a range, at most
+        /// 100,000. The periodic job itself is not affected. Requires feature level 9.
+        async fn backfill(
+            &self,
+            request: tonic::Request<super::BackfillRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::BackfillResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Reads the steps of workflows, explains runs, and starts backfills. Workflows are submitted, cancelled and retried
+    /// through JobService. Every JobTracker accepts every call.
+    #[derive(Debug)]
+    pub struct WorkflowServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> WorkflowServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for WorkflowServiceServer<T>
+    where
+        T: WorkflowService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/raftsman.v1.WorkflowService/GetSteps" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetStepsSvc<T: WorkflowService>(pub Arc<T>);
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::GetStepsRequest>
+                    for GetStepsSvc<T> {
+                        type Response = super::GetStepsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetStepsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WorkflowService>::get_steps(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(GetStepsSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.WorkflowService/ListChildren" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListChildrenSvc<T: WorkflowService>(pub Arc<T>);
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::ListChildrenRequest>
+                    for ListChildrenSvc<T> {
+                        type Response = super::ListChildrenResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListChildrenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WorkflowService>::list_children(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ListChildrenSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.WorkflowService/Explain" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExplainSvc<T: WorkflowService>(pub Arc<T>);
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::ExplainRequest>
+                    for ExplainSvc<T> {
+                        type Response = super::ExplainResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExplainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WorkflowService>::explain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ExplainSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.WorkflowService/Backfill" => {
+                    #[allow(non_camel_case_types)]
+                    struct BackfillSvc<T: WorkflowService>(pub Arc<T>);
+                    impl<
+                        T: WorkflowService,
+                    > tonic::server::UnaryService<super::BackfillRequest>
+                    for BackfillSvc<T> {
+                        type Response = super::BackfillResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackfillRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as WorkflowService>::backfill(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(BackfillSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for WorkflowServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "raftsman.v1.WorkflowService";
+    impl<T> tonic::server::NamedService for WorkflowServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

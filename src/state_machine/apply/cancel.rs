@@ -5,18 +5,15 @@
 //! gets no further attempt. Occurrences that are due but not yet settled are settled first, so that each of
 //! them appears in the run history.
 
-use crate::domain::{JobId, RunId};
+use crate::domain::JobId;
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::end::{self, RunEnd};
-use crate::state_machine::lifecycle::occurrences;
+use crate::state_machine::lifecycle::stop::cancel_run;
+use crate::state_machine::lifecycle::{end, occurrences};
 use crate::state_machine::schema::command::Cancel;
-use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::reply::{CancelReply, Reply};
-use crate::state_machine::schema::row::{
-    ActiveRun, FinalState, LoggedOperation, PeriodicRow, Recurrence, Requester, StopReason, StoredReply,
-};
+use crate::state_machine::schema::row::{LoggedOperation, PeriodicRow, Recurrence, Requester, StoredReply};
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
@@ -69,22 +66,6 @@ fn stop_recurrence(change: &mut Change<'_>, job: JobId) -> Result<(), BaseError>
         job,
         PeriodicRow { recurrence: Recurrence::Stopped { restart: false }, ..PeriodicRow::clone(&row) },
     )
-}
-
-fn cancel_run(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Result<(), BaseError> {
-    match live.execution() {
-        Some((execution, session)) => {
-            change.effect(Effect::Terminate { session, execution, run });
-            change.put_active(run, ActiveRun { stop: Some(StopReason::Cancel), ..live.clone() })
-        }
-        None if planted::is(Bug::CancelledRunStays) && live.executions == 0 => Ok(()),
-        None => end::end_run(
-            change,
-            run,
-            live.clone(),
-            RunEnd::without_result(FinalState::Cancelled, "cancelled"),
-        ),
-    }
 }
 
 /// Ends a periodic job that has no active run. Normally the end of the last run does this.

@@ -10,6 +10,7 @@ use crate::domain::{Action, RunId, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::lifecycle::end::{self, RunEnd};
 use crate::state_machine::lifecycle::requeue::end_attempt;
+use crate::state_machine::lifecycle::workflow::output;
 use crate::state_machine::lifecycle::{revision, suspension};
 use crate::state_machine::schema::command::{Complete, Completion};
 use crate::state_machine::schema::reply::{CompleteReply, Reply};
@@ -49,7 +50,9 @@ fn complete_execution(change: &mut Change<'_>, result: &Completion) -> Result<Co
         ended.resent = result.resent;
     }
     match action {
-        Action::ExecuteSuccess => end_with(change, run, live, FinalState::Succeeded, result),
+        Action::ExecuteSuccess => {
+            output::on_success(change, (run, live), result.execution, run_end(FinalState::Succeeded, result))
+        }
         Action::ExecuteFailed => end_with(change, run, live, FinalState::Failed, result),
         Action::ExecuteLater | Action::ExecuteException => retry_or_end(change, run, live, result),
     }?;
@@ -68,9 +71,13 @@ fn end_with(
     final_state: FinalState,
     result: &Completion,
 ) -> Result<(), BaseError> {
-    let action = result.outcome.action;
-    let (result, error) = (result.outcome.result.clone(), result.outcome.error.clone());
-    end::end_run(change, run, live, RunEnd { final_state, result, error, runner_action: Some(action) })
+    end::end_run(change, run, live, run_end(final_state, result))
+}
+
+fn run_end(final_state: FinalState, completion: &Completion) -> RunEnd {
+    let outcome = &completion.outcome;
+    let (result, error) = (outcome.result.clone(), outcome.error.clone());
+    RunEnd { final_state, result, error, runner_action: Some(outcome.action) }
 }
 
 fn retry_or_end(

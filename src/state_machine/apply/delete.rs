@@ -32,7 +32,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &JobOperation) -> Result<R
 }
 
 fn delete(change: &mut Change<'_>, id: JobId, job: Arc<JobRow>) -> Result<OperationReply, BaseError> {
-    let executing = change.active_runs(id)?.into_iter().find(|(_, live)| live.execution().is_some());
+    let executing = change.active_runs(id)?.into_iter().find(|(_, live)| live.is_in_flight());
     if let Some((run, _)) = executing {
         return Ok(OperationReply::StillExecuting(run));
     }

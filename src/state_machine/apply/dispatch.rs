@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::domain::{ExecutionId, Identity, RunId};
 use crate::state_machine::index::active::ReadyGroup;
 use crate::state_machine::lifecycle::end;
+use crate::state_machine::lifecycle::workflow::control;
 use crate::state_machine::schema::command::{Dispatch, RunClass};
 use crate::state_machine::schema::limits::CAPACITY_MAX;
 use crate::state_machine::schema::reply::{Dispatched, Push, Rejection, Reply};
@@ -89,6 +90,9 @@ fn start_execution(
     let now = change.now();
     if live.is_too_late(now) {
         end::skip_after_deadline(change, run, live)?;
+        return Ok(None);
+    }
+    if !control::admit(change, run, &live)? {
         return Ok(None);
     }
     let spec = change.spec_of(run.job, live.revision)?;

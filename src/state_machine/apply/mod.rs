@@ -17,6 +17,7 @@ mod delete_group;
 mod dismiss;
 mod dispatch;
 mod drain;
+mod emit;
 mod feedback_drop;
 mod feedback_failed;
 mod feedback_retry;
@@ -49,8 +50,9 @@ mod undrain;
 mod update;
 
 use super::schema::command::Command;
-use super::schema::level::JOB_SETS;
+use super::schema::level::{JOB_SETS, WORKFLOWS};
 use super::schema::reply::Reply;
+use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
 use super::tables::transaction::Change;
 
@@ -61,7 +63,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::Submit(submit) => submit::apply(change, submit),
         Command::Cancel(cancel) => cancel::apply(change, cancel),
         Command::Terminate(terminate) => terminate::apply(change, terminate),
-        Command::Retry(retry) => retry::apply(change, retry),
+        Command::Retry(retry) => retry::apply(change, retry, &StepChoices::default()),
         Command::Dismiss(dismiss) => dismiss::apply(change, dismiss),
         Command::Suspend(operation) => suspend::apply(change, operation),
         Command::Resume(operation) => resume::apply(change, operation),
@@ -111,6 +113,9 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::TriggerWith(it) => trigger::apply(change, &it.operation, Some(&it.overrides)),
         Command::SetTarget(set) => set_target::apply(change, set),
         Command::SetJobAlarms(set) => set_job_alarms::apply(change, set),
+        Command::Emit(_) | Command::RetrySteps(_) if change.feature_level() < WORKFLOWS => Ok(Reply::Done),
+        Command::Emit(emit) => emit::apply(change, emit),
+        Command::RetrySteps(it) => retry::apply(change, &it.retry, &it.steps),
         // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit
         // record.
         Command::Note(_) => Ok(Reply::Done),

@@ -5,6 +5,7 @@
 use crate::domain::{JobId, JobSpec};
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::is_active;
+use crate::state_machine::lifecycle::workflow::control;
 use crate::state_machine::lifecycle::{end, occurrences, suspension};
 use crate::state_machine::schema::command::JobOperation;
 use crate::state_machine::schema::effect::Effect;
@@ -42,7 +43,11 @@ fn resume(
     change.put_job(id, JobRow { suspended: None, ..job.clone() })?;
     change.log_job(id, LoggedOperation::Resumed, Requester::of(&command.request, &command.reason))?;
     for (run, live) in change.active_runs(id)? {
-        suspension::resume_run(change, run, ActiveRun::clone(&live))?;
+        if live.parent_state().is_some() {
+            control::store(change, run, ActiveRun::clone(&live))?;
+        } else {
+            suspension::resume_run(change, run, ActiveRun::clone(&live))?;
+        }
     }
     if let Some(row) = change.periodic(id)? {
         resume_recurrence(change, id, &job.spec, PeriodicRow::clone(&row))?;

@@ -2,31 +2,35 @@
 //! newest revision.
 //!
 //! From feature level 7 on, the new run keeps the original's scheduled time, and only `RetryTarget::Run` repeats
-//! a run that was already retried or dismissed.
+//! a run that was already retried or dismissed. The retry of a workflow continues its steps.
 
 use crate::domain::{JobId, RunId};
 use crate::state_machine::Resolution;
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::is_active;
-use crate::state_machine::lifecycle::{manual_retry, manual_run};
+use crate::state_machine::lifecycle::{manual_retry, manual_run, workflow};
 use crate::state_machine::schema::command::{Retry, RetryTarget};
 use crate::state_machine::schema::extension::ActiveRunExtension;
 use crate::state_machine::schema::level::EXTENSIONS;
 use crate::state_machine::schema::reply::{Rejection, Reply};
 use crate::state_machine::schema::row::{LoggedOperation, Requester, StoredReply};
+use crate::state_machine::schema::workflow::StepChoices;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
+type Request<'a> = (&'a Retry, &'a StepChoices);
 type RetryResult = Result<Result<RunId, Rejection>, BaseError>;
 
-pub(super) fn apply(change: &mut Change<'_>, retry: &Retry) -> Result<Reply, BaseError> {
+pub(super) fn apply(change: &mut Change<'_>, retry: &Retry, steps: &StepChoices) -> Result<Reply, BaseError> {
     idempotency::deduplicate(change, &retry.request, |change| {
         let retried = match &retry.target {
-            RetryTarget::Run(run) => retry_run(change, *run, retry)?,
-            RetryTarget::Unresolved(run) => retry_unless_resolved(change, *run, retry)?,
+            RetryTarget::Run(run) => retry_run(change, *run, (retry, steps))?,
+            RetryTarget::Unresolved(run) => retry_unless_resolved(change, *run, (retry, steps))?,
             RetryTarget::LastDead(job) => match job_lookup::last_dead_run(change, job)? {
-                Ok(run) if change.feature_level() >= EXTENSIONS => retry_unless_resolved(change, run, retry)?,
-                Ok(run) => retry_run(change, run, retry)?,
+                Ok(run) if change.feature_level() >= EXTENSIONS => {
+                    retry_unless_resolved(change, run, (retry, steps))?
+                }
+                Ok(run) => retry_run(change, run, (retry, steps))?,
                 Err(rejection) => Err(rejection),
             },
         };
@@ -34,23 +38,28 @@ pub(super) fn apply(change: &mut Change<'_>, retry: &Retry) -> Result<Reply, Bas
     })
 }
 
-fn retry_unless_resolved(change: &mut Change<'_>, run: RunId, retry: &Retry) -> RetryResult {
-    if change.job(run.job)?.is_none() {
-        return Ok(Err(Rejection::UnknownRun(run)));
+fn retry_unless_resolved(change: &mut Change<'_>, run: RunId, request: Request<'_>) -> RetryResult {
+    let Some(job) = change.job(run.job)? else { return Ok(Err(Rejection::UnknownRun(run))) };
+    if let Some(rejection) = manual_run::child_rejection(run.job, &job) {
+        return Ok(Err(rejection));
     }
     match change.rows_before().resolution(run)? {
         Some(Resolution::Retried) => Ok(Err(Rejection::AlreadyRetried(run))),
         Some(Resolution::Dismissed) => Ok(Err(Rejection::AlreadyDismissed(run))),
-        None => retry_run(change, run, retry),
+        None => retry_run(change, run, request),
     }
 }
 
-fn retry_run(change: &mut Change<'_>, run: RunId, retry: &Retry) -> RetryResult {
+fn retry_run(change: &mut Change<'_>, run: RunId, (retry, steps): Request<'_>) -> RetryResult {
     if change.active_run(run)?.is_some() {
         return Ok(Err(Rejection::StillActive(run)));
     }
     let (Some(original), Some(job)) = (change.history_row(run)?, change.job(run.job)?) else {
         return Ok(Err(Rejection::UnknownRun(run)));
+    };
+    let resumption = match workflow::retry::plan(change, (run, &original), &job.spec, steps)? {
+        Ok(resumption) => resumption,
+        Err(rejection) => return Ok(Err(rejection)),
     };
     let is_extended = change.feature_level() >= EXTENSIONS;
     if !can_add_run(change, run.job)? {
@@ -62,7 +71,7 @@ fn retry_run(change: &mut Change<'_>, run: RunId, retry: &Retry) -> RetryResult 
     }
     let created = if is_extended {
         let planned = original.planned();
-        manual_retry::create(change, &job, (run, original), Some(planned))?
+        manual_retry::create(change, &job, (run, original), Some(planned), resumption)?
     } else {
         manual_run::create(change, run.job, &job, ActiveRunExtension::default())?
     };

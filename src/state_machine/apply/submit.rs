@@ -12,8 +12,7 @@ use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::level::EXTENSIONS;
 use crate::state_machine::schema::reply::{Reply, SubmitReply};
 use crate::state_machine::schema::row::{
-    ActiveRun, ActiveState, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason,
-    StoredReply,
+    ActiveRun, FinalState, JobRow, LoggedOperation, Recurrence, Requester, SkipReason, StoredReply,
 };
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
@@ -105,21 +104,7 @@ fn accept(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<SubmitReply, B
 /// Creates a job and starts its schedule. No active job may hold its task key.
 pub(super) fn create_job(change: &mut Change<'_>, spec: &Arc<JobSpec>) -> Result<JobId, BaseError> {
     let (job, now) = (JobId(change.new_id()), change.now());
-    let next_number = u64::from(!spec.is_periodic());
-    change.put_new_job(
-        job,
-        JobRow {
-            revision: 1,
-            created: now,
-            updated: now,
-            next_number,
-            suspended: None,
-            end_marker: None,
-            schedule_revision: 1,
-            schedule_since: now,
-            spec: Arc::clone(spec),
-        },
-    );
+    change.put_new_job(job, start::first_revision(now, Arc::clone(spec)));
     change.put_task_key(spec, job)?;
     change.count(&spec.node_group, |group| group.submitted += 1)?;
     start::start_schedule(change, job, spec, start::StartingPoint::new_job())?;
@@ -195,7 +180,7 @@ fn supersede(change: &mut Change<'_>, job: JobId, old: &JobRow) -> Result<u32, B
     change.delete(Key::Periodic(job))?;
     let mut executing = 0;
     for (run, live) in change.active_runs(job)? {
-        if matches!(live.state, ActiveState::Executing { .. }) {
+        if live.is_in_flight() {
             executing += 1;
             revision::retain_spec(change, job, old, &live)?;
             change

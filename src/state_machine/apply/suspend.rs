@@ -9,6 +9,7 @@ use crate::domain::JobId;
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::apply::common::{idempotency, job_lookup};
 use crate::state_machine::lifecycle::active::is_active;
+use crate::state_machine::lifecycle::workflow::control;
 use crate::state_machine::lifecycle::{occurrences, suspension};
 use crate::state_machine::schema::command::JobOperation;
 use crate::state_machine::schema::reply::{OperationReply, Reply};
@@ -45,8 +46,8 @@ fn suspend(change: &mut Change<'_>, id: JobId, command: &JobOperation) -> Result
     stop_planning(change, id)?;
     for (run, live) in change.active_runs(id)? {
         let live = ActiveRun { despite_suspend: false, ..ActiveRun::clone(&live) };
-        if live.execution().is_some() {
-            change.put_active(run, live)?;
+        if live.is_in_flight() {
+            control::store(change, run, live)?;
         } else if !planted::is(Bug::SuspendLeavesReady) {
             suspension::suspend_run(change, run, live)?;
         }

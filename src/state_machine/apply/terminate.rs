@@ -1,7 +1,11 @@
 //! Stops the execution of one run. The TaskTracker asks the user code to stop, waits for a grace period, and
 //! then kills it. The run gets no further attempt. Later occurrences of the job are not affected.
+//!
+//! For a workflow, all active children are cancelled and no further step starts.
 
+use crate::domain::ExecutionId;
 use crate::state_machine::apply::common::idempotency;
+use crate::state_machine::lifecycle::workflow::control;
 use crate::state_machine::schema::command::Terminate;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::reply::{Rejection, Reply};
@@ -17,14 +21,19 @@ pub(super) fn apply(change: &mut Change<'_>, terminate: &Terminate) -> Result<Re
             let rejection = if known { Rejection::NotExecuting(run) } else { Rejection::UnknownRun(run) };
             return Ok(StoredReply::Rejected(rejection));
         };
-        let Some((execution, session)) = live.execution() else {
-            return Ok(StoredReply::Rejected(Rejection::NotExecuting(run)));
+        let execution = match (live.execution(), live.parent_state().and(live.extension.workflow)) {
+            (Some((execution, session)), _) => {
+                change.effect(Effect::Terminate { session, execution, run });
+                execution
+            }
+            // A workflow has no execution, so the id of its steps stands in for one.
+            (None, Some(workflow)) => ExecutionId(workflow.node),
+            (None, None) => return Ok(StoredReply::Rejected(Rejection::NotExecuting(run))),
         };
-        change.effect(Effect::Terminate { session, execution, run });
         let stop = live.stop.or(Some(StopReason::Terminate));
         let why = Requester::of(&terminate.request, &terminate.reason);
         change.log_operation(run, LoggedOperation::Terminated(execution), why)?;
-        change.put_active(run, ActiveRun { stop, ..ActiveRun::clone(&live) })?;
+        control::store(change, run, ActiveRun { stop, ..ActiveRun::clone(&live) })?;
         Ok(StoredReply::Terminating(execution))
     })
 }

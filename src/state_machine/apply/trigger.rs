@@ -110,7 +110,7 @@ fn new_run(change: &mut Change<'_>, id: JobId, job: &JobRow) -> Result<Result<Ru
         && change.periodic(id)?.is_none()
         && let Some(dead) = change.history_row(last)?.filter(|row| row.final_state == FinalState::Dead)
     {
-        return manual_retry::create(change, job, (last, dead), None);
+        return manual_retry::create(change, job, (last, dead), None, None);
     }
     manual_run::create(change, id, job, ActiveRunExtension::default())
 }
@@ -125,7 +125,9 @@ fn trigger_existing_run(
     let now = change.now();
     match live.state {
         ActiveState::Ready { .. } => return Ok(OperationReply::AlreadyReady(run)),
-        ActiveState::Executing { .. } => return Ok(OperationReply::AlreadyRunning(run)),
+        ActiveState::Executing { .. } | ActiveState::Parent(_) => {
+            return Ok(OperationReply::AlreadyRunning(run));
+        }
         ActiveState::Suspended { .. } => live.despite_suspend = true,
         ActiveState::Waiting { .. } => {}
     }

@@ -74,6 +74,9 @@ fn update_job(
 
 /// Returns the other active job, if any, that holds the task id in the job's new node group.
 fn conflicting_job(change: &Change<'_>, id: JobId, spec: &JobSpec) -> Result<Option<JobId>, BaseError> {
+    if spec.extension.parent.is_some() {
+        return Ok(None);
+    }
     Ok(active::task_key_holder(change, &spec.node_group, &spec.task_id)?.filter(|holder| *holder != id))
 }
 
@@ -125,7 +128,9 @@ pub(super) fn revise(
     move_task_key(change, id, &old.spec, spec)?;
     for (run, live) in change.active_runs(id)? {
         match live.state {
-            ActiveState::Executing { .. } => revision::retain_spec(change, id, old, &live)?,
+            ActiveState::Executing { .. } | ActiveState::Parent(_) => {
+                revision::retain_spec(change, id, old, &live)?
+            }
             ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => {
                 let follows_schedule = is_rescheduled && live.executions == 0 && !live.manual;
                 revise_run(change, run, ActiveRun::clone(&live), (&new, follows_schedule))?;
@@ -155,7 +160,8 @@ pub(super) fn move_task_key(
     old: &JobSpec,
     new: &JobSpec,
 ) -> Result<(), BaseError> {
-    if old.node_group == new.node_group {
+    // A child holds no task key.
+    if old.node_group == new.node_group || old.extension.parent.is_some() {
         return Ok(());
     }
     // Retention finds the membership row of a pruned job only under the job's current key.

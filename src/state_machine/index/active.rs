@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::dead_runs::DeadRuns;
 use super::waiting::{FirstRun, WaitingEntry, WaitingIndex};
+use super::workflows::WorkflowIndex;
 use crate::domain::{
     ExecutionId, Identity, JobId, Kind, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId,
 };
@@ -74,6 +75,7 @@ pub struct Indexes {
     /// All feedback by the end time of its run, for expiry.
     feedback_ages: BTreeSet<(Timestamp, NodeGroup, RunId)>,
     dead_runs: DeadRuns,
+    workflows: WorkflowIndex,
 }
 
 /// The feedback of one group of JobClients.
@@ -226,7 +228,16 @@ impl Indexes {
     pub fn next_due(&self) -> Option<Timestamp> {
         let becomes_due = self.waiting.after(None).next().map(|(at, _, _)| at);
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
-        [becomes_due, expires].into_iter().flatten().min()
+        [becomes_due, expires, self.workflows.next_due(&self.paused)].into_iter().flatten().min()
+    }
+
+    pub fn workflows(&self) -> &WorkflowIndex {
+        &self.workflows
+    }
+
+    /// Returns the workflow that the advance pass serves in this turn, if any has work.
+    pub(crate) fn next_workflow(&self, now: Timestamp, turn: usize) -> Option<RunId> {
+        self.workflows.next(now, &self.paused, turn)
     }
 
     /// The ready runs that can no longer start at `now`, in order.
@@ -437,6 +448,7 @@ impl Indexes {
             ("feedback ages", self.feedback_ages == other.feedback_ages),
             ("by group", self.by_group == other.by_group),
             ("dead runs", self.dead_runs == other.dead_runs),
+            ("workflows", self.workflows == other.workflows),
         ];
         same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
     }
@@ -459,6 +471,7 @@ impl Indexes {
     pub fn update(&mut self, key: &Key, old: Option<&Row>, new: Option<&Row>) {
         match key {
             Key::Active(run) => {
+                self.workflows.update(*run, active_run(old), active_run(new));
                 if let Some(Row::Active(active)) = old {
                     self.remove_active(*run, active);
                 }
@@ -701,6 +714,10 @@ impl Indexes {
         }
         self.needs_plan.remove(&job);
     }
+}
+
+fn active_run(row: Option<&Row>) -> Option<&ActiveRun> {
+    if let Some(Row::Active(active)) = row { Some(active) } else { None }
 }
 
 impl GroupCounters {

@@ -4,3 +4,4 @@ pub(crate) mod active;
 pub(crate) mod dead_runs;
 pub(crate) mod retained_runs;
 pub(crate) mod waiting;
+pub(crate) mod workflows;

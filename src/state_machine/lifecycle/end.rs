@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::{dead_queue, feedback, job_alarms, manual_retry, revision, start};
+use super::{dead_queue, feedback, job_alarms, manual_retry, revision, start, workflow};
 use crate::domain::{Action, JobId, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::schema::effect::Effect;
@@ -48,6 +48,7 @@ pub(crate) fn end_run(
         && end.runner_action != Some(Action::ExecuteFailed);
     let final_state =
         if is_cut_short && live.extension.planned.is_some() { FinalState::Dead } else { end.final_state };
+    let is_child = live.extension.child.is_some();
     let history = HistoryRow {
         revision: live.revision,
         schedule_revision: live.schedule_revision,
@@ -63,19 +64,24 @@ pub(crate) fn end_run(
         error: end.error,
         extension: HistoryExtension {
             planned: live.extension.planned,
-            overrides: live.extension.overrides,
+            overrides: live.extension.overrides.clone(),
+            dismissed: is_child && final_state == FinalState::Dead,
+            workflow: live.extension.workflow,
+            resumes: live.extension.resumption.as_ref().map(|resumption| resumption.from),
             ..HistoryExtension::default()
         },
     };
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &history)?;
     }
+    workflow::ending::on_run_ended(change, run, &live.extension, &history)?;
     let newest = change.job(run.job)?;
-    if let Some(job) = newest.as_ref().filter(|_| change.feature_level() >= JOB_SETS) {
+    // The alarm of the root names the step that failed.
+    if let Some(job) = newest.as_ref().filter(|_| change.feature_level() >= JOB_SETS && !is_child) {
         job_alarms::on_run_ended(change, run, &job.spec, &history, live.stop)?;
     }
     change.put_history(run, history)?;
-    if final_state == FinalState::Dead && change.feature_level() >= EXTENSIONS {
+    if final_state == FinalState::Dead && change.feature_level() >= EXTENSIONS && !is_child {
         dead_queue::protect(change, &live.node_group, run);
     } else {
         change.put_finished(&live.node_group, run)?;

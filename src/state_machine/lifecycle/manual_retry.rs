@@ -15,6 +15,7 @@ use crate::state_machine::schema::reply::Rejection;
 use crate::state_machine::schema::row::{
     ActiveRun, ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, Row,
 };
+use crate::state_machine::schema::workflow::Resumption;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
@@ -24,11 +25,13 @@ pub(crate) fn create(
     job: &JobRow,
     (run, original): (RunId, Arc<HistoryRow>),
     planned: Option<Timestamp>,
+    resumption: Option<Arc<Resumption>>,
 ) -> Result<Result<RunId, Rejection>, BaseError> {
     let resolves = change.rows_before().resolution(run)?.is_none().then_some(run.number);
     // A retry repeats the original's input, whereas a trigger brings its own.
     let overrides = original.extension.overrides.clone().filter(|_| planned.is_some());
-    let extension = ActiveRunExtension { planned, resolves, overrides };
+    let extension =
+        ActiveRunExtension { planned, resolves, overrides, resumption, ..ActiveRunExtension::default() };
     let created = manual_run::create(change, run.job, job, extension)?;
     if let Ok(retry) = created {
         let mut row = HistoryRow::clone(&original);

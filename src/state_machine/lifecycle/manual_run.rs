@@ -19,6 +19,9 @@ pub(crate) fn create(
     job: &JobRow,
     extension: ActiveRunExtension,
 ) -> Result<Result<RunId, Rejection>, BaseError> {
+    if let Some(rejection) = child_rejection(id, job) {
+        return Ok(Err(rejection));
+    }
     let holder = active::task_key_holder(change, &job.spec.node_group, &job.spec.task_id)?;
     if let Some(other) = holder.filter(|holder| *holder != id) {
         return Ok(Err(Rejection::KeyTaken(other)));
@@ -45,13 +48,25 @@ pub(crate) fn create(
         job.spec.rely_on_previous_cycle && periodic.as_ref().is_some_and(|row| row.active_runs > 0);
     let is_queued = overlaps && extension.planned.is_some();
     let state = if is_queued { ActiveState::QUEUED } else { ActiveState::Ready { since: now } };
-    let mut active_runs = start::new_run(now, &job.spec, revisions, now, state);
-    (active_runs.periodic, active_runs.extension) = (periodic.is_some(), extension);
-    (active_runs.start_by, active_runs.manual, active_runs.despite_suspend) =
-        (None, true, job.suspended.is_some());
-    change.put_new_active(run, active_runs);
+    let mut new_run = start::new_run(now, &job.spec, revisions, now, state);
+    let ActiveRunExtension { planned, resolves, overrides, resumption, .. } = extension;
+    let is_workflow = new_run.extension.is_workflow || resumption.is_some();
+    new_run.extension =
+        ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, ..new_run.extension };
+    new_run.periodic = periodic.is_some();
+    (new_run.start_by, new_run.manual, new_run.despite_suspend) = (None, true, job.suspended.is_some());
+    change.put_new_active(run, new_run);
     if !is_queued {
         change.effect(Effect::Ready(job.spec.node_group.clone()));
     }
     Ok(Ok(run))
+}
+
+/// A child has exactly one run, because its parent has already recorded the outcome.
+pub(crate) fn child_rejection(id: JobId, job: &JobRow) -> Option<Rejection> {
+    let parent = job.spec.extension.parent.as_ref()?;
+    let (step, root) = (&parent.step, parent.root);
+    Some(Rejection::Workflow(format!(
+        "job {id} belongs to step {step} of a workflow and cannot run again by itself; retry run {root} instead"
+    )))
 }

@@ -56,6 +56,8 @@ pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     if live.executions == 0 {
         live.node_group = spec.node_group.clone();
     }
+    let continues_steps = live.extension.resumption.is_some() || live.extension.workflow.is_some();
+    live.extension.is_workflow = spec.is_workflow() || continues_steps;
     live.kind = spec.kind.clone();
     live.priority = spec.priority;
     live.feedback_to = spec.feedback_group().cloned();

@@ -1,13 +1,14 @@
 //! Starts a job's schedule by creating the run of a one-shot job or the recurrence of a periodic job.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use crate::domain::{CronSchedule, JobId, JobSpec, JobType, RepeatSchedule, RunId, Schedule, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::lifecycle::suspension;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::extension::ActiveRunExtension;
-use crate::state_machine::schema::row::{ActiveRun, ActiveState, PeriodicRow, Recurrence};
+use crate::state_machine::schema::row::{ActiveRun, ActiveState, JobRow, PeriodicRow, Recurrence};
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
@@ -26,6 +27,21 @@ pub(crate) struct StartingPoint {
 impl StartingPoint {
     pub(crate) fn new_job() -> StartingPoint {
         StartingPoint { revision: 1, schedule_revision: 1, number: 0, active_runs: 0, suspended: false }
+    }
+}
+
+/// Returns the row of a job that is created at `now`.
+pub(crate) fn first_revision(now: Timestamp, spec: Arc<JobSpec>) -> JobRow {
+    JobRow {
+        revision: 1,
+        created: now,
+        updated: now,
+        next_number: u64::from(!spec.is_periodic()),
+        suspended: None,
+        end_marker: None,
+        schedule_revision: 1,
+        schedule_since: now,
+        spec,
     }
 }
 
@@ -129,6 +145,6 @@ pub(crate) fn new_run(
         log_lines: 0,
         log_bytes: 0,
         log_dropped: None,
-        extension: ActiveRunExtension::default(),
+        extension: ActiveRunExtension { is_workflow: spec.is_workflow(), ..ActiveRunExtension::default() },
     }
 }

@@ -30,7 +30,9 @@ pub(crate) fn suspended_state(state: &ActiveState) -> ActiveState {
     match state {
         ActiveState::Waiting { until } => ActiveState::Suspended { until: Some(*until) },
         ActiveState::Suspended { until } => ActiveState::Suspended { until: *until },
-        ActiveState::Ready { .. } | ActiveState::Executing { .. } => ActiveState::Suspended { until: None },
+        ActiveState::Ready { .. } | ActiveState::Executing { .. } | ActiveState::Parent(_) => {
+            ActiveState::Suspended { until: None }
+        }
     }
 }
 

@@ -4,18 +4,29 @@
 use std::sync::Arc;
 
 use super::job_alarm::AlarmJob;
+use super::workflow::{ChildLink, Resumption, StagedOutput, WorkflowId};
 use crate::domain::extension::extension;
 use crate::domain::{Millis, Position, RunOverrides, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
     pub struct ActiveRunExtension {
-        /// For a manual retry: the planned time of the run that it retries.
+        /// For a manual retry: the planned time of the run that it retries. For a child: that of its workflow.
         [tag 1, level 7] planned: Option<Timestamp> = None,
         /// The number of the run that this one resolves, provided that it starts.
         [tag 2, level 7] resolves: Option<u64> = None,
         /// The input that replaces the job's own for this run.
         [tag 3, level 8] overrides: Option<Arc<RunOverrides>> = None,
+        /// Whether the run creates children. Such a run is never dispatched.
+        [tag 4, level 9] is_workflow: bool = false,
+        /// The steps that the run is working on or, for a nested workflow in a retry, is going to continue.
+        [tag 5, level 9] workflow: Option<WorkflowId> = None,
+        /// Set if a step created the run.
+        [tag 6, level 9] child: Option<Arc<ChildLink>> = None,
+        /// What the current execution has emitted. That of an earlier execution stays until it is replaced or the run ends.
+        [tag 7, level 9] output: Option<Box<StagedOutput>> = None,
+        /// Set for a manual retry that continues the steps of an earlier run.
+        [tag 8, level 9] resumption: Option<Arc<Resumption>> = None,
     }
 }
 
@@ -26,12 +37,16 @@ extension! {
         [tag 1, level 7] planned: Option<Timestamp> = None,
         /// The number of the latest run that retried this one.
         [tag 2, level 7] retried_by: Option<u64> = None,
-        /// Whether an operator dismissed this dead run.
+        /// Whether an operator dismissed this dead run. A dead child is always dismissed, because its root stands for it.
         [tag 3, level 7] dismissed: bool = false,
         /// A retry ended without having started, so the job log's record of a retry does not count.
         [tag 4, level 7] retry_withdrawn: bool = false,
         /// The input that replaced the job's own for this run.
         [tag 5, level 8] overrides: Option<Arc<RunOverrides>> = None,
+        /// The steps that the run worked on. A later retry may have taken them over.
+        [tag 6, level 9] workflow: Option<WorkflowId> = None,
+        /// For a retry of a workflow: the number of the run whose steps it was to continue.
+        [tag 7, level 9] resumes: Option<u64> = None,
     }
 }
 
@@ -64,5 +79,7 @@ extension! {
         [tag 2, level 8] last_job_alarm_id: Position = Position::MIN,
         /// How often an alarm about a job was raised or recovered. A change wakes the notification targets.
         [tag 3, level 8] job_alarm_transitions: u64 = 0,
+        /// The number of finished runs that own a tree. While it is 0, retention does not look for trees.
+        [tag 4, level 9] owned_trees: u64 = 0,
     }
 }

@@ -17,6 +17,7 @@
 //! | 6 | `Purge`: the leader looks up expired jobs, so replicas do not read the jobs that they purge |
 //! | 7 | Extension blocks in commands and rows; `Guarded`: scope checks; the alarm `token_expiry`; `Dismiss`, the dead-run table and queued retries; unchanged and audited replacements |
 //! | 8 | `ApplyJobs` and `PruneJobs`: job sets; the description, owner, tags and notification policy of a job; revision history; run summaries; `TriggerWith`; `SetJobAlarms` and the alarms about jobs; `SetTarget` |
+//! | 9 | Workflows, `Emit` and `RetrySteps`; shards and broadcasts; labels and sticky keys |
 
 /// The level of the first release. Every log starts at this level.
 pub const FIRST: u32 = 1;
@@ -36,5 +37,7 @@ pub const EXTENSIONS: u32 = 7;
 /// Job sets, revision history, run summaries, alarms about jobs and stored notification targets may be in the log
 /// and the tables.
 pub const JOB_SETS: u32 = 8;
+/// Workflows and routes may be in the log and the tables.
+pub const WORKFLOWS: u32 = 9;
 /// The highest level that this release supports.
-pub const NEWEST: u32 = 8;
+pub const NEWEST: u32 = 9;

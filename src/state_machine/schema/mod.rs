@@ -23,3 +23,4 @@ pub mod run_summary;
 pub mod stats;
 pub mod target;
 pub mod token;
+pub mod workflow;

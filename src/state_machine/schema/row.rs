@@ -19,6 +19,7 @@ use super::run_summary::RunSummaryRow;
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
 use super::target::TargetRow;
 use super::token::TokenRow;
+use super::workflow::ParentState;
 use crate::domain::{
     Action, BizLogLevel, ClientId, ExecutionId, Identity, JobId, JobSpec, JobType, Kind, Millis, NodeGroup,
     Position, RunId, Schedule, SessionId, TaskId, Timestamp,
@@ -256,6 +257,8 @@ pub enum ActiveState {
         tracker: Identity,
         since: Timestamp,
     },
+    /// A workflow that waits for its children. From feature level 9 on.
+    Parent(Box<ParentState>),
 }
 
 /// Why a run gets no further attempt.
@@ -797,7 +800,10 @@ impl ActiveRun {
     pub fn execution(&self) -> Option<(ExecutionId, SessionId)> {
         match &self.state {
             ActiveState::Executing { execution, session, .. } => Some((*execution, *session)),
-            ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => None,
+            ActiveState::Waiting { .. }
+            | ActiveState::Ready { .. }
+            | ActiveState::Suspended { .. }
+            | ActiveState::Parent(_) => None,
         }
     }
 }

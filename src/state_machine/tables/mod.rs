@@ -13,6 +13,7 @@ pub(crate) mod secondary_index;
 pub(crate) mod state;
 pub(crate) mod task_key_bounds;
 pub(crate) mod transaction;
+mod trees;
 mod typed_rows;
 pub(crate) mod write_buffer;
 pub(crate) mod write_set;

@@ -50,7 +50,11 @@ impl Rows<'_> {
         self.scan(Bound::Included(&from), &to).map(|row| named_target(row?)).collect()
     }
 
-    fn typed<T>(&self, key: &Key, unpack: impl FnOnce(Row) -> Option<T>) -> Result<Option<T>, BaseError> {
+    pub(super) fn typed<T>(
+        &self,
+        key: &Key,
+        unpack: impl FnOnce(Row) -> Option<T>,
+    ) -> Result<Option<T>, BaseError> {
         self.get(key)?.map(|row| unpack(row).ok_or_else(|| wrong_table(key))).transpose()
     }
 }

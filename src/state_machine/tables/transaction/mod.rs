@@ -4,6 +4,7 @@
 //! committed as a whole when the command finishes, so a command is never partially applied.
 
 mod partial_reads;
+mod trees;
 
 use std::convert::Infallible;
 use std::ops::Bound;

@@ -1,0 +1,1 @@
+//! Validates workflows before they are stored.

@@ -1,0 +1,311 @@
+//! The definition of a workflow: steps, their dependencies and the number of children that each step creates.
+//!
+//! These types are stored by position, so only append variants, and never change fields.
+
+mod check;
+mod child_spec;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{ContentType, JobSpec, Kind, Labels, Millis, NodeGroup, RetryPolicy, RunId, StepName, Timestamp};
+
+/// The limits of workflows.
+pub mod limits {
+    /// The maximum number of steps of a workflow, including nested ones.
+    pub const STEPS_MAX: usize = 256;
+    /// The maximum number of workflows between a child and the root of its tree, including the root.
+    pub const DEPTH_MAX: u32 = 8;
+    /// The maximum total size of the payloads, params and labels in a workflow's steps.
+    pub const DEFINITION_BYTES_MAX: usize = 1 << 20;
+    /// The maximum number of children of one step.
+    pub const CHILDREN_MAX: u32 = 1_000_000;
+    /// The default number of active children of one step.
+    pub const PARALLEL_DEFAULT: u32 = 1024;
+    /// The maximum number of active children of one step.
+    pub const PARALLEL_MAX: u32 = 4096;
+    /// The maximum total size of the items, results and child records of one root run.
+    pub const TREE_BYTES_MAX: u64 = 256 << 20;
+    /// The maximum number of items in one `Emit` call.
+    pub const EMIT_ITEMS_MAX: usize = 1000;
+    /// The maximum total size of the payloads and keys in one `Emit` call.
+    pub const EMIT_BYTES_MAX: usize = 1 << 20;
+    /// The longest key of an item, and the longest sticky key, in bytes.
+    pub const KEY_BYTES_MAX: usize = 256;
+    /// The maximum number of entries in a `may_spawn` list.
+    pub const SPAWN_TARGETS_MAX: usize = 32;
+    /// The maximum number of scheduled times of a backfill.
+    pub const BACKFILL_TIMES_MAX: usize = 100_000;
+}
+
+/// The param with a child's index among the children of its step, starting at 0.
+pub const SHARD_INDEX_PARAM: &str = "shard.index";
+/// The param with the number of children of the step.
+pub const SHARD_TOTAL_PARAM: &str = "shard.total";
+/// The param with the key of a child's item.
+pub const ITEM_KEY_PARAM: &str = "item.key";
+/// The kind of a workflow that names none.
+pub const WORKFLOW_KIND: &str = "workflow";
+/// The name of the only step of a sharded or broadcast job.
+pub const SHARDS_STEP: &str = "shards";
+
+/// A graph of steps.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Workflow {
+    pub steps: Vec<Step>,
+    pub on_failure: OnFailure,
+}
+
+/// What happens to the other steps when a step fails.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum OnFailure {
+    /// Independent branches continue.
+    #[default]
+    Continue,
+    /// All steps with [`When::Success`] are cancelled or blocked.
+    Stop,
+}
+
+/// A template for child jobs. A field that is `None` or empty is inherited from the workflow's job.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Step {
+    pub name: StepName,
+    /// If both this and `workflow` are `None`, the step executes nothing and only waits.
+    pub kind: Option<Kind>,
+    pub node_group: Option<NodeGroup>,
+    pub content_type: Option<ContentType>,
+    pub payload: Option<Bytes>,
+    /// The step whose result becomes the payload.
+    pub payload_from: Option<StepName>,
+    pub params: BTreeMap<String, String>,
+    pub priority: Option<i32>,
+    pub retry: RetryPolicy,
+    pub run_timeout: Option<Millis>,
+    pub start_deadline: Option<Millis>,
+    pub after: Vec<StepName>,
+    pub when: When,
+    pub delay: Option<Millis>,
+    /// Whether the children are created suspended.
+    pub approval: bool,
+    pub fan_out: FanOut,
+    pub labels: Labels,
+    /// Whether the children get a sticky key: that of their item, or otherwise that of the workflow.
+    pub sticky: bool,
+    pub may_spawn: Vec<SpawnTarget>,
+    pub need_feedback: bool,
+    /// Makes each child a nested workflow.
+    pub workflow: Option<Arc<Workflow>>,
+}
+
+/// The condition on its predecessors under which a step runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum When {
+    #[default]
+    Success,
+    Failure,
+    Always,
+}
+
+/// How many children a step has, how many may be active, and how many may fail.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct FanOut {
+    pub children: Children,
+    pub parallel: u32,
+    /// [`FanOut::TOLERATE_ALL`] lets every child fail.
+    pub tolerate: u32,
+}
+
+/// The source of a step's children.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Children {
+    #[default]
+    One,
+    /// One for each item that the children of this step emitted.
+    ItemsFrom(StepName),
+    /// One for each item of the execution that returned the steps.
+    EachItem,
+    Shards(u32),
+    /// As many as there are eligible TaskTrackers, and at least one.
+    AutoShards,
+    /// One pinned to each eligible TaskTracker.
+    Broadcast,
+    /// One for each scheduled time of a backfill.
+    PlannedTimes(Arc<Vec<Timestamp>>),
+}
+
+/// A kind of job that returned steps may create.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SpawnTarget {
+    pub kind: Kind,
+    /// `None` stands for the node group of the job or step that has the list.
+    pub node_group: Option<NodeGroup>,
+}
+
+/// The input of one child of a fan-out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Item {
+    pub payload: Bytes,
+    /// May be empty.
+    pub key: String,
+}
+
+/// The position of a child job in its tree.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Parent {
+    /// The run of the job that was submitted.
+    pub root: RunId,
+    /// The run that created the child.
+    pub run: RunId,
+    pub step: StepName,
+    pub index: u32,
+}
+
+impl Default for FanOut {
+    fn default() -> FanOut {
+        FanOut { children: Children::One, parallel: limits::PARALLEL_DEFAULT, tolerate: 0 }
+    }
+}
+
+impl FanOut {
+    pub const TOLERATE_ALL: u32 = u32::MAX;
+
+    pub fn of(children: Children) -> FanOut {
+        FanOut { children, ..FanOut::default() }
+    }
+}
+
+impl Item {
+    /// The size of the payload and the key.
+    pub fn bytes(&self) -> usize {
+        self.payload.len() + self.key.len()
+    }
+}
+
+impl Workflow {
+    /// Returns the position of the step with this name.
+    pub fn position(&self, name: &StepName) -> Option<usize> {
+        self.steps.iter().position(|step| step.name == *name)
+    }
+
+    /// The number of nested levels of steps. It is 0 without steps.
+    pub fn depth(&self) -> u32 {
+        let of_step = |step: &Step| 1 + step.workflow.as_ref().map_or(0, |nested| nested.depth());
+        self.steps.iter().map(of_step).max().unwrap_or(0)
+    }
+
+    /// The total size of the payloads, params, labels and scheduled times of all steps.
+    pub fn bytes(&self) -> usize {
+        self.steps.iter().map(Step::bytes).sum()
+    }
+
+    /// Returns every node group and kind that the steps can execute or spawn, if the workflow's job is in `group`.
+    pub fn targets(&self, group: &NodeGroup) -> BTreeSet<(NodeGroup, Kind)> {
+        let mut targets = BTreeSet::new();
+        for step in &self.steps {
+            let group = step.node_group.as_ref().unwrap_or(group);
+            targets.extend(step.kind.clone().map(|kind| (group.clone(), kind)));
+            targets.extend(step.may_spawn.iter().map(|target| target.resolved(group)));
+            targets.extend(step.workflow.iter().flat_map(|nested| nested.targets(group)));
+        }
+        targets
+    }
+}
+
+impl Step {
+    /// Creates a step that has no kind, one child and no predecessors.
+    pub fn new(name: StepName) -> Step {
+        Step {
+            name,
+            kind: None,
+            node_group: None,
+            content_type: None,
+            payload: None,
+            payload_from: None,
+            params: BTreeMap::new(),
+            priority: None,
+            retry: RetryPolicy::default(),
+            run_timeout: None,
+            start_deadline: None,
+            after: Vec::new(),
+            when: When::default(),
+            delay: None,
+            approval: false,
+            fan_out: FanOut::default(),
+            labels: Labels::new(),
+            sticky: false,
+            may_spawn: Vec::new(),
+            need_feedback: false,
+            workflow: None,
+        }
+    }
+
+    /// The steps that must end before this one is evaluated. A name can occur more than once.
+    pub fn predecessors(&self) -> impl Iterator<Item = &StepName> {
+        let items_from =
+            if let Children::ItemsFrom(source) = &self.fan_out.children { Some(source) } else { None };
+        self.after.iter().chain(items_from).chain(&self.payload_from)
+    }
+
+    pub fn has_one_child(&self) -> bool {
+        self.fan_out.children == Children::One
+    }
+
+    fn bytes(&self) -> usize {
+        let texts = self.params.iter().chain(&self.labels).map(|(name, value)| name.len() + value.len());
+        let times = match &self.fan_out.children {
+            Children::PlannedTimes(times) => times.len() * size_of::<Timestamp>(),
+            _ => 0,
+        };
+        let nested = self.workflow.as_ref().map_or(0, |nested| nested.bytes());
+        self.payload.as_ref().map_or(0, Bytes::len) + texts.sum::<usize>() + times + nested
+    }
+}
+
+impl SpawnTarget {
+    /// Returns the node group and kind, for a list that belongs to a job or step in `group`.
+    pub fn resolved(&self, group: &NodeGroup) -> (NodeGroup, Kind) {
+        (self.node_group.as_ref().unwrap_or(group).clone(), self.kind.clone())
+    }
+}
+
+impl JobSpec {
+    /// Whether the job's runs create children instead of being dispatched.
+    pub fn is_workflow(&self) -> bool {
+        self.extension.workflow.is_some() || self.extension.sharding.is_some()
+    }
+
+    /// Returns the job's steps. A sharded or broadcast job is a workflow with one step.
+    pub fn definition(&self) -> Option<Arc<Workflow>> {
+        let Some(sharding) = &self.extension.sharding else { return self.extension.workflow.clone() };
+        let step = Step {
+            kind: Some(self.kind.clone()),
+            retry: self.retry,
+            run_timeout: self.run_timeout,
+            fan_out: FanOut::clone(sharding),
+            ..Step::new(StepName::new(SHARDS_STEP).expect("the constant is a valid name"))
+        };
+        Some(Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Continue }))
+    }
+
+    /// The time limit of a whole run of this workflow. In all other jobs, `run_timeout` limits one execution.
+    pub fn workflow_timeout(&self) -> Option<Millis> {
+        self.run_timeout.filter(|_| self.extension.workflow.is_some())
+    }
+
+    /// Returns every node group and kind that the job's steps can execute or that it may spawn. A token must be
+    /// allowed to submit all of them.
+    pub fn step_targets(&self) -> BTreeSet<(NodeGroup, Kind)> {
+        let mut targets = self.spawn_targets();
+        targets
+            .extend(self.extension.workflow.iter().flat_map(|workflow| workflow.targets(&self.node_group)));
+        targets
+    }
+
+    /// Returns the node groups and kinds that steps returned by this job may use.
+    pub fn spawn_targets(&self) -> BTreeSet<(NodeGroup, Kind)> {
+        self.extension.may_spawn.iter().map(|target| target.resolved(&self.node_group)).collect()
+    }
+}

@@ -1,0 +1,1 @@
+//! Decides which TaskTrackers may execute a run.

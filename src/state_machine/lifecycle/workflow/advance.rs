@@ -1,0 +1,157 @@
+//! One turn of the advance pass: starts a workflow, or does the pending work of one that has started.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::begin;
+use super::budget::Budget;
+use super::control::{self, Control};
+use super::steps::Progress;
+use crate::domain::{OnFailure, RunId, When, Workflow};
+use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, StopReason};
+use crate::state_machine::schema::workflow::{Halt, ParentState, StepState, WorkflowId, WorkflowRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Serves a run that the workflow index has selected. Each turn needs its own `Change`, because it relies on current
+/// indexes.
+pub(crate) fn take_turn(change: &mut Change<'_>, run: RunId, budget: &mut Budget) -> Result<(), BaseError> {
+    let mut stored_bytes = 0;
+    if let Some(live) = change.active_run(run)?.filter(|live| live.parent_state().is_none()) {
+        stored_bytes = begin::from_ready(change, run, ActiveRun::clone(&live))?;
+    }
+    if let Some(live) = change.active_run(run)?
+        && let (Some(state), Some(id)) = (live.parent_state(), live.extension.workflow)
+    {
+        continue_parent(change, (run, &live), (id, state.clone()), budget)?;
+    }
+    budget.end_turn(stored_bytes);
+    Ok(())
+}
+
+/// Stops all steps of a parent because a restore skips the work in flight. A root then ends as dead.
+pub(crate) fn stop_for_restore(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
+    let Some(live) = change.active_run(run)?.filter(|live| live.stop.is_none()) else { return Ok(()) };
+    let Some(id) = live.extension.workflow else { return Ok(()) };
+    let row = WorkflowRow { halt: Some(Halt::Restore), ..WorkflowRow::clone(&*change.workflow(id)?) };
+    change.put_workflow(id, row)?;
+    control::store(change, run, ActiveRun { stop: Some(StopReason::Terminate), ..ActiveRun::clone(&live) })
+}
+
+fn continue_parent(
+    change: &mut Change<'_>,
+    (run, live): (RunId, &ActiveRun),
+    (id, mut state): (WorkflowId, ParentState),
+    budget: &mut Budget,
+) -> Result<(), BaseError> {
+    let definition = change.definition(id)?;
+    let control = control::of(change, run)?;
+    let mut row = change.workflow(id)?;
+    let is_timed_out = state.deadline.take_if(|deadline| *deadline <= change.now()).is_some();
+    if row.halt.is_none()
+        && control != Control::Stop
+        && let Some(halt) = halt_on_failure(&definition, &row).or(is_timed_out.then_some(Halt::Timeout))
+    {
+        Arc::make_mut(&mut row).halt = Some(halt);
+        change.put_workflow(id, WorkflowRow::clone(&row))?;
+        state.propagate_after = Some(RunId::default());
+    }
+    if let Some(after) = state.propagate_after {
+        let halted = halted_slots(&definition, &row);
+        state.propagate_after = control::propagate(change, (run, after), (control, &halted), budget)?;
+        // Cancelled children have updated the counters.
+        row = change.workflow(id)?;
+    }
+    let mut progress =
+        Progress { run, live, id, definition: &definition, control, row: WorkflowRow::clone(&row) };
+    let has_work_left = progress.advance(change, budget)?;
+    let Progress { row: new_row, .. } = progress;
+    let is_over = new_row.steps.iter().all(|step| step.state.has_ended());
+    let must_halt = new_row.halt.is_none()
+        && control != Control::Stop
+        && halt_on_failure(&definition, &new_row).is_some();
+    let run_end =
+        if is_over { Some(run_end(change, (id, &definition, &new_row), live, control)?) } else { None };
+    if new_row != *row {
+        change.put_workflow(id, new_row)?;
+    }
+    if let Some(run_end) = run_end {
+        return end::end_run(change, run, live.clone(), run_end);
+    }
+    // A new position moves the run to the back of the queue.
+    state.queued = (has_work_left || must_halt || state.propagate_after.is_some()).then(|| change.new_id());
+    change.put_active(run, ActiveRun { state: ActiveState::Parent(Box::new(state)), ..live.clone() })
+}
+
+/// A workflow that stops on failure does so as soon as a step can no longer succeed.
+pub(super) fn halt_on_failure(definition: &Workflow, row: &WorkflowRow) -> Option<Halt> {
+    if definition.on_failure != OnFailure::Stop {
+        return None;
+    }
+    let mut steps = definition.steps.iter().zip(&row.steps);
+    let failed =
+        steps.find(|(step, row)| row.state == StepState::Failed || row.failed > step.fan_out.tolerate);
+    failed.map(|(step, _)| Halt::Failure(step.name.clone()))
+}
+
+fn halted_slots(definition: &Workflow, row: &WorkflowRow) -> Vec<u32> {
+    let steps = definition.steps.iter().zip(&row.steps);
+    steps
+        .filter(|(step, _)| row.halt.is_some() && step.when == When::Success)
+        .map(|(_, row)| row.slot)
+        .collect()
+}
+
+/// Decides the final state of a workflow whose steps have all ended.
+fn run_end(
+    change: &Change<'_>,
+    (id, definition, row): (WorkflowId, &Workflow, &WorkflowRow),
+    live: &ActiveRun,
+    control: Control,
+) -> Result<RunEnd, BaseError> {
+    if row.halt.is_none() && !row.steps.iter().any(|step| step.state.is_failure()) {
+        let result = workflow_result(change, id, definition, row)?;
+        return Ok(RunEnd { result, ..RunEnd::without_result(FinalState::Succeeded, "") });
+    }
+    Ok(match (&row.halt, live.stop, control) {
+        (Some(Halt::Restore), ..) => RunEnd::without_result(
+            FinalState::Dead,
+            "the workflow was running when the snapshot was taken from which the cluster was restored",
+        ),
+        (_, Some(StopReason::Terminate), _) => RunEnd::without_result(FinalState::Failed, "terminated"),
+        (_, _, Control::Stop) => RunEnd::without_result(FinalState::Cancelled, "cancelled"),
+        (Some(Halt::Timeout), ..) => {
+            RunEnd::without_result(FinalState::Dead, "the workflow did not finish within its run timeout")
+        }
+        (Some(Halt::Failure(_)) | None, ..) => RunEnd::without_result(FinalState::Dead, failure_text(row)),
+    })
+}
+
+/// The result of a workflow is that of its last listed step that runs on success, if that step has one child.
+fn workflow_result(
+    change: &Change<'_>,
+    id: WorkflowId,
+    definition: &Workflow,
+    row: &WorkflowRow,
+) -> Result<Bytes, BaseError> {
+    match definition.steps.iter().zip(&row.steps).rfind(|(step, _)| step.when == When::Success) {
+        Some((step, row)) if step.has_one_child() && row.state == StepState::Succeeded && row.created > 0 => {
+            Ok(change.child(id, row.slot, 0)?.end.as_ref().map(|end| end.result.clone()).unwrap_or_default())
+        }
+        Some(_) | None => Ok(Bytes::new()),
+    }
+}
+
+/// Names the step that failed first, and its cause.
+fn failure_text(row: &WorkflowRow) -> String {
+    let failed = || row.steps.iter().filter(|step| step.state == StepState::Failed);
+    let Some(first) = failed().min_by_key(|step| step.ended) else { return "a step did not run".to_owned() };
+    let others = match failed().count() - 1 {
+        0 => String::new(),
+        1 => " (1 other step also failed)".to_owned(),
+        count => format!(" ({count} other steps also failed)"),
+    };
+    format!("step {} failed: {}{others}", first.name, first.error)
+}

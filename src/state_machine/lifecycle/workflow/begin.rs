@@ -1,0 +1,109 @@
+//! Turns a run into a parent: a ready workflow, the retry of one, or an execution that returned steps.
+
+use std::sync::Arc;
+
+use super::{control, output, retry};
+use crate::domain::workflow::limits::DEPTH_MAX;
+use crate::domain::{Millis, RunId, Workflow};
+use crate::state_machine::lifecycle::end::{self, RunEnd};
+use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState};
+use crate::state_machine::schema::workflow::{
+    ItemBatch, ParentState, StepChoices, StepRow, TreeId, WorkflowId, WorkflowRow,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// Starts a ready workflow, unless it is too late or an ancestor forbids it. Returns the bytes of its definition.
+pub(super) fn from_ready(
+    change: &mut Change<'_>,
+    run: RunId,
+    mut live: ActiveRun,
+) -> Result<usize, BaseError> {
+    if live.is_too_late(change.now()) {
+        return end::skip_after_deadline(change, run, live).map(|()| 0);
+    }
+    if !control::admit(change, run, &live)? {
+        return Ok(0);
+    }
+    output::discard(change, live.extension.output.take().as_deref())?;
+    let spec = change.spec_of(run.job, live.revision)?;
+    let mut choices = StepChoices::default();
+    if let Some(resumption) = live.extension.resumption.clone() {
+        let owner = RunId { number: resumption.from, ..run };
+        let Some(id) = change.take_tree_from(owner)? else {
+            let error = format!("the steps of run {owner} have expired, or another retry has continued them");
+            return end::end_run(change, run, live, RunEnd::without_result(FinalState::Cancelled, error))
+                .map(|()| 0);
+        };
+        (live.extension.workflow, choices) = (Some(id), resumption.steps.clone());
+    }
+    let definition = match (spec.definition(), live.extension.workflow) {
+        (Some(definition), _) => definition,
+        (None, Some(id)) => change.definition(id)?,
+        (None, None) => Arc::default(),
+    };
+    // Only an update of a child can make its steps deeper than they were when they were validated.
+    if let Some(error) = depth_error(&live, &definition) {
+        return end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error)).map(|()| 0);
+    }
+    let (id, row) = match live.extension.workflow {
+        Some(id) => (id, retry::resumed_row(change, (run, id), &definition, &choices)?),
+        None => {
+            let node = change.new_id();
+            let tree = live.extension.child.as_ref().map_or(TreeId(node), |link| link.workflow.tree);
+            (WorkflowId { tree, node }, new_row(change, run, &definition, None))
+        }
+    };
+    let bytes = definition.bytes();
+    change.put_definition(id, definition)?;
+    become_parent(change, (run, live), (id, row), spec.workflow_timeout())?;
+    Ok(bytes)
+}
+
+/// Continues a run with the steps that its execution staged under `id`.
+pub(super) fn from_returned_steps(
+    change: &mut Change<'_>,
+    (run, live): (RunId, ActiveRun),
+    id: WorkflowId,
+    items: ItemBatch,
+) -> Result<(), BaseError> {
+    let definition = change.definition(id)?;
+    let row = new_row(change, run, &definition, Some(items));
+    become_parent(change, (run, live), (id, row), None)
+}
+
+/// Returns an error if the children of these steps would be nested too deeply below the run.
+pub(super) fn depth_error(live: &ActiveRun, steps: &Workflow) -> Option<String> {
+    let depth = live.extension.child.as_ref().map_or(0, |link| link.depth) + steps.depth();
+    (depth > DEPTH_MAX)
+        .then(|| format!("the steps would be nested {depth} deep; at most {DEPTH_MAX} levels are allowed"))
+}
+
+fn new_row(
+    change: &Change<'_>,
+    run: RunId,
+    definition: &Workflow,
+    returned: Option<ItemBatch>,
+) -> WorkflowRow {
+    let steps: Vec<StepRow> =
+        (0..).zip(&definition.steps).map(|(slot, step)| StepRow::pending(step.name.clone(), slot)).collect();
+    let next_slot = steps.last().map_or(0, |last| last.slot + 1);
+    WorkflowRow { run, started: change.now(), steps, next_slot, halt: None, returned }
+}
+
+fn become_parent(
+    change: &mut Change<'_>,
+    (run, mut live): (RunId, ActiveRun),
+    (id, row): (WorkflowId, WorkflowRow),
+    timeout: Option<Millis>,
+) -> Result<(), BaseError> {
+    let since = change.now();
+    let deadline = timeout.map(|timeout| since + timeout);
+    let state = ParentState { since, deadline, queued: Some(change.new_id()), propagate_after: None };
+    live.state = ActiveState::Parent(Box::new(state));
+    // Starting the steps counts as an execution, so cancel, feedback and start deadlines treat the run as started.
+    live.executions = live.executions.max(1);
+    (live.extension.is_workflow, live.extension.workflow) = (true, Some(id));
+    change.put_workflow(id, row)?;
+    change.put_active(run, live)
+}

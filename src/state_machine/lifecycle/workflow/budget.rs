@@ -1,0 +1,48 @@
+//! Bounds the work that the advance pass does in one log entry.
+
+/// The rows that one entry may touch. Unit tests use a small budget, so that ordinary cases span several entries.
+const ENTRY_ROWS_MAX: usize = if cfg!(any(test, feature = "simulation")) { 256 } else { 4096 };
+/// The payload bytes that one entry may copy into children.
+const ENTRY_BYTES_MAX: usize = 1 << 20;
+/// The rows of one turn. A large fan-out must leave room for the other workflows.
+const TURN_ROWS_MAX: usize = ENTRY_ROWS_MAX / 4;
+/// The rows that creating or ending a run costs.
+pub(super) const RUN_ROWS: usize = 4;
+
+/// The work that the advance pass has done in the current entry. The last unit of work may exceed a limit.
+#[derive(Debug, Default)]
+pub(crate) struct Budget {
+    rows: usize,
+    bytes: usize,
+    turn_rows: usize,
+    turns: usize,
+}
+
+impl Budget {
+    pub(crate) fn has_room_in_entry(&self) -> bool {
+        self.rows < ENTRY_ROWS_MAX && self.bytes < ENTRY_BYTES_MAX
+    }
+
+    /// The number of turns so far.
+    pub(crate) fn turns(&self) -> usize {
+        self.turns
+    }
+
+    /// Whether the current turn may do more. Its first unit of work is always allowed, so every turn makes progress.
+    pub(super) fn has_room(&self) -> bool {
+        self.turn_rows == 0 || self.has_room_in_entry() && self.turn_rows < TURN_ROWS_MAX
+    }
+
+    pub(super) fn spend(&mut self, rows: usize, bytes: usize) {
+        self.rows += rows;
+        self.turn_rows += rows;
+        self.bytes += bytes;
+    }
+
+    /// Counts the rows of the parent itself, and the bytes of a definition that the turn stored.
+    pub(super) fn end_turn(&mut self, bytes: usize) {
+        self.spend(RUN_ROWS, bytes);
+        self.turn_rows = 0;
+        self.turns += 1;
+    }
+}

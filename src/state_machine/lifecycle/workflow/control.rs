@@ -1,0 +1,95 @@
+//! Makes a cancel, a suspension and a resume reach all descendants of a run.
+//!
+//! The ancestors' own rows decide whether a child may start, so these operations take effect at once. Propagation only
+//! brings the children's states in line with that, in batches.
+
+use super::budget::{Budget, RUN_ROWS};
+use crate::domain::RunId;
+use crate::state_machine::lifecycle::{stop, suspension};
+use crate::state_machine::schema::row::{ActiveRun, ActiveState};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// What a parent and its ancestors allow its children to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Control {
+    Run,
+    /// A job on the path to the root is suspended.
+    Hold,
+    /// A run on the path to the root was cancelled or terminated.
+    Stop,
+}
+
+/// Reads the rows of `parent` and of its ancestors, of which there are at most `DEPTH_MAX`.
+pub(super) fn of(change: &Change<'_>, parent: RunId) -> Result<Control, BaseError> {
+    let (mut next, mut control) = (Some(parent), Control::Run);
+    while let Some(run) = next {
+        let Some(live) = change.active_run(run)?.filter(|live| live.stop.is_none()) else {
+            return Ok(Control::Stop);
+        };
+        if suspension::is_suspended(change, run.job, &live)? {
+            control = Control::Hold;
+        }
+        next = live.extension.child.as_ref().map(|link| link.parent);
+    }
+    Ok(control)
+}
+
+/// Returns whether the ancestors of a ready run let it start. If they do not, the run leaves the ready queue.
+pub(crate) fn admit(change: &mut Change<'_>, run: RunId, live: &ActiveRun) -> Result<bool, BaseError> {
+    let Some(link) = &live.extension.child else { return Ok(true) };
+    let control = of(change, link.parent)?;
+    if control != Control::Run {
+        enforce(change, run, live, control)?;
+    }
+    Ok(control == Control::Run)
+}
+
+/// Stores a run after it was stopped, suspended or resumed. If it has children, the change is propagated to them.
+pub(crate) fn store(change: &mut Change<'_>, run: RunId, mut live: ActiveRun) -> Result<(), BaseError> {
+    if let ActiveState::Parent(state) = &mut live.state {
+        state.propagate_after = Some(RunId::default());
+        state.queued.get_or_insert_with(|| change.new_id());
+    }
+    change.put_active(run, live)
+}
+
+/// Brings the children that follow `after` in line with `control`, and cancels those in `halted_slots`. Returns the
+/// child after which to continue, if the budget ran out.
+pub(super) fn propagate(
+    change: &mut Change<'_>,
+    (parent, mut after): (RunId, RunId),
+    (control, halted_slots): (Control, &[u32]),
+    budget: &mut Budget,
+) -> Result<Option<RunId>, BaseError> {
+    for child in change.indexes().workflows().children_after(parent, after) {
+        if !budget.has_room() {
+            return Ok(Some(after));
+        }
+        budget.spend(RUN_ROWS, 0);
+        after = child;
+        let Some(live) = change.active_run(child)? else { continue };
+        let is_halted = live.extension.child.as_ref().is_some_and(|link| halted_slots.contains(&link.slot));
+        enforce(change, child, &live, if is_halted { Control::Stop } else { control })?;
+    }
+    Ok(None)
+}
+
+fn enforce(change: &mut Change<'_>, run: RunId, live: &ActiveRun, control: Control) -> Result<(), BaseError> {
+    match (control, &live.state) {
+        (Control::Stop, _) if live.stop.is_some() => Ok(()),
+        (Control::Stop, _) => stop::cancel_run(change, run, live),
+        (Control::Hold | Control::Run, ActiveState::Parent(_)) => store(change, run, live.clone()),
+        (Control::Hold, ActiveState::Waiting { .. } | ActiveState::Ready { .. }) => {
+            let state = suspension::suspended_state(&live.state);
+            change.put_active(run, ActiveRun { state, ..live.clone() })
+        }
+        // A child whose own job is suspended, for example for an approval, stays suspended.
+        (Control::Run, ActiveState::Suspended { .. })
+            if !suspension::is_suspended(change, run.job, live)? =>
+        {
+            suspension::resume_run(change, run, live.clone())
+        }
+        (Control::Hold | Control::Run, _) => Ok(()),
+    }
+}

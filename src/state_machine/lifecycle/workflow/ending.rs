@@ -1,0 +1,108 @@
+//! Records the end of a run in its tree. It is part of the command that ends the run, so no ending can miss the parent.
+
+use bytes::Bytes;
+
+use super::{output, tree_full_error};
+use crate::domain::RunId;
+use crate::state_machine::schema::extension::ActiveRunExtension;
+use crate::state_machine::schema::row::{ActiveRun, ActiveState, FinalState, HistoryRow};
+use crate::state_machine::schema::workflow::{ChildEnd, ChildLink, ChildRow, ItemBatch, WorkflowRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// The part of a child's error message that its parent keeps.
+const ERROR_CHARS_MAX: usize = 400;
+
+/// Does nothing for a run that is unrelated to workflows.
+pub(crate) fn on_run_ended(
+    change: &mut Change<'_>,
+    run: RunId,
+    links: &ActiveRunExtension,
+    history: &HistoryRow,
+) -> Result<(), BaseError> {
+    if let Some(link) = &links.child {
+        return on_child_ended(change, link, links, history);
+    }
+    output::discard(change, links.output.as_deref())?;
+    links.workflow.map_or(Ok(()), |id| change.put_tree_owner(run, id))
+}
+
+fn on_child_ended(
+    change: &mut Change<'_>,
+    link: &ChildLink,
+    links: &ActiveRunExtension,
+    history: &HistoryRow,
+) -> Result<(), BaseError> {
+    let mut workflow = WorkflowRow::clone(&*change.workflow(link.workflow)?);
+    let Some(step) = workflow.steps.iter_mut().find(|step| step.slot == link.slot) else { return Ok(()) };
+    let child = change.child(link.workflow, link.slot, link.index)?;
+    let mut end = ChildEnd {
+        at: history.ended,
+        final_state: history.final_state,
+        result: if step.keeps_results { history.result.clone() } else { Bytes::new() },
+        error: history.error.chars().take(ERROR_CHARS_MAX).collect(),
+        items: None,
+        node: links.workflow.map(|id| id.node),
+    };
+    // The record of an unsuccessful child is replaced by a retry, so only a successful result is counted.
+    if end.final_state != FinalState::Succeeded {
+        end.result = if step.total == Some(1) { end.result } else { Bytes::new() };
+    } else if change.reserve_tree_bytes(link.workflow.tree, end.result.len() as u64)? {
+        step.bytes += end.result.len() as u64;
+    } else {
+        (end.final_state, end.result, end.error) = (FinalState::Failed, Bytes::new(), tree_full_error());
+    }
+    step.active -= 1;
+    if end.final_state == FinalState::Succeeded {
+        step.succeeded += 1;
+        if let Some(staged) = &links.output {
+            end.items = Some(ItemBatch { id: staged.execution.0, count: staged.items });
+            (step.items, step.bytes) = (step.items.saturating_add(staged.items), step.bytes + staged.bytes);
+        }
+    } else {
+        output::discard(change, links.output.as_deref())?;
+        if step.failed == 0 {
+            step.error = describe_failure(&child, &end, link.index, step.total == Some(1));
+        }
+        step.failed += 1;
+    }
+    change.put_child(
+        link.workflow,
+        (link.slot, link.index),
+        ChildRow { end: Some(end), ..ChildRow::clone(&child) },
+    )?;
+    change.put_workflow(link.workflow, workflow)?;
+    queue_parent(change, link.parent)
+}
+
+fn describe_failure(child: &ChildRow, end: &ChildEnd, index: u32, is_only_child: bool) -> String {
+    let name = match (is_only_child, child.key.as_str()) {
+        (true, "") => format!("job {}", child.job),
+        (false, "") => format!("child {index} (job {})", child.job),
+        (_, key) => format!("child {key:?} (job {})", child.job),
+    };
+    let outcome = match end.final_state {
+        FinalState::Cancelled => return format!("{name} was cancelled or deleted"),
+        FinalState::Succeeded | FinalState::Failed => "failed",
+        FinalState::Dead => "is dead",
+        FinalState::Skipped { .. } => "was skipped",
+    };
+    if end.error.is_empty() {
+        format!("{name} {outcome}")
+    } else {
+        format!("{name} {outcome}: {}", end.error)
+    }
+}
+
+/// Marks the parent as having work for the advance pass.
+fn queue_parent(change: &mut Change<'_>, parent: RunId) -> Result<(), BaseError> {
+    let Some(live) = change.active_run(parent)? else { return Ok(()) };
+    if live.parent_state().is_none_or(|state| state.queued.is_some()) {
+        return Ok(());
+    }
+    let mut live = ActiveRun::clone(&live);
+    if let ActiveState::Parent(state) = &mut live.state {
+        state.queued = Some(change.new_id());
+    }
+    change.put_active(parent, live)
+}

@@ -1,0 +1,216 @@
+//! Moves the steps of one workflow through their states: evaluates their conditions, fixes their number of children,
+//! and ends them.
+
+use std::sync::Arc;
+
+use super::advance::halt_on_failure;
+use super::budget::Budget;
+use super::control::Control;
+use super::tree_full_error;
+use crate::domain::workflow::limits::CHILDREN_MAX;
+use crate::domain::{Children, Item, JobSpec, RunId, Step, When, Workflow};
+use crate::state_machine::lifecycle::routing;
+use crate::state_machine::schema::row::ActiveRun;
+use crate::state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowId, WorkflowRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::transaction::Change;
+
+/// What the record of a child counts towards the size limit of its tree. This also bounds nested fan-outs.
+const CHILD_BYTES: u64 = 48;
+
+/// A working copy of a workflow's progress.
+pub(super) struct Progress<'a> {
+    pub(super) run: RunId,
+    pub(super) live: &'a ActiveRun,
+    pub(super) id: WorkflowId,
+    pub(super) definition: &'a Workflow,
+    pub(super) control: Control,
+    pub(super) row: WorkflowRow,
+}
+
+impl Progress<'_> {
+    /// Advances all steps as far as possible. Returns whether the budget ran out with children still to create.
+    pub(super) fn advance(
+        &mut self,
+        change: &mut Change<'_>,
+        budget: &mut Budget,
+    ) -> Result<bool, BaseError> {
+        loop {
+            let (mut has_changed, mut has_work_left) = (false, false);
+            for position in 0..self.row.steps.len() {
+                let before = self.row.steps[position].state;
+                if before == StepState::Pending {
+                    self.evaluate(change, position, budget)?;
+                }
+                if self.row.steps[position].state == StepState::Running {
+                    if self.control == Control::Run && !self.is_stopped(position) {
+                        has_work_left |= self.create_children(change, position, budget)?;
+                    }
+                    self.end_if_done(change, position);
+                }
+                let after = self.row.steps[position].state;
+                has_changed |= before != after;
+                // A step that could not start may halt the workflow. The next turn does that before more steps start.
+                if before != after && after == StepState::Failed && self.must_halt() {
+                    return Ok(true);
+                }
+            }
+            if !has_changed {
+                return Ok(has_work_left);
+            }
+        }
+    }
+
+    fn must_halt(&self) -> bool {
+        self.row.halt.is_none()
+            && self.control != Control::Stop
+            && halt_on_failure(self.definition, &self.row).is_some()
+    }
+
+    /// Whether the step may not create any more children.
+    fn is_stopped(&self, position: usize) -> bool {
+        self.control == Control::Stop
+            || self.row.halt.is_some() && self.definition.steps[position].when == When::Success
+    }
+
+    /// Returns the job of the workflow, with the input that its run was triggered with.
+    pub(super) fn parent_spec(&self, change: &Change<'_>) -> Result<Arc<JobSpec>, BaseError> {
+        let spec = change.spec_of(self.run.job, self.live.revision)?;
+        Ok(match &self.live.extension.overrides {
+            Some(overrides) => Arc::new(overrides.applied_to(&spec)),
+            None => spec,
+        })
+    }
+
+    fn evaluate(
+        &mut self,
+        change: &mut Change<'_>,
+        position: usize,
+        budget: &mut Budget,
+    ) -> Result<(), BaseError> {
+        let step = &self.definition.steps[position];
+        let states = || step.predecessors().filter_map(|name| self.row.step(name)).map(|row| row.state);
+        if self.control == Control::Hold || !states().all(StepState::has_ended) {
+            return Ok(());
+        }
+        let state = match step.when {
+            When::Failure if !states().any(StepState::is_failure) => StepState::NotNeeded,
+            When::Success if !states().all(StepState::is_success) => StepState::Blocked,
+            _ if self.is_stopped(position) => StepState::Blocked,
+            _ if self.row.steps[position].skip => StepState::Skipped,
+            _ => return self.start(change, position, budget),
+        };
+        let row = &mut self.row.steps[position];
+        (row.state, row.ended) = (state, Some(change.now()));
+        Ok(())
+    }
+
+    fn start(
+        &mut self,
+        change: &mut Change<'_>,
+        position: usize,
+        budget: &mut Budget,
+    ) -> Result<(), BaseError> {
+        let definition = self.definition;
+        let step = &definition.steps[position];
+        // A resumed step already knows its children.
+        let counted = match self.row.steps[position].total {
+            Some(_) => Ok(()),
+            None => self.fix_children(change, position, budget)?,
+        };
+        let has_successor =
+            || definition.steps.iter().flat_map(Step::predecessors).any(|name| *name == step.name);
+        let row = &mut self.row.steps[position];
+        row.started = Some(change.now());
+        row.keeps_results = step.has_one_child() || has_successor();
+        match counted {
+            Ok(()) => row.state = StepState::Running,
+            Err(error) => (row.state, row.ended, row.error) = (StepState::Failed, Some(change.now()), error),
+        }
+        Ok(())
+    }
+
+    /// Fixes the number of children of a step, or returns the reason why the step cannot start.
+    fn fix_children(
+        &mut self,
+        change: &mut Change<'_>,
+        position: usize,
+        budget: &mut Budget,
+    ) -> Result<Result<(), String>, BaseError> {
+        let step = &self.definition.steps[position];
+        let eligible = |change: &Change<'_>| {
+            let template = step.child_spec(&*self.parent_spec(change)?, change.now());
+            routing::eligible_trackers(change, &template)
+        };
+        let (mut batch, mut pins) = (None, Vec::new());
+        let total = match &step.fan_out.children {
+            Children::One => 1,
+            Children::Shards(count) => *count as usize,
+            Children::PlannedTimes(times) => times.len(),
+            Children::ItemsFrom(source) => self.row.step(source).map_or(0, |row| row.items as usize),
+            Children::EachItem => {
+                batch = self.row.returned.map(|items| items.id);
+                self.row.returned.map_or(0, |items| items.count as usize)
+            }
+            Children::AutoShards => eligible(change)?.len().max(1),
+            Children::Broadcast => {
+                pins = eligible(change)?;
+                if pins.is_empty() {
+                    let error =
+                        "no TaskTracker that is online and undrained accepts the broadcast's kind and labels";
+                    return Ok(Err(error.to_owned()));
+                }
+                pins.len()
+            }
+        };
+        let Some(total) = u32::try_from(total).ok().filter(|total| *total <= CHILDREN_MAX) else {
+            return Ok(Err(format!(
+                "the step would have {total} children; at most {CHILDREN_MAX} are allowed"
+            )));
+        };
+        let bytes = u64::from(total) * CHILD_BYTES;
+        if !change.reserve_tree_bytes(self.id.tree, bytes)? {
+            return Ok(Err(tree_full_error()));
+        }
+        if !pins.is_empty() {
+            // The TaskTrackers are stored as items, so that the workflow's own row stays small.
+            let id = *batch.insert(change.new_id());
+            budget.spend(pins.len(), 0);
+            for (number, pin) in (0..).zip(pins) {
+                change.put_new_item(
+                    self.id.tree,
+                    (id, number),
+                    Item { key: pin.to_string(), ..Item::default() },
+                );
+            }
+        }
+        let row = &mut self.row.steps[position];
+        (row.total, row.batch, row.bytes) = (Some(total), batch, row.bytes + bytes);
+        Ok(Ok(()))
+    }
+
+    fn end_if_done(&mut self, change: &Change<'_>, position: usize) {
+        let (step, is_stopped) = (&self.definition.steps[position], self.is_stopped(position));
+        let caused_halt = matches!(&self.row.halt, Some(Halt::Failure(name)) if *name == step.name);
+        let row = &mut self.row.steps[position];
+        let total = row.total.unwrap_or(0);
+        if row.active > 0 || row.next < total && !is_stopped {
+            return;
+        }
+        // Children that were cancelled with the workflow are not tolerated, so that a retry runs them.
+        let tolerated = if is_stopped { 0 } else { step.fan_out.tolerate };
+        row.state = match (total - row.succeeded <= tolerated, is_stopped && !caused_halt) {
+            (true, _) => StepState::Succeeded,
+            (false, true) => StepState::Cancelled,
+            (false, false) => StepState::Failed,
+        };
+        row.ended = Some(change.now());
+        if row.state == StepState::Failed && !step.has_one_child() {
+            row.error = fan_out_error(row, total);
+        }
+    }
+}
+
+fn fan_out_error(row: &StepRow, total: u32) -> String {
+    format!("{} of {total} children did not succeed; {}", total - row.succeeded, row.error)
+}

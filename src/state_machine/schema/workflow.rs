@@ -1,0 +1,282 @@
+//! The stored state of workflows, from feature level 9 on.
+//!
+//! All rows of a root run and its descendants form a *tree* and share one key prefix. A retry takes over the tree, so
+//! the rows are keyed by ids that do not change from one run to the next.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::command::Retry;
+use super::row::{ActiveRun, ActiveState, FinalState};
+use crate::domain::{ExecutionId, Item, JobId, Position, RunId, StepName, Timestamp, Workflow};
+
+/// Identifies the rows of one root run and its retries.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TreeId(pub Position);
+
+/// Identifies the root workflow of a tree, or one that is nested in it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct WorkflowId {
+    pub tree: TreeId,
+    /// For returned steps, it is the id of the execution that returned them.
+    pub node: Position,
+}
+
+/// The key of a row within its tree. The variants are in the order of their encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum TreePart {
+    /// The bytes that count towards the tree's limit. The row exists only while they are not 0.
+    Bytes,
+    /// The progress of the workflow with this node.
+    Workflow(Position),
+    /// The steps of the workflow with this node, as they were when its current run started.
+    Definition(Position),
+    /// A child, by node, [`StepRow::slot`] and index.
+    Child(Position, u32, u32),
+    /// An item, by [`ItemBatch::id`] and number.
+    Item(Position, u32),
+}
+
+/// The state of a run that waits for its children.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ParentState {
+    pub since: Timestamp,
+    /// When the workflow times out. It is cleared once that has happened.
+    pub deadline: Option<Timestamp>,
+    /// Set while the advance pass has work to do for this run. Runs are served in the order of this position.
+    pub queued: Option<Position>,
+    /// Set while a cancel, suspend or resume has yet to reach the children after this run id.
+    pub propagate_after: Option<RunId>,
+}
+
+/// The progress of a workflow.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct WorkflowRow {
+    /// The run that is working on the steps, or that did so last.
+    pub run: RunId,
+    /// When that run started its steps.
+    pub started: Timestamp,
+    /// One entry for each step of the definition, in the same order.
+    pub steps: Vec<StepRow>,
+    pub next_slot: u32,
+    pub halt: Option<Halt>,
+    /// Set if an execution returned the steps. It holds the items of that execution.
+    pub returned: Option<ItemBatch>,
+}
+
+/// Why the steps that run on success are cancelled or blocked.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Halt {
+    /// This step failed, and the workflow stops on failure.
+    Failure(StepName),
+    Timeout,
+    /// A restore skipped the work in flight. This stops all steps.
+    Restore,
+}
+
+/// The progress of one step.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StepRow {
+    pub name: StepName,
+    /// The key under which the children are stored. A step that starts again from nothing gets a new slot.
+    pub slot: u32,
+    pub state: StepState,
+    /// Whether an operator asked to skip the step when its turn comes.
+    pub skip: bool,
+    /// Whether the results of the children are stored.
+    pub keeps_results: bool,
+    /// The number of children, once the step has started.
+    pub total: Option<u32>,
+    /// The index of the next child that the current run creates or, if it succeeded earlier, passes over.
+    pub next: u32,
+    /// The number of children that have a row. It exceeds `next` while a retry passes over them.
+    pub created: u32,
+    pub active: u32,
+    /// The children that succeeded, in any run.
+    pub succeeded: u32,
+    /// The children that ended without success in the current run.
+    pub failed: u32,
+    /// The number of items that the successful children emitted.
+    pub items: u32,
+    /// The items that the children are created from, unless they come from another step.
+    pub batch: Option<Position>,
+    /// For items from another step: the index of that step's child, and the number of the next item of that child.
+    pub source: (u32, u32),
+    /// The step's share of the tree's bytes.
+    pub bytes: u64,
+    pub started: Option<Timestamp>,
+    pub ended: Option<Timestamp>,
+    /// The cause of the first failure in the current run.
+    pub error: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum StepState {
+    Pending,
+    Running,
+    Succeeded,
+    Failed,
+    /// The step did not start, because a predecessor did not succeed or the workflow was stopped.
+    Blocked,
+    /// The step handles failures, and there was none.
+    NotNeeded,
+    /// An operator skipped the step.
+    Skipped,
+    /// The workflow was stopped while the step was running.
+    Cancelled,
+}
+
+/// A parent's own record of a child, which outlives the child's job.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ChildRow {
+    pub job: JobId,
+    /// The key of the item, or the TaskTracker of a broadcast.
+    pub key: String,
+    pub created: Timestamp,
+    pub end: Option<ChildEnd>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ChildEnd {
+    pub at: Timestamp,
+    pub final_state: FinalState,
+    /// Empty unless the step [keeps results](StepRow::keeps_results).
+    pub result: Bytes,
+    /// The start of the error message.
+    pub error: String,
+    /// The items that a successful child emitted.
+    pub items: Option<ItemBatch>,
+    /// The node of the child's own steps, which a retry resumes.
+    pub node: Option<Position>,
+}
+
+/// The items of one execution, numbered from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ItemBatch {
+    pub id: Position,
+    pub count: u32,
+}
+
+/// Connects the active run of a child with its parent.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ChildLink {
+    pub root: RunId,
+    pub parent: RunId,
+    pub workflow: WorkflowId,
+    pub slot: u32,
+    pub index: u32,
+    /// 1 for a child of the root.
+    pub depth: u32,
+}
+
+/// The items and steps that an execution has sent. They take effect only if the execution succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StagedOutput {
+    pub execution: ExecutionId,
+    pub tree: TreeId,
+    pub items: u32,
+    pub bytes: u64,
+    /// Whether a definition is stored under the execution's id.
+    pub has_steps: bool,
+    /// Why a call was rejected. The output is then incomplete, so the execution cannot succeed.
+    pub error: Option<String>,
+}
+
+/// Makes a manual retry continue the steps of an earlier run.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Resumption {
+    /// The number of the run that owns the tree.
+    pub from: u64,
+    pub steps: StepChoices,
+}
+
+/// An operator's exceptions to the rule that a retry repeats exactly what did not succeed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct StepChoices {
+    pub rerun: Vec<StepName>,
+    pub skip: Vec<StepName>,
+}
+
+/// Stages items and steps for a current execution. The command is idempotent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Emit {
+    pub execution: ExecutionId,
+    /// The number of the first item.
+    pub first: u32,
+    pub items: Vec<Item>,
+    pub steps: Option<Arc<Workflow>>,
+}
+
+/// Retries a workflow and reruns or skips some of its steps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetrySteps {
+    pub retry: Retry,
+    pub steps: StepChoices,
+}
+
+impl StepState {
+    pub fn has_ended(self) -> bool {
+        !matches!(self, StepState::Pending | StepState::Running)
+    }
+
+    /// Whether successors that run on success may start.
+    pub fn is_success(self) -> bool {
+        matches!(self, StepState::Succeeded | StepState::Skipped)
+    }
+
+    /// Whether successors that run on failure may start.
+    pub fn is_failure(self) -> bool {
+        matches!(self, StepState::Failed | StepState::Blocked | StepState::Cancelled)
+    }
+}
+
+impl StepRow {
+    pub fn pending(name: StepName, slot: u32) -> StepRow {
+        StepRow {
+            name,
+            slot,
+            state: StepState::Pending,
+            skip: false,
+            keeps_results: false,
+            total: None,
+            next: 0,
+            created: 0,
+            active: 0,
+            succeeded: 0,
+            failed: 0,
+            items: 0,
+            batch: None,
+            source: (0, 0),
+            bytes: 0,
+            started: None,
+            ended: None,
+            error: String::new(),
+        }
+    }
+}
+
+impl WorkflowRow {
+    pub fn step(&self, name: &StepName) -> Option<&StepRow> {
+        self.steps.iter().find(|step| step.name == *name)
+    }
+}
+
+impl ChildRow {
+    pub fn has_succeeded(&self) -> bool {
+        self.end.as_ref().is_some_and(|end| end.final_state == FinalState::Succeeded)
+    }
+}
+
+impl ActiveRun {
+    /// Returns the state of a run that waits for its children.
+    pub fn parent_state(&self) -> Option<&ParentState> {
+        if let ActiveState::Parent(state) = &self.state { Some(state) } else { None }
+    }
+
+    /// Whether a TaskTracker is executing the run, or the run is waiting for its children.
+    pub fn is_in_flight(&self) -> bool {
+        matches!(self.state, ActiveState::Executing { .. } | ActiveState::Parent(_))
+    }
+}

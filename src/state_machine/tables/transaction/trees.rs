@@ -1,0 +1,121 @@
+//! Typed access to the rows of workflows within a transaction.
+
+use std::sync::Arc;
+
+use super::Change;
+use crate::domain::workflow::limits::TREE_BYTES_MAX;
+use crate::domain::{Item, Position, RunId, Workflow};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::schema::workflow::{ChildRow, TreeId, TreePart, WorkflowId, WorkflowRow};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::typed_rows::wrong_table;
+
+impl Change<'_> {
+    /// Reads a row that other rows refer to. Its absence means that the tables are corrupt.
+    fn required<T>(&self, key: &Key, unpack: impl FnOnce(Row) -> Option<T>) -> Result<T, BaseError> {
+        let missing = || BaseError::Corrupt { key: format!("{key:?}"), problem: "the row is missing".into() };
+        unpack(self.get(key)?.ok_or_else(missing)?).ok_or_else(|| wrong_table(key))
+    }
+
+    pub(crate) fn workflow(&self, id: WorkflowId) -> Result<Arc<WorkflowRow>, BaseError> {
+        let key = Key::Tree(id.tree, TreePart::Workflow(id.node));
+        self.required(&key, |row| if let Row::Workflow(row) = row { Some(row) } else { None })
+    }
+
+    pub(crate) fn put_workflow(&mut self, id: WorkflowId, row: WorkflowRow) -> Result<(), BaseError> {
+        self.put(Key::Tree(id.tree, TreePart::Workflow(id.node)), Row::Workflow(Arc::new(row)))
+    }
+
+    pub(crate) fn definition(&self, id: WorkflowId) -> Result<Arc<Workflow>, BaseError> {
+        let key = Key::Tree(id.tree, TreePart::Definition(id.node));
+        self.required(&key, |row| if let Row::Definition(row) = row { Some(row) } else { None })
+    }
+
+    pub(crate) fn put_definition(&mut self, id: WorkflowId, steps: Arc<Workflow>) -> Result<(), BaseError> {
+        self.put(Key::Tree(id.tree, TreePart::Definition(id.node)), Row::Definition(steps))
+    }
+
+    pub(crate) fn child(&self, id: WorkflowId, slot: u32, index: u32) -> Result<Arc<ChildRow>, BaseError> {
+        let key = Key::Tree(id.tree, TreePart::Child(id.node, slot, index));
+        self.required(&key, |row| if let Row::Child(row) = row { Some(row) } else { None })
+    }
+
+    pub(crate) fn put_child(
+        &mut self,
+        id: WorkflowId,
+        (slot, index): (u32, u32),
+        row: ChildRow,
+    ) -> Result<(), BaseError> {
+        self.put(Key::Tree(id.tree, TreePart::Child(id.node, slot, index)), Row::Child(Arc::new(row)))
+    }
+
+    pub(crate) fn item(&self, tree: TreeId, batch: Position, number: u32) -> Result<Arc<Item>, BaseError> {
+        let key = Key::Tree(tree, TreePart::Item(batch, number));
+        self.required(&key, |row| if let Row::Item(row) = row { Some(row) } else { None })
+    }
+
+    /// Writes an item whose number has never been used in its batch.
+    pub(crate) fn put_new_item(&mut self, tree: TreeId, (batch, number): (Position, u32), item: Item) {
+        self.put_new(Key::Tree(tree, TreePart::Item(batch, number)), Row::Item(Arc::new(item)));
+    }
+
+    /// Counts bytes towards the limit of a tree. Returns false, and counts nothing, if they do not fit.
+    pub(crate) fn reserve_tree_bytes(&mut self, tree: TreeId, bytes: u64) -> Result<bool, BaseError> {
+        if bytes == 0 {
+            return Ok(true);
+        }
+        let total = self.tree_bytes(tree)? + bytes;
+        if total <= TREE_BYTES_MAX {
+            self.put(Key::Tree(tree, TreePart::Bytes), Row::TreeBytes(total))?;
+        }
+        Ok(total <= TREE_BYTES_MAX)
+    }
+
+    pub(crate) fn release_tree_bytes(&mut self, tree: TreeId, bytes: u64) -> Result<(), BaseError> {
+        if bytes == 0 {
+            return Ok(());
+        }
+        let key = Key::Tree(tree, TreePart::Bytes);
+        match self.tree_bytes(tree)?.saturating_sub(bytes) {
+            0 => self.delete(key),
+            left => self.put(key, Row::TreeBytes(left)),
+        }
+    }
+
+    fn tree_bytes(&self, tree: TreeId) -> Result<u64, BaseError> {
+        let key = Key::Tree(tree, TreePart::Bytes);
+        match self.get(&key)? {
+            Some(Row::TreeBytes(bytes)) => Ok(bytes),
+            Some(_) => Err(wrong_table(&key)),
+            None => Ok(0),
+        }
+    }
+
+    /// Returns the root workflow of the tree that this finished run owns. It reads nothing if no run owns a tree.
+    pub(crate) fn tree_owned_by(&self, run: RunId) -> Result<Option<WorkflowId>, BaseError> {
+        if self.meta.extension.owned_trees == 0 {
+            return Ok(None);
+        }
+        let key = Key::TreeOwner(run);
+        match self.get(&key)? {
+            Some(Row::TreeOwner(id)) => Ok(Some(id)),
+            Some(_) => Err(wrong_table(&key)),
+            None => Ok(None),
+        }
+    }
+
+    /// Ties a tree to a run that has just finished, so that retention removes them together.
+    pub(crate) fn put_tree_owner(&mut self, run: RunId, id: WorkflowId) -> Result<(), BaseError> {
+        self.meta.extension.owned_trees += 1;
+        self.put(Key::TreeOwner(run), Row::TreeOwner(id))
+    }
+
+    /// Detaches the tree from a finished run, if it owns one.
+    pub(crate) fn take_tree_from(&mut self, run: RunId) -> Result<Option<WorkflowId>, BaseError> {
+        let Some(id) = self.tree_owned_by(run)? else { return Ok(None) };
+        self.meta.extension.owned_trees -= 1;
+        self.delete(Key::TreeOwner(run))?;
+        Ok(Some(id))
+    }
+}
