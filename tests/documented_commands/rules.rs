@@ -57,10 +57,6 @@ const LONG_RUNNING: &[&str] = &[
 
 /// Flags that make a long-running command exit by itself.
 const EXIT_FLAGS: &[&str] = &["--once", "--count"];
-/// Flags that make any command run until it is interrupted.
-const FOLLOW_FLAGS: &[&str] = &["-f", "--follow"];
-/// Commands in which `-f` names a file.
-const FILE_COMMANDS: &[&str] = &["raftsman apply", "raftsman diff", "raftsman job export"];
 
 /// The only documented commands that are not run as written, each with the reason.
 const SKIPPED: &[(&str, &str)] = &[
@@ -112,6 +108,7 @@ pub(super) fn is_expected_exit(line: &str, code: Option<i32>) -> bool {
 
 pub(super) fn is_long_running(line: &str) -> bool {
     let has = |flags: &[&str]| line.split_whitespace().any(|word| flags.contains(&word));
-    let follows = has(FOLLOW_FLAGS) && !FILE_COMMANDS.iter().any(|command| line.contains(command));
+    // In other commands, `-f` names a file or makes curl fail on an error status.
+    let follows = has(&["--follow"]) || has(&["-f"]) && line.contains("raftsman job logs");
     follows || (LONG_RUNNING.iter().any(|prefix| line.starts_with(prefix)) && !has(EXIT_FLAGS))
 }
