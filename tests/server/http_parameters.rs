@@ -39,7 +39,7 @@ impl OpenApiDocument {
         let one = match (name.rsplit('.').next().unwrap_or(name), schema["type"].as_str()) {
             (_, Some("boolean")) => return vec!["true".into(), "false".into()],
             (_, Some("integer")) => "1",
-            ("from_time" | "after_time", _) => &known.time,
+            ("from_time" | "after_time" | "failed_since_time", _) => &known.time,
             ("to_time", _) => "2032-04-05T06:07:08Z",
             ("page_token" | "token", _) => "",
             ("job_id" | "job_ids", _) => &known.job,
