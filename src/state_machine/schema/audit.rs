@@ -7,6 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::workflow::StepChoices;
 use crate::domain::{
     Actor, AlarmRule, AlarmSubject, AlarmTarget, Identity, JobId, JobSet, NodeGroup, Role, RunId, Scope,
     TaskId, Timestamp, TokenId,
@@ -53,6 +54,12 @@ pub enum AuditEvent {
     },
     TargetDeleted {
         name: AlarmTarget,
+    },
+    /// A workflow was retried as this new run, and some of its steps were rerun or skipped.
+    StepsRetried {
+        job: AuditedJob,
+        run: RunId,
+        steps: StepChoices,
     },
 }
 
@@ -209,12 +216,13 @@ impl AuditEvent {
             AuditEvent::JobsPruned { .. } => "apply --prune",
             AuditEvent::TargetSet { .. } => "alarm target set",
             AuditEvent::TargetDeleted { .. } => "alarm target delete",
+            AuditEvent::StepsRetried { .. } => "job retry",
         }
     }
 
     pub fn node_group(&self) -> Option<&NodeGroup> {
         match self {
-            AuditEvent::Job(job, _) => Some(&job.node_group),
+            AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => Some(&job.node_group),
             AuditEvent::Group(group, _) | AuditEvent::TaskTracker(group, ..) => Some(group),
             AuditEvent::Token(..)
             | AuditEvent::Alarm(..)
@@ -234,7 +242,7 @@ impl AuditEvent {
             AuditEvent::Job(_, JobAuditEvent::Terminated(run) | JobAuditEvent::Dismissed(run)) => {
                 run.to_string()
             }
-            AuditEvent::Job(job, _) => job.id.to_string(),
+            AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => job.id.to_string(),
             AuditEvent::Group(group, _) => group.to_string(),
             AuditEvent::TaskTracker(_, identity, _) => identity.to_string(),
             AuditEvent::Token(id, _) => id.to_string(),

@@ -17,10 +17,11 @@ use super::limits::{Limits, PURGE_MAX};
 use super::stats::{Histogram, JobTrackerStats, QueueDepth, TrackerStats};
 use super::target::SetTarget;
 use super::token::SetToken;
+use super::workflow::{Emit, RetrySteps};
 use crate::domain::{
     Actor, AlarmId, AlarmRule, AlarmSubject, AlarmTarget, BizLogLine, ClientId, ExecutionId, Identity, JobId,
-    JobPatch, JobSpec, Kind, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, SessionId, TaskId,
-    Timestamp,
+    JobPatch, JobSpec, Kind, Labels, Millis, NodeGroup, Outcome, RequestId, RunId, RunOverrides, SessionId,
+    TaskId, Timestamp,
 };
 
 /// One log entry: the cluster time that the leader confirmed, and a batch of commands that share one fsync.
@@ -82,6 +83,9 @@ pub enum Command {
     TriggerWith(TriggerWith),
     SetTarget(SetTarget),
     SetJobAlarms(SetJobAlarms),
+    Emit(Emit),
+    RetrySteps(RetrySteps),
+    TrackerOnlineWith(TrackerOnlineWith),
 }
 
 /// The idempotency key by which a retry of a mutating request is recognised.
@@ -281,6 +285,13 @@ pub struct TrackerOnline {
     /// The executions that the TaskTracker is running or whose results are unacknowledged. All other
     /// executions of its previous session are reclaimed.
     pub held_executions: Vec<ExecutionId>,
+}
+
+/// Registers a TaskTracker that offers labels.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrackerOnlineWith {
+    pub online: TrackerOnline,
+    pub labels: Labels,
 }
 
 /// Why a TaskTracker is offline.

@@ -1,7 +1,7 @@
 //! The properties of every command, in one table. A command without a line does not compile.
 
 use super::command::{RequestKey, RetryTarget, SetAlarms, Update};
-use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, JOB_SETS, PURGE, TOKENS};
+use super::level::{AUDIT, DEDUP, EXTENSIONS, FIRST, JOB_SETS, PURGE, TOKENS, WORKFLOWS};
 use super::token::SetToken;
 use crate::domain::AlarmRule;
 use crate::domain::extension::Extension;
@@ -101,6 +101,9 @@ command_table! {
     TriggerWith     63   JOB_SETS    Request     OwnKey         Yes;
     SetTarget       64   JOB_SETS    Request     Wrapped        Yes;
     SetJobAlarms    65   JOB_SETS    Completion  Unneeded       No;
+    Emit            66   WORKFLOWS   Request     Unneeded       No;
+    RetrySteps      67   WORKFLOWS   Request     OwnKey         Yes;
+    TrackerOnlineWith 68 WORKFLOWS   Completion  Unneeded       No;
 }
 
 /// The leader's admission queues, the most urgent first.
@@ -216,6 +219,9 @@ impl Command {
             | Command::Purge(_)
             | Command::Dismiss(_)
             | Command::PruneJobs(_)
+            | Command::Emit(_)
+            | Command::RetrySteps(_)
+            | Command::TrackerOnlineWith(_)
             | Command::TriggerWith(_) => FIRST,
         };
         self.kind().properties().level.max(of_fields)
@@ -228,6 +234,7 @@ impl Command {
             Command::Cancel(it) => &it.request,
             Command::Terminate(it) => &it.request,
             Command::Retry(it) => &it.request,
+            Command::RetrySteps(it) => &it.retry.request,
             Command::Dismiss(it) => &it.request,
             Command::Update(it) => &it.request,
             Command::ApplyJobs(it) => &it.request,

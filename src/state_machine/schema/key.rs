@@ -4,6 +4,7 @@
 //! An encoded key is one tag byte followed by big-endian numbers and zero-terminated names (names contain no
 //! control characters). A tag never changes its meaning and is never reused.
 
+use super::workflow::{TreeId, TreePart};
 use crate::domain::{
     AlarmRule, AlarmSubject, AlarmTarget, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId,
     TaskId, Timestamp, TokenId,
@@ -68,6 +69,14 @@ pub enum Key {
     Revision(JobId, u32),
     /// The recent results of a periodic job.
     RunSummary(JobId),
+    /// The labels that a TaskTracker offers. The row exists only if there are any.
+    TrackerLabels(NodeGroup, Identity),
+    /// The tree that is retained as long as this finished run.
+    TreeOwner(RunId),
+    /// A tree that no run uses any more, and whose rows `Expire` removes.
+    UnusedTree(TreeId),
+    /// A row of a workflow or of one of its descendants.
+    Tree(TreeId, TreePart),
 }
 
 /// The stored tag of each table.
@@ -107,6 +116,19 @@ pub(crate) mod tag {
     pub(crate) const TARGET: u8 = 42;
     pub(crate) const REVISION: u8 = 43;
     pub(crate) const RUN_SUMMARY: u8 = 44;
+    pub(crate) const TRACKER_LABELS: u8 = 45;
+    pub(crate) const TREE_OWNER: u8 = 46;
+    pub(crate) const UNUSED_TREE: u8 = 47;
+    pub(crate) const TREE: u8 = 48;
+}
+
+/// The stored tag of each variant of [`TreePart`].
+mod part_tag {
+    pub(super) const BYTES: u8 = 0;
+    pub(super) const WORKFLOW: u8 = 1;
+    pub(super) const DEFINITION: u8 = 2;
+    pub(super) const CHILD: u8 = 3;
+    pub(super) const ITEM: u8 = 4;
 }
 
 impl Key {
@@ -147,6 +169,10 @@ impl Key {
             Key::Target(_) => tag::TARGET,
             Key::Revision(..) => tag::REVISION,
             Key::RunSummary(_) => tag::RUN_SUMMARY,
+            Key::TrackerLabels(..) => tag::TRACKER_LABELS,
+            Key::TreeOwner(_) => tag::TREE_OWNER,
+            Key::UnusedTree(_) => tag::UNUSED_TREE,
+            Key::Tree(..) => tag::TREE,
         }
     }
 
@@ -173,7 +199,7 @@ impl Key {
                 name(out, group.as_str());
                 name(out, task.as_str());
             }
-            Key::Active(run) | Key::History(run) => run_id(out, *run),
+            Key::Active(run) | Key::History(run) | Key::TreeOwner(run) => run_id(out, *run),
             Key::Finished(group, at, run) | Key::DeadRun(group, at, run) => {
                 name(out, group.as_str());
                 number(out, at.as_millis());
@@ -183,7 +209,7 @@ impl Key {
                 run_id(out, *run);
                 number(out, position.as_u64());
             }
-            Key::Tracker(group, identity) => {
+            Key::Tracker(group, identity) | Key::TrackerLabels(group, identity) => {
                 name(out, group.as_str());
                 name(out, identity.as_str());
             }
@@ -233,6 +259,11 @@ impl Key {
             Key::Token(id) => name(out, id.as_str()),
             Key::Audit(count) => number(out, *count),
             Key::Target(target) => name(out, target.as_str()),
+            Key::UnusedTree(tree) => number(out, tree.0.as_u64()),
+            Key::Tree(tree, part) => {
+                number(out, tree.0.as_u64());
+                tree_part(out, *part);
+            }
         }
     }
 
@@ -273,6 +304,7 @@ impl Key {
                 (Key::first_paused(), Key::alarms().0),
                 Key::tokens(),
                 (Key::DeadRun(first_group_name(), Timestamp::ZERO, RunId::default()), Key::set_members().0),
+                Key::tracker_labels(),
             ],
         ]
     }
@@ -351,7 +383,33 @@ impl Key {
 
     /// An upper bound for all keys that this version knows.
     pub fn end() -> Key {
-        Key::RunSummary(JobId(Position::MAX))
+        Key::trees().1
+    }
+
+    /// Returns the half-open key range of the owners of all trees.
+    pub fn tree_owners() -> (Key, Key) {
+        (Key::TreeOwner(RunId::default()), Key::unused_trees().0)
+    }
+
+    /// Returns the half-open key range of the trees that wait for their removal.
+    pub fn unused_trees() -> (Key, Key) {
+        (Key::UnusedTree(TreeId(Position::MIN)), Key::trees().0)
+    }
+
+    /// Returns the half-open key range of the rows of one tree. Both keys are in the same table.
+    pub fn tree(tree: TreeId) -> (Key, Key) {
+        (Key::Tree(tree, TreePart::Bytes), Key::Tree(tree, TreePart::Item(Position::MAX, u32::MAX)))
+    }
+
+    /// Returns the half-open key range of the rows of all trees.
+    pub fn trees() -> (Key, Key) {
+        (Key::tree(TreeId(Position::MIN)).0, Key::tree(TreeId(Position::MAX)).1)
+    }
+
+    /// Returns the half-open key range of the labels of all TaskTrackers.
+    pub fn tracker_labels() -> (Key, Key) {
+        let identity = Identity::new("\u{20}").expect("a space is printable");
+        (Key::TrackerLabels(first_group_name(), identity), Key::tree_owners().0)
     }
 
     /// Returns the half-open key range of the members of all job sets.
@@ -401,7 +459,7 @@ impl Key {
             tag::RAFT_META => Key::RaftMeta(rest.byte()?),
             tag::META => Key::Meta,
             tag::JOB => Key::Job(JobId::from_u64(rest.number()?)),
-            tag::OLD_SPEC => Key::OldSpec(JobId::from_u64(rest.number()?), rest.revision()?),
+            tag::OLD_SPEC => Key::OldSpec(JobId::from_u64(rest.number()?), rest.small_number()?),
             tag::TASK_KEY => {
                 Key::TaskKey(NodeGroup::new(rest.name()?).ok()?, TaskId::new(rest.name()?).ok()?)
             }
@@ -447,12 +505,31 @@ impl Key {
                 Key::SetMember(NodeGroup::new(rest.name()?).ok()?, TaskId::new(rest.name()?).ok()?)
             }
             tag::TARGET => Key::Target(AlarmTarget::new(rest.name()?).ok()?),
-            tag::REVISION => Key::Revision(JobId::from_u64(rest.number()?), rest.revision()?),
+            tag::REVISION => Key::Revision(JobId::from_u64(rest.number()?), rest.small_number()?),
             tag::RUN_SUMMARY => Key::RunSummary(JobId::from_u64(rest.number()?)),
+            tag::TRACKER_LABELS => {
+                Key::TrackerLabels(NodeGroup::new(rest.name()?).ok()?, Identity::new(rest.name()?).ok()?)
+            }
+            tag::TREE_OWNER => Key::TreeOwner(rest.run_id()?),
+            tag::UNUSED_TREE => Key::UnusedTree(TreeId(rest.position()?)),
+            tag::TREE => Key::Tree(TreeId(rest.position()?), rest.tree_part()?),
             _ => return None,
         };
         rest.0.is_empty().then_some(key)
     }
+}
+
+fn tree_part(out: &mut Vec<u8>, part: TreePart) {
+    let (kind, node, numbers) = match part {
+        TreePart::Bytes => return out.push(part_tag::BYTES),
+        TreePart::Workflow(node) => (part_tag::WORKFLOW, node, [None, None]),
+        TreePart::Definition(node) => (part_tag::DEFINITION, node, [None, None]),
+        TreePart::Child(node, slot, index) => (part_tag::CHILD, node, [Some(slot), Some(index)]),
+        TreePart::Item(batch, item) => (part_tag::ITEM, batch, [Some(item), None]),
+    };
+    out.push(kind);
+    number(out, node.as_u64());
+    numbers.into_iter().flatten().for_each(|number| out.extend_from_slice(&number.to_be_bytes()));
 }
 
 /// A lower bound for the names of node groups.
@@ -500,7 +577,7 @@ impl<'a> Reader<'a> {
         (ms <= Timestamp::MAX.as_millis()).then(|| Timestamp::from_millis(ms))
     }
 
-    fn revision(&mut self) -> Option<u32> {
+    fn small_number(&mut self) -> Option<u32> {
         let (bytes, rest) = self.0.split_first_chunk::<4>()?;
         self.0 = rest;
         Some(u32::from_be_bytes(*bytes))
@@ -511,6 +588,21 @@ impl<'a> Reader<'a> {
         let (name, rest) = self.0.split_at(end);
         self.0 = &rest[1..];
         std::str::from_utf8(name).ok()
+    }
+
+    fn position(&mut self) -> Option<Position> {
+        self.number().map(Position::from_u64)
+    }
+
+    fn tree_part(&mut self) -> Option<TreePart> {
+        Some(match self.byte()? {
+            part_tag::BYTES => TreePart::Bytes,
+            part_tag::WORKFLOW => TreePart::Workflow(self.position()?),
+            part_tag::DEFINITION => TreePart::Definition(self.position()?),
+            part_tag::CHILD => TreePart::Child(self.position()?, self.small_number()?, self.small_number()?),
+            part_tag::ITEM => TreePart::Item(self.position()?, self.small_number()?),
+            _ => return None,
+        })
     }
 
     fn run_id(&mut self) -> Option<RunId> {
@@ -538,6 +630,23 @@ mod tests {
 
     fn any_time() -> impl Strategy<Value = Timestamp> {
         (0..9_000u64).prop_map(Timestamp::from_millis)
+    }
+
+    /// The numbers are few, so that keys often share a prefix.
+    fn any_tree_key() -> impl Strategy<Value = Key> {
+        (0..2u64, 0..5usize, 255..257u64, 255..257u32, 255..257u32).prop_map(
+            |(tree, kind, node, slot, index)| {
+                let node = Position::from_u64(node);
+                let parts = [
+                    TreePart::Bytes,
+                    TreePart::Workflow(node),
+                    TreePart::Definition(node),
+                    TreePart::Child(node, slot, index),
+                    TreePart::Item(node, index),
+                ];
+                Key::Tree(TreeId(Position::from_u64(tree)), parts[kind])
+            },
+        )
     }
 
     fn any_key() -> impl Strategy<Value = Key> {
@@ -594,6 +703,11 @@ mod tests {
             (any::<u64>(), any::<u32>())
                 .prop_map(|(id, revision)| Key::Revision(JobId::from_u64(id), revision)),
             any::<u64>().prop_map(|id| Key::RunSummary(JobId::from_u64(id))),
+            (any_name(), any_name())
+                .prop_map(|(g, i)| Key::TrackerLabels(NodeGroup::new(g).unwrap(), Identity::new(i).unwrap())),
+            any_run().prop_map(Key::TreeOwner),
+            any::<u64>().prop_map(|id| Key::UnusedTree(TreeId(Position::from_u64(id)))),
+            any_tree_key(),
         ]
     }
 
@@ -609,10 +723,26 @@ mod tests {
         }
 
         #[test]
-        fn ranges_of_set_members_and_targets_contain_exactly_their_tables(key in any_key()) {
+        fn table_ranges_contain_exactly_their_tables(key in any_key()) {
             let contains = |(from, to): (Key, Key)| (from..to).contains(&key);
             prop_assert_eq!(contains(Key::set_members()), key.tag() == tag::SET_MEMBER);
             prop_assert_eq!(contains(Key::targets()), key.tag() == tag::TARGET);
+            prop_assert_eq!(contains(Key::tracker_labels()), key.tag() == tag::TRACKER_LABELS);
+            prop_assert_eq!(contains(Key::tree_owners()), key.tag() == tag::TREE_OWNER);
+            prop_assert_eq!(contains(Key::unused_trees()), key.tag() == tag::UNUSED_TREE);
+            prop_assert_eq!(contains(Key::trees()), key.tag() == tag::TREE);
+        }
+
+        #[test]
+        fn tree_keys_sort_like_their_bytes_and_lie_in_the_range_of_their_tree(
+            a in any_tree_key(),
+            b in any_tree_key(),
+        ) {
+            prop_assert_eq!(a.to_bytes().cmp(&b.to_bytes()), a.cmp(&b));
+            let first = TreeId(Position::from_u64(0));
+            let (from, to) = Key::tree(first);
+            prop_assert_eq!((from..to).contains(&a), matches!(a, Key::Tree(tree, _) if tree == first));
+            prop_assert_eq!(Key::from_bytes(&a.to_bytes()), Some(a));
         }
 
         #[test]

@@ -44,6 +44,8 @@ pub enum Reply {
     Applied(Vec<AppliedJob>),
     /// For each task, in request order, whether it was removed from the set.
     Pruned(Vec<bool>),
+    /// The number of items that the execution has emitted so far.
+    Emitted(u32),
 }
 
 impl Reply {
@@ -239,6 +241,10 @@ pub enum Rejection {
     InvalidOverrides(String),
     /// The cluster already stores the maximum number of notification targets.
     TooManyTargets,
+    /// The operation is not possible for this workflow or child; the text explains why.
+    Workflow(String),
+    /// The execution is not the current execution of any run.
+    UnknownExecution(ExecutionId),
 }
 
 impl fmt::Display for Rejection {
@@ -279,7 +285,10 @@ impl fmt::Display for Rejection {
             Rejection::NoDeadRun(job) => {
                 write!(f, "none of the last {DEAD_RUN_LOOKBACK} runs of job {job} is dead")
             }
-            Rejection::OutOfScope(problem) => f.write_str(problem),
+            Rejection::OutOfScope(problem) | Rejection::Workflow(problem) => f.write_str(problem),
+            Rejection::UnknownExecution(execution) => {
+                write!(f, "execution {} has ended or never started", execution.as_u64())
+            }
             Rejection::NoJobInScope(job) => {
                 write!(f, "job {job} {NO_JOB_IN_SCOPE}")
             }

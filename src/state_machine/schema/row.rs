@@ -19,10 +19,10 @@ use super::run_summary::RunSummaryRow;
 use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
 use super::target::TargetRow;
 use super::token::TokenRow;
-use super::workflow::ParentState;
+use super::workflow::{ChildRow, ParentState, WorkflowId, WorkflowRow};
 use crate::domain::{
-    Action, BizLogLevel, ClientId, ExecutionId, Identity, JobId, JobSpec, JobType, Kind, Millis, NodeGroup,
-    Position, RunId, Schedule, SessionId, TaskId, Timestamp,
+    Action, BizLogLevel, ClientId, ExecutionId, Identity, Item, JobId, JobSpec, JobType, Kind, Labels,
+    Millis, NodeGroup, Position, RunId, Schedule, SessionId, TaskId, Timestamp, Workflow,
 };
 
 /// A value in one of the tables. Its variant matches the variant of its key.
@@ -73,6 +73,16 @@ pub enum Row {
     Target(Box<TargetRow>),
     Revision(Arc<RevisionRow>),
     RunSummary(Arc<RunSummaryRow>),
+    TrackerLabels(Arc<Labels>),
+    /// The root workflow of the tree that a finished run owns.
+    TreeOwner(WorkflowId),
+    UnusedTree,
+    /// This variant and the following four are stored under [`Key::Tree`](super::key::Key::Tree).
+    TreeBytes(u64),
+    Workflow(Arc<WorkflowRow>),
+    Definition(Arc<Workflow>),
+    Child(Arc<ChildRow>),
+    Item(Arc<Item>),
 }
 
 const _: () = assert!(size_of::<Row>() <= 40, "a row must stay small because it is moved often");

@@ -88,6 +88,9 @@ pub(super) fn put_command(out: &mut impl Sink, command: &Command) {
         Command::TriggerWith(c) => put_frame(out, tag, c, &[]),
         Command::SetTarget(c) => put_frame(out, tag, c, &[]),
         Command::SetJobAlarms(c) => put_frame(out, tag, c, &[]),
+        Command::Emit(c) => put_frame(out, tag, c, &[]),
+        Command::RetrySteps(c) => put_frame(out, tag, c, &[]),
+        Command::TrackerOnlineWith(c) => put_frame(out, tag, c, &[]),
     }
 }
 
@@ -190,6 +193,9 @@ pub(super) fn take_command<'a>(rest: &mut &'a [u8], source: &'a Bytes) -> Result
         Kind::TriggerWith => Command::TriggerWith(frame.body()?),
         Kind::SetTarget => Command::SetTarget(frame.body()?),
         Kind::SetJobAlarms => Command::SetJobAlarms(frame.body()?),
+        Kind::Emit => Command::Emit(frame.body()?),
+        Kind::RetrySteps => Command::RetrySteps(frame.body()?),
+        Kind::TrackerOnlineWith => Command::TrackerOnlineWith(frame.body()?),
     })
 }
 

@@ -16,6 +16,7 @@ mod frame;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
 
 use super::alarm::AlarmRow;
 use super::command::{Command, LogEntry};
@@ -26,7 +27,8 @@ use super::revision::RevisionRow;
 use super::row::{
     ActiveRun, ActiveRunHead, ActiveState, AddedToMeta, HistoryRow, JobFields, JobHead, MetaRow, Row,
 };
-use crate::domain::{Actor, JobId, NodeGroup, Timestamp};
+use super::workflow::{ChildRow, WorkflowRow};
+use crate::domain::{Actor, Item, JobId, NodeGroup, Timestamp, Workflow};
 use commands::{put_command, take_command};
 use extension_block::put_extended;
 use frame::{ByteCount, Frame, HEADER_BYTES, VERSION, expect_end, need, put_frame, put_frame_v2};
@@ -70,6 +72,17 @@ mod reply_tag {
     pub(super) const CHANGED: u8 = 35;
     pub(super) const APPLIED: u8 = 61;
     pub(super) const PRUNED: u8 = 62;
+    pub(super) const EMITTED: u8 = 66;
+}
+
+/// The body of a row of a tree. These rows share one table, so the body names the variant.
+#[derive(Serialize, Deserialize)]
+enum TreeRow {
+    Bytes(u64),
+    Workflow(Arc<WorkflowRow>),
+    Definition(Arc<Workflow>),
+    Child(Arc<ChildRow>),
+    Item(Arc<Item>),
 }
 
 /// Encodes an entry for the log and for replication.
@@ -174,6 +187,7 @@ pub fn encode_reply(reply: &Reply) -> Bytes {
         Reply::Changed(r) => put_frame(&mut out, t::CHANGED, r, &[]),
         Reply::Applied(r) => put_frame(&mut out, t::APPLIED, r, &[]),
         Reply::Pruned(r) => put_frame(&mut out, t::PRUNED, r, &[]),
+        Reply::Emitted(r) => put_frame(&mut out, t::EMITTED, r, &[]),
         Reply::Duplicate(first) => put_frame(&mut out, t::DUPLICATE, &encode_reply(first), &[]),
     }
     out.freeze()
@@ -202,6 +216,7 @@ pub fn decode_reply(bytes: Bytes) -> Result<Reply, CodecError> {
         t::CHANGED => Reply::Changed(frame.body()?),
         t::APPLIED => Reply::Applied(frame.body()?),
         t::PRUNED => Reply::Pruned(frame.body()?),
+        t::EMITTED => Reply::Emitted(frame.body()?),
         t::DUPLICATE => match decode_reply(frame.body()?)? {
             Reply::Duplicate(_) => {
                 return Err(CodecError::Body {
@@ -270,6 +285,14 @@ pub fn put_row(out: &mut BytesMut, row: &Row) {
         Row::Target(r) => put_frame(out, tag::TARGET, r.as_ref(), &[]),
         Row::Revision(r) => put_revision(out, r),
         Row::RunSummary(r) => put_frame(out, tag::RUN_SUMMARY, r, &[]),
+        Row::TrackerLabels(r) => put_frame(out, tag::TRACKER_LABELS, r, &[]),
+        Row::TreeOwner(r) => put_frame(out, tag::TREE_OWNER, r, &[]),
+        Row::UnusedTree => put_frame(out, tag::UNUSED_TREE, &(), &[]),
+        Row::TreeBytes(r) => put_frame(out, tag::TREE, &TreeRow::Bytes(*r), &[]),
+        Row::Workflow(r) => put_frame(out, tag::TREE, &TreeRow::Workflow(Arc::clone(r)), &[]),
+        Row::Definition(r) => put_frame(out, tag::TREE, &TreeRow::Definition(Arc::clone(r)), &[]),
+        Row::Child(r) => put_frame(out, tag::TREE, &TreeRow::Child(Arc::clone(r)), &[]),
+        Row::Item(r) => put_frame(out, tag::TREE, &TreeRow::Item(Arc::clone(r)), &[]),
     }
 }
 
@@ -322,6 +345,16 @@ pub fn decode_row(bytes: Bytes) -> Result<Row, CodecError> {
         tag::TARGET => Row::Target(Box::new(frame.body()?)),
         tag::REVISION => Row::Revision(Arc::new(frame.revision(&bytes)?)),
         tag::RUN_SUMMARY => Row::RunSummary(Arc::new(frame.body()?)),
+        tag::TRACKER_LABELS => Row::TrackerLabels(Arc::new(frame.body()?)),
+        tag::TREE_OWNER => Row::TreeOwner(frame.body()?),
+        tag::UNUSED_TREE => frame.body::<()>().map(|()| Row::UnusedTree)?,
+        tag::TREE => match frame.body::<TreeRow>()? {
+            TreeRow::Bytes(r) => Row::TreeBytes(r),
+            TreeRow::Workflow(r) => Row::Workflow(r),
+            TreeRow::Definition(r) => Row::Definition(r),
+            TreeRow::Child(r) => Row::Child(r),
+            TreeRow::Item(r) => Row::Item(r),
+        },
         unknown => return Err(CodecError::Tag(unknown)),
     })
 }
