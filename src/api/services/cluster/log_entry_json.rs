@@ -7,7 +7,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::log_job_set_json;
+use super::{log_job_set_json, log_workflow_json};
 use crate::domain::{
     Action, Actor, ExecutionId, JobPatch, JobSpec, JobType, Kind, Millis, MisfirePolicy, Principal, RunId,
     Schedule, SchedulePatch,
@@ -18,8 +18,8 @@ use crate::state_machine::schema::alarm::AlarmTransition;
 use crate::state_machine::schema::command::RunClass;
 use crate::state_machine::schema::command::{
     AlarmChange, AlarmDelivery, AlarmState, Completion, ExecutionLines, FeedbackFailure, FeedbackSelector,
-    JobOperation, JobPlan, JobRef, OfflineReason, ReclaimReason, RequestKey, RetryTarget, RunRef,
-    SkippedRange,
+    JobOperation, JobPlan, JobRef, OfflineReason, ReclaimReason, RequestKey, Retry, RetryTarget, RunRef,
+    SkippedRange, TrackerOnline,
 };
 use crate::state_machine::schema::limits::{FIELDS, LimitField, LimitUnit, Limits};
 use crate::state_machine::schema::reply::{
@@ -71,19 +71,9 @@ fn command(command: &Command) -> Value {
                 "request": request(&args.request), "run": text(args.run), "reason": args.reason,
             }})
         }
-        Command::Retry(args) => {
-            let (run, job) = match &args.target {
-                RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (json!(text(run)), Value::Null),
-                RetryTarget::LastDead(job) => (Value::Null, job_ref(job)),
-            };
-            let mut retry = json!({
-                "request": request(&args.request), "run": run, "last_dead_of": job, "reason": args.reason,
-            });
-            if let RetryTarget::Unresolved(_) = args.target {
-                retry["only_unresolved"] = true.into();
-            }
-            json!({"retry": retry})
-        }
+        Command::Retry(args) => json!({"retry": retry(args)}),
+        Command::RetrySteps(args) => log_workflow_json::retry_steps(args),
+        Command::Emit(emit) => log_workflow_json::emit(emit),
         Command::Dismiss(args) => {
             let (run, job) = match &args.run {
                 RunRef::Id(run) => (json!(text(run)), Value::Null),
@@ -97,12 +87,8 @@ fn command(command: &Command) -> Value {
         Command::Resume(operation) => json!({"resume": on_job(operation)}),
         Command::Trigger(operation) => json!({"trigger": on_job(operation)}),
         Command::Delete(operation) => json!({"delete": on_job(operation)}),
-        Command::TrackerOnline(online) => json!({"tracker_online": {
-            "node_group": text(&online.node_group), "identity": text(&online.identity),
-            "start": online.incarnation.to_string(), "capacity": online.capacity,
-            "kinds": online.kinds.iter().map(Kind::to_string).collect::<Vec<_>>(),
-            "holds": executions(&online.held_executions),
-        }}),
+        Command::TrackerOnline(online) => json!({"tracker_online": tracker_online(online)}),
+        Command::TrackerOnlineWith(online) => log_workflow_json::tracker_online_with(online),
         Command::TrackerOffline(offline) => {
             let reason = offline_reason(offline.reason);
             json!({"tracker_offline": {"session": text(offline.session), "reason": reason}})
@@ -230,6 +216,29 @@ fn command(command: &Command) -> Value {
     }
 }
 
+pub(super) fn retry(args: &Retry) -> Value {
+    let (run, job) = match &args.target {
+        RetryTarget::Run(run) | RetryTarget::Unresolved(run) => (json!(text(run)), Value::Null),
+        RetryTarget::LastDead(job) => (Value::Null, job_ref(job)),
+    };
+    let mut fields = json!({
+        "request": request(&args.request), "run": run, "last_dead_of": job, "reason": args.reason,
+    });
+    if let RetryTarget::Unresolved(_) = args.target {
+        fields["only_unresolved"] = true.into();
+    }
+    fields
+}
+
+pub(super) fn tracker_online(online: &TrackerOnline) -> Value {
+    json!({
+        "node_group": text(&online.node_group), "identity": text(&online.identity),
+        "start": online.incarnation.to_string(), "capacity": online.capacity,
+        "kinds": online.kinds.iter().map(Kind::to_string).collect::<Vec<_>>(),
+        "holds": executions(&online.held_executions),
+    })
+}
+
 fn actor(actor: &Actor) -> Value {
     let (token, role) = match &actor.who {
         Principal::Token { id, role, .. } => (json!(text(id)), json!(text(role))),
@@ -286,6 +295,7 @@ fn reply(reply: &Reply) -> Value {
             json!({"applied": jobs.iter().map(log_job_set_json::applied_job).collect::<Vec<_>>()})
         }
         Reply::Pruned(removed) => json!({"pruned": removed}),
+        Reply::Emitted(items) => json!({"emitted": items}),
         Reply::Rejected(rejected) => json!({"refused": self::rejection(rejected)}),
         // A replayed reply is exported as the original reply. The request key in the command identifies it as
         // a retry.
@@ -354,7 +364,8 @@ pub(super) fn job(spec: &JobSpec) -> Value {
     });
     let Value::Object(schedule) = schedule(&spec.schedule) else { return fields };
     let add = |fields: &mut Map<String, Value>| {
-        fields.extend(schedule.into_iter().chain(log_job_set_json::job_details(spec)))
+        fields.extend(schedule.into_iter().chain(log_job_set_json::job_details(spec)));
+        fields.extend(log_workflow_json::job_fields(spec));
     };
     fields.as_object_mut().map(add);
     fields
@@ -495,6 +506,7 @@ fn patch(patch: &JobPatch) -> Value {
     add("owner", details.owner.as_ref().map(|owner| json!(owner)));
     add("tags", details.tags.as_ref().map(|tags| json!(tags)));
     add("notify", details.notify.map(log_job_set_json::notify_policy));
+    fields.extend(log_workflow_json::patch_fields(patch));
     Value::Object(fields)
 }
 
@@ -515,11 +527,15 @@ fn schedule_patch(patch: &SchedulePatch) -> Value {
 }
 
 fn push(push: &Push) -> Value {
-    json!({
+    let mut fields = json!({
         "execution": execution(push.execution), "run": text(push.run), "job": text(push.run.job),
         "task_id": text(&push.spec.task_id), "due": text(push.due), "attempt": push.attempt,
         "retries": push.retries, "reclaims": push.reclaims,
-    })
+    });
+    if let Some(parent) = &push.spec.extension.parent {
+        fields["parent"] = log_workflow_json::parent(parent);
+    }
+    fields
 }
 
 fn rejection(rejected: &Rejection) -> Value {
@@ -558,6 +574,10 @@ fn rejection(rejected: &Rejection) -> Value {
         Rejection::NoJobInScope(job) => json!({"reason": "no_job_in_scope", "job": job}),
         Rejection::InvalidOverrides(problem) => json!({"reason": "invalid_overrides", "problem": problem}),
         Rejection::TooManyTargets => json!({"reason": "too_many_targets"}),
+        Rejection::Workflow(problem) => json!({"reason": "workflow", "problem": problem}),
+        Rejection::UnknownExecution(id) => {
+            json!({"reason": "unknown_execution", "execution": execution(*id)})
+        }
         Rejection::LimitsChanged => json!({"reason": "limits_changed"}),
         Rejection::UnknownGroup(group) => json!({"reason": "unknown_group", "node_group": text(group)}),
         Rejection::GroupInUse { node_group, active, retained, online } => json!({
@@ -579,7 +599,7 @@ fn final_state(state: FinalState) -> Value {
     }
 }
 
-fn backoff(backoff: Backoff) -> Value {
+pub(super) fn backoff(backoff: Backoff) -> Value {
     match backoff {
         Backoff::Fixed(delay) => json!({"fixed_ms": delay.get()}),
         Backoff::Exponential { initial, max, jitter_percent } => {
@@ -673,7 +693,7 @@ fn executions(ids: &[ExecutionId]) -> Vec<String> {
 }
 
 /// Formats the fencing token as user code receives it.
-fn execution(id: ExecutionId) -> String {
+pub(super) fn execution(id: ExecutionId) -> String {
     id.as_u64().to_string()
 }
 

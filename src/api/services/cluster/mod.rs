@@ -7,5 +7,6 @@ pub(crate) mod log_entry_json;
 pub(crate) mod log_export;
 pub(crate) mod log_job_set_json;
 pub(crate) mod log_stats_json;
+pub(crate) mod log_workflow_json;
 pub(crate) mod save_snapshot;
 pub(crate) mod service;

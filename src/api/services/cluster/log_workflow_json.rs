@@ -1,0 +1,169 @@
+//! Converts the commands and fields of feature level 9 to the JSON of the log export.
+//!
+//! The payloads of steps and items are replaced by their sizes.
+
+use serde_json::{Map, Value, json};
+
+use super::log_entry_json::{backoff, execution, retry, text, tracker_online};
+use crate::domain::{
+    Children, FanOut, Item, JobPatch, JobSpec, Millis, OnFailure, Parent, Route, SpawnTarget, Step, When,
+    Workflow,
+};
+use crate::state_machine::schema::command::TrackerOnlineWith;
+use crate::state_machine::schema::workflow::{Emit, RetrySteps};
+
+/// Returns those of the job's steps, sharding, route and spawn targets that are set.
+pub(super) fn job_fields(spec: &JobSpec) -> Map<String, Value> {
+    let fields = &spec.extension;
+    present([
+        ("workflow", fields.workflow.as_deref().map(workflow)),
+        ("sharding", fields.sharding.as_deref().map(fan_out)),
+        ("route", fields.route.as_deref().map(route)),
+        ("may_spawn", (!fields.may_spawn.is_empty()).then(|| spawn_targets(&fields.may_spawn))),
+    ])
+}
+
+/// Returns the fields of feature level 9 that the patch changes. A removed field is null.
+pub(super) fn patch_fields(patch: &JobPatch) -> Map<String, Value> {
+    let fields = &patch.extension;
+    present([
+        ("workflow", fields.workflow.as_ref().map(|steps| steps.as_deref().map_or(Value::Null, workflow))),
+        ("sharding", fields.sharding.as_ref().map(|shards| shards.as_deref().map_or(Value::Null, fan_out))),
+        ("labels", fields.labels.as_ref().map(|labels| json!(labels))),
+        ("sticky_key", fields.sticky_key.as_ref().map(|key| json!(key))),
+        ("may_spawn", fields.may_spawn.as_deref().map(spawn_targets)),
+    ])
+}
+
+fn present(fields: impl IntoIterator<Item = (&'static str, Option<Value>)>) -> Map<String, Value> {
+    fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
+pub(super) fn emit(emit: &Emit) -> Value {
+    let item = |item: &Item| json!({"key": item.key, "payload": {"bytes": item.payload.len()}});
+    let items: Vec<Value> = emit.items.iter().map(item).collect();
+    json!({"emit": {
+        "execution": execution(emit.execution), "first": emit.first, "items": items,
+        "workflow": emit.steps.as_deref().map(workflow),
+    }})
+}
+
+pub(super) fn retry_steps(args: &RetrySteps) -> Value {
+    let mut fields = retry(&args.retry);
+    fields["rerun_steps"] = json!(args.steps.rerun);
+    fields["skip_steps"] = json!(args.steps.skip);
+    json!({"retry": fields})
+}
+
+pub(super) fn tracker_online_with(args: &TrackerOnlineWith) -> Value {
+    let mut fields = tracker_online(&args.online);
+    fields["labels"] = json!(args.labels);
+    json!({"tracker_online": fields})
+}
+
+pub(super) fn parent(parent: &Parent) -> Value {
+    json!({"root": text(parent.root), "run": text(parent.run), "step": parent.step, "index": parent.index})
+}
+
+fn workflow(workflow: &Workflow) -> Value {
+    let on_failure = match workflow.on_failure {
+        OnFailure::Continue => "continue",
+        OnFailure::Stop => "stop",
+    };
+    let steps: Vec<Value> = workflow.steps.iter().map(step).collect();
+    json!({"steps": steps, "on_failure": on_failure})
+}
+
+fn step(step: &Step) -> Value {
+    let when = match step.when {
+        When::Success => "success",
+        When::Failure => "failure",
+        When::Always => "always",
+    };
+    let payload = step.payload.as_ref().map(|payload| json!({"bytes": payload.len()}));
+    json!({
+        "name": step.name, "kind": step.kind, "node_group": step.node_group,
+        "content_type": step.content_type, "payload": payload, "payload_from": step.payload_from,
+        "params": step.params, "priority": step.priority,
+        "max_retries": step.retry.retries_max, "backoff": backoff(step.retry.backoff),
+        "run_timeout_ms": step.run_timeout.map(Millis::get),
+        "start_deadline_ms": step.start_deadline.map(Millis::get),
+        "after": step.after, "when": when, "delay_ms": step.delay.map(Millis::get), "approval": step.approval,
+        "fan_out": fan_out(&step.fan_out), "labels": step.labels, "sticky": step.sticky,
+        "may_spawn": spawn_targets(&step.may_spawn), "need_feedback": step.need_feedback,
+        "workflow": step.workflow.as_deref().map(workflow),
+    })
+}
+
+fn fan_out(fan_out: &FanOut) -> Value {
+    let children = match &fan_out.children {
+        Children::One => json!("one"),
+        Children::ItemsFrom(source) => json!({"items_from": source}),
+        Children::EachItem => json!("each_item"),
+        Children::Shards(count) => json!({"shards": count}),
+        Children::AutoShards => json!("auto_shards"),
+        Children::Broadcast => json!("broadcast"),
+        Children::PlannedTimes(times) => json!({"planned_times": times.iter().map(text).collect::<Vec<_>>()}),
+    };
+    json!({"children": children, "parallel": fan_out.parallel, "tolerate": fan_out.tolerate})
+}
+
+fn route(route: &Route) -> Value {
+    json!({"labels": route.labels, "sticky_key": route.sticky_key, "pin": route.pin})
+}
+
+fn spawn_targets(targets: &[SpawnTarget]) -> Value {
+    targets.iter().map(|target| json!({"kind": target.kind, "node_group": target.node_group})).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+
+    use super::super::log_entry_json::job;
+    use super::*;
+    use crate::domain::{ExecutionId, Position, SecretParams};
+
+    fn nested_steps() -> Arc<Workflow> {
+        let of = |step| Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Stop });
+        let inner = Step {
+            payload: Some(Bytes::from_static(b"hunter2")),
+            fan_out: FanOut::of(Children::Shards(3)),
+            ..Step::new("inner".parse().unwrap())
+        };
+        of(Step { workflow: Some(of(inner)), ..Step::new("outer".parse().unwrap()) })
+    }
+
+    #[test]
+    fn job_is_exported_with_its_steps_and_route_and_without_secrets_or_payloads() {
+        let mut spec =
+            JobSpec::new("reports".parse().unwrap(), "nightly".parse().unwrap(), "shell".parse().unwrap());
+        assert_eq!(job_fields(&spec), Map::new());
+        spec.secret_params = SecretParams::new([("password".to_owned(), "hunter2".to_owned())].into());
+        spec.extension.workflow = Some(nested_steps());
+        spec.extension.route = Route { sticky_key: Some("eu".into()), ..Route::default() }.unless_empty();
+        let exported = job(&spec);
+        let inner = &exported["workflow"]["steps"][0]["workflow"]["steps"][0];
+        assert_eq!((&inner["name"], &inner["payload"]), (&json!("inner"), &json!({"bytes": 7})));
+        assert_eq!(inner["fan_out"], json!({"children": {"shards": 3}, "parallel": 1024, "tolerate": 0}));
+        assert_eq!(exported["route"], json!({"labels": {}, "sticky_key": "eu", "pin": null}));
+        assert!(!exported.to_string().contains("hunter2"));
+    }
+
+    #[test]
+    fn emit_is_exported_with_item_keys_and_without_payloads() {
+        let exported = emit(&Emit {
+            execution: ExecutionId(Position::from_u64(7)),
+            first: 2,
+            items: vec![Item { payload: Bytes::from_static(b"hunter2"), key: "eu".into() }],
+            steps: Some(nested_steps()),
+        });
+        let fields = &exported["emit"];
+        assert_eq!((&fields["execution"], &fields["first"]), (&json!("7"), &json!(2)));
+        assert_eq!(fields["items"], json!([{"key": "eu", "payload": {"bytes": 7}}]));
+        assert_eq!(fields["workflow"]["on_failure"], json!("stop"));
+        assert!(!exported.to_string().contains("hunter2"));
+    }
+}
