@@ -257,6 +257,14 @@ impl StepRow {
     }
 }
 
+impl Workflow {
+    /// The number of steps, including nested ones.
+    pub(crate) fn stored_steps(&self) -> usize {
+        let nested = self.steps.iter().filter_map(|step| step.workflow.as_deref());
+        self.steps.len() + nested.map(Workflow::stored_steps).sum::<usize>()
+    }
+}
+
 impl WorkflowRow {
     pub fn step(&self, name: &StepName) -> Option<&StepRow> {
         self.steps.iter().find(|step| step.name == *name)

@@ -35,6 +35,7 @@ pub struct TableContent {
 pub struct QueueContent {
     pub waiting: u64,
     pub ready: u64,
+    /// Includes the workflows that wait for their children.
     pub executing: u64,
     pub suspended: u64,
     /// Cron and repeat jobs.
@@ -79,7 +80,7 @@ impl InventoryBuilder {
                 *match state {
                     ActiveState::Waiting { .. } => &mut queue.waiting,
                     ActiveState::Ready { .. } => &mut queue.ready,
-                    ActiveState::Executing { .. } => &mut queue.executing,
+                    ActiveState::Executing { .. } | ActiveState::Parent(_) => &mut queue.executing,
                     ActiveState::Suspended { .. } => &mut queue.suspended,
                 } += 1;
             }
@@ -131,6 +132,10 @@ fn table_name(table: u8) -> String {
         tag::TARGET => "targets",
         tag::REVISION => "revisions",
         tag::RUN_SUMMARY => "run_summaries",
+        tag::TRACKER_LABELS => "tasktracker_labels",
+        tag::TREE_OWNER => "tree_owners",
+        tag::UNUSED_TREE => "unused_trees",
+        tag::TREE => "workflow_trees",
         other => return format!("table_{other}"),
     }
     .to_owned()

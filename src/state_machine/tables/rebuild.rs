@@ -1,7 +1,8 @@
 //! Rebuilds the in-memory indexes from the rows on disk when the state machine is opened.
 //!
 //! Ten million runs may be waiting, nearly all of them the first run of their job. Those rows are not fully
-//! decoded: only the indexed fields are read, and their set is built in bulk.
+//! decoded: only the indexed fields are read, and their set is built in bulk. A run with an extension block, such
+//! as a child, may belong to further indexes, so it is always decoded in full.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, SyncSender};
@@ -78,6 +79,7 @@ impl Reader {
     fn row(&mut self, key: &[u8], bytes: &[u8]) -> Result<(), BaseError> {
         let key = read_key(key)?;
         if let Key::Active(RunId { job, number: 0 }) = key
+            && !codec::has_extensions(bytes)
             && let Ok((group, priority, ActiveState::Waiting { until })) = codec::decode_active_head(bytes)
         {
             self.first_runs.push((until, priority, job));

@@ -11,7 +11,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::deleted_ranges::DeletedRanges;
 use super::secondary_index::{IndexSegment, SegmentBuilder};
-use crate::domain::{NodeGroup, TaskId};
+use crate::domain::{JobSpec, NodeGroup, Step, TaskId, Workflow};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::collections::key_map::KeyMap;
 use crate::state_machine::schema::codec;
@@ -265,18 +265,26 @@ fn is_written(key: &Key, row: Option<&Row>) -> bool {
         || is_feedback && planted::is(Bug::FeedbackNotFlushed))
 }
 
+fn spec_bytes(spec: &JobSpec) -> usize {
+    spec.payload.len() + spec.extension.workflow.as_deref().map_or(0, definition_bytes)
+}
+
+fn definition_bytes(workflow: &Workflow) -> usize {
+    workflow.bytes() + workflow.stored_steps() * size_of::<Step>()
+}
+
 /// Returns the size of the parts of a row that can be large.
 fn payload_bytes(row: &Row) -> usize {
     match row {
-        Row::Job(job) => job.spec.payload.len(),
-        Row::OldSpec(old) => old.spec.payload.len(),
+        Row::Job(job) => spec_bytes(&job.spec),
+        Row::OldSpec(old) => spec_bytes(&old.spec),
         Row::History(history) => {
             history.result.len()
                 + history.error.len()
                 + history.extension.overrides.as_ref().map_or(0, |overrides| overrides.bytes())
         }
         Row::Active(run) => run.extension.overrides.as_ref().map_or(0, |overrides| overrides.bytes()),
-        Row::Revision(revision) => revision.previous.payload.len() + revision.reason.len(),
+        Row::Revision(revision) => spec_bytes(&revision.previous) + revision.reason.len(),
         Row::RunSummary(summary) => size_of_val(summary.recent.as_slice()) + summary.last_error.len(),
         Row::JobLog(line) => match &line.kind {
             crate::state_machine::schema::row::JobLogKind::Biz { text, .. } => text.len(),
@@ -305,7 +313,17 @@ fn payload_bytes(row: &Row) -> usize {
         Row::Finished(runs) => runs.len() * 16,
         Row::Audit(row) => row.reason.len() + row.signed_by.len(),
         Row::Feedback(row) => row.result.len() + row.error.len() + row.handler_error.len(),
+        Row::TrackerLabels(labels) => labels.iter().map(|(name, value)| name.len() + value.len()).sum(),
+        Row::Workflow(row) => row.steps.iter().map(|step| size_of_val(step) + step.error.len()).sum(),
+        Row::Definition(workflow) => definition_bytes(workflow),
+        Row::Child(child) => {
+            child.key.len() + child.end.as_ref().map_or(0, |end| end.result.len() + end.error.len())
+        }
+        Row::Item(item) => item.bytes(),
         Row::TaskKey(_)
+        | Row::TreeOwner(_)
+        | Row::UnusedTree
+        | Row::TreeBytes(_)
         | Row::Periodic(_)
         | Row::Tracker(_)
         | Row::Group(_)

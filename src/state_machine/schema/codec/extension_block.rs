@@ -20,10 +20,13 @@ use crate::state_machine::schema::job_set::ApplyJobs;
 use crate::state_machine::schema::row::{ActiveRun, HistoryRow, MetaRow};
 
 /// No command, reply or row has this tag.
-const BLOCK_TAG: u8 = u8::MAX;
+pub(super) const BLOCK_TAG: u8 = u8::MAX;
 const SECTION_END: u8 = 0;
-/// The memory that one field may claim while it is decoded.
-const FIELD_BYTES_MAX: usize = 1 << 20;
+/// The memory that one field may claim while it is decoded. The largest workflow claims a fraction of it.
+const FIELD_BYTES_MAX: usize = 128 << 20;
+/// The same limit near the end of a block, so that a few bytes cannot cause a large allocation. A field claims at most
+/// eight bytes for each encoded byte.
+const SHORT_FIELD_BYTES_MAX: usize = 1 << 20;
 
 /// A stored value that contains extensions. Both methods visit the same extensions in the same order.
 pub(super) trait Extended {
@@ -130,8 +133,13 @@ impl FieldReader for BlockReader<'_> {
     type Error = CodecError;
 
     fn read<T: DeserializeOwned>(&mut self) -> Result<T, CodecError> {
-        let (value, used) = decode_within::<FIELD_BYTES_MAX, T>(self.rest)
-            .map_err(|error| CodecError::Body { tag: self.tag, problem: error.to_string() })?;
+        let decoded = if self.rest.len() <= SHORT_FIELD_BYTES_MAX / 8 {
+            decode_within::<SHORT_FIELD_BYTES_MAX, T>(self.rest)
+        } else {
+            decode_within::<FIELD_BYTES_MAX, T>(self.rest)
+        };
+        let (value, used) =
+            decoded.map_err(|error| CodecError::Body { tag: self.tag, problem: error.to_string() })?;
         self.rest.advance(used);
         Ok(value)
     }

@@ -367,6 +367,11 @@ fn take_meta(frame: Frame<'_>) -> Result<MetaRow, CodecError> {
     Ok(meta.with_added(added))
 }
 
+/// Whether an encoded row has an extension block.
+pub(crate) fn has_extensions(row: &[u8]) -> bool {
+    row.first() == Some(&extension_block::BLOCK_TAG)
+}
+
 /// Decodes only the node group, priority and state of an active run, which are among its leading fields.
 ///
 /// # Errors
