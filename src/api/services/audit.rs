@@ -5,7 +5,7 @@ use tonic::{Request, Response, Status};
 use super::job::listing::FilterErrors;
 use crate::api::common::handler_support::{read_rows, require_level};
 use crate::api::common::pagination::{self, FilterFingerprint};
-use crate::domain::{Millis, NodeGroup, Principal, Role, Scope, TaskId, Timestamp};
+use crate::domain::{Millis, NodeGroup, Principal, Role, RunId, Scope, StepName, TaskId, Timestamp};
 use crate::jobtracker::JobTracker;
 use crate::protocol::pb::audit_service_server::AuditService;
 use crate::protocol::{pb, timestamp};
@@ -14,6 +14,7 @@ use crate::state_machine::schema::audit::{
 };
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::{FIELDS, LimitUnit};
+use crate::state_machine::schema::workflow::StepChoices;
 use crate::state_machine::{AuditFilter, AuditView, Rows};
 
 /// How many jobs the description of a prune names.
@@ -67,7 +68,7 @@ fn record(view: &AuditView) -> pb::AuditRecord {
         Principal::Anybody | Principal::Owner => (String::new(), pb::Role::Unspecified),
     };
     let task_id = match &row.event {
-        AuditEvent::Job(job, _) => job.task_id.to_string(),
+        AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => job.task_id.to_string(),
         _ => String::new(),
     };
     pb::AuditRecord {
@@ -126,8 +127,17 @@ fn outcome(event: &AuditEvent) -> String {
         AuditEvent::Note(note) => note.detail.clone(),
         AuditEvent::JobsApplied { created, updated, .. } => format!("{created} created, {updated} updated"),
         AuditEvent::JobsPruned { tasks, .. } => describe_pruned_jobs(tasks),
+        AuditEvent::StepsRetried { run, steps, .. } => describe_retried_steps(*run, steps),
         AuditEvent::TargetSet { .. } | AuditEvent::TargetDeleted { .. } => String::new(),
     }
+}
+
+fn describe_retried_steps(run: RunId, steps: &StepChoices) -> String {
+    let clause = |verb: &str, names: &[StepName]| {
+        let names: Vec<&str> = names.iter().map(StepName::as_str).collect();
+        if names.is_empty() { String::new() } else { format!("; {verb} {}", names.join(", ")) }
+    };
+    format!("runs as {run}{}{}", clause("reruns", &steps.rerun), clause("skips", &steps.skip))
 }
 
 fn describe_pruned_jobs(tasks: &[(NodeGroup, TaskId)]) -> String {

@@ -12,6 +12,7 @@ use crate::state_machine::schema::limits::{FIELDS, Limits};
 use crate::state_machine::schema::reply::{CancelReply, OperationReply, Reply, UpdateReply};
 use crate::state_machine::schema::row::Row;
 use crate::state_machine::schema::token::SetToken;
+use crate::state_machine::schema::workflow::RetrySteps;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
@@ -34,7 +35,7 @@ impl PendingAudit {
             Command::TriggerWith(it) => resolve_job(change, &it.operation.job)?,
             Command::Update(update) => resolve_job(change, &update.job)?,
             Command::Terminate(terminate) => Some(terminate.run.job),
-            Command::Retry(retry) => match &retry.target {
+            Command::Retry(retry) | Command::RetrySteps(RetrySteps { retry, .. }) => match &retry.target {
                 RetryTarget::Run(run) | RetryTarget::Unresolved(run) => Some(run.job),
                 RetryTarget::LastDead(job) => resolve_job(change, job)?,
             },
@@ -45,6 +46,8 @@ impl PendingAudit {
             Command::ClientOpen(_)
             | Command::Submit(_)
             | Command::TrackerOnline(_)
+            | Command::TrackerOnlineWith(_)
+            | Command::Emit(_)
             | Command::TrackerOffline(_)
             | Command::Dispatch(_)
             | Command::DispatchOnly(_)
@@ -129,6 +132,14 @@ impl PendingAudit {
             | Command::TriggerWith(_)
             | Command::Delete(_)
             | Command::Dismiss(_) => on_job(job_event(reply)?),
+            Command::RetrySteps(it) => match reply {
+                Reply::Retried(run) => Some(AuditEvent::StepsRetried {
+                    job: self.job.clone()?,
+                    run: *run,
+                    steps: it.steps.clone(),
+                }),
+                _ => None,
+            },
             Command::Terminate(terminate) => match reply {
                 Reply::Terminating(_) => on_job(JobAuditEvent::Terminated(terminate.run)),
                 _ => on_job(job_event(reply)?),
@@ -204,6 +215,8 @@ impl PendingAudit {
             | Command::ClientOpen(_)
             | Command::Submit(_)
             | Command::TrackerOnline(_)
+            | Command::TrackerOnlineWith(_)
+            | Command::Emit(_)
             | Command::TrackerOffline(_)
             | Command::Dispatch(_)
             | Command::DispatchOnly(_)
@@ -305,6 +318,7 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         Command::Cancel(it) => ("", &it.reason),
         Command::Terminate(it) => ("", &it.reason),
         Command::Retry(it) => ("", &it.reason),
+        Command::RetrySteps(it) => ("", &it.retry.reason),
         Command::Dismiss(it) => ("", &it.reason),
         Command::Suspend(it) | Command::Resume(it) | Command::Trigger(it) | Command::Delete(it) => {
             ("", &it.reason)
@@ -319,6 +333,8 @@ fn signer_and_reason(command: &Command) -> (&str, &str) {
         Command::ClientOpen(_)
         | Command::Submit(_)
         | Command::TrackerOnline(_)
+        | Command::TrackerOnlineWith(_)
+        | Command::Emit(_)
         | Command::TrackerOffline(_)
         | Command::Dispatch(_)
         | Command::DispatchOnly(_)
