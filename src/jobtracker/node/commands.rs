@@ -168,7 +168,9 @@ impl JobTracker {
         command: &Command,
     ) -> Result<AdmissionPermit, CommandError> {
         let adds_jobs = matches!(command.innermost(), Command::Submit(_) | Command::ApplyJobs(_));
-        if self.lacks_disk_space() && (adds_jobs || matches!(command.innermost(), Command::BizLog(_))) {
+        // Output takes disk space like a submit. Quotas do not apply to it, because its job was already admitted.
+        let adds_output = matches!(command.innermost(), Command::BizLog(_) | Command::Emit(_));
+        if self.lacks_disk_space() && (adds_jobs || adds_output) {
             let message = messages::disk_low(self.shared.options.disk_free_min_percent);
             return Err(CommandError::DiskLow { message });
         }

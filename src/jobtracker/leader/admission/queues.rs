@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::backlog_pacing::BacklogPacing;
 use super::controller::AdmissionQueue;
 use super::fair_queue::FairQueue;
-use crate::domain::{JobSpec, NodeGroup};
+use crate::domain::{JobSpec, NodeGroup, Workflow};
 use crate::jobtracker::session_messages::{ExecutionResult, FromTracker};
 use crate::state_machine::Command;
 use crate::state_machine::schema::codec::encoded_len;
@@ -22,7 +22,7 @@ const ENTRY_COMMANDS_MAX: usize = 4096;
 const ENTRY_BYTES_MAX: usize = 1 << 20;
 /// The approximate size of a command without its payloads.
 const COMMAND_BYTES: usize = 128;
-/// The allowance for one job, result or log line beyond its encoded size.
+/// The allowance for one job, step, item, result or log line beyond its encoded size.
 const ITEM_BYTES: usize = 64;
 
 /// Returns the admission queue for a TaskTracker's message, and the bytes that it reserves there until it is
@@ -46,12 +46,18 @@ pub fn weight_of(message: &FromTracker) -> (AdmissionQueue, usize) {
     }
 }
 
-/// The bytes that a command counts for in admission and in an entry: its encoded size, plus an allowance for each job, result
-/// and log line, which take more memory and time than their few bytes suggest.
+/// The bytes that a command counts for in admission and in an entry: its encoded size, plus an allowance for each job, step,
+/// item, result and log line, which take more memory and time than their few bytes suggest.
 pub fn weight(command: &Command) -> usize {
+    let steps = |workflow: Option<&Workflow>| workflow.map_or(0, Workflow::stored_steps);
     let items = match command.innermost() {
-        Command::Submit(submit) => submit.jobs.len(),
-        Command::ApplyJobs(apply) => apply.jobs.len(),
+        Command::Submit(_) | Command::ApplyJobs(_) => {
+            jobs_of(command).map(|job| 1 + steps(job.extension.workflow.as_deref())).sum()
+        }
+        Command::Update(update) => {
+            steps(update.patch.as_ref().and_then(|patch| patch.extension.workflow.as_ref()?.as_deref()))
+        }
+        Command::Emit(emit) => emit.items.len() + steps(emit.steps.as_deref()),
         Command::PruneJobs(prune) => prune.tasks.len(),
         Command::Complete(complete) => complete.results.len(),
         Command::BizLog(log) => log.lines.iter().map(|of| of.lines.len()).sum(),
@@ -184,9 +190,10 @@ pub(crate) fn jobs_of(command: &Command) -> impl Iterator<Item = &JobSpec> + Clo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{Kind, TaskId};
+    use crate::domain::{ExecutionId, Item, Kind, Position, Step, TaskId};
     use crate::state_machine::schema::command::{BizLog, RequestKey, Return, Submit};
     use crate::state_machine::schema::job_set::ApplyJobs;
+    use crate::state_machine::schema::workflow::Emit;
 
     fn command(n: usize) -> Command {
         match n % 2 {
@@ -243,6 +250,21 @@ mod tests {
         assert_eq!(group_of(&apply).map(NodeGroup::as_str), Some("trade"));
         assert_eq!(jobs_of(&apply).count(), 100);
         assert!(weight(&apply) >= weight(&Command::Submit(submit)));
+    }
+
+    #[test]
+    fn steps_and_items_are_weighed_but_are_not_jobs_for_quotas() {
+        let step = Step::new("a".parse().unwrap());
+        let of = |steps| Some(Arc::new(Workflow { steps, ..Workflow::default() }));
+        let steps = of(vec![Step { workflow: of(vec![step.clone(); 4]), ..step }]);
+        let allowances =
+            |command: &Command| (weight(command) - COMMAND_BYTES - encoded_len(command)) / ITEM_BYTES;
+        let Command::Submit(mut submit) = submit("trade", 1) else { unreachable!() };
+        Arc::make_mut(&mut submit.jobs[0]).extension.workflow.clone_from(&steps);
+        assert_eq!(allowances(&Command::Submit(submit)), 1 + 5);
+        let (execution, items) = (ExecutionId(Position::MIN), vec![Item::default(); 10]);
+        let emit = Command::Emit(Emit { execution, first: 0, items, steps });
+        assert_eq!((allowances(&emit), jobs_of(&emit).count()), (10 + 5, 0));
     }
 
     fn submit(group: &str, jobs: usize) -> Command {
