@@ -2,6 +2,7 @@
 //! same rows whatever happens before the command is applied.
 
 mod job_details;
+mod trees;
 
 use std::ops::Bound;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Retention cleanup. Purges finished runs (by age and by count per group), the remaining rows of deleted
-//! jobs, job log lines, node events and audit records (by age and by size or count), request ids, client
-//! sessions, offline TaskTrackers, unacknowledged feedback, time series (by age and by count), recovered
-//! alarms and expired silences.
+//! jobs and purged workflows, job log lines, node events and audit records (by age and by size or count),
+//! request ids, client sessions, offline TaskTrackers, unacknowledged feedback, time series (by age and by
+//! count), recovered alarms and expired silences.
 //!
 //! Each command removes a bounded number of rows, and emits `Effect::MoreToExpire` if more remain.
 
@@ -10,6 +10,7 @@ mod dead_runs;
 mod deleted_job_runs;
 mod planned_purge;
 mod range_deletes;
+mod unused_trees;
 
 use std::collections::BTreeMap;
 
@@ -21,7 +22,7 @@ use crate::state_machine::lifecycle::{active, dead_queue, end, feedback, requeue
 use crate::state_machine::schema::command::Purge;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::level::RANGE_PURGE;
+use crate::state_machine::schema::level::{RANGE_PURGE, WORKFLOWS};
 use crate::state_machine::schema::limits::{ALARM_RETENTION, EXPIRE_MAX, EXPIRE_RANGE_RUNS_MAX};
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::{ActiveState, Row};
@@ -44,6 +45,7 @@ pub(crate) fn apply(change: &mut Change<'_>, plan: Option<&Purge>) -> Result<Rep
         None => purge_finished_runs(change)?,
     }
     purge_deleted_jobs(change)?;
+    unused_trees::purge(change)?;
     dead_runs::release_excess(change)?;
     purge_logs(change)?;
     purge_request_ids(change)?;
@@ -157,6 +159,7 @@ impl RunPurge {
                 }
                 match &mut self.range_candidates {
                     Some(runs) if !run.is_whole() => runs.push(*run),
+                    // Neither an end marker nor a run below the level of range deletes owns a tree.
                     Some(_) | None => {
                         change.delete(Key::History(*run))?;
                         self.jobs.insert(run.job, run.number);
@@ -192,6 +195,7 @@ impl RunPurge {
     /// Purges runs whose log lines are already removed, and then every job that has no runs left.
     fn purge_individually(self, change: &mut Change<'_>, runs: Vec<RunId>) -> Result<(), BaseError> {
         let RunPurge { mut jobs, have_lines, .. } = self;
+        change.release_trees_of(&runs)?;
         for run in runs {
             change.delete(Key::History(run))?;
             jobs.insert(run.job, run.number);
@@ -219,6 +223,7 @@ impl RunPurge {
                 Some(group) => group,
                 None => self.index_removals.remove(change, (*run, ended.ended), group)?,
             };
+            change.release_tree_of(*run)?;
             change.delete(key)?;
             change.count(&ended_in, |row| row.retained -= 1)?;
         }
@@ -257,7 +262,9 @@ fn prefetch_jobs(change: &Change<'_>, jobs: &BTreeMap<JobId, u64>) -> Result<(),
         let job = change.job(*job).transpose()?;
         Some(job.map(|job| Key::TaskKey(job.spec.node_group.clone(), job.spec.task_id.clone())))
     };
-    let task_keys: Vec<Key> = jobs.keys().filter_map(task_key).collect::<Result<_, _>>()?;
+    let mut task_keys: Vec<Key> = jobs.keys().filter_map(task_key).collect::<Result<_, _>>()?;
+    // The children of a workflow share its task id.
+    task_keys.dedup();
     change.prefetch(task_keys.into_iter())
 }
 
@@ -360,7 +367,14 @@ fn purge_client(change: &mut Change<'_>, client: ClientId, budget: &mut usize) -
 fn purge_offline_trackers(change: &mut Change<'_>) -> Result<(), BaseError> {
     let cutoff = change.now() - change.limits().offline_kept;
     let old: Vec<_> = change.indexes().offline_before(cutoff).take(EXPIRE_MAX).cloned().collect();
-    old.into_iter().try_for_each(|(_, group, identity)| change.delete(Key::Tracker(group, identity)))
+    for (_, group, identity) in old {
+        let labels = Key::TrackerLabels(group.clone(), identity.clone());
+        if change.feature_level() >= WORKFLOWS && change.has(&labels)? {
+            change.delete(labels)?;
+        }
+        change.delete(Key::Tracker(group, identity))?;
+    }
+    Ok(())
 }
 
 /// Purges expired feedback across all groups, oldest first.

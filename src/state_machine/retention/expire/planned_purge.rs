@@ -227,11 +227,11 @@ fn individual_task_keys(change: &Change<'_>, plan: &Purge) -> Result<Vec<Key>, B
 
 fn purge_jobs(change: &mut Change<'_>, range: &JobIdRange, runs: &[RunId]) -> Result<(), BaseError> {
     if runs.len() < RANGE_DELETE_ROWS_MIN {
+        change.release_trees_in(range.from, range.to)?;
         let keys = runs.iter().flat_map(|run| [Key::Job(run.job), Key::History(*run)]);
         return keys.into_iter().try_for_each(|key| change.delete(key));
     }
-    range_deletes::delete_job_range(change, range.from, range.to);
-    Ok(())
+    range_deletes::delete_job_range(change, range.from, range.to)
 }
 
 fn task_key(free: &PurgedTaskKeys, task: &TaskId) -> Key {

@@ -33,7 +33,7 @@ pub(super) fn purge_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Resul
     let (mut adjacent, mut runs) = (AdjacentJobs::default(), runs.into_iter().peekable());
     for (id, job) in jobs {
         if let Some(obstacle) = obstacles.range(seen..=id).next() {
-            adjacent.end_range_at(change, *obstacle);
+            adjacent.end_range_at(change, *obstacle)?;
         }
         seen = id.next();
         // These runs belong to deleted jobs, which have no job row.
@@ -43,13 +43,13 @@ pub(super) fn purge_jobs(change: &mut Change<'_>, mut runs: Vec<RunId>) -> Resul
         match run {
             Some(run) if is_only && active::had_only_run(&job, run.number) => adjacent.jobs.push((run, job)),
             Some(_) | None => {
-                adjacent.end_range_at(change, id);
+                adjacent.end_range_at(change, id)?;
                 adjacent.others.extend(run);
             }
         }
     }
     let end = obstacles.range(seen..).next().map_or(end, |obstacle| end.min(*obstacle));
-    adjacent.end_range_at(change, if is_complete { end } else { seen });
+    adjacent.end_range_at(change, if is_complete { end } else { seen })?;
     let AdjacentJobs { mut others, tasks, .. } = adjacent;
     others.extend(runs);
     others.sort_unstable();
@@ -71,21 +71,23 @@ type Task = (NodeGroup, TaskId, JobId);
 
 impl AdjacentJobs {
     /// Ends the current sequence. No other job may exist between its last job and `end`.
-    fn end_range_at(&mut self, change: &mut Change<'_>, end: JobId) {
+    fn end_range_at(&mut self, change: &mut Change<'_>, end: JobId) -> Result<(), BaseError> {
         if self.jobs.len() < RANGE_DELETE_ROWS_MIN {
             self.others.extend(self.jobs.drain(..).map(|(run, _)| run));
-            return;
+            return Ok(());
         }
-        delete_job_range(change, self.jobs[0].0.job, end);
+        delete_job_range(change, self.jobs[0].0.job, end)?;
         self.tasks.extend(self.jobs.drain(..).map(|(run, job)| (job.node_group, job.task_id, run.job)));
+        Ok(())
     }
 }
 
-/// Deletes the jobs in `from..to` and their run history.
-pub(super) fn delete_job_range(change: &mut Change<'_>, from: JobId, to: JobId) {
+/// Deletes the jobs in `from..to` and their run history, and releases their trees.
+pub(super) fn delete_job_range(change: &mut Change<'_>, from: JobId, to: JobId) -> Result<(), BaseError> {
     let first_run = |job| Key::History(RunId { job, number: 0 });
     change.delete_range(Key::Job(from), Key::Job(to));
     change.delete_range(first_run(from), first_run(to));
+    change.release_trees_in(from, to)
 }
 
 /// Finds the jobs from `first` on that have additional rows (log lines or a deletion marker). Also returns
@@ -146,7 +148,10 @@ fn free_group_task_keys(change: &mut Change<'_>, tasks: &[Task]) -> Result<(), B
     }
     delete_adjacent(change, &holders[free_from..], key_of, Some(&end).filter(|_| is_complete))?;
     // The remaining keys are too far apart for a range scan.
-    change.prefetch(tasks.clone().map(key))?;
+    let mut remaining: Vec<Key> = tasks.clone().map(key).collect();
+    // The children of a workflow share its task id.
+    remaining.dedup();
+    change.prefetch(remaining.into_iter())?;
     for task in tasks {
         if change.task_key(&task.0, &task.1)? == Some(task.2) {
             change.delete(key(task))?;

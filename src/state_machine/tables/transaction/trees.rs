@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::Change;
 use crate::domain::workflow::limits::TREE_BYTES_MAX;
-use crate::domain::{Item, Position, RunId, Workflow};
+use crate::domain::{Item, JobId, Position, RunId, Workflow};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::Row;
 use crate::state_machine::schema::workflow::{ChildRow, TreeId, TreePart, WorkflowId, WorkflowRow};
@@ -117,5 +117,35 @@ impl Change<'_> {
         self.meta.extension.owned_trees -= 1;
         self.delete(Key::TreeOwner(run))?;
         Ok(Some(id))
+    }
+
+    /// Marks the tree of a run that is being purged as unused, if the run owns one.
+    pub(crate) fn release_tree_of(&mut self, run: RunId) -> Result<(), BaseError> {
+        self.take_tree_from(run)?.map_or(Ok(()), |id| self.put(Key::UnusedTree(id.tree), Row::UnusedTree))
+    }
+
+    /// Like [`Change::release_tree_of`] for each run, but reads the owners in one batch.
+    pub(crate) fn release_trees_of(&mut self, runs: &[RunId]) -> Result<(), BaseError> {
+        if self.meta.extension.owned_trees == 0 {
+            return Ok(());
+        }
+        self.prefetch(runs.iter().map(|run| Key::TreeOwner(*run)))?;
+        runs.iter().try_for_each(|run| self.release_tree_of(*run))
+    }
+
+    /// Marks the trees of all runs of the jobs in `from..to` as unused, with one scan. All of these runs must be purged
+    /// by this command, which bounds their number.
+    pub(crate) fn release_trees_in(&mut self, from: JobId, to: JobId) -> Result<(), BaseError> {
+        if self.meta.extension.owned_trees == 0 {
+            return Ok(());
+        }
+        let first_run = |job| Key::TreeOwner(RunId { job, number: 0 });
+        for (key, row) in self.scan(&first_run(from), &first_run(to), usize::MAX)? {
+            let Row::TreeOwner(id) = row else { return Err(wrong_table(&key)) };
+            self.meta.extension.owned_trees -= 1;
+            self.delete(key)?;
+            self.put(Key::UnusedTree(id.tree), Row::UnusedTree)?;
+        }
+        Ok(())
     }
 }

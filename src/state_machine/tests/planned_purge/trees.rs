@@ -1,0 +1,141 @@
+//! Tests that the rows of a workflow are removed with its root run on every path, and the labels of a TaskTracker
+//! with the TaskTracker.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::{Cluster, Replica};
+use crate::domain::{JobSpec, Labels, Millis, Step, Timestamp, Workflow};
+use crate::state_machine::schema::command::{RequestKey, Submit, TrackerOnlineWith};
+use crate::state_machine::schema::key::tag;
+use crate::state_machine::schema::row::Row;
+use crate::state_machine::tests::script::{self, Names};
+use crate::state_machine::{Command, Effect, Key, LogEntry, StateMachine};
+
+fn entry(command: Command) -> LogEntry {
+    LogEntry { at: Timestamp::from_millis(1), commands: vec![command] }
+}
+
+/// Counts the rows of a table without checking the invariants.
+fn count(replica: &Replica, table: u8) -> usize {
+    let rows = replica.machine.tables().scan(Bound::Excluded(&Key::Meta), &Key::end());
+    rows.map(Result::unwrap).filter(|(key, _)| key.tag() == table).count()
+}
+
+fn at_level_9() -> Cluster {
+    let (leader, verifier, baseline) = (Replica::new(), Replica::new(), Replica::new());
+    let mut cluster = Cluster { leader, verifier, baseline, names: Names::default() };
+    cluster.play("level 9");
+    cluster
+}
+
+/// Runs workflows to their end. Their steps execute nothing, so they need no TaskTracker.
+fn run_workflows(cluster: &mut Cluster, name: &str, workflows: usize, steps: usize) {
+    let steps = (0..steps).map(|n| Step::new(format!("s{n}").parse().unwrap())).collect();
+    let workflow = Arc::new(Workflow { steps, ..Workflow::default() });
+    let job = |n: usize| {
+        let task = format!("{name}{n:03}").parse().unwrap();
+        let mut spec = JobSpec::new("trade".parse().unwrap(), task, "workflow".parse().unwrap());
+        spec.extension.workflow = Some(Arc::clone(&workflow));
+        Arc::new(spec)
+    };
+    let jobs = (0..workflows).map(job).collect();
+    let submit = entry(Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() }));
+    for replica in [&mut cluster.leader, &mut cluster.verifier, &mut cluster.baseline] {
+        replica.apply(&submit);
+    }
+    let has_ended = (0..100).any(|_| {
+        cluster.play("tick");
+        count(&cluster.leader, tag::ACTIVE) == 0
+    });
+    assert!(has_ended, "the workflows did not end");
+}
+
+/// Asserts that exactly this many trees remain, and that a retained run owns each of them.
+fn assert_trees(replica: &Replica, expected: usize) {
+    let (mut runs, mut owned, mut stored) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for row in replica.rows() {
+        match row {
+            (Key::History(run), _) => _ = runs.insert(run),
+            (Key::TreeOwner(run), Row::TreeOwner(id)) => {
+                assert!(runs.contains(&run), "the purged run {run} still owns a tree");
+                owned.insert(id.tree);
+            }
+            (Key::UnusedTree(tree), _) => panic!("{tree:?} was not removed"),
+            (Key::Tree(tree, _), _) => _ = stored.insert(tree),
+            _ => {}
+        }
+    }
+    assert_eq!(stored, owned);
+    let counted = replica.machine.tables().meta().extension.owned_trees;
+    assert_eq!((owned.len(), counted), (expected, expected as u64));
+}
+
+#[test]
+fn individual_range_and_planned_purges_remove_the_trees_of_their_runs() {
+    let mut cluster = at_level_9();
+    run_workflows(&mut cluster, "small", 6, 1);
+    run_workflows(&mut cluster, "large", 1, 40);
+    run_workflows(&mut cluster, "kept", 1, 1);
+    // Jobs with log lines are purged individually. Job 2.1 between them is too short a range for a range delete.
+    cluster.play("complete 1.1 success of=2.0/0 , 1.1 success of=2.2/0");
+    assert_eq!(count(&cluster.leader, tag::JOB_LOG), 2);
+    assert_trees(&cluster.leader, 8);
+    cluster.play("limits runs=2");
+    let plan = cluster.search();
+    assert!(matches!(&plan.jobs[..], [alone, rest] if alone.jobs == 1 && rest.jobs > 40), "{plan:?}");
+    assert!(cluster.apply_plan(plan));
+    for replica in [&cluster.leader, &cluster.verifier, &cluster.baseline] {
+        assert_trees(replica, 1);
+        assert_eq!((count(replica, tag::JOB), count(replica, tag::TASK_KEY)), (2, 1));
+    }
+    cluster.assert_matches_baseline("workflows");
+    let buffer = cluster.leader.machine.seal().unwrap();
+    let tree_ranges = buffer.deleted_ranges().filter(|(from, _)| from[0] == tag::TREE).count();
+    assert_eq!(tree_ranges, 1, "only the large tree takes a range delete");
+}
+
+#[test]
+fn deleting_a_workflow_removes_its_tree() {
+    let mut cluster = at_level_9();
+    run_workflows(&mut cluster, "t", 2, 1);
+    cluster.play("delete 2.0");
+    cluster.assert_matches_baseline("a deleted workflow");
+    assert_trees(&cluster.verifier, 1);
+}
+
+#[test]
+fn one_expire_removes_a_bounded_number_of_trees() {
+    let mut cluster = at_level_9();
+    run_workflows(&mut cluster, "t", 40, 9);
+    run_workflows(&mut cluster, "kept", 1, 1);
+    cluster.play("limits runs=2");
+    let (replica, expire) = (&mut cluster.verifier, entry(Command::Expire));
+    assert!(replica.apply(&expire).contains(&Effect::MoreToExpire));
+    assert!((1..40).contains(&count(replica, tag::UNUSED_TREE)));
+    replica.flush();
+    assert!(!replica.apply(&expire).contains(&Effect::MoreToExpire));
+    assert_trees(replica, 1);
+}
+
+#[test]
+fn labels_survive_a_restart_and_expire_with_their_tasktracker() {
+    let mut replica = at_level_9().leader;
+    let (mut names, limits) = (Names::default(), replica.machine.tables().meta().limits);
+    names.sessions.insert("w1".into(), "2.0".parse().unwrap());
+    let parse = |line: &str| script::entry(line, &names, limits);
+    let Command::TrackerOnline(online) = parse("at 1 online w1 trade 1").commands.remove(0) else {
+        panic!("the line registers a TaskTracker");
+    };
+    let (group, identity) = (online.node_group.clone(), online.identity.clone());
+    let labels = Labels::from([("zone".to_owned(), "eu".to_owned())]);
+    replica.apply(&entry(Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: labels.clone() })));
+    replica.flush();
+    replica.machine = StateMachine::open(Arc::clone(&replica.base) as _).unwrap();
+    assert_eq!(replica.machine.tables().indexes().tracker_labels(&group, &identity), Some(&labels));
+    replica.apply(&parse("at 1 offline w1 left"));
+    let at = Timestamp::from_millis(1) + limits.offline_kept + Millis::from_secs(1);
+    replica.apply(&LogEntry { at, commands: vec![Command::Expire] });
+    assert_eq!((count(&replica, tag::TRACKER), count(&replica, tag::TRACKER_LABELS)), (0, 0));
+}
