@@ -1,6 +1,7 @@
 //! Proptest strategies for every job specification, command, reply and row that the codec can store.
 
 pub(super) mod job_sets;
+pub(super) mod workflows;
 
 use std::sync::Arc;
 

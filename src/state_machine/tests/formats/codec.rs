@@ -74,7 +74,7 @@ impl<T: Debug + PartialEq> Golden<'_, T> {
             text += &self.line(&value);
         }
         let mut candidates = generate(any);
-        candidates.sort_by_key(|value| (self.encode)(value).len());
+        candidates.sort_by_cached_key(|value| (self.encode)(value).len());
         for value in candidates {
             let new: Vec<String> =
                 self.features(&value).into_iter().filter(|word| !seen.contains(word)).collect();

@@ -4,3 +4,4 @@ mod codec;
 mod golden_retries;
 mod job_sets;
 pub(super) mod released;
+mod workflows;
