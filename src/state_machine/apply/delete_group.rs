@@ -3,7 +3,8 @@
 //!
 //! The group's job set members stay until they are pruned, so that the next apply does not repeat jobs that have ended.
 
-use crate::domain::Identity;
+use super::tracker_online;
+use crate::domain::{Identity, Labels};
 use crate::state_machine::schema::command::DeleteGroup;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::reply::{Rejection, Reply};
@@ -41,6 +42,7 @@ pub(super) fn apply(change: &mut Change<'_>, delete: &DeleteGroup) -> Result<Rep
         return Ok(Reply::Rejected(Rejection::UnknownGroup(group.clone())));
     }
     for identity in offline {
+        tracker_online::set_labels(change, group, &identity, &Labels::new())?;
         change.delete(Key::Tracker(group.clone(), identity))?;
     }
     change.delete(Key::Sampled(group.clone()))?;

@@ -1,15 +1,15 @@
 //! Starts ready runs on a TaskTracker session (LTS log type SENT). The leader only requests a dispatch; the
 //! state machine chooses the runs.
 //!
-//! Even if the leader's view was outdated, a session never gets more runs than it has free slots, or a kind
-//! that it does not accept.
+//! Even if the leader's view was outdated, a session never gets more runs than it has free slots, a kind
+//! that it does not accept, a run whose route excludes it, or a workflow.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use crate::domain::{ExecutionId, Identity, RunId};
-use crate::state_machine::index::active::ReadyGroup;
+use crate::state_machine::index::active::{Indexes, ReadyGroup, ReadyRank};
 use crate::state_machine::lifecycle::end;
 use crate::state_machine::lifecycle::workflow::control;
 use crate::state_machine::schema::command::{Dispatch, RunClass};
@@ -41,7 +41,7 @@ pub(super) fn apply(
     let runs = change
         .indexes()
         .ready(&group)
-        .map_or_else(Vec::new, |ready| next_ready_runs(ready, &tracker, want, only));
+        .map_or_else(Vec::new, |ready| next_ready_runs(change.indexes(), ready, &tracker, want, only));
     change.prefetch_runs(runs.iter().copied())?;
     let mut pushes = Vec::with_capacity(runs.len());
     for run in runs {
@@ -54,29 +54,40 @@ pub(super) fn apply(
     Ok(Reply::Dispatched(Dispatched { session, pushes }))
 }
 
-/// Returns the first `want` ready runs of the kinds that the TaskTracker accepts, ordered by priority, due
-/// time and id.
+/// Returns the first `want` ready runs that the TaskTracker may execute, ordered by priority, due time and id.
 fn next_ready_runs(
+    indexes: &Indexes,
     ready: &ReadyGroup,
     tracker: &TrackerRow,
     want: usize,
     only: Option<RunClass>,
 ) -> Vec<RunId> {
+    let want = want.min(ready.len());
     let accepts = |kind| tracker.kinds.is_empty() || tracker.kinds.contains(kind);
-    let mut kinds: Vec<_> =
-        ready.ranks(only).filter(|(kind, _)| accepts(kind)).map(|(_, ranks)| ranks).collect();
-    let mut next: BinaryHeap<_> = kinds
+    let plain = ready.ranks(only).filter(|(kind, _)| accepts(kind)).map(|(_, ranks)| ranks);
+    let mut ranks = merge(plain.collect(), want);
+    if ready.has_routes() && want > 0 {
+        let routed = indexes.routed_queues(tracker.session, only).into_iter().map(BTreeSet::iter);
+        ranks.extend(merge(routed.collect(), want));
+        ranks.sort_unstable();
+    }
+    ranks.into_iter().take(want).map(|(_, _, run)| run).collect()
+}
+
+/// Returns the first `want` ranks of several sorted queues.
+fn merge<'a>(mut queues: Vec<impl Iterator<Item = &'a ReadyRank>>, want: usize) -> Vec<ReadyRank> {
+    let mut next: BinaryHeap<_> = queues
         .iter_mut()
         .enumerate()
         .filter_map(|(i, ranks)| ranks.next().map(|rank| Reverse((*rank, i))))
         .collect();
-    let mut runs = Vec::with_capacity(want.min(ready.len()));
-    while runs.len() < want {
-        let Some(Reverse(((_, _, run), i))) = next.pop() else { break };
-        runs.push(run);
-        next.extend(kinds[i].next().map(|rank| Reverse((*rank, i))));
+    let mut merged = Vec::with_capacity(want);
+    while merged.len() < want {
+        let Some(Reverse((rank, i))) = next.pop() else { break };
+        merged.push(rank);
+        next.extend(queues[i].next().map(|rank| Reverse((*rank, i))));
     }
-    runs
+    merged
 }
 
 fn start_execution(

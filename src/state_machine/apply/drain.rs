@@ -2,6 +2,7 @@
 //! current executions continue. An offline TaskTracker can be drained too, so that it stays idle when it
 //! returns, but only an online one can be asked to exit.
 
+use crate::state_machine::lifecycle::routing;
 use crate::state_machine::schema::command::Drain;
 use crate::state_machine::schema::effect::Effect;
 use crate::state_machine::schema::reply::{Rejection, Reply};
@@ -27,5 +28,6 @@ pub(super) fn apply(change: &mut Change<'_>, drain: &Drain) -> Result<Reply, Bas
     let drained = Some(Drained { hold, leave });
     change.put_tracker(group, identity, TrackerRow { drained, ..TrackerRow::clone(&row) })?;
     change.effect(Effect::SlotsChanged(row.session));
+    routing::on_tracker_changed(change, group);
     Ok(Reply::Changed(true))
 }

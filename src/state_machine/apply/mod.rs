@@ -55,6 +55,7 @@ use super::schema::reply::Reply;
 use super::schema::workflow::StepChoices;
 use super::tables::base_store::BaseError;
 use super::tables::transaction::Change;
+use crate::domain::Labels;
 
 /// Applies one command. Only a storage failure is an error; a rejection is an ordinary reply.
 pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply, BaseError> {
@@ -70,7 +71,7 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::Trigger(operation) => trigger::apply(change, operation, None),
         Command::Delete(operation) => delete::apply(change, operation),
         Command::Update(update) => update::apply(change, update),
-        Command::TrackerOnline(online) => tracker_online::apply(change, online),
+        Command::TrackerOnline(online) => tracker_online::apply(change, online, &Labels::new()),
         Command::TrackerOffline(offline) => tracker_offline::apply(change, offline),
         Command::Dispatch(dispatch) => dispatch::apply(change, dispatch, None),
         Command::DispatchOnly(it) => dispatch::apply(change, &it.dispatch, Some(it.class)),
@@ -113,7 +114,12 @@ pub(super) fn apply(change: &mut Change<'_>, command: &Command) -> Result<Reply,
         Command::TriggerWith(it) => trigger::apply(change, &it.operation, Some(&it.overrides)),
         Command::SetTarget(set) => set_target::apply(change, set),
         Command::SetJobAlarms(set) => set_job_alarms::apply(change, set),
-        Command::Emit(_) | Command::RetrySteps(_) if change.feature_level() < WORKFLOWS => Ok(Reply::Done),
+        Command::Emit(_) | Command::RetrySteps(_) | Command::TrackerOnlineWith(_)
+            if change.feature_level() < WORKFLOWS =>
+        {
+            Ok(Reply::Done)
+        }
+        Command::TrackerOnlineWith(it) => tracker_online::apply(change, &it.online, &it.labels),
         Command::Emit(emit) => emit::apply(change, emit),
         Command::RetrySteps(it) => retry::apply(change, &it.retry, &it.steps),
         // A note describes an operation that has already happened. Its `Audited` wrapper writes the audit

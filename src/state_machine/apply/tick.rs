@@ -1,11 +1,11 @@
-//! Advances time. First skips the ready runs whose start deadline has passed, then processes the runs and
-//! occurrences that are due. The work per command is bounded. A `Tick` has no payload; it uses the timestamp
-//! of its log entry.
+//! Advances time. First skips the ready runs whose start deadline has passed and ends those whose pinned
+//! TaskTracker is gone, then processes the runs and occurrences that are due. The work per command is bounded. A
+//! `Tick` has no payload; it uses the timestamp of its log entry.
 
 use crate::domain::{Millis, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::index::active::Waiter;
-use crate::state_machine::lifecycle::{due, end, occurrences};
+use crate::state_machine::lifecycle::{due, end, occurrences, routing};
 use crate::state_machine::schema::limits::DUE_PER_ENTRY_MAX;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::ActiveRun;
@@ -17,6 +17,11 @@ pub(super) fn apply(change: &mut Change<'_>) -> Result<Reply, BaseError> {
     let too_late: Vec<RunId> = change.indexes().too_late(change.now()).take(budget).collect();
     for run in too_late {
         skip_overdue_run(change, run)?;
+        budget -= 1;
+    }
+    let expired_pins: Vec<RunId> = change.indexes().expired_pins(change.now()).take(budget).collect();
+    for run in expired_pins {
+        routing::give_up_pinned_run(change, run)?;
         budget -= 1;
     }
     let early = Millis::from_secs(u64::from(planted::is(Bug::RipensEarly)));

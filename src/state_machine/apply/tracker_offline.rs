@@ -1,7 +1,7 @@
 //! Marks a TaskTracker as offline and reclaims its executions.
 
 use super::tracker_online;
-use crate::state_machine::lifecycle::requeue;
+use crate::state_machine::lifecycle::{requeue, routing};
 use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, TrackerOffline};
 use crate::state_machine::schema::reply::{Rejection, Reply};
 use crate::state_machine::schema::row::{NodeEvent, TrackerRow, TrackerState};
@@ -32,5 +32,6 @@ pub(super) fn apply(change: &mut Change<'_>, offline: &TrackerOffline) -> Result
             requeue::reclaim(change, run, reason)?;
         }
     }
+    routing::on_tracker_changed(change, &group);
     Ok(Reply::Done)
 }

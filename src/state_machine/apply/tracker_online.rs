@@ -5,20 +5,27 @@
 //! other executions of the earlier process are lost and are reclaimed at once. Rejecting a second process
 //! with an identity that is in use is left to the leader, which tracks the open streams.
 
-use crate::domain::{Identity, NodeGroup, SessionId};
+use std::sync::Arc;
+
+use crate::domain::{Identity, Labels, NodeGroup, SessionId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::lifecycle::node_history;
-use crate::state_machine::lifecycle::requeue;
+use crate::state_machine::lifecycle::{requeue, routing};
 use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, TrackerOnline};
 use crate::state_machine::schema::effect::Effect;
+use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::reply::Reply;
 use crate::state_machine::schema::row::{
-    ActiveRun, ActiveState, Drained, NodeEvent, NodeEventRow, NodeType, TrackerRow, TrackerState,
+    ActiveRun, ActiveState, Drained, NodeEvent, NodeEventRow, NodeType, Row, TrackerRow, TrackerState,
 };
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
-pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<Reply, BaseError> {
+pub(super) fn apply(
+    change: &mut Change<'_>,
+    online: &TrackerOnline,
+    labels: &Labels,
+) -> Result<Reply, BaseError> {
     let existing = change.tracker(&online.node_group, &online.identity)?;
     let same = existing.as_ref().filter(|row| row.is_online() && row.incarnation == online.incarnation);
     let session = match same {
@@ -44,7 +51,27 @@ pub(super) fn apply(change: &mut Change<'_>, online: &TrackerOnline) -> Result<R
         change.effect(Effect::SlotsChanged(session));
     }
     change.put_tracker(&online.node_group, &online.identity, row)?;
+    set_labels(change, &online.node_group, &online.identity, labels)?;
+    routing::on_tracker_changed(change, &online.node_group);
     Ok(Reply::Online(session))
+}
+
+/// Replaces a TaskTracker's labels. It writes nothing if they are unchanged, as they always are below feature level 9.
+pub(super) fn set_labels(
+    change: &mut Change<'_>,
+    group: &NodeGroup,
+    identity: &Identity,
+    labels: &Labels,
+) -> Result<(), BaseError> {
+    let new = (!labels.is_empty()).then_some(labels);
+    if change.indexes().tracker_labels(group, identity) == new {
+        return Ok(());
+    }
+    let key = Key::TrackerLabels(group.clone(), identity.clone());
+    match new {
+        Some(labels) => change.put_untyped(key, Row::TrackerLabels(Arc::new(labels.clone()))),
+        None => change.delete(key),
+    }
 }
 
 /// Writes the node history. A process that replaces an online one also produces an offline event for the old

@@ -10,14 +10,14 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::dead_runs::DeadRuns;
+use super::pins::PinIndex;
+pub use super::ready::{ReadyGroup, ReadyRank};
+use super::trackers::{Member, TrackerIndex};
 use super::waiting::{FirstRun, WaitingEntry, WaitingIndex};
 use super::workflows::WorkflowIndex;
-use crate::domain::{
-    ExecutionId, Identity, JobId, Kind, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId,
-};
+use crate::domain::{ExecutionId, Identity, JobId, Millis, NodeGroup, RunId, SessionId, Timestamp, TokenId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::collections::id_map::IdMap;
-use crate::state_machine::schema::command::RunClass;
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::limits::PLAN_AHEAD_MIN;
 use crate::state_machine::schema::row::{
@@ -44,9 +44,6 @@ impl Waiter {
 /// A run that was reclaimed this often is a suspected poison job: it may be crashing its TaskTrackers, so the
 /// leader dispatches it alone.
 const POISON_RECLAIMS: u32 = 2;
-
-/// The dispatch order within a kind: priority, due time, run id.
-pub type ReadyRank = (i32, Timestamp, RunId);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Indexes {
@@ -76,6 +73,8 @@ pub struct Indexes {
     feedback_ages: BTreeSet<(Timestamp, NodeGroup, RunId)>,
     dead_runs: DeadRuns,
     workflows: WorkflowIndex,
+    pub(super) trackers: TrackerIndex,
+    pins: PinIndex,
 }
 
 /// The feedback of one group of JobClients.
@@ -123,6 +122,7 @@ pub struct GroupCounts {
     /// Runs that are not due yet or are waiting for a retry.
     pub waiting: u64,
     pub ready: u64,
+    /// Runs that a TaskTracker is executing, and workflows that wait for their children.
     pub executing: u64,
     /// Runs that are held because their job is suspended.
     pub suspended: u64,
@@ -142,93 +142,14 @@ impl GroupCounts {
     }
 }
 
-/// The ready runs of one node group.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct ReadyGroup {
-    kinds: BTreeMap<Kind, BTreeSet<ReadyRank>>,
-    count: usize,
-    /// The scheduled occurrences of periodic jobs that have not started, by due time.
-    occurrences: BTreeSet<(Timestamp, RunId)>,
-    /// The suspected poison jobs among `kinds`.
-    suspects: BTreeMap<Kind, BTreeSet<ReadyRank>>,
-}
-
-impl ReadyGroup {
-    pub fn len(&self) -> usize {
-        self.count
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.count == 0
-    }
-
-    /// Returns the run with the earliest due time of each kind and priority.
-    pub fn first_due(&self) -> impl Iterator<Item = RunId> {
-        self.kinds.values().flat_map(|ranks| {
-            std::iter::successors(ranks.first(), |(priority, _, _)| {
-                let next = (priority.checked_add(1)?, Timestamp::ZERO, RunId::default());
-                ranks.range(next..).next()
-            })
-            .map(|rank| rank.2)
-        })
-    }
-
-    /// Returns the earliest occurrence of a periodic job that is ready and has not started.
-    pub fn first_occurrence(&self) -> Option<(Timestamp, RunId)> {
-        self.occurrences.first().copied()
-    }
-
-    /// Whether any ready run is a suspected poison job.
-    pub fn has_suspects(&self) -> bool {
-        !self.suspects.is_empty()
-    }
-
-    /// Returns the number of runs of these kinds that are dispatched before the first suspected poison job,
-    /// and whether there is such a job. An empty set means all kinds.
-    pub fn before_suspect(&self, kinds: &BTreeSet<Kind>) -> (usize, bool) {
-        let taken = || self.kinds.iter().filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
-        match self.first(kinds, RunClass::SuspectedPoison) {
-            Some(first) => (taken().map(|(_, ranks)| ranks.range(..first).count()).sum(), true),
-            None => (taken().map(|(_, ranks)| ranks.len()).sum(), false),
-        }
-    }
-
-    /// Returns the run of this class that a TaskTracker with these kinds would get first. An empty set means
-    /// all kinds.
-    pub fn first(&self, kinds: &BTreeSet<Kind>, class: RunClass) -> Option<&ReadyRank> {
-        let taken = self.ranks(Some(class)).filter(|(kind, _)| kinds.is_empty() || kinds.contains(*kind));
-        taken.filter_map(|(_, mut ranks)| ranks.next()).min()
-    }
-
-    /// The number of ready suspected poison jobs of each kind.
-    pub fn suspect_counts(&self) -> impl Iterator<Item = (&Kind, usize)> {
-        self.suspects.iter().map(|(kind, ranks)| (kind, ranks.len()))
-    }
-
-    /// The ready runs of each kind in the order of dispatch: all of them, or only those of one class.
-    pub(crate) fn ranks(
-        &self,
-        only: Option<RunClass>,
-    ) -> impl Iterator<Item = (&Kind, impl Iterator<Item = &ReadyRank>)> {
-        let kinds = if only == Some(RunClass::SuspectedPoison) { &self.suspects } else { &self.kinds };
-        kinds.iter().map(move |(kind, ranks)| {
-            let skipped = self.suspects.get(kind).filter(|_| only == Some(RunClass::Ordinary));
-            (kind, ranks.iter().filter(move |rank| skipped.is_none_or(|skipped| !skipped.contains(rank))))
-        })
-    }
-
-    /// The ready runs of each kind, in the order of dispatch.
-    pub fn kinds(&self) -> impl Iterator<Item = (&Kind, &BTreeSet<ReadyRank>)> {
-        self.kinds.iter()
-    }
-}
-
 impl Indexes {
-    /// The earliest time at which a `Tick` would change something.
+    /// The earliest time at which a `Tick` would change something. It is [`Timestamp::ZERO`] while workflows have work
+    /// left, so it is no measure of lateness.
     pub fn next_due(&self) -> Option<Timestamp> {
         let becomes_due = self.waiting.after(None).next().map(|(at, _, _)| at);
         let expires = self.start_by.first().map(|(start_by, _)| *start_by + Millis::new(1));
-        [becomes_due, expires, self.workflows.next_due(&self.paused)].into_iter().flatten().min()
+        let advances = self.workflows.next_due(&self.paused);
+        [becomes_due, expires, advances, self.pins.next_deadline()].into_iter().flatten().min()
     }
 
     pub fn workflows(&self) -> &WorkflowIndex {
@@ -243,6 +164,11 @@ impl Indexes {
     /// The ready runs that can no longer start at `now`, in order.
     pub fn too_late(&self, now: Timestamp) -> impl Iterator<Item = RunId> {
         self.start_by.iter().take_while(move |(start_by, _)| *start_by < now).map(|(_, run)| *run)
+    }
+
+    /// The ready runs that have waited too long for the TaskTracker to which they are pinned.
+    pub(crate) fn expired_pins(&self, now: Timestamp) -> impl Iterator<Item = RunId> {
+        self.pins.expired(now)
     }
 
     /// Returns the runs and occurrences that are due at `now`, in order.
@@ -341,7 +267,7 @@ impl Indexes {
         after: Option<ReadyRank>,
     ) -> impl Iterator<Item = ReadyRank> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let kinds = self.ready.get(group).into_iter().flat_map(|ready| ready.kinds.values());
+        let kinds = self.ready.get(group).into_iter().flat_map(ReadyGroup::kinds).map(|(_, ranks)| ranks);
         let mut kinds: Vec<_> =
             kinds.map(|ranks| ranks.range((from, Bound::Unbounded)).copied().peekable()).collect();
         std::iter::from_fn(move || {
@@ -355,13 +281,15 @@ impl Indexes {
     /// The node groups that have an active job or a known TaskTracker.
     pub fn groups(&self) -> BTreeSet<&NodeGroup> {
         let of_sessions = self.sessions.values().map(|(group, _)| group);
-        self.by_group.keys().chain(self.ready.keys()).chain(of_sessions).collect()
+        let of_parents = self.workflows.parents().keys();
+        self.by_group.keys().chain(self.ready.keys()).chain(of_parents).chain(of_sessions).collect()
     }
 
     /// Counts the active runs and jobs of a node group. The cost is proportional to the number of sessions.
     pub fn group(&self, group: &NodeGroup) -> GroupCounts {
         let sessions = self.sessions.iter().filter(|(_, (of, _))| of == group);
-        let executing = sessions.map(|(session, _)| self.executing_on(*session) as u64).sum();
+        let executions: usize = sessions.map(|(session, _)| self.executing_on(*session)).sum();
+        let executing = (executions + self.workflows.parents_in(group)) as u64;
         GroupCounts { executing, ..self.group_without_executing(group) }
     }
 
@@ -410,6 +338,11 @@ impl Indexes {
         self.feedback.iter()
     }
 
+    /// The unresolved dead runs of a node group that ended at or after `since`, newest first. Children are not among them.
+    pub fn dead_since(&self, group: &NodeGroup, since: Timestamp) -> impl Iterator<Item = RunId> {
+        self.dead_runs.ended_since(group, since)
+    }
+
     pub(crate) fn dead_runs(&self) -> &DeadRuns {
         &self.dead_runs
     }
@@ -449,6 +382,8 @@ impl Indexes {
             ("by group", self.by_group == other.by_group),
             ("dead runs", self.dead_runs == other.dead_runs),
             ("workflows", self.workflows == other.workflows),
+            ("trackers", self.trackers == other.trackers),
+            ("pins", self.pins == other.pins),
         ];
         same.into_iter().filter(|(_, same)| !same).map(|(name, _)| name).collect()
     }
@@ -460,6 +395,7 @@ impl Indexes {
             Key::Active(_)
                 | Key::Periodic(_)
                 | Key::Tracker(..)
+                | Key::TrackerLabels(..)
                 | Key::Paused(_)
                 | Key::Feedback(..)
                 | Key::DeadRun(..)
@@ -500,6 +436,13 @@ impl Indexes {
                         self.offline.insert((row.since, group.clone(), identity.clone()));
                     }
                 }
+                let row = if let Some(Row::Tracker(row)) = new { Some(Arc::clone(row)) } else { None };
+                self.update_tracker(group, identity, |member| member.row = row);
+            }
+            Key::TrackerLabels(group, identity) => {
+                let labels =
+                    if let Some(Row::TrackerLabels(labels)) = new { Some(Arc::clone(labels)) } else { None };
+                self.update_tracker(group, identity, |member| member.labels = labels);
             }
             Key::Paused(group) => {
                 self.paused.remove(group);
@@ -552,8 +495,16 @@ impl Indexes {
             | Key::Sampled(_)
             | Key::Deleted(_)
             | Key::Alarm(..)
-            | Key::Silence(..) => {}
+            | Key::Silence(..)
+            | Key::TreeOwner(_)
+            | Key::UnusedTree(_)
+            | Key::Tree(..) => {}
         }
+    }
+
+    fn update_tracker(&mut self, group: &NodeGroup, identity: &Identity, change: impl FnOnce(&mut Member)) {
+        self.trackers.update(group, identity, change);
+        self.pins.refresh(group, identity, &self.trackers);
     }
 
     fn insert_active(&mut self, run: RunId, active: &ActiveRun) {
@@ -563,24 +514,15 @@ impl Indexes {
                 self.count_waiting(&active.node_group, 1);
             }
             ActiveState::Ready { .. } => {
-                let group = self.ready.entry(active.node_group.clone()).or_default();
-                let ranks = group.kinds.entry(active.kind.clone()).or_default();
-                group.count += usize::from(ranks.insert((active.priority, active.due, run)));
-                if active.is_unstarted_occurrence() {
-                    group.occurrences.insert((active.due, run));
-                }
-                if active.is_suspected_poison() {
-                    group.suspects.entry(active.kind.clone()).or_default().insert((
-                        active.priority,
-                        active.due,
-                        run,
-                    ));
-                }
+                self.ready.entry(active.node_group.clone()).or_default().insert(run, active);
+                self.pins.insert(run, active, &self.trackers);
                 if let Some(start_by) = active.may_start_by() {
                     self.start_by.insert((start_by, run));
                 }
             }
             ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended += 1),
+            // The workflow index holds the parents.
+            ActiveState::Parent(_) => {}
             ActiveState::Executing { execution, session, .. } => {
                 self.executing.insert(*execution, (run, *session));
                 self.by_session.entry(*session).or_default().insert(*execution, ());
@@ -617,6 +559,7 @@ impl Indexes {
             ActiveState::Ready { .. } if planted::is(Bug::ReadyEntryStays) => {}
             ActiveState::Ready { .. } => self.remove_ready(run, active),
             ActiveState::Suspended { .. } => self.count(&active.node_group, |of| of.suspended -= 1),
+            ActiveState::Parent(_) => {}
             ActiveState::Executing { execution, session, .. } => {
                 if !planted::is(Bug::StaleExecutionIndex) {
                     self.executing.remove(execution);
@@ -643,24 +586,10 @@ impl Indexes {
         if let Some(start_by) = active.may_start_by() {
             self.start_by.remove(&(start_by, run));
         }
+        self.pins.remove(run, active);
         let Some(group) = self.ready.get_mut(&active.node_group) else { return };
-        let Some(ranks) = group.kinds.get_mut(&active.kind) else { return };
-        group.count -= usize::from(ranks.remove(&(active.priority, active.due, run)));
-        if active.is_unstarted_occurrence() {
-            group.occurrences.remove(&(active.due, run));
-        }
-        if active.is_suspected_poison()
-            && let Some(suspects) = group.suspects.get_mut(&active.kind)
-        {
-            suspects.remove(&(active.priority, active.due, run));
-            if suspects.is_empty() {
-                group.suspects.remove(&active.kind);
-            }
-        }
-        if ranks.is_empty() {
-            group.kinds.remove(&active.kind);
-        }
-        if group.count == 0 {
+        group.remove(run, active);
+        if group.is_empty() {
             self.ready.remove(&active.node_group);
         }
     }
@@ -731,7 +660,7 @@ impl GroupCounters {
 }
 
 impl ActiveRun {
-    fn is_suspected_poison(&self) -> bool {
+    pub(super) fn is_suspected_poison(&self) -> bool {
         self.reclaims >= POISON_RECLAIMS
     }
 }

@@ -28,6 +28,12 @@ impl DeadRuns {
         self.0.get(group).map_or(0, |runs| runs.len() as u64)
     }
 
+    /// The runs of a node group that ended at or after `since`, newest first.
+    pub(crate) fn ended_since(&self, group: &NodeGroup, since: Timestamp) -> impl Iterator<Item = RunId> {
+        let newest_first = self.0.get(group).into_iter().flatten().rev();
+        newest_first.take_while(move |(ended, _)| *ended >= since).map(|(_, run)| *run)
+    }
+
     /// The node group in which the run ended, which differs from its job's if the job has moved since.
     pub(crate) fn group_of(&self, ended: Timestamp, run: RunId) -> Option<&NodeGroup> {
         self.0.iter().find(|(_, runs)| runs.contains(&(ended, run))).map(|(group, _)| group)

@@ -2,6 +2,10 @@
 
 pub(crate) mod active;
 pub(crate) mod dead_runs;
+pub(crate) mod pins;
+mod ready;
 pub(crate) mod retained_runs;
+pub(crate) mod routes;
+mod trackers;
 pub(crate) mod waiting;
 pub(crate) mod workflows;

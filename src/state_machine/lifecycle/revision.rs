@@ -58,6 +58,7 @@ pub(crate) fn adopt(live: &mut ActiveRun, spec: &JobSpec, revision: u32) {
     }
     let continues_steps = live.extension.resumption.is_some() || live.extension.workflow.is_some();
     live.extension.is_workflow = spec.is_workflow() || continues_steps;
+    live.extension.route.clone_from(&spec.extension.route);
     live.kind = spec.kind.clone();
     live.priority = spec.priority;
     live.feedback_to = spec.feedback_group().cloned();

@@ -145,6 +145,10 @@ pub(crate) fn new_run(
         log_lines: 0,
         log_bytes: 0,
         log_dropped: None,
-        extension: ActiveRunExtension { is_workflow: spec.is_workflow(), ..ActiveRunExtension::default() },
+        extension: ActiveRunExtension {
+            is_workflow: spec.is_workflow(),
+            route: spec.extension.route.clone(),
+            ..ActiveRunExtension::default()
+        },
     }
 }

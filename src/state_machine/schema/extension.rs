@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::job_alarm::AlarmJob;
 use super::workflow::{ChildLink, Resumption, StagedOutput, WorkflowId};
 use crate::domain::extension::extension;
-use crate::domain::{Millis, Position, RunOverrides, Timestamp};
+use crate::domain::{Millis, Position, Route, RunOverrides, Timestamp};
 
 extension! {
     /// Further fields of an [`ActiveRun`](super::row::ActiveRun).
@@ -27,6 +27,8 @@ extension! {
         [tag 7, level 9] output: Option<Box<StagedOutput>> = None,
         /// Set for a manual retry that continues the steps of an earlier run.
         [tag 8, level 9] resumption: Option<Arc<Resumption>> = None,
+        /// The route of the revision that the run uses, for the ready index.
+        [tag 9, level 9] route: Option<Box<Route>> = None,
     }
 }
 

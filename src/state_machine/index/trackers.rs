@@ -1,0 +1,120 @@
+//! Indexes what each TaskTracker offers, and assigns the buckets of sticky keys by rendezvous hashing.
+//!
+//! Every replica must choose the same owner for a key, so the hash functions in this file can never change.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::domain::{Identity, Kind, Labels, NodeGroup, SessionId};
+use crate::state_machine::schema::row::TrackerRow;
+
+/// The number of buckets. It bounds the queues that a dispatch examines, however many keys there are.
+const BUCKETS: u64 = 1024;
+
+/// A set of sticky keys that always have the same owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Bucket(u64);
+
+impl Bucket {
+    pub(super) fn of(key: &str) -> Bucket {
+        Bucket(xxh3_64(key.as_bytes()) % BUCKETS)
+    }
+}
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct TrackerIndex(BTreeMap<NodeGroup, BTreeMap<Identity, Member>>);
+
+/// A TaskTracker of a node group. Its row and its labels are stored separately and arrive in either order.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Member {
+    /// The hash of the identity.
+    seed: u64,
+    pub(super) row: Option<Arc<TrackerRow>>,
+    pub(super) labels: Option<Arc<Labels>>,
+}
+
+impl TrackerIndex {
+    pub(super) fn get(&self, group: &NodeGroup, identity: &Identity) -> Option<&Member> {
+        self.0.get(group)?.get(identity)
+    }
+
+    /// The TaskTrackers of a node group that are online and undrained, sorted by identity.
+    pub(super) fn available(&self, group: &NodeGroup) -> Vec<(&Identity, &Member)> {
+        self.0.get(group).into_iter().flatten().filter(|(_, member)| member.is_available()).collect()
+    }
+
+    pub(super) fn update(
+        &mut self,
+        group: &NodeGroup,
+        identity: &Identity,
+        change: impl FnOnce(&mut Member),
+    ) {
+        let members = self.0.entry(group.clone()).or_default();
+        let member = members.entry(identity.clone()).or_insert_with(|| Member::new(identity));
+        change(member);
+        if member.row.is_none() && member.labels.is_none() {
+            members.remove(identity);
+        }
+        if members.is_empty() {
+            self.0.remove(group);
+        }
+    }
+}
+
+impl Member {
+    fn new(identity: &Identity) -> Member {
+        Member { seed: xxh3_64(identity.as_str().as_bytes()), row: None, labels: None }
+    }
+
+    pub(super) fn session(&self) -> Option<SessionId> {
+        self.row.as_ref().map(|row| row.session)
+    }
+
+    pub(super) fn is_available(&self) -> bool {
+        self.row.as_ref().is_some_and(|row| row.is_online() && row.drained.is_none())
+    }
+
+    pub(super) fn matches(&self, kind: &Kind, required: &Labels) -> bool {
+        self.accepts(kind) && self.offers(required)
+    }
+
+    pub(super) fn accepts(&self, kind: &Kind) -> bool {
+        self.row.as_ref().is_some_and(|row| row.kinds.is_empty() || row.kinds.contains(kind))
+    }
+
+    pub(super) fn offers(&self, required: &Labels) -> bool {
+        let offered = self.labels.as_deref();
+        required.iter().all(|(name, value)| offered.and_then(|offered| offered.get(name)) == Some(value))
+    }
+
+    /// The TaskTracker with the greatest weight owns the bucket. The mixing is that of SplitMix64, and the session
+    /// only breaks ties.
+    pub(super) fn weight(&self, bucket: Bucket) -> (u64, Option<SessionId>) {
+        let mixed = self.seed.wrapping_add(bucket.0.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        (mixed ^ (mixed >> 31), self.session())
+    }
+}
+
+/// Returns the session of the bucket's owner, if that is one of `asked` and not one of `others`. The search of `others`
+/// ends at the first greater weight, which on average takes a logarithmic number of steps.
+pub(super) fn owner_among(bucket: Bucket, asked: &[&Member], others: &[&Member]) -> Option<SessionId> {
+    let best = asked.iter().map(|member| member.weight(bucket)).max()?;
+    if others.iter().any(|other| other.weight(bucket) > best) { None } else { best.1 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Replicas of different releases would dispatch different runs if these values changed.
+    #[test]
+    fn hashes_are_stable() {
+        let bucket = Bucket::of("customer-42");
+        assert_eq!(bucket, Bucket(609));
+        assert_eq!(Member::new(&Identity::new("w1").unwrap()).weight(bucket).0, 0xaf53_77d0_73e5_a1fd);
+    }
+}
