@@ -201,6 +201,12 @@ pub const METRICS: &[Metric] = &[
          no run is ready. Reported by the leader only.",
     ),
     g(
+        "raftsman_workflows_running",
+        "",
+        "Number of runs that are waiting for their steps, shards or broadcast, including nested \
+         workflows. Reported by the leader only.",
+    ),
+    g(
         "raftsman_periodic_instants_waiting",
         "",
         "Number of cron and repeat jobs that are waiting for their next planned occurrence. \
@@ -385,6 +391,7 @@ struct ClusterMetrics {
     trackers_online: usize,
     trackers_offline: usize,
     occurrences_waiting: usize,
+    workflows_running: usize,
     groups: BTreeMap<NodeGroup, NodeGroupStatus>,
 }
 
@@ -393,11 +400,12 @@ impl ClusterMetrics {
         let read_indexes = |machine: &StateMachine| {
             let indexes = machine.tables().indexes();
             let waiting: usize = indexes.waiting_runs().map(|(_, waiting)| waiting).sum();
-            (machine.tables().queue_heads(), indexes.waiting().saturating_sub(waiting))
+            let workflows: usize = indexes.workflows().parents().values().map(|runs| runs.len()).sum();
+            (machine.tables().queue_heads(), indexes.waiting().saturating_sub(waiting), workflows)
         };
         // A disk failure here also fails the next entry, which stops the node. Until then, a scrape just
         // reports less.
-        let read = |rows: &Rows<'_>, (heads, occurrences_waiting)| {
+        let read = |rows: &Rows<'_>, (heads, occurrences_waiting, workflows_running)| {
             let trackers = rows.trackers(&LoadSnapshot::default()).unwrap_or_default();
             let trackers_online = trackers.iter().filter(|tracker| tracker.row.is_online()).count();
             ClusterMetrics {
@@ -405,6 +413,7 @@ impl ClusterMetrics {
                 trackers_online,
                 trackers_offline: trackers.len() - trackers_online,
                 occurrences_waiting,
+                workflows_running,
                 groups: group_statuses(rows, heads).unwrap_or_default(),
             }
         };
@@ -415,6 +424,7 @@ impl ClusterMetrics {
         gauge!("raftsman_tasktrackers", "state" => "online").set(self.trackers_online as f64);
         gauge!("raftsman_tasktrackers", "state" => "offline").set(self.trackers_offline as f64);
         gauge!("raftsman_periodic_instants_waiting").set(self.occurrences_waiting as f64);
+        gauge!("raftsman_workflows_running").set(self.workflows_running as f64);
         let groups = self.groups.into_iter().map(|(name, group)| (name.to_string(), group)).collect();
         for (name, now) in reported.assign(groups, GROUPS_MAX) {
             let oldest = now.depth.ready_since.map_or(0, |since| self.now.since(since).get());

@@ -11,7 +11,7 @@ use std::time::Instant;
 use super::evaluate::{EvaluationTime, Evaluator};
 use super::job_rules::{GracePeriods, JobFinding, JobRules};
 use super::{AlarmOptions, log, view};
-use crate::domain::{AlarmId, AlarmRule, ExecutionId, JobId, RunId};
+use crate::domain::{AlarmId, AlarmRule, ExecutionId, JobId, NodeGroup, RunId};
 use crate::jobtracker::node_state::alarms::{AlarmKey, AlarmRows};
 use crate::state_machine::schema::alarm::AlarmRow;
 use crate::state_machine::schema::command::{AlarmChange, AlarmState};
@@ -20,7 +20,7 @@ use crate::state_machine::schema::level::JOB_SETS;
 use crate::state_machine::schema::limits::ALARM_CHANGES_MAX;
 use crate::state_machine::{BaseError, Indexes, Key, Rows};
 
-/// How many executions, and how many periodic jobs, one evaluation examines. Each costs one or two row reads.
+/// How many executions, workflows and periodic jobs one evaluation examines. Each costs one or two row reads.
 const PAGE_ROWS_MAX: usize = 2000;
 /// How many new alarms one evaluation proposes. The rest of the command is left for recoveries, which are what
 /// makes room in a full rule.
@@ -35,6 +35,8 @@ pub(super) struct JobMonitor {
     evaluator: Evaluator,
     /// The last execution of the previous page, or `None` at the start of a sweep.
     last_execution: Option<ExecutionId>,
+    /// The last running workflow of the previous page, or `None` at the start of a sweep.
+    last_workflow: Option<(NodeGroup, RunId)>,
     /// The last periodic job of the previous page, or `None` at the start of a sweep.
     last_periodic: Option<JobId>,
     /// The greatest alarm id at the previous evaluation, or `None` before the first one.
@@ -48,18 +50,37 @@ impl JobMonitor {
         JobMonitor {
             evaluator,
             last_execution: None,
+            last_workflow: None,
             last_periodic: None,
             last_logged: None,
             grace: GracePeriods::new(),
         }
     }
 
-    /// Returns the next page of executions. The sweep goes from the newest to the oldest, so that it ends
-    /// however fast new ones start.
+    /// Returns the next page of executions and of running workflows. The sweep goes from the newest to the oldest,
+    /// so that it ends however fast new ones start.
     pub(super) fn next_executions(&mut self, indexes: &Indexes) -> Vec<RunId> {
         let page: Vec<_> = indexes.executing_before(self.last_execution).take(PAGE_ROWS_MAX).collect();
         self.last_execution = page.get(PAGE_ROWS_MAX - 1).map(|(execution, _)| *execution);
-        page.into_iter().map(|(_, run)| run).collect()
+        page.into_iter().map(|(_, run)| run).chain(self.next_workflows(indexes)).collect()
+    }
+
+    fn next_workflows(&mut self, indexes: &Indexes) -> Vec<RunId> {
+        let (last, mut page) = (self.last_workflow.take(), Vec::new());
+        for (group, runs) in indexes.workflows().parents() {
+            let before = match &last {
+                Some((last_group, _)) if group < last_group => continue,
+                Some((last_group, run)) if group == last_group => Bound::Excluded(*run),
+                Some(_) | None => Bound::Unbounded,
+            };
+            let room = PAGE_ROWS_MAX - page.len();
+            page.extend(runs.range((Bound::Unbounded, before)).rev().take(room).copied());
+            if let Some(run) = page.get(PAGE_ROWS_MAX - 1) {
+                self.last_workflow = Some((group.clone(), *run));
+                break;
+            }
+        }
+        page
     }
 
     /// Returns the changes that are due. A change that is not applied is returned again by a later step.

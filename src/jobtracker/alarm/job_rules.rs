@@ -35,7 +35,13 @@ impl JobRules<'_> {
             return Ok(None);
         }
         let Some(live) = self.rows.active_run(run)? else { return Ok(None) };
-        let ActiveState::Executing { since, .. } = live.state else { return Ok(None) };
+        let since = match &live.state {
+            ActiveState::Executing { since, .. } => *since,
+            ActiveState::Parent(parent) => parent.since,
+            ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => {
+                return Ok(None);
+            }
+        };
         let Some(job) = self.rows.job_row(run.job)? else { return Ok(None) };
         let own_limit = job.spec.extension.notify.running_longer_than;
         let limit = own_limit.unwrap_or(self.options.thresholds.cron_lateness_max);

@@ -27,7 +27,7 @@ pub use super::node_state::alarm_options::{
     default_severity,
 };
 use super::node_state::alarms::AlarmRows;
-use crate::domain::{AlarmId, Timestamp};
+use crate::domain::{AlarmId, Millis, Timestamp};
 #[cfg(feature = "server")]
 use crate::platform::Probe;
 use crate::state_machine::schema::alarm::AlarmRow;
@@ -212,10 +212,11 @@ impl AlarmMonitor {
         let known = tracker.with_state(|machine| view::cluster_rows(machine.tables()))?;
         let readings = ClusterReadings::read(tracker).await?;
         let thresholds = &self.options.thresholds;
-        let recent = RecentRuns {
-            failures: self.window.within(thresholds.failure_window),
-            dead_runs: self.window.within(thresholds.dead_run_window),
-        };
+        let mut dead_runs = self.window.within(thresholds.dead_run_window);
+        let window_ms = u64::try_from(thresholds.dead_run_window.as_millis()).unwrap_or(u64::MAX);
+        let since = readings.now - Millis::new(window_ms);
+        tracker.with_state(|machine| readings::exclude_dead_children(machine, since, &mut dead_runs));
+        let recent = RecentRuns { failures: self.window.within(thresholds.failure_window), dead_runs };
         let found = rules::evaluate_cluster(&readings, &recent, &self.options);
         let changes = self.cluster.step(now, &self.options, found, &known);
         if changes.is_empty() {

@@ -104,14 +104,15 @@ impl ClusterReadings {
 }
 
 /// Returns each group's backlog according to the index, with the candidates for its oldest run. A paused
-/// group is left out, because its runs wait on purpose.
+/// group is left out, because its runs wait on purpose. Workflows do not count, because they need no TaskTracker.
 fn ready(indexes: &Indexes) -> Vec<(NodeGroup, Backlog, Vec<RunId>)> {
     let of_group = |(group, ready): (&NodeGroup, &ReadyGroup)| {
         let late = ready.first_occurrence().map(|(due, run)| (run, due));
-        let backlog = Backlog { count: ready.len(), oldest: None, late };
+        let backlog = Backlog { count: ready.dispatchable(), oldest: None, late };
         (group.clone(), backlog, ready.first_due().take(CANDIDATES_MAX).collect())
     };
-    indexes.ready_groups().filter(|(group, _)| !indexes.is_paused(group)).map(of_group).collect()
+    let open = indexes.ready_groups().filter(|(group, _)| !indexes.is_paused(group));
+    open.filter(|(_, ready)| ready.dispatchable() > 0).map(of_group).collect()
 }
 
 fn backlogs(
@@ -136,6 +137,24 @@ fn feedback(rows: &Rows<'_>) -> Result<BTreeMap<NodeGroup, (u64, u64)>, BaseErro
     let limit = rows.meta().limits.feedback_max;
     let groups = rows.feedback_groups()?;
     Ok(groups.into_iter().map(|(group, row)| (group, (row.pending.max(row.dead), limit))).collect())
+}
+
+/// Removes the dead children of workflows from the counts of the runs that ended since `since`, because their root
+/// stands for them. The counters include children and the dead queue does not, so the latter is the limit. It also
+/// lacks the runs that an operator has resolved, which is why a cluster without workflows keeps the counters.
+pub(super) fn exclude_dead_children(
+    machine: &StateMachine,
+    since: Timestamp,
+    groups: &mut BTreeMap<NodeGroup, FinishedCounts>,
+) {
+    let (tables, indexes) = (machine.tables(), machine.tables().indexes());
+    if tables.meta().extension.owned_trees == 0 && indexes.workflows().parents().is_empty() {
+        return;
+    }
+    for (group, counts) in groups {
+        let counted = usize::try_from(counts.dead).unwrap_or(usize::MAX);
+        counts.dead = indexes.dead_since(group, since).take(counted).count() as u64;
+    }
 }
 
 /// Returns each group's counts of finished runs since the cluster was created.

@@ -4,10 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::*;
-use crate::domain::{Action, JobSpec, Millis, Outcome, RepeatSchedule, Schedule, Timestamp};
+use crate::domain::{
+    Action, Children, FanOut, JobSpec, Millis, Outcome, RepeatSchedule, Schedule, Timestamp,
+};
+use crate::jobtracker::alarm::readings;
 use crate::state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, JobRef, PauseQueue, RaiseLevel, RequestKey, ResumeQueue, Submit,
-    TrackerOnline,
+    Cancel, Complete, Completion, Dispatch, JobRef, OfflineReason, PauseQueue, RaiseLevel, RequestKey,
+    ResumeQueue, Submit, TrackerOffline, TrackerOnline,
 };
 use crate::state_machine::schema::job_alarm::SetJobAlarms;
 use crate::state_machine::{Command, EmptyBaseStore, LogEntry, StateMachine};
@@ -175,4 +178,34 @@ fn failure_alarms_end_with_a_cancel_or_after_the_quiet_period() {
     let mut rows = view::job_rows(harness.machine.tables()).unwrap();
     rows.retain(|_, row| row.is_raised());
     assert_eq!(rows.keys().map(|key| key.1.as_str()).collect::<Vec<_>>(), ["trade/broken"]);
+}
+
+#[test]
+fn workflow_is_slow_although_it_has_no_execution() {
+    let mut harness = Harness::new(9);
+    let mut spec = one_shot("sharded");
+    spec.extension.sharding = Some(Box::new(FanOut::of(Children::Shards(2))));
+    spec.extension.notify.running_longer_than = Some(Millis::from_secs(5));
+    harness.submit(spec);
+    assert_eq!(harness.evaluate(5), NOTHING);
+    assert_eq!(harness.evaluate(6), ["raise job_slow trade/sharded"]);
+    harness.start_runs(7);
+    harness.end_runs(8, Action::ExecuteSuccess);
+    assert_eq!(harness.evaluate(9), ["recover job_slow"]);
+}
+
+#[test]
+fn dead_child_does_not_count_as_a_dead_run() {
+    let mut harness = Harness::new(9);
+    let mut spec = one_shot("everywhere");
+    spec.extension.sharding = Some(Box::new(FanOut { tolerate: 1, ..FanOut::of(Children::Broadcast) }));
+    let group = spec.node_group.clone();
+    harness.submit(spec);
+    let offline = TrackerOffline { session: "1.0".parse().unwrap(), reason: OfflineReason::Left };
+    harness.apply(0, Command::TrackerOffline(offline));
+    harness.apply(60, Command::Tick);
+    let mut counts = readings::finished(harness.machine.tables()).unwrap();
+    assert_eq!(counts[&group].dead, 1);
+    readings::exclude_dead_children(&harness.machine, Timestamp::ZERO, &mut counts);
+    assert_eq!(counts[&group].dead, 0);
 }
