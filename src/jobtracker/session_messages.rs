@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use crate::domain::{
-    BizLogLine, ExecutionId, Identity, Kind, Millis, NodeGroup, Outcome, RunId, SessionId, Timestamp,
+    BizLogLine, ExecutionId, Identity, Kind, Labels, Millis, NodeGroup, Outcome, RunId, SessionId, Timestamp,
 };
 use crate::state_machine::schema::command::FeedbackFailure;
 use crate::state_machine::schema::reply::{CompleteReply, Push};
@@ -29,6 +29,7 @@ pub struct Hello {
     pub start: u64,
     pub capacity: u32,
     pub kinds: BTreeSet<Kind>,
+    pub labels: Labels,
     pub running: BTreeSet<ExecutionId>,
     /// The executions whose results have not been acknowledged yet.
     pub unacknowledged: BTreeSet<ExecutionId>,

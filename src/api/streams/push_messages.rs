@@ -50,6 +50,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         deadline: push.start_by.map(timestamp),
         term,
         trace: spec.trace.clone().map(Into::into),
+        parent: spec.extension.parent.as_deref().map(pb::Parent::from),
     }
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::push_messages;
 use crate::domain::{
-    BizLogLevel, BizLogLine, ExecutionId, FieldError, Identity, Kind, Millis, NodeGroup, RunId, Timestamp,
-    limits,
+    BizLogLevel, BizLogLine, ExecutionId, FieldError, Identity, Kind, Millis, NodeGroup, Route, RunId,
+    Timestamp, limits,
 };
 use crate::jobtracker::SessionTimes;
 use crate::jobtracker::session_messages::{
@@ -33,6 +33,7 @@ pub(crate) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
             format!("is {}; must be between 1 and {CAPACITY_MAX}", hello.capacity),
         ));
     }
+    violations.extend(Route::check_labels(&hello.labels, Route::OFFERED_LABELS_MAX).err());
     let kinds: Result<BTreeSet<Kind>, FieldError> = hello.kinds.into_iter().map(Kind::new).collect();
     match (group, identity, kinds) {
         (Ok(node_group), Ok(identity), Ok(kinds)) if violations.is_empty() => Ok(Hello {
@@ -41,6 +42,7 @@ pub(crate) fn hello(hello: pb::Hello) -> Result<Hello, Vec<FieldError>> {
             start: hello.start_number,
             capacity: hello.capacity,
             kinds,
+            labels: hello.labels,
             running: ids(hello.running),
             unacknowledged: ids(hello.owed),
             draining: hello.draining,

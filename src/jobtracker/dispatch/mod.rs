@@ -9,6 +9,7 @@
 mod assignment;
 pub mod client_notifier;
 pub mod cron_planner;
+mod routes;
 mod tasktrackers;
 mod timeouts;
 
@@ -16,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 pub use assignment::ReadyCounts;
+pub(crate) use routes::RoutedDemand;
 pub use tasktrackers::{Attachment, Roster};
 pub use timeouts::{OverdueAction, RunTimeouts};
 
@@ -147,6 +149,13 @@ impl Dispatcher {
     /// Reserves slots for a `Dispatch` that the caller chose itself.
     pub fn reserve(&mut self, session: SessionId, runs_max: u32) {
         self.roster.reserve(session, runs_max);
+    }
+
+    /// Assigns routed runs and reserves the slots. The caller proposes these dispatches after those of plain runs, so
+    /// that plain runs do not fill the slots of the few TaskTrackers that a route allows.
+    pub(crate) fn assign_routed(&mut self, demand: RoutedDemand) -> Vec<Intent> {
+        let assigned = demand.assign(&mut self.roster).into_iter();
+        assigned.map(|(session, runs_max)| Intent::Dispatch { session, runs_max }).collect()
     }
 
     pub fn roster(&self) -> &Roster {

@@ -115,6 +115,15 @@ impl Roster {
         self.trackers.get(&session).map_or(0, |tracker| tracker.reserved)
     }
 
+    pub(super) fn free_of(&self, session: SessionId) -> u32 {
+        self.trackers.get(&session).map_or(0, Tracker::free)
+    }
+
+    /// The node group of a session, even if the tables have already replaced the session.
+    pub fn group_of(&self, session: SessionId) -> Option<&NodeGroup> {
+        self.trackers.get(&session).map(|tracker| &tracker.node_group)
+    }
+
     /// The sessions of a group.
     pub fn sessions(&self, group: &NodeGroup) -> impl Iterator<Item = SessionId> {
         self.of_group(group).map(|(session, _)| session)

@@ -1,5 +1,7 @@
 //! Tests a leader term without Raft. Each scenario applies or rejects the proposed entries directly.
 
+mod routes;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,8 +15,8 @@ use super::admission::queues;
 use super::term::{LeaderState, ProposalOutcome, ToLeader};
 use super::{AdmissionControl, AdmissionQueue, QueueCapacities};
 use crate::domain::{
-    self, Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Millis, NodeGroup,
-    RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
+    self, Action, BizLogLevel, BizLogLine, Clock, ExecutionId, Identity, JobSpec, Kind, Labels, Millis,
+    NodeGroup, RepeatSchedule, Schedule, SystemClock, TaskId, Timestamp,
 };
 use crate::jobtracker::dispatch::DispatchConfig;
 use crate::jobtracker::session_messages::{ExecutionResult, FromTracker, Hello, LogLines, ToTracker};
@@ -172,6 +174,15 @@ impl Term {
         start: u64,
         running: &[ExecutionId],
     ) -> (u64, mpsc::Receiver<ToTracker>) {
+        self.hello_with((identity, group, start), running, Labels::new())
+    }
+
+    fn hello_with(
+        &mut self,
+        (identity, group, start): (&str, &str, u64),
+        running: &[ExecutionId],
+        labels: Labels,
+    ) -> (u64, mpsc::Receiver<ToTracker>) {
         let (outbox, inbox) = mpsc::channel(64);
         let stream = self.next_stream;
         self.next_stream += 1;
@@ -182,6 +193,7 @@ impl Term {
             stream_number: stream,
             capacity: 2,
             kinds: BTreeSet::new(),
+            labels,
             running: running.iter().copied().collect(),
             unacknowledged: BTreeSet::new(),
             draining: false,

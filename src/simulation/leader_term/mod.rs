@@ -13,7 +13,7 @@ use sessions::executions_of;
 use super::tracker::{Hello, Ms, ToTracker};
 use crate::domain::{ExecutionId, Kind, NodeGroup, SessionId, Timestamp};
 use crate::jobtracker::dispatch::cron_planner::UnplannedJob;
-use crate::jobtracker::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts};
+use crate::jobtracker::dispatch::{DispatchConfig, Dispatcher, Event, Intent, ReadyCounts, RoutedDemand};
 use crate::state_machine::schema::command::{Dispatch, JobPlan, OfflineReason, Plan, Reclaim, ReclaimReason};
 use crate::state_machine::schema::limits::PLAN_JOBS_MAX;
 use crate::state_machine::schema::reply::Rejection;
@@ -223,9 +223,9 @@ impl LeaderTerm {
         let mut expected: BTreeMap<(NodeGroup, Kind), usize> = BTreeMap::new();
         for (command, origin) in taken {
             if let Command::Submit(submit) = command {
-                for spec in
-                    submit.jobs.iter().filter(|spec| spec.one_shot_due(at).is_some_and(|due| due <= at))
-                {
+                let plain =
+                    submit.jobs.iter().filter(|spec| !spec.is_workflow() && spec.extension.route.is_none());
+                for spec in plain.filter(|spec| spec.one_shot_due(at).is_some_and(|due| due <= at)) {
                     *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
                 }
             }
@@ -247,10 +247,13 @@ impl LeaderTerm {
     fn dispatches(&mut self, now: Now, machine: &StateMachine) -> Vec<(Command, Origin)> {
         let dirty = std::mem::take(&mut self.dirty);
         dirty.iter().for_each(|group| self.count_executing(now, machine, group));
-        let groups: BTreeMap<NodeGroup, ReadyCounts> = dirty
-            .into_iter()
-            .filter_map(|group| self.estimate(machine, &group).map(|ready| (group, ready)))
-            .collect();
+        let (mut groups, mut routed) = (BTreeMap::new(), Vec::new());
+        for group in dirty {
+            let demand = RoutedDemand::of(self.dispatcher.roster(), machine.tables().indexes(), &group);
+            let Some(ready) = self.estimate(machine, &group, &demand) else { continue };
+            routed.extend(self.dispatcher.assign_routed(demand));
+            groups.insert(group, ready);
+        }
         if groups.is_empty() {
             return Vec::new();
         }
@@ -264,7 +267,8 @@ impl LeaderTerm {
             | Intent::Reclaim { .. }
             | Intent::Redispatch { .. } => None,
         };
-        self.dispatcher.step(now.instant, Event::Ready { groups }).into_iter().filter_map(dispatch).collect()
+        let plain = self.dispatcher.step(now.instant, Event::Ready { groups });
+        plain.into_iter().chain(routed).filter_map(dispatch).collect()
     }
 
     /// Refreshes the execution counts from the tables, which may be ahead of the replies processed here.
@@ -277,19 +281,24 @@ impl LeaderTerm {
         }
     }
 
-    /// Estimates a group's ready runs, including those in proposed submits and excluding those already
+    /// Estimates a group's plain ready runs, including those in proposed submits and excluding those already
     /// requested for dispatch.
-    fn estimate(&self, machine: &StateMachine, group: &NodeGroup) -> Option<ReadyCounts> {
+    fn estimate(
+        &self,
+        machine: &StateMachine,
+        group: &NodeGroup,
+        routed: &RoutedDemand,
+    ) -> Option<ReadyCounts> {
         if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {
             return None;
         }
         let mut ready: ReadyCounts = self.expected.get(group).cloned().unwrap_or_default();
         if let Some(kinds) = machine.tables().indexes().ready(group) {
-            for (kind, ranks) in kinds.kinds() {
-                *ready.entry(kind.clone()).or_default() += ranks.len();
+            for (kind, count) in kinds.plain_counts() {
+                *ready.entry(kind.clone()).or_default() += count;
             }
         }
-        let mut requested = self.dispatcher.roster().reserved(group) as usize;
+        let mut requested = self.dispatcher.roster().reserved(group) as usize - routed.in_flight;
         for count in ready.values_mut() {
             let taken = requested.min(*count);
             *count -= taken;

@@ -95,9 +95,10 @@ impl LeaderTerm {
             let active = run.and_then(|run| machine.tables().active_run(run).expect("memory"));
             active.is_some_and(|active| match active.state {
                 ActiveState::Executing { since, .. } => now.since(since) > RECONCILE_GRACE,
-                ActiveState::Waiting { .. } | ActiveState::Ready { .. } | ActiveState::Suspended { .. } => {
-                    false
-                }
+                ActiveState::Waiting { .. }
+                | ActiveState::Ready { .. }
+                | ActiveState::Suspended { .. }
+                | ActiveState::Parent(_) => false,
             })
         };
         let missing: Vec<ExecutionId> =
@@ -177,6 +178,7 @@ impl LeaderTerm {
     }
 
     pub(super) fn end_session(&mut self, now: Now, session: SessionId) {
+        self.dirty.extend(self.dispatcher.roster().group_of(session).cloned());
         self.dispatcher.step(now.instant, Event::Offline { session });
         if let Some(stream) = self.close_stream(session) {
             self.out.push(Output::Send(stream, ToTracker::Rejected));

@@ -14,7 +14,7 @@ use tonic::Status;
 use super::state::{PollState, SessionEnd};
 use crate::api::forwarding::leader_location::not_leader;
 use crate::api::streams::session_stream::{self, HEARTBEATS_MISSED, Responses};
-use crate::domain::Scope;
+use crate::domain::{Labels, Scope};
 use crate::jobtracker::leader::LeaderHandle;
 use crate::jobtracker::{CallerContext, JobTracker};
 use crate::protocol::pb::session_request::Message;
@@ -29,6 +29,7 @@ pub(super) struct SessionBridge {
     send: mpsc::Sender<pb::SessionRequest>,
     state: watch::Sender<PollState>,
     kinds: Vec<String>,
+    labels: Labels,
     /// The scope of the token that opened the session. The session's messages are checked against it.
     scope: Scope,
     /// How long a poll waits for something to deliver.
@@ -52,6 +53,7 @@ impl SessionBridge {
             start_number: poll.start_number,
             capacity: poll.capacity,
             kinds: poll.kinds.clone(),
+            labels: poll.labels.clone(),
             running: poll.running.clone(),
             owed: poll.owed.clone(),
             draining: poll.draining,
@@ -63,6 +65,7 @@ impl SessionBridge {
             send,
             state: watch::Sender::new(PollState::new(poll)),
             kinds: poll.kinds.clone(),
+            labels: poll.labels.clone(),
             scope: CallerContext::scope(),
             poll_timeout: tracker.options().sessions.heartbeat,
             cancelled: CallerContext::cancelled_with_access(),
@@ -85,8 +88,8 @@ impl SessionBridge {
         self.state.borrow().end_reason().is_some()
     }
 
-    pub(super) fn has_same_kinds(&self, poll: &pb::PollRequest) -> bool {
-        self.kinds == poll.kinds
+    pub(super) fn has_same_kinds_and_labels(&self, poll: &pb::PollRequest) -> bool {
+        self.kinds == poll.kinds && self.labels == poll.labels
     }
 
     pub(super) fn has_scope_of_caller(&self) -> bool {

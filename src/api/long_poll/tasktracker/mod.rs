@@ -184,7 +184,7 @@ impl TaskTrackerPolls {
     ) -> Result<Arc<SessionBridge>, Status> {
         let mut bridges = self.bridges.lock();
         if let Some(bridge) = bridges.get(key).filter(|bridge| {
-            !bridge.has_ended() && bridge.has_same_kinds(poll) && bridge.has_scope_of_caller()
+            !bridge.has_ended() && bridge.has_same_kinds_and_labels(poll) && bridge.has_scope_of_caller()
         }) {
             return Ok(Arc::clone(bridge));
         }

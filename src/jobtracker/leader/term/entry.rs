@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
 use crate::domain::{JobSpec, Kind, NodeGroup, SessionId, Timestamp};
-use crate::jobtracker::dispatch::{Event, Intent, ReadyCounts};
+use crate::jobtracker::dispatch::{Event, Intent, ReadyCounts, RoutedDemand};
 use crate::jobtracker::leader::admission::controller::AdmissionQueue;
 use crate::state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
 use crate::state_machine::schema::level;
@@ -71,7 +71,8 @@ impl LeaderState {
     }
 
     /// Predicts which runs the entry's commands make ready and which slots they free, so that the same entry
-    /// can dispatch them.
+    /// can dispatch them. A workflow is never dispatched, and a routed run waits for the next entry, when the tables
+    /// show who may take it.
     fn predict_ready(
         &mut self,
         now: Instant,
@@ -80,7 +81,9 @@ impl LeaderState {
     ) -> Vec<(NodeGroup, Kind, usize)> {
         let mut expected: BTreeMap<(NodeGroup, Kind), usize> = BTreeMap::new();
         let mut expect = |spec: &JobSpec| {
-            *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
+            if !spec.is_workflow() && spec.extension.route.is_none() {
+                *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
+            }
         };
         for (command, origin) in taken {
             if let Command::Submit(submit) = command.innermost() {
@@ -124,13 +127,20 @@ impl LeaderState {
         let mut suspects = Vec::new();
         let mut with_suspects = BTreeSet::new();
         let mut groups = BTreeMap::new();
+        let mut routed = Vec::new();
         {
             let machine = Arc::clone(&self.machine);
             let machine = machine.read();
             dirty.iter().for_each(|group| self.count_executing(now, &machine, group));
             for group in dirty {
-                let Some(mut ready) = self.estimate_ready(&machine, &group) else { continue };
-                if let Some(queue) = machine.tables().indexes().ready(&group).filter(|it| it.has_suspects()) {
+                let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
+                // A paused group becomes dirty again when it is resumed.
+                if roster.free(&group) == 0 || indexes.is_paused(&group) {
+                    continue;
+                }
+                let demand = RoutedDemand::of(roster, indexes, &group);
+                let mut ready = self.estimate_ready(&machine, &group, &demand);
+                if let Some(queue) = indexes.ready(&group).filter(|it| it.has_suspects()) {
                     if machine.feature_level() < level::EXTENSIONS {
                         suspects.extend(self.dispatch_around_suspects(&machine, &group, queue));
                         continue;
@@ -144,6 +154,7 @@ impl LeaderState {
                     }
                     with_suspects.extend(self.dispatcher.roster().sessions(&group));
                 }
+                routed.extend(self.dispatcher.assign_routed(demand));
                 groups.insert(group, ready);
             }
         }
@@ -163,7 +174,7 @@ impl LeaderState {
             | Intent::Reclaim { .. }
             | Intent::Redispatch { .. } => None,
         };
-        suspects.into_iter().chain(intents.into_iter().filter_map(dispatch)).collect()
+        suspects.into_iter().chain(intents.into_iter().chain(routed).filter_map(dispatch)).collect()
     }
 
     /// Refreshes the dispatcher's execution counts from the tables, which may be ahead of the replies that
@@ -181,26 +192,27 @@ impl LeaderState {
         }
     }
 
-    /// Estimates a group's ready runs, including those that in-flight entries make ready and excluding those
+    /// Estimates a group's plain ready runs, including those that in-flight entries make ready and excluding those
     /// that in-flight dispatches will take.
-    fn estimate_ready(&self, machine: &StateMachine, group: &NodeGroup) -> Option<ReadyCounts> {
-        // A paused group becomes dirty again when it is resumed.
-        if self.dispatcher.roster().free(group) == 0 || machine.tables().indexes().is_paused(group) {
-            return None;
-        }
+    fn estimate_ready(
+        &self,
+        machine: &StateMachine,
+        group: &NodeGroup,
+        routed: &RoutedDemand,
+    ) -> ReadyCounts {
         let mut ready: ReadyCounts = self.expected.get(group).cloned().unwrap_or_default();
         if let Some(kinds) = machine.tables().indexes().ready(group) {
-            for (kind, ranks) in kinds.kinds() {
-                *ready.entry(kind.clone()).or_default() += ranks.len();
+            for (kind, count) in kinds.plain_counts() {
+                *ready.entry(kind.clone()).or_default() += count;
             }
         }
-        let mut requested = self.dispatcher.roster().reserved(group) as usize;
+        let mut requested = self.dispatcher.roster().reserved(group) as usize - routed.in_flight;
         for count in ready.values_mut() {
             let taken = requested.min(*count);
             *count -= taken;
             requested -= taken;
         }
-        Some(ready)
+        ready
     }
 
     pub(super) fn reduce_expected(&mut self, group: &NodeGroup, kind: &Kind, count: usize) {

@@ -70,6 +70,8 @@ pub(super) struct LeaderState {
     planning: bool,
     /// The sessions for which `TrackerOffline` has been proposed.
     ending: BTreeSet<SessionId>,
+    /// The sessions whose labels are not registered, because their hello came below feature level 9.
+    unlabelled: BTreeSet<SessionId>,
     feedback: FeedbackDelivery,
     cleanup: CleanupSchedule,
     disk_low: Arc<AtomicBool>,
@@ -104,6 +106,7 @@ impl LeaderState {
             needs_plan: true,
             planning: false,
             ending: BTreeSet::new(),
+            unlabelled: BTreeSet::new(),
             feedback: FeedbackDelivery::new(now),
             cleanup: CleanupSchedule::new(now),
             disk_low,
@@ -274,6 +277,7 @@ impl LeaderState {
         for session in std::mem::take(&mut self.stalled) {
             self.break_stream(now, session);
         }
+        self.request_labels(now);
         self.next_due = self.machine.read().tables().indexes().next_due();
         Ok(())
     }

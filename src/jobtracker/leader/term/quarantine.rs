@@ -14,14 +14,14 @@ use super::LeaderState;
 use super::proposal::Origin;
 use crate::domain::{Kind, NodeGroup, SessionId};
 use crate::state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
-use crate::state_machine::{Command, ReadyGroup, StateMachine};
+use crate::state_machine::{Command, ReadyGroup, ReadyRank, StateMachine};
 
 /// One in this many TaskTrackers may be quarantined.
 const QUARANTINE_SHARE: usize = 4;
 
 impl LeaderState {
     /// Dispatches the group's next suspect if it is first in the queue and another TaskTracker may be
-    /// quarantined. The least loaded TaskTracker receives it.
+    /// quarantined. The least loaded TaskTracker that its route allows receives it.
     pub(super) fn quarantine(
         &mut self,
         machine: &StateMachine,
@@ -33,20 +33,34 @@ impl LeaderState {
             return None;
         }
         let (roster, indexes) = (self.dispatcher.roster(), machine.tables().indexes());
-        let may_start = |kinds: &BTreeSet<Kind>| {
+        let has_room = |kinds: &BTreeSet<Kind>| {
             let pool: Vec<SessionId> = roster.pool(group, kinds).collect();
             let quarantined = pool.iter().filter(|session| indexes.has_suspect(**session)).count();
             quarantined < (pool.len() / QUARANTINE_SHARE).max(1)
-                && ready.first(kinds, RunClass::SuspectedPoison).is_some_and(|suspect| {
-                    ready.first(kinds, RunClass::Ordinary).is_none_or(|ordinary| suspect < ordinary)
-                })
+        };
+        // The first plain runs are the same for a whole pool. The first routed runs depend on the session.
+        let first_plain = |kinds: &BTreeSet<Kind>| {
+            let first = |class| ready.first(kinds, class).copied();
+            has_room(kinds).then(|| (first(RunClass::SuspectedPoison), first(RunClass::Ordinary)))
+        };
+        let first_of = |session: SessionId, class: RunClass, plain: Option<ReadyRank>| {
+            let routed = indexes.routed_queues(session, Some(class)).into_iter();
+            routed.filter_map(|ranks| ranks.first().copied()).chain(plain).min()
         };
         let mut pools = BTreeMap::new();
         let load = |session| indexes.executing_on(session) + roster.reserved_of(session) as usize;
         let (session, ..) = roster
             .free_trackers(group)
             .into_iter()
-            .filter(|(_, _, kinds)| *pools.entry(*kinds).or_insert_with(|| may_start(kinds)))
+            .filter(|(session, _, kinds)| {
+                let plain = *pools.entry(*kinds).or_insert_with(|| first_plain(kinds));
+                plain.is_some_and(|(suspect, ordinary)| {
+                    first_of(*session, RunClass::SuspectedPoison, suspect).is_some_and(|suspect| {
+                        first_of(*session, RunClass::Ordinary, ordinary)
+                            .is_none_or(|ordinary| suspect < ordinary)
+                    })
+                })
+            })
             .min_by_key(|(session, ..)| load(*session))?;
         self.dispatcher.reserve(session, 1);
         self.quarantining.insert(group.clone(), session);

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::LeaderState;
 use super::cleanup_schedule::{BACKLOG_RUNS, RETENTION_OVERSHOOT_MAX};
 use super::proposal::{Origin, PendingSession};
-use crate::domain::{ExecutionId, Millis, RunId, SessionId};
+use crate::domain::{ExecutionId, Labels, Millis, RunId, SessionId};
 use crate::fault_injection::failpoint::failpoint;
 use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::dispatch::{Attachment, Event};
@@ -21,8 +21,9 @@ use crate::jobtracker::session_messages::{
 };
 use crate::state_machine::schema::command::{
     BizLog, Complete, Completion, ExecutionLines, OfflineReason, Reclaim, ReclaimReason, Return, Stats,
-    TrackerOffline, TrackerOnline, TrackerSample,
+    TrackerOffline, TrackerOnline, TrackerOnlineWith, TrackerSample,
 };
+use crate::state_machine::schema::level;
 use crate::state_machine::schema::reply::{CompleteReply, Push};
 use crate::state_machine::schema::row::{ActiveState, TrackerRow};
 use crate::state_machine::{BaseError, Command, ReadyGroup, StateMachine};
@@ -61,20 +62,33 @@ impl LeaderState {
             send(&outbox, ToTracker::Rejected(SessionRejection::IdentityInUse));
             return Ok(());
         }
-        let command = Command::TrackerOnline(TrackerOnline {
+        let online = TrackerOnline {
             node_group: hello.node_group.clone(),
             identity: hello.identity.clone(),
             incarnation: hello.start,
             capacity: hello.capacity,
             kinds: hello.kinds.iter().cloned().collect(),
             held_executions: hello.running.union(&hello.unacknowledged).copied().collect(),
-        });
+        };
+        let has_level = self.machine.read().feature_level() >= level::WORKFLOWS;
+        let command = online_command(online, has_level.then_some(&hello.labels));
         self.queues.push(
             AdmissionQueue::Completion,
             command,
             Origin::Hello(Box::new(PendingSession { hello, outbox, stream })),
         );
         Ok(())
+    }
+
+    /// Once the cluster supports labels, makes the TaskTrackers whose labels were ignored send a new hello. They keep
+    /// their sessions and executions.
+    pub(super) fn request_labels(&mut self, now: Instant) {
+        if self.unlabelled.is_empty() || self.machine.read().feature_level() < level::WORKFLOWS {
+            return;
+        }
+        for session in std::mem::take(&mut self.unlabelled) {
+            self.break_stream(now, session);
+        }
     }
 
     pub(super) fn handle_tracker_message(
@@ -142,6 +156,7 @@ impl LeaderState {
         if row.is_online() && row.session == session {
             let (incarnation, kinds) = (row.incarnation, row.kinds.clone());
             let override_messages = machine.tables().indexes().executions_of(session).collect();
+            let labels = machine.tables().indexes().tracker_labels(&node_group, &identity).cloned();
             let online = TrackerOnline {
                 node_group,
                 identity,
@@ -150,7 +165,8 @@ impl LeaderState {
                 kinds,
                 held_executions: override_messages,
             };
-            self.queues.push(AdmissionQueue::Completion, Command::TrackerOnline(online), Origin::Internal);
+            let command = online_command(online, labels.as_ref());
+            self.queues.push(AdmissionQueue::Completion, command, Origin::Internal);
         }
         Ok(())
     }
@@ -307,6 +323,7 @@ impl LeaderState {
     fn close_stream(&mut self, session: SessionId) -> Option<OpenStream> {
         let stream = self.streams.remove(&session)?;
         self.by_stream.remove(&stream.number);
+        self.unlabelled.remove(&session);
         Some(stream)
     }
 
@@ -389,6 +406,10 @@ impl LeaderState {
         self.streams
             .insert(session, OpenStream { number: stream, stream_number: hello.stream_number, outbox });
         self.by_stream.insert(stream, session);
+        let registered = machine.tables().indexes().tracker_labels(&hello.node_group, &hello.identity);
+        if registered.is_none() && !hello.labels.is_empty() {
+            self.unlabelled.insert(session);
+        }
         self.dirty.insert(hello.node_group);
         Ok(())
     }
@@ -437,6 +458,8 @@ impl LeaderState {
     }
 
     pub(super) fn end_session(&mut self, now: Instant, session: SessionId) {
+        // The runs that were counted for this session's dispatches must go to others.
+        self.dirty.extend(self.dispatcher.roster().group_of(session).cloned());
         self.dispatcher.step(now, Event::Offline { session });
         if let Some(stream) = self.close_stream(session) {
             send(&stream.outbox, ToTracker::Rejected(SessionRejection::SessionEnded));
@@ -461,6 +484,14 @@ impl LeaderState {
             // Dropping the outbox ends the stream, and the TaskTracker then sends a new hello.
             self.stalled.push(session);
         }
+    }
+}
+
+/// Returns the command that registers a TaskTracker. Without labels it is the one that every release knows.
+fn online_command(online: TrackerOnline, labels: Option<&Labels>) -> Command {
+    match labels.filter(|labels| !labels.is_empty()) {
+        Some(labels) => Command::TrackerOnlineWith(TrackerOnlineWith { online, labels: labels.clone() }),
+        None => Command::TrackerOnline(online),
     }
 }
 

@@ -1,0 +1,142 @@
+//! Tests how the leader dispatches routed runs and workflows, and how it registers labels.
+
+use tokio::sync::mpsc::Receiver;
+use tokio::sync::oneshot;
+
+use super::{Term, job, pushed, success};
+use crate::domain::{Children, FanOut, Identity, JobSpec, Labels, NodeGroup, Route};
+use crate::jobtracker::leader::{AdmissionQueue, ToLeader};
+use crate::jobtracker::session_messages::{FromTracker, SessionRejection, ToTracker};
+use crate::state_machine::Command;
+use crate::state_machine::schema::command::{Drain, RaiseLevel, RequestKey, Submit, Undrain};
+use crate::state_machine::schema::level;
+
+fn begin() -> Term {
+    let mut term = Term::begin();
+    term.propose(Command::RaiseLevel(RaiseLevel { to: level::WORKFLOWS }));
+    term
+}
+
+fn gpu() -> Labels {
+    Labels::from([("gpu".to_owned(), "a100".to_owned())])
+}
+
+fn connect(term: &mut Term, identity: &str, labels: Labels) -> (u64, Receiver<ToTracker>) {
+    let tracker = term.hello_with((identity, "g", 7), &[], labels);
+    term.commit();
+    tracker
+}
+
+fn routed(task: &str, labels: Labels, sticky_key: Option<&str>) -> JobSpec {
+    let mut spec = job(task);
+    spec.extension.route =
+        Route { labels, sticky_key: sticky_key.map(str::to_owned), pin: None }.unless_empty();
+    spec
+}
+
+/// Submits a job and returns the kinds of commands in each entry that follows. It fails if the leader keeps proposing.
+fn entries_of_submit(term: &mut Term, spec: JobSpec) -> Vec<Vec<&'static str>> {
+    let jobs = vec![spec.into()];
+    let command = Command::Submit(Submit { request: RequestKey::None, jobs, rejected: Vec::new() });
+    let queue = AdmissionQueue::Request;
+    let (permit, (reply, _)) = (term.admission.try_acquire(queue, 1).unwrap(), oneshot::channel());
+    term.send(ToLeader::Propose { queue, command, permit, reply });
+    let name = |command: &Command| if matches!(command, Command::Dispatch(_)) { "dispatch" } else { "other" };
+    let entries = std::iter::from_fn(|| term.commit_entry()).take(10);
+    let entries: Vec<Vec<&'static str>> = entries.map(|entry| entry.iter().map(name).collect()).collect();
+    assert!(entries.len() < 10, "the leader keeps proposing: {entries:?}");
+    entries
+}
+
+#[test]
+fn labelled_run_waits_without_dispatches_until_a_matching_tasktracker_joins() {
+    let mut term = begin();
+    let (_, mut plain) = connect(&mut term, "plain", Labels::new());
+    assert_eq!(entries_of_submit(&mut term, routed("a", gpu(), None)), [["other"]]);
+    assert_eq!(entries_of_submit(&mut term, job("b")), [["other", "dispatch"]]);
+    assert_eq!(pushed(&mut plain).len(), 1);
+    let (_, mut labelled) = connect(&mut term, "labelled", gpu());
+    assert_eq!((pushed(&mut plain).len(), pushed(&mut labelled).len()), (0, 1));
+}
+
+#[test]
+fn sticky_runs_wait_for_their_busy_owner_and_move_when_it_is_drained_or_leaves() {
+    let mut term = begin();
+    let mut trackers = ["w0", "w1"].map(|identity| (identity, connect(&mut term, identity, Labels::new())));
+    term.submit_jobs((0..8).map(|n| routed(&format!("t{n}"), Labels::new(), Some("key"))).collect());
+    let mut started = trackers.each_mut().map(|(_, (_, inbox))| pushed(inbox));
+    if started[0].is_empty() {
+        trackers.reverse();
+        started.reverse();
+    }
+    assert_eq!((started[0].len(), started[1].len()), (2, 0));
+    let [(owner, (owner_stream, _owner_inbox)), (_, (other_stream, mut other_inbox))] = trackers;
+
+    let (node_group, identity) = (NodeGroup::new("g").unwrap(), Identity::new(owner).unwrap());
+    let undrain = Undrain { node_group: node_group.clone(), identity: identity.clone() };
+    term.propose(Command::Drain(Drain {
+        node_group,
+        identity,
+        by: String::new(),
+        reason: String::new(),
+        leave: false,
+    }));
+    let moved = pushed(&mut other_inbox);
+    assert_eq!(moved.len(), 2);
+
+    term.propose(Command::Undrain(undrain));
+    moved.into_iter().for_each(|execution| term.receive(other_stream, success(execution)));
+    term.commit();
+    assert_eq!(pushed(&mut other_inbox), [], "the key has returned to its owner");
+
+    term.receive(owner_stream, FromTracker::Left);
+    term.commit();
+    assert_eq!(pushed(&mut other_inbox).len(), 2);
+}
+
+#[test]
+fn workflow_is_not_dispatched_and_its_children_are_in_the_next_entry() {
+    let mut term = begin();
+    let (stream, mut inbox) = connect(&mut term, "w", Labels::new());
+    let mut spec = job("sharded");
+    spec.extension.sharding = Some(Box::new(FanOut { parallel: 1, ..FanOut::of(Children::Shards(2)) }));
+    assert_eq!(entries_of_submit(&mut term, spec), [["other"], ["dispatch"]]);
+    let first = pushed(&mut inbox);
+    assert_eq!(first.len(), 1);
+    term.receive(stream, success(first[0]));
+    term.commit_entry();
+    term.commit_entry();
+    assert_eq!(pushed(&mut inbox).len(), 1);
+}
+
+#[test]
+fn labels_from_before_the_upgrade_are_registered_after_it_and_survive_a_resize() {
+    let mut term = Term::begin();
+    let (_, mut inbox) = term.hello_with(("w", "g", 7), &[], gpu());
+    assert!(matches!(term.commit()[..], [Command::TrackerOnline(_)]));
+    term.propose(Command::RaiseLevel(RaiseLevel { to: level::WORKFLOWS }));
+    let last = std::iter::from_fn(|| inbox.try_recv().ok()).last();
+    assert!(matches!(last, Some(ToTracker::Rejected(SessionRejection::SessionEnded))), "{last:?}");
+
+    let (stream, mut inbox) = connect(&mut term, "w", gpu());
+    term.receive(stream, FromTracker::Resize(3));
+    term.commit();
+    term.submit_jobs((0..4).map(|n| routed(&format!("t{n}"), gpu(), None)).collect());
+    assert_eq!(pushed(&mut inbox).len(), 3);
+}
+
+#[test]
+fn routed_suspect_runs_alone_on_a_tasktracker_that_matches() {
+    let mut term = begin();
+    let (_, mut plain) = connect(&mut term, "plain", Labels::new());
+    let (mut stream, mut inbox) = connect(&mut term, "labelled", gpu());
+    term.submit_jobs(vec![routed("a", gpu(), None), routed("b", gpu(), None)]);
+    assert_eq!(pushed(&mut inbox).len(), 2);
+    for (start, together) in [(8, 2), (9, 1)] {
+        term.send(ToLeader::Detached { stream });
+        (stream, inbox) = term.hello_with(("labelled", "g", start), &[], gpu());
+        term.commit();
+        assert_eq!(pushed(&mut inbox).len(), together, "start {start}");
+    }
+    assert_eq!(pushed(&mut plain), []);
+}
