@@ -7,8 +7,10 @@
 use std::collections::BTreeSet;
 
 use super::convert::{octet_stream, read_enum};
+use super::workflow::{extension_to_pb, take_extension};
 use super::{duration, pb, read_duration, read_timestamp, timestamp};
 use crate::domain::extension::JobExtension;
+use crate::domain::workflow::WORKFLOW_KIND;
 use crate::domain::{
     Backoff, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
     NotifyPolicy, OnConflict, Owner, PRIORITY_DEFAULT, RepeatSchedule, RetryPolicy, Schedule, SecretParams,
@@ -23,8 +25,12 @@ const BACKOFF_CAP_DEFAULT: Millis = Millis::from_secs(3600);
 ///
 /// # Errors
 /// One violation for each invalid field, named by its path in the protocol.
-pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<FieldError>> {
+pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<FieldError>> {
     let mut violations = Violations(Vec::new());
+    if job.kind.is_empty() && !job.steps.is_empty() {
+        job.kind = WORKFLOW_KIND.to_owned();
+    }
+    let extension = take_extension(&mut job, &mut violations);
     let content_type =
         if job.content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(job.content_type) };
     let placeholder = "placeholder for an invalid name";
@@ -56,7 +62,7 @@ pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<Fi
             owner: owner(job.owner, &mut violations),
             tags: tags(&job.tags, &mut violations),
             notify: job.notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default(),
-            ..JobExtension::default()
+            ..extension
         },
         priority: job.priority.unwrap_or(PRIORITY_DEFAULT),
         schedule: schedule(job.schedule, received_at, &mut violations),
@@ -79,21 +85,25 @@ pub fn parse_job(job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Vec<Fi
 
 /// The violations found so far. An invalid field is replaced by a valid placeholder, so that validation can
 /// continue.
-struct Violations(Vec<FieldError>);
+pub(super) struct Violations(pub(super) Vec<FieldError>);
 
 impl Violations {
-    fn add(&mut self, field: &'static str, problem: impl Into<String>) {
+    pub(super) fn add(&mut self, field: &'static str, problem: impl Into<String>) {
         self.0.push(FieldError::new(field, problem));
     }
 
-    fn unwrap_or_record<T>(&mut self, parsed: Result<T, FieldError>, placeholder: impl FnOnce() -> T) -> T {
+    pub(super) fn unwrap_or_record<T>(
+        &mut self,
+        parsed: Result<T, FieldError>,
+        placeholder: impl FnOnce() -> T,
+    ) -> T {
         parsed.unwrap_or_else(|violation| {
             self.0.push(violation);
             placeholder()
         })
     }
 
-    fn parse_duration(
+    pub(super) fn parse_duration(
         &mut self,
         field: &'static str,
         value: Option<prost_types::Duration>,
@@ -110,12 +120,12 @@ impl Violations {
 
 /// Translates the domain's names for backoff fields into protocol paths, which include the kind of backoff.
 fn with_protocol_path(violation: FieldError) -> FieldError {
-    let field = match violation.field.as_ref() {
-        "retry.delay" => "retry.fixed",
-        "retry.initial" => "retry.exponential.initial",
-        "retry.max" => "retry.exponential.max",
-        "retry.jitter_percent" => "retry.exponential.jitter_percent",
-        _ => return violation,
+    let field = match violation.field.rsplit_once("retry.") {
+        Some((step, "delay")) => format!("{step}retry.fixed"),
+        Some((step, name @ ("initial" | "max" | "jitter_percent"))) => {
+            format!("{step}retry.exponential.{name}")
+        }
+        Some(_) | None => return violation,
     };
     FieldError::new(field, violation.problem)
 }
@@ -168,7 +178,7 @@ fn repeat_schedule(repeat: pb::RepeatSchedule, violations: &mut Violations) -> R
     }
 }
 
-fn retry_policy(retry: pb::RetryPolicy, violations: &mut Violations) -> RetryPolicy {
+pub(super) fn retry_policy(retry: pb::RetryPolicy, violations: &mut Violations) -> RetryPolicy {
     let retries_max = u32::try_from(retry.retries_max).unwrap_or_else(|_| {
         violations.add("retry.retries_max", format!("is {}; must be between 0 and 10000", retry.retries_max));
         0
@@ -262,6 +272,7 @@ fn notify_policy(notify: pb::NotifyPolicy, violations: &mut Violations) -> Notif
 /// Converts a job for display, so its secret params are omitted.
 impl From<JobSpec> for pb::Job {
     fn from(spec: JobSpec) -> pb::Job {
+        let workflow_fields = extension_to_pb(&spec.extension);
         pb::Job {
             task_id: spec.task_id.as_str().into(),
             node_group: spec.node_group.as_str().into(),
@@ -286,6 +297,7 @@ impl From<JobSpec> for pb::Job {
             owner: spec.extension.owner.map_or(String::new(), |owner| owner.as_str().into()),
             tags: spec.extension.tags.iter().map(ToString::to_string).collect(),
             notify: (spec.extension.notify != NotifyPolicy::default()).then(|| spec.extension.notify.into()),
+            ..workflow_fields
         }
     }
 }

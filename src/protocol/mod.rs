@@ -26,6 +26,7 @@ mod rpc_error;
 mod run_overrides;
 mod time;
 pub(crate) mod unary;
+pub mod workflow;
 
 pub use convert::{line_to_wire, parse_id, parse_result, result_to_wire, truncate_utf8};
 #[cfg(feature = "cli")]
