@@ -258,6 +258,7 @@ impl JobSpec {
             errors.push(FieldError::new("tags", "are repeated or out of order; list each tag once, sorted"));
         }
         self.check_notify_policy(&mut errors);
+        self.check_workflow_fields(&mut errors);
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 

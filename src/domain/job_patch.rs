@@ -68,6 +68,7 @@ impl JobPatch {
     /// Returns the patch that sets every updatable field to its value in `spec`. The secret params stay unchanged,
     /// because the revision history does not retain their values.
     pub fn restoring(spec: &JobSpec) -> JobPatch {
+        let route = spec.extension.route.as_deref().cloned().unwrap_or_default();
         JobPatch {
             node_group: Some(spec.node_group.clone()),
             kind: Some(spec.kind.clone()),
@@ -91,8 +92,21 @@ impl JobPatch {
                 owner: Some(spec.extension.owner.clone()),
                 tags: Some(spec.extension.tags.clone()),
                 notify: Some(spec.extension.notify),
+                workflow: Some(spec.extension.workflow.clone()),
+                sharding: Some(spec.extension.sharding.clone()),
+                labels: Some(route.labels),
+                sticky_key: Some(route.sticky_key),
+                may_spawn: Some(spec.extension.may_spawn.clone()),
             },
         }
+    }
+
+    /// Returns the patch without the fields that need feature level 9.
+    pub fn without_workflow_fields(mut self) -> JobPatch {
+        let extension = &mut self.extension;
+        (extension.workflow, extension.sharding, extension.may_spawn) = (None, None, None);
+        (extension.labels, extension.sticky_key) = (None, None);
+        self
     }
 
     /// Returns a copy of `job` with the patch applied.
@@ -124,6 +138,13 @@ impl JobPatch {
         set(&mut job.extension.owner, self.extension.owner.as_ref());
         set(&mut job.extension.tags, self.extension.tags.as_ref());
         set(&mut job.extension.notify, self.extension.notify.as_ref());
+        set(&mut job.extension.workflow, self.extension.workflow.as_ref());
+        set(&mut job.extension.sharding, self.extension.sharding.as_ref());
+        set(&mut job.extension.may_spawn, self.extension.may_spawn.as_ref());
+        let mut route = job.extension.route.take().map(|route| *route).unwrap_or_default();
+        set(&mut route.labels, self.extension.labels.as_ref());
+        set(&mut route.sticky_key, self.extension.sticky_key.as_ref());
+        job.extension.route = route.unless_empty();
         job.check().map_err(PatchError::Wrong)?;
         Ok(job)
     }
@@ -182,7 +203,8 @@ impl SchedulePatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{CronSchedule, Owner, Tag, TaskId};
+    use crate::domain::extension::Extension as _;
+    use crate::domain::{Children, CronSchedule, FanOut, Identity, Owner, Route, SpawnTarget, Tag, TaskId};
 
     fn cron() -> JobSpec {
         let name = "any";
@@ -246,5 +268,20 @@ mod tests {
             panic!("feedback needs a group")
         };
         assert_eq!(errors[0].field, "submit_node_group");
+    }
+
+    #[test]
+    fn restoring_covers_sharding_and_routes_but_keeps_a_pin() {
+        let mut sharded = cron();
+        sharded.extension.sharding = Some(Box::new(FanOut::of(Children::Shards(2))));
+        sharded.extension.may_spawn = vec![SpawnTarget { kind: sharded.kind.clone(), node_group: None }];
+        let labels = [("gpu".to_owned(), "a100".to_owned())].into();
+        sharded.extension.route = Route { labels, sticky_key: Some("acme".into()), pin: None }.unless_empty();
+        assert_eq!(JobPatch::restoring(&sharded).applied_to(&cron()).as_ref(), Ok(&sharded));
+        assert_eq!(JobPatch::restoring(&cron()).applied_to(&sharded), Ok(cron()));
+        assert_eq!(JobPatch::restoring(&cron()).without_workflow_fields().extension.level(), 8);
+        let mut pinned = cron();
+        pinned.extension.route = Route { pin: Identity::new("a").ok(), ..Route::default() }.unless_empty();
+        assert_eq!(JobPatch::restoring(&cron()).applied_to(&pinned).as_ref(), Ok(&pinned));
     }
 }

@@ -40,7 +40,10 @@ impl Step {
             return self.may_spawn.clone();
         }
         let inherited = parent.spawn_targets().into_iter();
-        inherited.map(|(group, kind)| SpawnTarget { kind, node_group: Some(group) }).collect()
+        let mut targets: Vec<SpawnTarget> =
+            inherited.map(|(group, kind)| SpawnTarget { kind, node_group: Some(group) }).collect();
+        targets.sort();
+        targets
     }
 
     fn child_route(&self, parent: &JobSpec, is_in_same_group: bool) -> Option<Box<Route>> {

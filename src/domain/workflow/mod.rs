@@ -4,6 +4,9 @@
 
 mod check;
 mod child_spec;
+mod graph;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -201,6 +204,12 @@ impl Workflow {
         self.steps.iter().map(Step::bytes).sum()
     }
 
+    /// Returns all steps, including nested ones.
+    pub fn all_steps(&self) -> Vec<&Step> {
+        let nested = self.steps.iter().filter_map(|step| step.workflow.as_deref());
+        self.steps.iter().chain(nested.flat_map(Workflow::all_steps)).collect()
+    }
+
     /// Returns every node group and kind that the steps can execute or spawn, if the workflow's job is in `group`.
     pub fn targets(&self, group: &NodeGroup) -> BTreeSet<(NodeGroup, Kind)> {
         let mut targets = BTreeSet::new();
@@ -275,6 +284,11 @@ impl JobSpec {
     /// Whether the job's runs create children instead of being dispatched.
     pub fn is_workflow(&self) -> bool {
         self.extension.workflow.is_some() || self.extension.sharding.is_some()
+    }
+
+    /// Whether the job has steps, sharding, a route or a `may_spawn` list, all of which need feature level 9.
+    pub fn uses_workflow_fields(&self) -> bool {
+        self.is_workflow() || self.extension.route.is_some() || !self.extension.may_spawn.is_empty()
     }
 
     /// Returns the job's steps. A sharded or broadcast job is a workflow with one step.
