@@ -14,6 +14,7 @@ use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
 use super::json::PROTOCOL;
 use super::{Reason, RpcError};
+use crate::domain::{FieldError, Workflow};
 
 /// The largest request message.
 pub(crate) const REQUEST_BYTES_MAX: usize = 4 << 20;
@@ -32,8 +33,13 @@ const LINES_MAX: usize = 65_536;
 pub(super) const ENTRIES_MAX: usize = 16_384;
 /// The maximum length of a list of numbers or strings. A TaskTracker may list 10,000 unacknowledged results.
 const SCALARS_MAX: usize = 65_536;
-/// No request type is recursive, which bounds the depth of every reader.
-const DEPTH_MAX: usize = 8;
+/// The maximum number of top-level steps in one request, of nested steps, and of the `may_spawn` entries of its jobs.
+const STEPS_MAX: usize = 65_536;
+/// The deepest message that may contain its own type, which only `Step` does. It leaves room for more levels than a
+/// workflow may have, and bounds the depth of every reader.
+const RECURSION_DEPTH_MAX: usize = 12;
+/// The depth that no other nesting of request types reaches.
+pub(super) const DEPTH_MAX: usize = RECURSION_DEPTH_MAX + 4;
 
 /// The limits of one call's request messages.
 #[derive(Debug)]
@@ -62,16 +68,18 @@ struct Count {
     counter: usize,
     max: usize,
     is_map: bool,
+    /// Whether the list is at a level at which it must be empty.
+    is_too_deep: bool,
 }
 
 static CALLS: LazyLock<BTreeMap<String, CallLimits>> = LazyLock::new(|| {
     let calls = PROTOCOL.services().flat_map(|service| service.methods().collect::<Vec<_>>());
     let limits = |call: MethodDescriptor| {
-        let mut counters = 0;
+        let mut counters = Vec::new();
         let fields = counted_fields(&call.input(), &mut counters, 0);
         let (bytes_max, is_stream) = (bytes_max(&call), call.is_client_streaming());
         let path = format!("/{}/{}", call.parent_service().full_name(), call.name());
-        (path, CallLimits { bytes_max, is_stream, fields, counters })
+        (path, CallLimits { bytes_max, is_stream, fields, counters: counters.len() })
     };
     calls.map(limits).collect()
 });
@@ -106,6 +114,7 @@ pub(super) fn items_max(field: &FieldDescriptor) -> usize {
     match (field.full_name(), field.kind()) {
         ("raftsman.v1.SubmitRequest.jobs", _) => JOBS_MAX,
         ("raftsman.v1.ExecutionLines.lines", _) => LINES_MAX,
+        ("raftsman.v1.Job.steps" | "raftsman.v1.Step.steps" | "raftsman.v1.Job.may_spawn", _) => STEPS_MAX,
         (_, Kind::Message(_)) => ENTRIES_MAX,
         _ => SCALARS_MAX,
     }
@@ -121,16 +130,31 @@ pub(super) fn too_many_items(field: &str, max: usize) -> RpcError {
     RpcError::not_applied(Reason::RequestTooLarge, text)
 }
 
-fn counted_fields(message: &MessageDescriptor, counters: &mut usize, depth: usize) -> Vec<Field> {
+fn too_deep(field: &str) -> RpcError {
+    RpcError::invalid_fields(vec![FieldError::new(field.to_owned(), Workflow::too_deep())])
+}
+
+/// `counters` holds the field of each counter. All levels of a recursive list share one counter.
+fn counted_fields(
+    message: &MessageDescriptor,
+    counters: &mut Vec<FieldDescriptor>,
+    depth: usize,
+) -> Vec<Field> {
     assert!(depth < DEPTH_MAX, "{} is nested too deeply for a request", message.full_name());
     let counted = |descriptor: FieldDescriptor| {
+        let is_recursive = descriptor.kind().as_message() == Some(message);
+        let is_too_deep = is_recursive && depth >= RECURSION_DEPTH_MAX;
         let fields = match descriptor.kind() {
-            Kind::Message(inner) => counted_fields(&inner, counters, depth + 1),
+            Kind::Message(inner) if !is_too_deep => counted_fields(&inner, counters, depth + 1),
             _ => Vec::new(),
         };
         let count = (descriptor.is_list() || descriptor.is_map()).then(|| {
-            *counters += 1;
-            Count { counter: *counters - 1, max: items_max(&descriptor), is_map: descriptor.is_map() }
+            let shared = counters.iter().position(|other| is_recursive && *other == descriptor);
+            let counter = shared.unwrap_or_else(|| {
+                counters.push(descriptor.clone());
+                counters.len() - 1
+            });
+            Count { counter, max: items_max(&descriptor), is_map: descriptor.is_map(), is_too_deep }
         });
         let number = descriptor.number();
         (count.is_some() || !fields.is_empty()).then_some(Field { descriptor, number, count, fields })
@@ -148,6 +172,9 @@ fn scan(fields: &[Field], mut bytes: &[u8], counters: &mut [usize]) -> Result<()
         })?;
         let Some(field) = fields.iter().find(|field| field.number == number) else { continue };
         if let Some(count) = &field.count {
+            if count.is_too_deep {
+                return Err(too_deep(field.descriptor.name()));
+            }
             counters[count.counter] += content.map_or(1, |content| items(&field.descriptor, content));
             if counters[count.counter] > count.max {
                 return Err(too_many_items(field.descriptor.name(), count.max));
@@ -181,5 +208,37 @@ fn items(field: &FieldDescriptor, content: &[u8]) -> usize {
         Kind::Double | Kind::Fixed64 | Kind::Sfixed64 => content.len() / 8,
         // Counts the last byte of each varint.
         _ => content.iter().filter(|byte| **byte < 0x80).count(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+
+    use super::*;
+    use crate::protocol::pb;
+
+    fn check(steps: Vec<pb::Step>) -> Result<(), Reason> {
+        let job = Some(pb::Job { steps, ..Default::default() });
+        let jobs = vec![pb::JobDefinition { job, ..Default::default() }];
+        let request = pb::ApplyJobsRequest { jobs, ..Default::default() }.encode_to_vec();
+        CallLimits::of("/raftsman.v1.ScheduleService/ApplyJobs").check(&request).map_err(|error| error.reason)
+    }
+
+    fn nested(steps: Vec<pb::Step>) -> pb::Step {
+        pb::Step { steps, ..Default::default() }
+    }
+
+    #[test]
+    fn nesting_of_steps_is_bounded() {
+        let deep = |levels: u32| (0..levels).fold(Vec::new(), |steps, _| vec![nested(steps)]);
+        assert_eq!(check(deep(crate::domain::workflow::limits::DEPTH_MAX)), Ok(()));
+        assert_eq!(check(deep(50)), Err(Reason::InvalidArgument));
+    }
+
+    #[test]
+    fn nested_steps_are_counted_across_levels() {
+        let half = || nested(vec![pb::Step::default(); STEPS_MAX / 2]);
+        assert_eq!(check(vec![half(), nested(vec![half()])]), Err(Reason::RequestTooLarge));
     }
 }

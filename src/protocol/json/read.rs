@@ -20,7 +20,7 @@ use super::members::{Members, excerpt, items, members, type_name};
 use super::write::{WellKnownType, entry_value};
 use super::{BASE64, bytes, enum_names};
 use crate::domain::{FieldError, Millis, Timestamp, nearest_name};
-use crate::protocol::limits::{ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
+use crate::protocol::limits::{DEPTH_MAX, ENTRIES_MAX, items_max, too_many_bytes, too_many_items};
 use crate::protocol::{RpcError, duration, timestamp};
 
 /// Parsing stops after this many violations. No caller corrects more at once, and it bounds the work for
@@ -138,11 +138,13 @@ struct Reader {
     /// The limit on the encoded size. None reads trusted JSON, without any limits.
     bytes_max: Option<usize>,
     too_large: Option<RpcError>,
+    /// The number of objects that enclose the current value.
+    depth: usize,
 }
 
 impl Reader {
     fn new(bytes_max: Option<usize>) -> Reader {
-        Reader { violations: Vec::new(), bytes_max, too_large: None }
+        Reader { violations: Vec::new(), bytes_max, too_large: None, depth: 0 }
     }
 
     fn has_stopped(&self) -> bool {
@@ -158,8 +160,15 @@ impl Reader {
 
     /// Returns the encoded lists of messages, which are not put into `message`.
     fn message(&mut self, message: &mut DynamicMessage, at: &str, json: &RawValue) -> Vec<u8> {
+        if self.depth >= DEPTH_MAX {
+            self.reject(at, format!("is nested more than {DEPTH_MAX} objects deep; use fewer levels"));
+            return Vec::new();
+        }
+        self.depth += 1;
         let members = self.members(at, json);
-        members.map(|members| self.fields(message, at, &members)).unwrap_or_default()
+        let lists = members.map(|members| self.fields(message, at, &members)).unwrap_or_default();
+        self.depth -= 1;
+        lists
     }
 
     fn fields(&mut self, message: &mut DynamicMessage, at: &str, members: &Members<'_>) -> Vec<u8> {

@@ -224,3 +224,19 @@ fn path_and_query_values_set_fields() {
         assert!(read_text_at(&mut message, path, text).is_err(), "{path}");
     }
 }
+
+#[test]
+fn deeply_nested_steps_are_rejected() {
+    let text = format!("{}{}", r#"{"steps":["#.repeat(2000), "]}".repeat(2000));
+    assert!(violations_of("Job", &text).ends_with("objects deep; use fewer levels\n"));
+}
+
+#[test]
+fn payloads_of_steps_are_read_like_that_of_a_job() {
+    let text = r#"{"steps":[{"payload":{"a":1}},{"payload":""},{"steps":[{"payload_base64":"/w=="}]}]}"#;
+    let mut message = DynamicMessage::new(PROTOCOL.get_message_by_name("raftsman.v1.Job").unwrap());
+    assert_eq!(read(&mut message, json(text)), Ok(()));
+    let steps = message.transcode_to::<crate::protocol::pb::Job>().unwrap().steps;
+    let payloads = [&steps[0], &steps[1], &steps[2], &steps[2].steps[0]].map(|step| step.payload.as_deref());
+    assert_eq!(payloads, [Some(&b"{\"a\":1}"[..]), Some(&b""[..]), None, Some(&b"\xff"[..])]);
+}
