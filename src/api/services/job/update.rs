@@ -15,8 +15,11 @@ use crate::api::common::handler_support::{
     require_level, storage_error,
 };
 use crate::domain::extension::PatchExtension;
-use crate::domain::{FieldError, JobId, JobPatch, JobSpec, JobType, Schedule, SchedulePatch, Timestamp};
+use crate::domain::{
+    FieldError, JobId, JobPatch, JobSpec, JobType, PatchError, Schedule, SchedulePatch, Timestamp,
+};
 use crate::jobtracker::{CallerContext, Committed, JobTracker};
+use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{parse_job, pb};
 use crate::state_machine::schema::command::{RequestKey, Update};
 use crate::state_machine::schema::level;
@@ -64,6 +67,20 @@ const PATHS: &[&str] = &[
     "notify.no_success_for",
 ];
 
+/// The paths that need feature level 9. Each of `shards`, `auto_shards` and `broadcast` replaces the job's sharding.
+const WORKFLOW_PATHS: &[&str] = &[
+    "steps",
+    "on_failure",
+    "shards",
+    "auto_shards",
+    "broadcast",
+    "parallel",
+    "tolerate",
+    "labels",
+    "sticky_key",
+    "may_spawn",
+];
+
 /// Paths that cannot change. A mask may name them with their current value, so that a job can be read and sent back.
 const FIXED_PATHS: &[&str] =
     &["task_id", "on_conflict", "real_time", "trace", "trace.traceparent", "trace.tracestate"];
@@ -105,6 +122,16 @@ pub(crate) async fn update(
         }
         // No job has metadata yet, so clearing it changes nothing. A job that is read and sent back names its empty tags.
         paths.retain(|path| !is_metadata(path));
+    }
+    if paths.iter().any(|path| WORKFLOW_PATHS.contains(&path.as_str()))
+        && let Err(too_low) =
+            require_level(tracker, level::WORKFLOWS, "steps, shards, labels, a sticky key or may_spawn")
+    {
+        if uses_workflow_fields(&values) {
+            return Err(too_low);
+        }
+        // As above, no job has these fields yet.
+        paths.retain(|path| !WORKFLOW_PATHS.contains(&path.as_str()));
     }
     let found = tracker.with_state(|machine| match resolve(machine.tables(), &job)? {
         Some(id) => machine.tables().job_row(id),
@@ -182,12 +209,14 @@ pub(crate) fn to_response(
 const TYPE_ADVICE: &str = "to change a job's type, submit it again with on_conflict REPLACE";
 
 fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
+    let updatable = || [PATHS, WORKFLOW_PATHS].concat().join(", ");
     let unknown = |path: &String| {
-        let problem = format!("is not an updatable field; the updatable fields are {}", PATHS.join(", "));
+        let problem = format!("is not an updatable field; the updatable fields are {}", updatable());
         FieldError::new(format!("update_mask.{path:.64}"), problem)
     };
-    let is_unknown =
-        |path: &&String| !PATHS.contains(&path.as_str()) && !FIXED_PATHS.contains(&path.as_str());
+    let is_unknown = |path: &&String| {
+        [PATHS, WORKFLOW_PATHS, FIXED_PATHS].iter().all(|known| !known.contains(&path.as_str()))
+    };
     // Each violation lists all paths, so their number is bounded.
     let wrong_paths: Vec<FieldError> =
         named.iter().filter(is_unknown).take(PATHS.len()).map(unknown).collect();
@@ -195,7 +224,7 @@ fn paths(named: Vec<String>) -> Result<BTreeSet<String>, Status> {
         return Err(invalid_argument(wrong_paths));
     }
     if named.is_empty() {
-        let problem = format!("is empty; name at least one of {}", PATHS.join(", "));
+        let problem = format!("is empty; name at least one of {}", updatable());
         return Err(invalid_argument(vec![FieldError::new("update_mask", problem)]));
     }
     Ok(named.into_iter().collect())
@@ -209,6 +238,10 @@ fn patch(
     now: Timestamp,
 ) -> Result<JobPatch, Vec<FieldError>> {
     let mut merged = pb::Job::from(current.clone());
+    if !paths.contains("steps") && !paths.contains("on_failure") {
+        // The steps of a backfill cannot be parsed again, so unchanged steps are checked in their stored form below.
+        (merged.steps, merged.on_failure) = (Vec::new(), 0);
+    }
     let mut found: Vec<FieldError> = paths
         .iter()
         .filter_map(|path| overlay(&mut merged, &values, path, current.job_type()).err())
@@ -223,9 +256,18 @@ fn patch(
         let checked = normalize_cron(cron, Some(has)).and_then(|()| check_cron(cron.clone(), now));
         found.extend(checked.err().into_iter().flatten());
     }
-    match parse_job(merged, now) {
-        Ok(spec) if found.is_empty() => Ok(patch_of_paths(&spec, paths)),
-        parsed => Err(found.into_iter().chain(parsed.err().into_iter().flatten()).collect()),
+    let mut patch = match parse_job(merged, now) {
+        Ok(spec) if found.is_empty() => patch_of_paths(&spec, paths),
+        parsed => return Err(found.into_iter().chain(parsed.err().into_iter().flatten()).collect()),
+    };
+    let Some(workflow) = &current.extension.workflow else { return Ok(patch) };
+    if workflow.steps.is_empty() {
+        // The child of a step that only waits shows no steps. Sending that back must not make it executable.
+        patch.extension.workflow.take_if(|new| new.is_none());
+    }
+    match patch.applied_to(current) {
+        Err(PatchError::Wrong(violations)) => Err(violations),
+        Ok(_) | Err(PatchError::TypeDiffers) => Ok(patch),
     }
 }
 
@@ -287,6 +329,14 @@ fn overlay(job: &mut pb::Job, values: &pb::Job, path: &str, job_type: JobType) -
             job.notify.get_or_insert_default().running_longer_than = notify.running_longer_than
         }
         "notify.no_success_for" => job.notify.get_or_insert_default().no_success_for = notify.no_success_for,
+        "steps" => job.steps.clone_from(&values.steps),
+        "on_failure" => job.on_failure = values.on_failure,
+        "shards" | "auto_shards" | "broadcast" => job.sharding = values.sharding,
+        "parallel" => job.parallel = values.parallel,
+        "tolerate" => job.tolerate = values.tolerate,
+        "labels" => job.labels.clone_from(&values.labels),
+        "sticky_key" => job.sticky_key.clone_from(&values.sticky_key),
+        "may_spawn" => job.may_spawn.clone_from(&values.may_spawn),
         _ => return overlay_schedule(job, values, path).ok_or_else(missing),
     }
     Ok(())
@@ -348,6 +398,9 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
         }),
         Schedule::RealTime | Schedule::TriggerTime(_) | Schedule::Cron(_) | Schedule::Repeat(_) => None,
     };
+    let route = spec.extension.route.as_deref().cloned().unwrap_or_default();
+    let touches_sharding =
+        ["shards", "auto_shards", "broadcast", "parallel", "tolerate"].into_iter().any(has);
     JobPatch {
         node_group: has("node_group").then(|| spec.node_group.clone()),
         kind: has("kind").then(|| spec.kind.clone()),
@@ -372,14 +425,24 @@ fn patch_of_paths(spec: &JobSpec, paths: &BTreeSet<String>) -> JobPatch {
             owner: has("owner").then(|| spec.extension.owner.clone()),
             tags: has("tags").then(|| spec.extension.tags.clone()),
             notify: touches("notify").then_some(spec.extension.notify),
+            workflow: (has("steps") || has("on_failure")).then(|| spec.extension.workflow.clone()),
+            sharding: touches_sharding.then(|| spec.extension.sharding.clone()),
+            labels: has("labels").then_some(route.labels),
+            sticky_key: has("sticky_key").then_some(route.sticky_key),
+            may_spawn: has("may_spawn").then(|| spec.extension.may_spawn.clone()),
         },
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
-    use crate::domain::{CronSchedule, DstRule, Kind, Millis, NodeGroup, NotifyPolicy, Owner, TaskId};
+    use crate::domain::{
+        Children, CronSchedule, DstRule, FanOut, Kind, Millis, NodeGroup, NotifyPolicy, Owner, Step,
+        StepName, TaskId, Workflow,
+    };
 
     const NOW: Timestamp = Timestamp::from_millis(1_900_000_000_000);
 
@@ -498,7 +561,37 @@ mod tests {
             paths(vec![path.to_owned()]).expect_err("the path is not updatable").message().to_owned()
         });
         expect_test::expect![[r#"
-            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for
-            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for"#]].assert_eq(&messages.join("\n"));
+            update_mask.nonsense: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn
+            update_mask.: is not an updatable field; the updatable fields are node_group, kind, content_type, payload, params, secret_params, priority, trigger_time, trigger_delay, cron, cron.expression, cron.time_zone, cron.dst, repeat, repeat.interval, repeat.count, repeat.first_time, retry, retry.retries_max, retry.fixed, retry.exponential, run_timeout, start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, description, owner, tags, notify, notify.on_failure, notify.failures_in_a_row, notify.on_recovery, notify.running_longer_than, notify.no_success_for, steps, on_failure, shards, auto_shards, broadcast, parallel, tolerate, labels, sticky_key, may_spawn"#]].assert_eq(&messages.join("\n"));
+    }
+
+    #[test]
+    fn partial_sharding_update_keeps_the_number_of_shards() {
+        let mut current = cron();
+        current.extension.sharding = Some(Box::new(FanOut::of(Children::Shards(4))));
+        let values = pb::Job { parallel: Some(2), ..pb::Job::default() };
+        let actual = patch(&current, values, &set(&["parallel"]), NOW).unwrap();
+        let expected = FanOut { parallel: 2, ..FanOut::of(Children::Shards(4)) };
+        assert_eq!(actual.extension.sharding, Some(Some(Box::new(expected))));
+    }
+
+    #[test]
+    fn backfill_can_be_updated_and_its_steps_are_still_checked() {
+        let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(vec![NOW])));
+        let steps = vec![Step { fan_out, ..Step::new(StepName::new("runs").unwrap()) }];
+        let mut current = cron();
+        current.extension.workflow = Some(Arc::new(Workflow { steps, ..Workflow::default() }));
+        let retry = Some(pb::RetryPolicy { retries_max: 1, backoff: None });
+        let values = pb::Job { priority: Some(1), retry, ..pb::Job::default() };
+        let actual = patch(&current, values.clone(), &set(&["priority"]), NOW);
+        assert_eq!(actual, Ok(JobPatch { priority: Some(1), ..JobPatch::default() }));
+        assert_eq!(patch(&current, values, &set(&["retry"]), NOW).unwrap_err()[0].field, "retry");
+    }
+
+    #[test]
+    fn child_that_only_waits_stays_a_workflow() {
+        let mut current = cron();
+        current.extension.workflow = Some(Arc::default());
+        assert_eq!(patch(&current, pb::Job::default(), &set(&["steps"]), NOW), Ok(JobPatch::default()));
     }
 }

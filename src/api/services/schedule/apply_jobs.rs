@@ -14,6 +14,7 @@ use crate::api::common::handler_support::{
 use crate::api::services::job::service::{parse_reason, reply_error, submitter};
 use crate::domain::{JobId, Right};
 use crate::jobtracker::{CallerContext, Committed, JobTracker};
+use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{Reason, RpcError, pb};
 use crate::state_machine::schema::command::RequestKey;
 use crate::state_machine::schema::job_set::{AppliedJob, ApplyJobs, ApplyOutcome};
@@ -29,6 +30,9 @@ pub(super) async fn apply_jobs(
     if !request.dry_run {
         right.clone().map_err(|denial| middleware::denied(tracker, denial.message))?;
         require_level(tracker, level::JOB_SETS, "applying a job set")?;
+        if request.jobs.iter().filter_map(|definition| definition.job.as_ref()).any(uses_workflow_fields) {
+            require_level(tracker, level::WORKFLOWS, "steps, shards, labels, a sticky key or may_spawn")?;
+        }
     }
     let (set, reason) = (parse_set(&request.job_set)?, parse_reason(&request.reason)?);
     check_job_count("jobs", request.jobs.len())?;

@@ -141,7 +141,7 @@ impl Planner<'_> {
             }
         }
         let stored = &plan.stored.as_ref()?.spec;
-        let is_script = self.may_apply && self.guard.script_kinds.contains(&stored.kind);
+        let is_script = self.may_apply && self.guard.forbids_scripts_of(stored);
         (is_script || !self.guard.scope.has_job(stored)).then(|| {
             format!(
                 "task id {} in node group {} belongs to a job that the token is not for; use another task id",

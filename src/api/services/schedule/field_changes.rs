@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use prost_reflect::DynamicMessage;
 
-use crate::domain::JobSpec;
+use crate::domain::{JobSpec, Workflow};
 use crate::protocol::json::{self, Json, PROTOCOL};
 use crate::protocol::{pb, truncate_utf8};
 
@@ -14,7 +14,11 @@ use crate::protocol::{pb, truncate_utf8};
 const TEXT_BYTES_MAX: usize = 1024;
 /// How much of the text before the first difference is shown if a value has to be truncated.
 const CONTEXT_BYTES_MAX: usize = 256;
+/// The number of changes in steps that are listed. Replacing all steps would otherwise give thousands.
+const STEP_CHANGES_MAX: usize = 100;
 const SECRET: &str = "(secret)";
+/// Empty text stands for an unset field, but a param, a label and a step's payload can be set and empty.
+const EMPTY: &str = "(empty)";
 
 /// Returns the changes, ordered by path. `changed_secrets` names the secret params whose values differ.
 pub(super) fn field_changes(
@@ -22,12 +26,11 @@ pub(super) fn field_changes(
     after: &JobSpec,
     changed_secrets: &[String],
 ) -> Vec<pb::FieldChange> {
-    let (old, new) = (values(before), values(after));
-    let paths: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-    let text = |values: &BTreeMap<String, String>, path: &str| values.get(path).cloned().unwrap_or_default();
-    let differing = paths.into_iter().filter(|path| old.get(*path) != new.get(*path));
-    let mut changes: Vec<_> =
-        differing.map(|path| change(path.clone(), text(&old, path), text(&new, path))).collect();
+    let mut changes = differences(&values(before), &values(after));
+    if before.extension.workflow != after.extension.workflow {
+        changes
+            .extend(step_changes(before.extension.workflow.as_deref(), after.extension.workflow.as_deref()));
+    }
     if before.payload != after.payload {
         changes.push(change("payload".into(), payload_text(&before.payload), payload_text(&after.payload)));
     }
@@ -44,6 +47,67 @@ pub(super) fn changed_secrets(before: &JobSpec, after: &JobSpec) -> Vec<String> 
     old.filter(|(name, value)| new.get(*name).is_some_and(|new| new != *value))
         .map(|(name, _)| name.clone())
         .collect()
+}
+
+fn differences(old: &BTreeMap<String, String>, new: &BTreeMap<String, String>) -> Vec<pb::FieldChange> {
+    let paths: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let text = |values: &BTreeMap<String, String>, path: &str| values.get(path).cloned().unwrap_or_default();
+    let differing = paths.into_iter().filter(|path| old.get(*path) != new.get(*path));
+    differing.map(|path| change(path.clone(), text(old, path), text(new, path))).collect()
+}
+
+/// Compares steps by name, so that inserting a step does not report all later ones as changed.
+fn step_changes(before: Option<&Workflow>, after: Option<&Workflow>) -> Vec<pb::FieldChange> {
+    let [old, new] = [before, after].map(|workflow| {
+        let steps = workflow.iter().flat_map(|workflow| &workflow.steps).map(pb::Step::from).collect();
+        let mut values = BTreeMap::new();
+        add_step_values("steps", steps, &mut values);
+        values
+    });
+    let mut changes = differences(&old, &new);
+    if changes.len() > STEP_CHANGES_MAX {
+        let omitted = format!("({} more changes)", changes.len() - STEP_CHANGES_MAX);
+        changes.truncate(STEP_CHANGES_MAX);
+        changes.push(change("steps[…]".into(), String::new(), omitted));
+    }
+    changes
+}
+
+/// Adds the names of the steps under `path`, and the fields of each step under paths such as `steps[report].kind`.
+fn add_step_values(path: &str, steps: Vec<pb::Step>, values: &mut BTreeMap<String, String>) {
+    if steps.is_empty() {
+        return;
+    }
+    values
+        .insert(path.to_owned(), steps.iter().map(|step| step.name.as_str()).collect::<Vec<_>>().join(", "));
+    let descriptor = PROTOCOL.get_message_by_name("raftsman.v1.Step").expect("Step is in the protos");
+    for mut step in steps {
+        let path = format!("{path}[{}]", std::mem::take(&mut step.name));
+        add_step_values(&format!("{path}.steps"), std::mem::take(&mut step.steps), values);
+        if let Some(payload) = step.payload.take() {
+            values.insert(format!("{path}.payload"), step_payload_text(&payload));
+        }
+        let texts = step.params.values_mut().chain(step.labels.values_mut());
+        texts.filter(|value| value.is_empty()).for_each(|value| value.push_str(EMPTY));
+        let mut message = DynamicMessage::new(descriptor.clone());
+        message.transcode_from(&step).expect("the descriptor matches the type");
+        for (name, value) in json::write(&message).0 {
+            if message.has_field_by_name(&name) {
+                flatten(format!("{path}.{name}"), value, values);
+            }
+        }
+    }
+}
+
+/// The payloads of steps are compared by their text, so binary data is shown with a checksum.
+fn step_payload_text(payload: &[u8]) -> String {
+    match std::str::from_utf8(payload) {
+        Ok("") => EMPTY.to_owned(),
+        Ok(text) => text.to_owned(),
+        Err(_) => {
+            format!("({} bytes of binary data, CRC-32 {:08x})", payload.len(), crc32fast::hash(payload))
+        }
+    }
 }
 
 fn change(field: String, before: String, after: String) -> pb::FieldChange {
@@ -74,11 +138,18 @@ fn payload_text(payload: &[u8]) -> String {
     }
 }
 
-/// Returns the text of each field that is set, by path. It omits the payload, which is compared as bytes, and
-/// the fields that describe a submit rather than the job.
+/// Returns the text of each field that is set, by path. It omits the payload and the steps, which are compared
+/// separately, and the fields that describe a submit rather than the job.
 fn values(spec: &JobSpec) -> BTreeMap<String, String> {
-    let mut job =
-        pb::Job { payload: Bytes::new(), on_conflict: 0, trace: None, ..pb::Job::from(spec.clone()) };
+    let mut job = pb::Job {
+        payload: Bytes::new(),
+        steps: Vec::new(),
+        on_conflict: 0,
+        trace: None,
+        ..pb::Job::from(spec.clone())
+    };
+    let texts = job.params.values_mut().chain(job.labels.values_mut());
+    texts.filter(|value| value.is_empty()).for_each(|value| value.push_str(EMPTY));
     // Spell out the defaults, so that changing one setting of the policy does not report the others.
     let (policy, notify) = (spec.extension.notify, job.notify.get_or_insert_default());
     notify.on_failure = Some(policy.on_failure);
@@ -96,9 +167,6 @@ fn values(spec: &JobSpec) -> BTreeMap<String, String> {
             flatten(name, value, &mut values);
         }
     }
-    // Empty text stands for an unset field, but a param can be set and empty.
-    let empty_params = spec.params.iter().filter(|(_, value)| value.is_empty());
-    values.extend(empty_params.map(|(name, _)| (format!("params.{name}"), "(empty)".to_owned())));
     values.extend(spec.secret_params.reveal().keys().map(|name| (secret_path(name), SECRET.to_owned())));
     values
 }
@@ -122,7 +190,7 @@ fn flatten(path: String, value: Json, values: &mut BTreeMap<String, String>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{Kind, NodeGroup, SecretParams, TaskId};
+    use crate::domain::{Kind, NodeGroup, SecretParams, Step, StepName, TaskId};
 
     #[test]
     fn changes_name_nested_fields_and_hide_secret_values() {
@@ -168,5 +236,32 @@ mod tests {
         assert!(shown.after.contains('è') && shown.after.len() <= TEXT_BYTES_MAX, "{shown:?}");
         let short = "€".repeat(300);
         assert_eq!(change("payload".into(), short.clone(), format!("{short}!")).before, short);
+    }
+
+    #[test]
+    fn steps_are_compared_by_name() {
+        let step = |name: &str, payload: &'static str| Step {
+            payload: Some(payload.into()),
+            ..Step::new(StepName::new(name).unwrap())
+        };
+        let before = Workflow { steps: vec![step("b", "same"), step("c", "old")], ..Workflow::default() };
+        let after = Workflow {
+            steps: vec![step("a", ""), step("b", "same"), step("c", "new")],
+            ..Workflow::default()
+        };
+        let lines: Vec<String> = step_changes(Some(&before), Some(&after))
+            .iter()
+            .map(|change| format!("{}: {:?} -> {:?}", change.field, change.before, change.after))
+            .collect();
+        expect_test::expect![[r#"
+            steps: "b, c" -> "a, b, c"
+            steps[a].payload: "" -> "(empty)"
+            steps[c].payload: "old" -> "new""#]]
+        .assert_eq(&lines.join("\n"));
+        let steps = (0..200).map(|number| step(&number.to_string(), "")).collect();
+        assert_eq!(
+            step_changes(None, Some(&Workflow { steps, ..Workflow::default() })).len(),
+            STEP_CHANGES_MAX + 1
+        );
     }
 }

@@ -87,5 +87,8 @@ fn patch(history: &History, number: u64, now: Timestamp) -> Result<JobPatch, Vec
     {
         check_cron(cron, now)?;
     }
-    Ok(JobPatch::restoring(restored))
+    let patch = JobPatch::restoring(restored);
+    // Even clearing the fields of workflows needs feature level 9, which the cluster may not have.
+    let needs_workflow_fields = current.uses_workflow_fields() || restored.uses_workflow_fields();
+    Ok(if needs_workflow_fields { patch } else { patch.without_workflow_fields() })
 }
