@@ -149,7 +149,14 @@ async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (
                     .is_some_and(|why| !matches!(why, AuthError::Missing))
                 && matches!(
                     call,
-                    Some(("JobService" | "ScheduleService" | "JobClientService" | "TaskTrackerService", _))
+                    Some((
+                        "JobService"
+                            | "ScheduleService"
+                            | "WorkflowService"
+                            | "JobClientService"
+                            | "TaskTrackerService",
+                        _
+                    ))
                 ) =>
         {
             return Err((request, handler_support::command_error(CommandError::NotInitialized)));

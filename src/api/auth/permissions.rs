@@ -94,8 +94,9 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         )
         | ("SelectionService", "ActOnJobs")
         | ("ScheduleService", "PruneJobs" | "RollbackJob")
+        | ("WorkflowService", "Backfill")
         | ("JobClientService", "Listen" | "Hear") => submit,
-        ("TaskTrackerService", "Session" | "Poll" | "Report" | "Complete" | "Return") => work,
+        ("TaskTrackerService", "Session" | "Poll" | "Report" | "Complete" | "Return" | "Emit" | "ReadInputs") => work,
         ("AlarmService", "ListAlarms")
         | ("NodeService", "ListNodes" | "ListNodeEvents" | "ListNodeGroups")
         | (
@@ -104,6 +105,7 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "TailLogs",
         )
         | ("SelectionService", "SelectJobs")
+        | ("WorkflowService", "GetSteps" | "ListChildren" | "Explain")
         // The handler of `ApplyJobs` requires the right to submit unless the call is a dry run.
         | ("ScheduleService", "ApplyJobs" | "ListJobSet" | "ListRevisions" | "ListSchedules")
         | ("JobClientService", "ListFeedback" | "ListFeedbackGroups")

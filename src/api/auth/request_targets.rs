@@ -58,6 +58,8 @@ impl RequestTargets {
                 ("job_ids" | "run_ids" | "ids", Value::List(jobs)) => {
                     self.jobs.extend(jobs.iter().filter_map(|job| job.as_str().map(str::to_owned)));
                 }
+                // Returned steps are limited by the job's `may_spawn`, not by the TaskTracker's token.
+                ("steps", _) if message.descriptor().name() == "EmitRequest" => {}
                 (_, Value::Message(inner)) => self.add(inner),
                 (_, Value::List(all)) => {
                     all.iter().filter_map(Value::as_message).for_each(|inner| self.add(inner));
@@ -138,4 +140,32 @@ fn job_of_task(tracker: &JobTracker, (group, task): &(String, String)) -> Option
 /// Returns the job that a job id or a run id refers to.
 fn job_of(text: &str) -> Option<JobId> {
     text.parse::<JobId>().ok().or_else(|| text.parse::<RunId>().ok().map(|run| run.job))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::protocol::pb;
+
+    fn is_in_scope(service: &str, method: &str, request: &impl prost::Message) -> bool {
+        let body = Bytes::from([vec![0; FRAME_HEADER_BYTES], request.encode_to_vec()].concat());
+        let scope = Scope { groups: vec![NodeGroup::new("own").unwrap()], kinds: Vec::new() };
+        RequestTargets::read(service, method, &body).unwrap().first_outside_scope(&scope).is_none()
+    }
+
+    #[test]
+    fn scope_applies_to_submitted_steps_but_not_to_returned_ones() {
+        let steps = vec![pb::Step { node_group: "other".into(), ..Default::default() }];
+        let job = pb::Job { node_group: "own".into(), steps: steps.clone(), ..Default::default() };
+        assert!(!is_in_scope(
+            "JobService",
+            "Submit",
+            &pb::SubmitRequest { jobs: vec![job], idempotency: None }
+        ));
+        for (group, expected) in [("own", true), ("other", false)] {
+            let emit =
+                pb::EmitRequest { node_group: group.into(), steps: steps.clone(), ..Default::default() };
+            assert_eq!(is_in_scope("TaskTrackerService", "Emit", &emit), expected);
+        }
+    }
 }

@@ -3,11 +3,15 @@
 //! A job can move to another node group, change its kind or take over a task id at any entry. So the part of the check that
 //! depends on stored jobs runs in the state machine, directly before the command that it guards.
 
-use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, TaskId};
+#[cfg(test)]
+mod tests;
+
+use crate::domain::{JobSpec, Kind, NodeGroup, OnConflict, Step, TaskId};
 use crate::state_machine::query::job_set::{StoredJob, applied_job};
 use crate::state_machine::schema::command::{JobRef, RetryTarget, RunRef, Update};
 use crate::state_machine::schema::guard::Guard;
 use crate::state_machine::schema::reply::Rejection;
+use crate::state_machine::schema::workflow::RetrySteps;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::{Command, JobState, Rows};
 
@@ -27,11 +31,14 @@ impl Guard {
             | Command::Cancel(_)
             | Command::Terminate(_)
             | Command::Retry(_)
+            | Command::RetrySteps(_)
             | Command::Suspend(_)
             | Command::Resume(_)
             | Command::Trigger(_)
             | Command::Delete(_)
             | Command::TrackerOnline(_)
+            | Command::TrackerOnlineWith(_)
+            | Command::Emit(_)
             | Command::TrackerOffline(_)
             | Command::Dispatch(_)
             | Command::DispatchOnly(_)
@@ -86,11 +93,14 @@ impl Guard {
             | Command::Cancel(_)
             | Command::Terminate(_)
             | Command::Retry(_)
+            | Command::RetrySteps(_)
             | Command::Suspend(_)
             | Command::Resume(_)
             | Command::Trigger(_)
             | Command::Delete(_)
             | Command::TrackerOnline(_)
+            | Command::TrackerOnlineWith(_)
+            | Command::Emit(_)
             | Command::TrackerOffline(_)
             | Command::Dispatch(_)
             | Command::DispatchOnly(_)
@@ -143,10 +153,10 @@ impl Guard {
             Command::Update(update) => {
                 self.check_target(rows, &update.job, |job| self.check_update(rows, job, update))?
             }
-            // Overriding the input of a script is the same as submitting a script.
-            Command::TriggerWith(it) => {
-                self.check_target(rows, &it.operation.job, |job| Ok(self.check_kind(&job.kind)))?
-            }
+            // Overriding the input of a script is the same as submitting a script. Steps inherit the input.
+            Command::TriggerWith(it) => self.check_target(rows, &it.operation.job, |job| {
+                Ok(self.check_kind(&job.kind).or_else(|| self.check_steps(job)))
+            })?,
             Command::ApplyJobs(apply) => {
                 apply.jobs.iter().find_map(|job| self.check_apply(rows, &job.spec).transpose()).transpose()?
             }
@@ -159,11 +169,14 @@ impl Guard {
             | Command::Cancel(_)
             | Command::Terminate(_)
             | Command::Retry(_)
+            | Command::RetrySteps(_)
             | Command::Suspend(_)
             | Command::Resume(_)
             | Command::Trigger(_)
             | Command::Delete(_)
             | Command::TrackerOnline(_)
+            | Command::TrackerOnlineWith(_)
+            | Command::Emit(_)
             | Command::TrackerOffline(_)
             | Command::Dispatch(_)
             | Command::DispatchOnly(_)
@@ -208,10 +221,17 @@ impl Guard {
         Ok(first_reply.is_none().then_some(rejection))
     }
 
+    /// Whether the job, its steps or the steps that it may return have a script kind that the token does not name.
+    pub fn forbids_scripts_of(&self, job: &JobSpec) -> bool {
+        self.script_kinds.contains(&job.kind)
+            || job.step_targets().iter().any(|(_, kind)| self.script_kinds.contains(kind))
+    }
+
     fn check_submit(&self, rows: &Rows<'_>, job: &JobSpec) -> Result<Option<Rejection>, BaseError> {
         let replaces = job.on_conflict == OnConflict::Replace;
-        let is_forbidden =
-            |kind: &Kind| !self.scope.has_kind(kind) || replaces && self.script_kinds.contains(kind);
+        let is_forbidden = |holder: &JobSpec| {
+            !self.scope.has_kind(&holder.kind) || replaces && self.forbids_scripts_of(holder)
+        };
         check_holder(rows, &job.node_group, &job.task_id, is_forbidden)
     }
 
@@ -221,7 +241,7 @@ impl Guard {
         let (group, task) = (&job.node_group, &job.task_id);
         let last = rows.find_job(group, task)?.map(|id| rows.job_row(id)).transpose()?.flatten();
         let member = applied_job(rows, group, task)?.filter(StoredJob::is_active).map(|job| job.row);
-        let is_forbidden = |job: &JobSpec| !self.scope.has_job(job) || self.script_kinds.contains(&job.kind);
+        let is_forbidden = |job: &JobSpec| !self.scope.has_job(job) || self.forbids_scripts_of(job);
         let is_denied = last.into_iter().chain(member).any(|row| is_forbidden(row.spec.as_ref()));
         Ok(is_denied.then(|| foreign_job(group, task)))
     }
@@ -236,7 +256,7 @@ impl Guard {
         Ok(is_denied.then(|| foreign_job(group, task)))
     }
 
-    /// A job outside the scope is rejected exactly like one that does not exist.
+    /// A job outside the scope is rejected exactly like one that does not exist. So is a child whose root is outside it.
     fn check_target(
         &self,
         rows: &Rows<'_>,
@@ -248,7 +268,10 @@ impl Guard {
             JobRef::Key(group, task) => rows.find_job(group, task)?,
         };
         let row = id.map(|id| rows.job_row(id)).transpose()?.flatten();
-        match row.filter(|row| self.scope.has_job(&row.spec)) {
+        let parent = row.as_ref().and_then(|row| row.spec.extension.parent.as_ref());
+        let root = parent.map(|parent| rows.job_row(parent.root.job)).transpose()?.flatten();
+        let has_root = root.is_none_or(|root| self.scope.has_job(&root.spec));
+        match row.filter(|row| has_root && self.scope.has_job(&row.spec)) {
             Some(row) => check_job(row.spec.as_ref()),
             None if self.scope.is_all() => Ok(None),
             None => Ok(Some(Rejection::NoJobInScope(match job {
@@ -264,10 +287,23 @@ impl Guard {
         job: &JobSpec,
         update: &Update,
     ) -> Result<Option<Rejection>, BaseError> {
-        if let Some(rejection) = self.check_kind(&job.kind) {
+        // Steps inherit the job's payload and params, so any update can change what they execute.
+        if let Some(rejection) = self.check_kind(&job.kind).or_else(|| self.check_steps(job)) {
             return Ok(Some(rejection));
         }
         let Some(patch) = &update.patch else { return Ok(None) };
+        let has_steps = job.uses_workflow_fields()
+            || patch.extension.workflow.is_some()
+            || patch.extension.may_spawn.is_some();
+        // A patch that cannot be applied is rejected by the update itself.
+        if has_steps && let Ok(updated) = patch.applied_to(job) {
+            let redirected =
+                steps_feedback_group(&updated).filter(|group| Some(*group) != steps_feedback_group(job));
+            let rejection = self.check_steps(&updated).or_else(|| self.check_feedback_group(redirected?));
+            if rejection.is_some() {
+                return Ok(rejection);
+            }
+        }
         let client_group = patch.submit_node_group.as_ref().unwrap_or(&job.submit_node_group).as_ref();
         let feedback_group = client_group.filter(|_| patch.need_feedback.unwrap_or(job.need_feedback));
         let redirected = feedback_group.filter(|group| Some(*group) != job.feedback_group());
@@ -275,7 +311,9 @@ impl Guard {
             return Ok(Some(rejection));
         }
         match &patch.node_group {
-            Some(group) => check_holder(rows, group, &job.task_id, |kind| !self.scope.has_kind(kind)),
+            Some(group) => {
+                check_holder(rows, group, &job.task_id, |holder| !self.scope.has_kind(&holder.kind))
+            }
             None => Ok(None),
         }
     }
@@ -284,6 +322,20 @@ impl Guard {
         self.check_group(&job.node_group)
             .or_else(|| self.check_kind(&job.kind))
             .or_else(|| self.check_feedback_group(job.feedback_group()?))
+            .or_else(|| self.check_steps(job))
+            .or_else(|| self.check_feedback_group(steps_feedback_group(job)?))
+    }
+
+    /// Checks everything that the job's steps execute and that it may spawn. A step without a kind executes nothing,
+    /// but it still creates jobs in its node group.
+    fn check_steps(&self, job: &JobSpec) -> Option<Rejection> {
+        let targets = job.step_targets();
+        let rejection = targets
+            .iter()
+            .find_map(|(group, kind)| self.check_group(group).or_else(|| self.check_kind(kind)));
+        rejection.or_else(|| {
+            all_steps(job).into_iter().find_map(|step| self.check_group(step.node_group.as_ref()?))
+        })
     }
 
     fn check_group(&self, group: &NodeGroup) -> Option<Rejection> {
@@ -311,6 +363,17 @@ impl Guard {
     }
 }
 
+fn all_steps(job: &JobSpec) -> Vec<&Step> {
+    job.extension.workflow.as_ref().map(|workflow| workflow.all_steps()).unwrap_or_default()
+}
+
+/// The node group to which the job's children can send feedback. Any returned step may ask for feedback.
+fn steps_feedback_group(job: &JobSpec) -> Option<&NodeGroup> {
+    let can_ask = !job.extension.may_spawn.is_empty()
+        || all_steps(job).iter().any(|step| step.need_feedback || !step.may_spawn.is_empty());
+    job.submit_node_group.as_ref().filter(|_| can_ask)
+}
+
 /// The job of a command on one job.
 fn target(command: &Command) -> Option<JobRef> {
     Some(match command {
@@ -320,7 +383,7 @@ fn target(command: &Command) -> Option<JobRef> {
             RunRef::Id(run) => JobRef::Id(run.job),
             RunRef::LastDead(job) => job.clone(),
         },
-        Command::Retry(retry) => match &retry.target {
+        Command::Retry(retry) | Command::RetrySteps(RetrySteps { retry, .. }) => match &retry.target {
             RetryTarget::Run(run) | RetryTarget::Unresolved(run) => JobRef::Id(run.job),
             RetryTarget::LastDead(job) => job.clone(),
         },
@@ -332,6 +395,8 @@ fn target(command: &Command) -> Option<JobRef> {
         Command::ClientOpen(_)
         | Command::Submit(_)
         | Command::TrackerOnline(_)
+        | Command::TrackerOnlineWith(_)
+        | Command::Emit(_)
         | Command::TrackerOffline(_)
         | Command::Dispatch(_)
         | Command::DispatchOnly(_)
@@ -384,10 +449,10 @@ fn check_holder(
     rows: &Rows<'_>,
     group: &NodeGroup,
     task: &TaskId,
-    is_forbidden: impl Fn(&Kind) -> bool,
+    is_forbidden: impl Fn(&JobSpec) -> bool,
 ) -> Result<Option<Rejection>, BaseError> {
     let Some(id) = rows.find_job(group, task)? else { return Ok(None) };
-    if !rows.job_row(id)?.is_some_and(|row| is_forbidden(&row.spec.kind)) {
+    if !rows.job_row(id)?.is_some_and(|row| is_forbidden(row.spec.as_ref())) {
         return Ok(None);
     }
     let is_active = rows.job_view(id)?.is_some_and(|view| !matches!(view.state, JobState::Ended(_)));
