@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 
-use super::plan::{self, BATCH_JOBS_MAX, FEATURE_LEVEL, MissingSecret, Obsolete, SetFlags, Step, count};
+use super::plan::{self, BATCH_JOBS_MAX, MissingSecret, Obsolete, SetFlags, Step, count};
 use super::report::Report;
 use super::schema::json_schema;
 use crate::cli::GlobalOptions;
@@ -67,7 +67,7 @@ impl Apply {
         }
         let mut steps = plan::steps(&files, MissingSecret::Fail)?;
         let client = global.connect.client().await?;
-        client.require_feature_level(FEATURE_LEVEL, "job files").await?;
+        plan::require_feature_level(&client, &files).await?;
         let reason = self.reason.unwrap_or_default();
         let template = pb::ApplyJobsRequest { take_over: self.flags.take_over, reason, ..Default::default() };
         plan::dry_run(&client, &mut steps, &template).await?;

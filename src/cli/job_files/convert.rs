@@ -16,6 +16,12 @@ use crate::protocol::json::{
     entry_value, excerpt, from_base64, from_text, unknown_field_problem,
 };
 use crate::protocol::pb;
+use crate::protocol::workflow::TOLERATE_ALL;
+
+/// `shards: auto` stands for `auto_shards: true`.
+pub(super) const AUTO: &str = "auto";
+/// `tolerate: all` stands for `tolerate: -1`.
+pub(super) const ALL: &str = "all";
 
 pub(super) fn job_descriptor() -> MessageDescriptor {
     PROTOCOL.get_message_by_name("raftsman.v1.Job").expect("the protocol defines Job")
@@ -104,7 +110,10 @@ impl Findings {
         if matches!(field.kind(), Kind::Bytes) && has_companion() {
             return None;
         }
-        let value = self.field(&field, path, &entry.value)?;
+        let (field, value) = match short_form(&field, &entry.value) {
+            Some(expanded) => expanded,
+            None => (field.clone(), self.field(&field, path, &entry.value)?),
+        };
         match conflicting_oneof_field(message, &field) {
             Some(other) => {
                 self.reject(path, entry.at, format!("cannot be combined with {other}; give only one of them"))
@@ -159,6 +168,18 @@ impl Findings {
             Ok(value) => Some(value),
             Err(problem) => self.reject(path, node.at, problem),
         }
+    }
+}
+
+/// Expands `shards: auto`, `tolerate: all`, and `after` with one name instead of a list.
+fn short_form(field: &FieldDescriptor, node: &Node) -> Option<(FieldDescriptor, Value)> {
+    match (field.name(), node.text().filter(|_| !node.is_null())?) {
+        ("shards", AUTO) => {
+            Some((field.parent_message().get_field_by_name("auto_shards")?, Value::Bool(true)))
+        }
+        ("tolerate", ALL) => Some((field.clone(), Value::I32(TOLERATE_ALL))),
+        ("after", name) => Some((field.clone(), Value::List(vec![Value::String(name.to_owned())]))),
+        _ => None,
     }
 }
 

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use super::plan::{self, FEATURE_LEVEL, MissingSecret, SetFlags};
+use super::plan::{self, MissingSecret, SetFlags};
 use super::report::Report;
 use crate::cli::GlobalOptions;
 use crate::cli::common::failure::Failure;
@@ -47,7 +47,7 @@ impl Diff {
         let files = self.flags.read(&self.files)?;
         let mut steps = plan::steps(&files, MissingSecret::KeepStored)?;
         let client = global.connect.client().await?;
-        client.require_feature_level(FEATURE_LEVEL, "job files").await?;
+        plan::require_feature_level(&client, &files).await?;
         let template = pb::ApplyJobsRequest { take_over: self.flags.take_over, ..Default::default() };
         plan::dry_run(&client, &mut steps, &template).await?;
         plan::retry_with_placeholders(&client, &mut steps, &template).await?;

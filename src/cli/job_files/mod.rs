@@ -8,6 +8,7 @@ mod apply;
 mod convert;
 mod diff;
 mod export;
+mod fragment;
 #[cfg(any(test, feature = "fuzzing"))]
 #[cfg(feature = "server")]
 pub(crate) mod fuzz;
@@ -29,6 +30,7 @@ use std::path::Path;
 pub(super) use apply::Apply;
 pub(super) use diff::Diff;
 pub(crate) use export::ExportArgs;
+pub(crate) use fragment::{parse_steps, read_job_file};
 pub(super) use write::in_largest_unit;
 pub(crate) use write::write_jobs;
 

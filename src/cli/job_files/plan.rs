@@ -15,12 +15,26 @@ use crate::cli::common::pagination::page_size;
 use crate::client::JobClient;
 use crate::domain::JobSet;
 use crate::protocol::pb;
+use crate::protocol::workflow::uses_workflow_fields;
 
 /// Half of the API's limits for one call, so that a batch does not delay other commands for long.
 pub(super) const BATCH_JOBS_MAX: usize = 500;
 const BATCH_BYTES_MAX: usize = 2 << 20;
 /// The feature level that introduced job sets.
-pub(super) const FEATURE_LEVEL: u32 = 8;
+const JOB_SETS_LEVEL: u32 = 8;
+/// The feature level that introduced steps, sharding and routes.
+const WORKFLOWS_LEVEL: u32 = 9;
+
+/// Checks that the cluster knows every field in the files. An older JobTracker would silently ignore the others.
+pub(super) async fn require_feature_level(client: &JobClient, files: &JobFiles) -> Result<(), Failure> {
+    client.require_feature_level(JOB_SETS_LEVEL, "job files").await?;
+    if files.definitions.iter().any(|definition| uses_workflow_fields(&definition.job)) {
+        client
+            .require_feature_level(WORKFLOWS_LEVEL, "steps, shards, labels, a sticky key or may_spawn")
+            .await?;
+    }
+    Ok(())
+}
 
 /// The flags that `apply` and `diff` share.
 #[derive(Debug, clap::Args)]

@@ -55,6 +55,12 @@ pub(super) fn place(path: &Path, at: Position) -> String {
     format!("{}:{}:{}", path.display(), at.line, at.column)
 }
 
+/// Standard input has no extension, and the YAML parser rejects some JSON, such as surrogate pairs.
+pub(super) fn is_json(path: &Path, text: &str) -> bool {
+    FileFormat::of_path(path) == FileFormat::Json
+        || text.trim_start().starts_with(['{', '[']) && json::check_syntax(text).is_ok()
+}
+
 /// The content of all files of a command.
 #[derive(Debug, Default)]
 pub(super) struct JobFiles {
@@ -124,12 +130,12 @@ impl Reader<'_> {
 
     fn file(&mut self, source: &Source) -> Result<(), Problem> {
         let text = source::decode(&source.bytes)?;
-        // Standard input has no extension, and the YAML parser rejects some JSON, such as surrogate pairs.
-        let is_json = FileFormat::of_path(&source.path) == FileFormat::Json
-            || text.trim_start().starts_with('{') && json::check_syntax(&text).is_ok();
         let mut builder = Builder::new(&mut self.budget);
-        let parsed =
-            if is_json { json::parse(&text, &mut builder) } else { yaml::parse(&text, &mut builder) };
+        let parsed = if is_json(&source.path, &text) {
+            json::parse(&text, &mut builder)
+        } else {
+            yaml::parse(&text, &mut builder)
+        };
         let (documents, problems) =
             (std::mem::take(&mut builder.documents), std::mem::take(&mut builder.problems));
         drop(builder);

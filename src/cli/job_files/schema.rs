@@ -3,10 +3,15 @@
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use serde_json::{Map, Value, json};
 
-use super::convert::{job_descriptor, object_type};
-use crate::protocol::json::{BASE64, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
+use super::convert::{ALL, AUTO, job_descriptor, object_type};
+use crate::protocol::json::{BASE64, PROTOCOL, SECRET_PARAMS_FIELD, entry_value, enum_value_names};
+
+const STEP: &str = "raftsman.v1.Step";
+/// The fields that a job file cannot set.
+const OMITTED_FIELDS: [&str; 2] = ["raftsman.v1.Job.trigger_delay", "raftsman.v1.Step.planned_times"];
 
 pub(super) fn json_schema() -> String {
+    let step = PROTOCOL.get_message_by_name(STEP).expect("the protocol defines Step");
     let job = json!({ "$ref": "#/definitions/Job" });
     let schema = json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
@@ -21,15 +26,20 @@ pub(super) fn json_schema() -> String {
         "patternProperties": { "^x-": {} },
         "additionalProperties": false,
         // No field is required, because `defaults` can supply any of them.
-        "definitions": { "Job": message_schema(&job_descriptor()) },
+        "definitions": { "Job": message_schema(&job_descriptor()), "Step": message_schema(&step) },
     });
     format!("{schema:#}\n")
 }
 
 fn message_schema(message: &MessageDescriptor) -> Value {
     let mut properties = Map::new();
-    for field in message.fields().filter(|field| field.full_name() != "raftsman.v1.Job.trigger_delay") {
-        let mut schema = field_schema(&field);
+    for field in message.fields().filter(|field| !OMITTED_FIELDS.contains(&field.full_name())) {
+        let mut schema = match field.name() {
+            "shards" => json!({ "anyOf": [field_schema(&field), { "const": AUTO }] }),
+            "tolerate" => json!({ "anyOf": [field_schema(&field), { "const": ALL }] }),
+            "after" => json!({ "anyOf": [field_schema(&field), single_schema(&field)] }),
+            _ => field_schema(&field),
+        };
         schema["description"] = comment(&field).into();
         properties.insert(field.name().to_owned(), schema);
         if matches!(field.kind(), Kind::Bytes) {
@@ -70,7 +80,9 @@ fn field_schema(field: &FieldDescriptor) -> Value {
 
 fn single_schema(field: &FieldDescriptor) -> Value {
     if let Some(message) = object_type(field) {
-        return message_schema(&message);
+        // Steps contain steps, so their schema cannot be written inline.
+        let is_step = message.full_name() == STEP;
+        return if is_step { json!({ "$ref": "#/definitions/Step" }) } else { message_schema(&message) };
     }
     match field.kind() {
         // An editor takes `007` for a number, but the reader keeps it as text.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use crate::protocol::json::excerpt;
 
-/// A job needs five levels. The rest is for structured payloads, and the limit bounds all recursion over a tree.
+/// A job needs five levels, and two more for each level of steps. The rest is for structured payloads, and the limit bounds all recursion over a tree.
 pub(super) const DEPTH_MAX: usize = 64;
 /// The bytes that aliases and `defaults` may add to all files together: enough for 100,000 jobs with common fields.
 pub(super) const EXPANSION_BYTES_MAX: usize = 64 << 20;
@@ -113,8 +113,12 @@ impl Node {
         format!("is {found}; expected {expected}")
     }
 
-    /// Returns the position of the field with a path such as `cron.expression`, or of its nearest parent in the file.
+    /// Returns the position of the field with a path such as `steps[2].kind`, or of its nearest parent in the file.
     pub(super) fn locate(&self, path: &str) -> Position {
+        if let (Some(items), Some((index, rest))) = (self.items(), path.split_once(']')) {
+            let item = index.parse::<usize>().ok().and_then(|index| items.get(index));
+            return item.map_or(self.at, |item| item.locate(rest.trim_start_matches('.')));
+        }
         if let Some(entry) = self.entry(path) {
             return entry.at;
         }

@@ -5,11 +5,13 @@ use std::fmt::Write as _;
 use prost_reflect::{DynamicMessage, FieldDescriptor, ReflectMessage as _, Value};
 
 use super::FileFormat;
-use super::convert::{job_descriptor, object_type};
+use super::convert::{ALL, AUTO, job_descriptor, object_type};
+use crate::domain::workflow::WORKFLOW_KIND;
 use crate::domain::{Millis, PRIORITY_DEFAULT, RetryPolicy};
 use crate::protocol::json::{
     BASE64, Json, Object, SECRET_PARAMS_FIELD, WellKnownType, base64, entry_value, value_to_json,
 };
+use crate::protocol::workflow::TOLERATE_ALL;
 use crate::protocol::{duration, pb};
 
 /// YAML requires an explicit `?` before a key of more than 1,024 characters.
@@ -46,11 +48,6 @@ pub(super) fn write_exactly(jobs: &[pb::JobDefinition], set: Option<&str>, forma
 
 /// Unsets the fields that have their default value, and those that `apply` ignores.
 fn without_defaults(mut job: pb::Job) -> pb::Job {
-    fn clear<T: PartialEq + Default>(field: &mut T, default: T) {
-        if *field == default {
-            *field = T::default();
-        }
-    }
     (job.on_conflict, job.trace) = (0, None);
     clear(&mut job.content_type, "application/octet-stream".to_owned());
     clear(&mut job.priority, Some(PRIORITY_DEFAULT));
@@ -59,10 +56,10 @@ fn without_defaults(mut job: pb::Job) -> pb::Job {
         clear(&mut cron.time_zone, "UTC".to_owned());
         clear(&mut cron.dst, i32::from(pb::DstRule::Auto));
     }
-    if let Some(retry) = &mut job.retry {
-        clear(&mut retry.backoff, pb::RetryPolicy::from(RetryPolicy::default()).backoff);
+    clear_retry_defaults(&mut job.retry, &mut job.steps);
+    if !job.steps.is_empty() {
+        clear(&mut job.kind, WORKFLOW_KIND.to_owned());
     }
-    clear(&mut job.retry, Some(pb::RetryPolicy::default()));
     clear(&mut job.rely_on_previous_cycle, Some(true));
     let run_once_late = pb::misfire_policy::Policy::RunOnceLate(pb::RunOnceLate {});
     clear(&mut job.misfire, Some(pb::MisfirePolicy { policy: Some(run_once_late) }));
@@ -74,6 +71,23 @@ fn without_defaults(mut job: pb::Job) -> pb::Job {
     }
     clear(&mut job.notify, Some(pb::NotifyPolicy::default()));
     job
+}
+
+/// Shortens the retry policy of a job or step, and those of its steps.
+fn clear_retry_defaults(retry: &mut Option<pb::RetryPolicy>, steps: &mut [pb::Step]) {
+    if let Some(retry) = retry.as_mut() {
+        clear(&mut retry.backoff, pb::RetryPolicy::from(RetryPolicy::default()).backoff);
+    }
+    clear(retry, Some(pb::RetryPolicy::default()));
+    for step in steps {
+        clear_retry_defaults(&mut step.retry, &mut step.steps);
+    }
+}
+
+fn clear<T: PartialEq + Default>(field: &mut T, default: T) {
+    if *field == default {
+        *field = T::default();
+    }
 }
 
 fn job_to_json(definition: &pb::JobDefinition) -> Json {
@@ -109,6 +123,8 @@ fn message_to_json(message: &DynamicMessage) -> Json {
                 members.0.sort_by(|left, right| left.0.cmp(&right.0));
                 object.add(field.name(), members);
             }
+            Value::Bool(true) if field.name() == "auto_shards" => object.add("shards", AUTO),
+            Value::I32(TOLERATE_ALL) if field.name() == "tolerate" => object.add(field.name(), ALL),
             value => object.add(field.name(), single(&field, value)),
         }
     }

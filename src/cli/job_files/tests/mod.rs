@@ -2,6 +2,7 @@
 
 mod reading;
 mod round_trip;
+mod workflows;
 
 use super::read::{JobFiles, read_sources};
 use super::source::Source;

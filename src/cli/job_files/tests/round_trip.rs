@@ -15,6 +15,8 @@ use crate::protocol::json::{entry_value, from_text};
 use crate::protocol::{parse_job, pb};
 
 const CASES: usize = 500;
+/// Only messages up to this depth get steps, which keeps the cases small.
+const STEPS_DEPTH_MAX: usize = 2;
 #[rustfmt::skip]
 const AWKWARD: &[&str] = &[
     "", "no", "Y", "null", "~", "true", "08:30", "1e3", "007", "0x1f", ".inf", "2031-04-05", "10m", "<<", "=", "---",
@@ -28,13 +30,15 @@ struct Generator {
     rng: Rng,
     /// The fields that have had a value other than their default.
     covered: BTreeSet<String>,
+    depth: usize,
 }
 
 impl Generator {
     fn message(&mut self, descriptor: &MessageDescriptor) -> DynamicMessage {
         let mut message = DynamicMessage::new(descriptor.clone());
+        self.depth += 1;
         for field in descriptor.fields() {
-            if self.rng.bool() {
+            if self.rng.bool() || field.name() == "steps" && self.depth > STEPS_DEPTH_MAX {
                 continue;
             }
             let count = self.rng.usize(0..4);
@@ -49,6 +53,7 @@ impl Generator {
             };
             message.set_field(&field, value);
         }
+        self.depth -= 1;
         let present = descriptor.fields().filter(|field| message.has_field(field));
         self.covered.extend(present.map(|field| field.full_name().to_owned()));
         message
@@ -65,6 +70,7 @@ impl Generator {
             Kind::String | Kind::Bytes => self.text(),
             Kind::Bool => self.rng.bool().to_string(),
             Kind::Int32 => self.rng.i32(..).to_string(),
+            Kind::Uint32 => self.rng.u32(..).to_string(),
             Kind::Int64 => self.rng.i64(..).to_string(),
             Kind::Enum(values) => {
                 let numbers: Vec<i32> = values.values().map(|value| value.number()).collect();
@@ -89,7 +95,7 @@ fn all_fields(message: &MessageDescriptor) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for field in message.fields() {
         names.insert(field.full_name().to_owned());
-        names.extend(object_type(&field).iter().flat_map(all_fields));
+        names.extend(object_type(&field).iter().filter(|inner| *inner != message).flat_map(all_fields));
     }
     names
 }
@@ -117,7 +123,7 @@ fn every_field_survives_writing_and_reading() {
     let seed = std::env::var("RAFTSMAN_SEED").ok().and_then(|text| text.parse().ok());
     let seed: u64 = seed.unwrap_or_else(|| fastrand::u64(..));
     println!("seed {seed}: replay it with RAFTSMAN_SEED={seed}");
-    let mut generator = Generator { rng: Rng::with_seed(seed), covered: BTreeSet::new() };
+    let mut generator = Generator { rng: Rng::with_seed(seed), covered: BTreeSet::new(), depth: 0 };
     for _ in 0..CASES {
         let mut job: pb::Job = generator.message(&job_descriptor()).transcode_to().unwrap();
         let definitions = [definition(job.clone())];

@@ -1,0 +1,161 @@
+//! Reads input that is smaller than a job file: the one job of `job submit -f`, and the steps that a script returns.
+
+use std::path::Path;
+use std::rc::Rc;
+
+use super::convert::{Findings, to_job};
+use super::read::{is_json, place, read_sources};
+use super::secrets::Secret;
+use super::source::{self, Source};
+use super::tree::{Budget, Builder, Content, EXPANSION_BYTES_MAX, Entry, Node, Position, Problem};
+use super::{json, yaml};
+use crate::domain::{FieldError, Timestamp};
+use crate::protocol::json::excerpt;
+use crate::protocol::workflow::workflow_from_pb;
+use crate::protocol::{parse_job, pb};
+
+/// The number of errors that one message lists.
+const ERRORS_MAX: usize = 100;
+const START: Position = Position { line: 1, column: 1 };
+
+/// Reads one job with the values of its secret params. The file is either a job file with a single job, or just the
+/// fields of a job. The latter may omit the names that the command line can supply.
+///
+/// # Errors
+/// One line for each error, starting with `file:line:column`.
+pub(crate) fn read_job_file(path: &Path) -> Result<pb::Job, String> {
+    let (sources, errors) = source::load(&[path.to_owned()]);
+    match sources.as_slice() {
+        _ if !errors.is_empty() => Err(errors.join("\n")),
+        [source] if !path.is_dir() => read_job(source),
+        _ => Err(format!("{}: is a directory; name one file", path.display())),
+    }
+}
+
+/// Parses a list of steps, or a mapping with the keys `steps` and `on_failure`. Empty text has no steps. The
+/// JobTracker checks the dependencies between the steps.
+///
+/// # Errors
+/// The errors with their lines and columns.
+pub(crate) fn parse_steps(yaml_or_json: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), String> {
+    steps_of(yaml_or_json).map_err(|problems| {
+        let describe =
+            |Problem { at, text }: Problem| format!("line {}, column {}: {text}", at.line, at.column);
+        in_order(problems).map(describe).collect::<Vec<_>>().join("; ")
+    })
+}
+
+pub(super) fn read_job(source: &Source) -> Result<pb::Job, String> {
+    let describe = |problems: Vec<Problem>| {
+        let lines =
+            in_order(problems).map(|Problem { at, text }| format!("{}: {text}", place(&source.path, at)));
+        lines.collect::<Vec<_>>().join("\n")
+    };
+    let Some(document) = only_document(&source.path, &source.bytes).map_err(describe)? else {
+        return Err(describe(vec![START.problem("the file is empty; write the fields of a job")]));
+    };
+    let (mut job, secrets) = if document.entry("jobs").is_some() {
+        let files = read_sources(std::slice::from_ref(source), None, Budget(EXPANSION_BYTES_MAX));
+        let mut definitions = files.map_err(|errors| errors.join("\n"))?.definitions;
+        let count = definitions.len();
+        let Some(only) = definitions.pop().filter(|_| count == 1) else {
+            let text = format!("the file has {count} jobs; give exactly one, or use `raftsman apply`");
+            return Err(describe(vec![START.problem(text)]));
+        };
+        (only.job, only.secrets)
+    } else {
+        bare_job(&document).map_err(describe)?
+    };
+    for secret in secrets {
+        let found = secret.value(&source.path).and_then(|value| {
+            value.ok_or_else(|| {
+                "has no value, which a submit needs; use {env: VARIABLE} or {file: PATH}".to_owned()
+            })
+        });
+        let name = excerpt(&secret.name).escape_debug();
+        let value =
+            found.map_err(|why| describe(vec![secret.at.problem(format!("secret_params.{name}: {why}"))]))?;
+        job.secret_params.insert(secret.name, value);
+    }
+    Ok(job)
+}
+
+fn bare_job(document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
+    let (job, secrets) = convert(document)?;
+    let mut complete = job.clone();
+    for name in
+        [&mut complete.task_id, &mut complete.node_group, &mut complete.kind, &mut complete.submit_node_group]
+    {
+        if name.is_empty() {
+            name.push_str("placeholder");
+        }
+    }
+    parse_job(complete, Timestamp::ZERO).map_err(|violations| located(document, violations))?;
+    Ok((job, secrets))
+}
+
+fn steps_of(text: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), Vec<Problem>> {
+    let Some(mut document) = only_document(Path::new(""), text.as_bytes())? else {
+        return Ok((Vec::new(), pb::OnFailure::Unspecified));
+    };
+    if document.items().is_some() {
+        let at = document.at;
+        document =
+            Node::new(at, Content::Map(Rc::from([Entry { key: "steps".into(), at, value: document }])));
+    }
+    let Some(entries) = document.entries() else {
+        return Err(vec![document.at.problem(format!("the text {}", document.is_not("a list of steps")))]);
+    };
+    if let Some(entry) = entries.iter().find(|entry| !["steps", "on_failure"].contains(&&*entry.key)) {
+        let key = excerpt(&entry.key).escape_debug();
+        let text = format!("{key}: is unknown; give a list of steps, or the keys steps and on_failure");
+        return Err(vec![entry.at.problem(text)]);
+    }
+    let (job, _) = convert(&document)?;
+    workflow_from_pb(job.steps.clone(), job.on_failure)
+        .map_err(|violations| located(&document, violations))?;
+    let on_failure = job.on_failure();
+    Ok((job.steps, on_failure))
+}
+
+/// Returns `None` if the input is empty.
+fn only_document(path: &Path, bytes: &[u8]) -> Result<Option<Node>, Vec<Problem>> {
+    let text = source::decode(bytes).map_err(|problem| vec![problem])?;
+    let mut budget = Budget(EXPANSION_BYTES_MAX);
+    let mut builder = Builder::new(&mut budget);
+    let parsed = if is_json(path, &text) {
+        json::parse(&text, &mut builder)
+    } else {
+        yaml::parse(&text, &mut builder)
+    };
+    let mut problems = std::mem::take(&mut builder.problems);
+    problems.extend(parsed.err());
+    let mut documents =
+        std::mem::take(&mut builder.documents).into_iter().filter(|document| !document.is_null());
+    let first = documents.next();
+    problems.extend(
+        documents.next().map(|second| second.at.problem("a second document starts here; give only one")),
+    );
+    if problems.is_empty() { Ok(first) } else { Err(problems) }
+}
+
+fn convert(document: &Node) -> Result<(pb::Job, Vec<Secret>), Vec<Problem>> {
+    let (job, Findings { secrets, problems }) = to_job(document);
+    if problems.is_empty() {
+        Ok((job, secrets))
+    } else {
+        Err(problems.into_iter().map(|(_, problem)| problem).collect())
+    }
+}
+
+fn located(document: &Node, violations: Vec<FieldError>) -> Vec<Problem> {
+    violations
+        .into_iter()
+        .map(|violation| document.locate(&violation.field).problem(violation.to_string()))
+        .collect()
+}
+
+fn in_order(mut problems: Vec<Problem>) -> impl Iterator<Item = Problem> {
+    problems.sort_by_key(|problem| problem.at);
+    problems.into_iter().take(ERRORS_MAX)
+}
