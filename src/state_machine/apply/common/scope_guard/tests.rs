@@ -55,7 +55,12 @@ fn update(job: JobId, patch: JobPatch) -> Command {
 }
 
 fn operation(job: JobId) -> JobOperation {
-    JobOperation { request: RequestKey::None, job: JobRef::Id(job), reason: String::new() }
+    JobOperation {
+        request: RequestKey::None,
+        job: JobRef::Id(job),
+        expected_revision: 0,
+        reason: String::new(),
+    }
 }
 
 struct Fixture(StateMachine);
