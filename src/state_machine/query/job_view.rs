@@ -121,7 +121,7 @@ impl JobState {
         match active.state {
             ActiveState::Waiting { .. } => JobState::Waiting,
             ActiveState::Ready { .. } => JobState::Ready,
-            ActiveState::Executing { .. } => JobState::Executing,
+            ActiveState::Executing { .. } | ActiveState::Parent(_) => JobState::Executing,
             ActiveState::Suspended { .. } => JobState::Suspended,
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::listing::Order;
 use crate::domain::{
-    BizLogLevel, ExecutionId, Identity, JobId, NodeGroup, Position, RunId, TaskId, Timestamp,
+    BizLogLevel, ExecutionId, Identity, JobId, Labels, NodeGroup, Position, RunId, TaskId, Timestamp,
 };
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::row::{
@@ -107,6 +107,14 @@ impl Rows<'_> {
         match self.get(&Key::Tracker(group.clone(), identity.clone()))? {
             Some(Row::Tracker(row)) => Ok(Some(row)),
             Some(_) | None => Ok(None),
+        }
+    }
+
+    /// Returns the labels that a TaskTracker offers.
+    pub fn offered_labels(&self, group: &NodeGroup, identity: &Identity) -> Result<Arc<Labels>, BaseError> {
+        match self.get(&Key::TrackerLabels(group.clone(), identity.clone()))? {
+            Some(Row::TrackerLabels(labels)) => Ok(labels),
+            Some(_) | None => Ok(Arc::default()),
         }
     }
 
@@ -413,6 +421,10 @@ fn active_run_log(run: RunId, active: &ActiveRun) -> Vec<LogView> {
                 event: LogEvent::StopRequested(stop),
             });
         }
+    }
+    if let (Some(state), Some(stop)) = (active.parent_state(), active.stop) {
+        let event = LogEvent::StopRequested(stop);
+        lines.push(LogView { at: state.since, run, execution: None, tracker: None, position: None, event });
     }
     lines
 }

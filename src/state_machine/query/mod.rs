@@ -9,5 +9,7 @@ pub(crate) mod overdue;
 pub(crate) mod queue_depth;
 pub(crate) mod resolution;
 pub(crate) mod revisions;
+pub(crate) mod run_history;
+pub mod steps;
 pub(crate) mod stop_reason;
 pub mod time_series;

@@ -45,7 +45,7 @@ impl Overdue {
         Ok(match (Key::from_bytes(key), row) {
             (Some(Key::Active(run)), Row::Active(active)) => {
                 let state = match active.state {
-                    ActiveState::Executing { .. } => Some(SnapshotState::Executing),
+                    ActiveState::Executing { .. } | ActiveState::Parent(_) => Some(SnapshotState::Executing),
                     ActiveState::Ready { .. } => Some(SnapshotState::Ready),
                     ActiveState::Waiting { until } => Some(SnapshotState::Waiting).filter(|_| until <= now),
                     ActiveState::Suspended { .. } => None,

@@ -81,6 +81,7 @@ impl Rows<'_> {
                 ActiveState::Ready { since } => Some(since),
                 ActiveState::Waiting { .. }
                 | ActiveState::Executing { .. }
+                | ActiveState::Parent(_)
                 | ActiveState::Suspended { .. } => None,
             },
             Some(_) | None => None,

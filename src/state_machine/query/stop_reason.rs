@@ -1,13 +1,10 @@
 //! Finds the reason that is sent to a TaskTracker when an execution must stop.
 
-use crate::domain::{ExecutionId, Position, RunId};
-use crate::state_machine::schema::key::Key;
-use crate::state_machine::schema::row::{JobLogKind, LoggedOperation, Row, StopReason};
+use crate::domain::{ExecutionId, RunId};
+use crate::state_machine::schema::row::{ActiveRun, LoggedOperation, StopReason};
+use crate::state_machine::schema::workflow::Halt;
 use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::state::Tables;
-
-/// The number of most recent job log lines to search. That is enough because the stop was requested recently.
-const LINES_MAX: usize = 256;
 
 impl Tables {
     /// Returns the reason that the requester of the stop gave, or a default text.
@@ -18,25 +15,52 @@ impl Tables {
         let active = self.active_run(run)?;
         let active =
             active.filter(|active| active.execution().is_some_and(|(current, _)| current == execution));
-        let (about, operation, otherwise) = match active.and_then(|active| active.stop) {
-            Some(StopReason::Terminate) => (run, LoggedOperation::Terminated(execution), "by an operator"),
-            Some(StopReason::Cancel) => (RunId::of_whole(run.job), LoggedOperation::Cancelled, "cancelled"),
-            None => return Ok("reclaimed".to_owned()),
+        let Some((active, stop)) = active.and_then(|active| active.stop.map(|stop| (active, stop))) else {
+            return Ok("reclaimed".to_owned());
         };
-        let reason = self.last_reason(about, operation)?.filter(|reason| !reason.is_empty());
+        let reason = match self.given_reason(run, stop, execution)? {
+            Some(reason) => Some(reason).filter(|reason| !reason.is_empty()),
+            None => self.inherited_reason(&active)?,
+        };
+        let otherwise = if stop == StopReason::Terminate { "by an operator" } else { "cancelled" };
         Ok(reason.unwrap_or_else(|| otherwise.to_owned()))
     }
 
-    fn last_reason(&self, about: RunId, operation: LoggedOperation) -> Result<Option<String>, BaseError> {
-        let (from, to) = (Key::JobLog(about, Position::MIN), Key::JobLog(about, Position::MAX));
-        for row in self.scan_back(&from, &to).take(LINES_MAX) {
-            if let (_, Row::JobLog(row)) = row?
-                && let JobLogKind::Operation { operation: logged, requester } = row.kind
-                && logged == operation
-            {
-                return Ok(Some(requester.reason));
+    /// Returns the requester's reason, or `None` if the stop was not requested for this run itself.
+    fn given_reason(
+        &self,
+        run: RunId,
+        stop: StopReason,
+        execution: ExecutionId,
+    ) -> Result<Option<String>, BaseError> {
+        let (about, operation) = match stop {
+            StopReason::Terminate => (run, LoggedOperation::Terminated(execution)),
+            StopReason::Cancel => (RunId::of_whole(run.job), LoggedOperation::Cancelled),
+        };
+        Ok(self.last_operation(about, operation)?.map(|(_, requester)| requester.reason))
+    }
+
+    /// Describes the event in the child's ancestors that stops it. The outermost one is the cause of the others.
+    fn inherited_reason(&self, child: &ActiveRun) -> Result<Option<String>, BaseError> {
+        let (mut next, mut reason) = (child.extension.child.clone(), None);
+        while let Some(link) = next {
+            let run = link.parent;
+            let Some(parent) = self.active_run(run)? else { break };
+            if let Some(stop) = parent.stop {
+                let verb = if stop == StopReason::Terminate { "terminated" } else { "cancelled" };
+                let given =
+                    self.given_reason(run, stop, ExecutionId(link.workflow.node))?.unwrap_or_default();
+                let separator = if given.is_empty() { "" } else { ": " };
+                reason = Some(format!("its workflow {run} was {verb}{separator}{given}"));
+            } else if let Some(halt) = self.workflow(link.workflow)?.and_then(|row| row.halt.clone()) {
+                reason = Some(match halt {
+                    Halt::Failure(step) => format!("step {step} of its workflow {run} failed"),
+                    Halt::Timeout => format!("its workflow {run} timed out"),
+                    Halt::Restore => format!("its workflow {run} was stopped by a restore"),
+                });
             }
+            next = parent.extension.child.clone();
         }
-        Ok(None)
+        Ok(reason)
     }
 }

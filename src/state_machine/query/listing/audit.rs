@@ -87,7 +87,9 @@ fn has_target(event: &AuditEvent, target: &str) -> bool {
     use crate::state_machine::schema::audit::TokenAuditEvent::{Created, Revoked};
     event.target() == target
         || match event {
-            AuditEvent::Job(job, _) => job.id.to_string() == target || job.task_id.as_str() == target,
+            AuditEvent::Job(job, _) | AuditEvent::StepsRetried { job, .. } => {
+                job.id.to_string() == target || job.task_id.as_str() == target
+            }
             AuditEvent::Token(_, Created { name, .. } | Revoked { name }) => name.as_str() == target,
             AuditEvent::Alarm(rule, subject, _) => {
                 rule.to_string() == target

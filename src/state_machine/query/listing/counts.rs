@@ -30,7 +30,7 @@ pub struct LoadSnapshot {
 #[derive(Clone, Debug, Default)]
 pub struct CountsSnapshot {
     pub(super) load: LoadSnapshot,
-    /// The counts per group, without the executing runs.
+    /// The counts per group. Of the executing runs, they include only workflows, which no TaskTracker executes.
     pub(super) groups: BTreeMap<NodeGroup, GroupCounts>,
 }
 
@@ -56,10 +56,14 @@ impl Tables {
 
     /// Captures the current counts of all groups.
     pub fn counts_snapshot(&self) -> CountsSnapshot {
-        let counts = |group: &NodeGroup| (group.clone(), self.indexes().group_without_executing(group));
+        let (indexes, workflows) = (self.indexes(), self.indexes().workflows());
+        let counts = |group: &NodeGroup| {
+            let executing = workflows.parents_in(group) as u64;
+            (group.clone(), GroupCounts { executing, ..indexes.group_without_executing(group) })
+        };
         CountsSnapshot {
             load: self.load_snapshot(),
-            groups: self.indexes().groups().into_iter().map(counts).collect(),
+            groups: indexes.groups().into_iter().map(counts).collect(),
         }
     }
 }

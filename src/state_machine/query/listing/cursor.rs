@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::finished_runs::EndCursor;
-use crate::domain::{ExecutionId, JobId, NodeGroup, Timestamp};
+use crate::domain::{ExecutionId, JobId, NodeGroup, RunId, Timestamp};
 use crate::state_machine::index::active::{ReadyRank, Waiter};
 
 /// The last key of a page. The variant depends on how the queue is ordered.
@@ -18,6 +18,8 @@ pub enum ListCursor {
     Ended(EndCursor),
     /// A row offset. Used only by [`crate::fault_injection::planted::Bug::ListPagesByOffset`].
     Offset(usize),
+    /// A workflow in the executing queue.
+    Parent(NodeGroup, RunId),
 }
 
 /// The text is not a valid cursor.
@@ -40,6 +42,7 @@ impl fmt::Display for ListCursor {
             ListCursor::Executing(execution) => write!(f, "x {execution}"),
             ListCursor::Ended(cursor) => write!(f, "e {cursor}"),
             ListCursor::Offset(rows) => write!(f, "o {rows}"),
+            ListCursor::Parent(group, run) => write!(f, "p {run} {group}"),
         }
     }
 }
@@ -47,6 +50,9 @@ impl fmt::Display for ListCursor {
 impl FromStr for ListCursor {
     type Err = ParseCursorError;
     fn from_str(text: &str) -> Result<ListCursor, ParseCursorError> {
+        if let Some((run, group)) = text.strip_prefix("p ").and_then(|rest| rest.split_once(' ')) {
+            return Ok(ListCursor::Parent(parse_field(group)?, parse_field(run)?));
+        }
         let fields: Vec<&str> = text.splitn(5, ' ').collect();
         match fields[..] {
             ["j", job] => Ok(ListCursor::Job(parse_field(job)?)),
@@ -84,7 +90,7 @@ pub(super) fn parse_time(text: &str) -> Result<Timestamp, ParseCursorError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::domain::{Position, RunId};
+    use crate::domain::Position;
 
     #[test]
     fn cursor_round_trips_and_invalid_text_is_rejected() {
@@ -96,6 +102,7 @@ mod tests {
             ListCursor::Waiting(at, -3, Waiter::Run(run)),
             ListCursor::Waiting(at, 0, Waiter::Occurrence(job)),
             ListCursor::Ready(NodeGroup::new("a group / of words").unwrap(), (i32::MIN, at, run)),
+            ListCursor::Parent(NodeGroup::new("a group / of many more words").unwrap(), run),
             ListCursor::Executing(ExecutionId(Position::new(43, 0))),
             ListCursor::Ended(EndCursor { at: Timestamp::MAX, first: RunId { job, number: 0 }, run }),
         ];

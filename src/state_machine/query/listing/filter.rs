@@ -83,7 +83,10 @@ impl JobFilter {
     /// Checks the conditions that depend only on the job row.
     pub(super) fn matches_job(&self, id: JobId, row: &JobRow) -> bool {
         let spec = &row.spec;
-        (self.ids.is_empty() || self.ids.contains(&id))
+        // A child shows the task id of its root, but only the root holds it.
+        let is_by_task_id = self.task_id.is_some() || !self.task_id_prefix.is_empty();
+        (!is_by_task_id || spec.extension.parent.is_none())
+            && (self.ids.is_empty() || self.ids.contains(&id))
             && self.node_group.as_ref().is_none_or(|group| *group == spec.node_group)
             && self.task_id.as_ref().is_none_or(|task| *task == spec.task_id)
             && spec.task_id.as_str().starts_with(&self.task_id_prefix)

@@ -1,14 +1,15 @@
 //! Captures the part of the in-memory indexes that one page of a listing needs, for use with a row snapshot
 //! of the same moment. Writers are blocked during the capture, so its size is bounded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use super::Order;
 use super::cursor::ListCursor;
 use super::filter::JobFilter;
 use super::jobs::{JobListRequest, Queue};
-use crate::domain::{JobId, NodeGroup};
+use crate::domain::{JobId, NodeGroup, RunId};
 use crate::state_machine::index::active::{Indexes, Waiter};
 use crate::state_machine::query::job_view::JobState;
 use crate::state_machine::tables::secondary_index::IdSet;
@@ -55,7 +56,10 @@ impl Tables {
         let mut live = BTreeMap::new();
         for state in &filter.states {
             let jobs: Option<Vec<JobId>> = match state {
-                JobState::Executing => collect_if_few(indexes.executing_after(None).map(|(_, run)| run.job)),
+                JobState::Executing => {
+                    let parents = indexes.workflows().parents().values().flatten().map(|run| run.job);
+                    collect_if_few(indexes.executing_after(None).map(|(_, run)| run.job).chain(parents))
+                }
                 JobState::Ready => collect_if_few(indexes.ready_groups().flat_map(|(_, ready)| {
                     ready.kinds().flat_map(|(_, ranks)| ranks.iter().map(|(_, _, run)| run.job))
                 })),
@@ -89,7 +93,10 @@ impl Tables {
             (Queue::Waiting, None) => Some(indexes.waiting() as u64),
             (Queue::Ready, None) => Some(indexes.ready_groups().map(|(_, ready)| ready.len() as u64).sum()),
             (Queue::Ready, Some(group)) => Some(indexes.ready(group).map_or(0, |ready| ready.len() as u64)),
-            (Queue::Executing, None) => Some(indexes.executing() as u64),
+            (Queue::Executing, None) => {
+                let parents: usize = indexes.workflows().parents().values().map(BTreeSet::len).sum();
+                Some((indexes.executing() + parents) as u64)
+            }
             (Queue::Executing, Some(group)) => Some(indexes.group(group).executing),
             (Queue::Finished, group) => Some(self.retained_runs.total(group)),
             (Queue::Jobs | Queue::Cron | Queue::Repeat | Queue::Dead, _) | (Queue::Waiting, Some(_)) => None,
@@ -125,18 +132,49 @@ fn queue_entries<'a>(
             Box::new(indexes.waiting_after(after).map(cursor))
         }
         (Queue::Ready, _) => Box::new(ready_entries(indexes, list, after)),
-        (Queue::Executing, order) => {
-            let after =
-                if let Some(ListCursor::Executing(execution)) = after { Some(*execution) } else { None };
-            let cursor = |(execution, run)| (ListCursor::Executing(execution), Waiter::Run(run));
-            match order {
-                Order::Oldest => Box::new(indexes.executing_after(after).map(cursor)),
-                Order::Newest => Box::new(indexes.executing_before(after).map(cursor)),
-            }
-        }
+        (Queue::Executing, order) => executing_entries(indexes, order, after),
         (Queue::Jobs | Queue::Cron | Queue::Repeat | Queue::Finished | Queue::Dead, _) => {
             Box::new(std::iter::empty())
         }
+    }
+}
+
+/// Iterates over the executing queue. A workflow starts before its children, so workflows count as the oldest entries.
+fn executing_entries<'a>(
+    indexes: &'a Indexes,
+    order: Order,
+    after: Option<&'a ListCursor>,
+) -> Box<dyn Iterator<Item = (ListCursor, Waiter)> + 'a> {
+    let (last_parent, last_execution) = match after {
+        Some(ListCursor::Parent(group, run)) => (Some((group, *run)), None),
+        Some(ListCursor::Executing(execution)) => (None, Some(*execution)),
+        Some(_) | None => (None, None),
+    };
+    let first_group = last_parent.map_or(Bound::Unbounded, |(group, _)| Bound::Included(group));
+    let groups = indexes.workflows().parents().range::<NodeGroup, _>(rest(order, first_group));
+    let parents = groups.flat_map(move |(group, runs)| {
+        let last = last_parent
+            .filter(|(of, _)| *of == group)
+            .map_or(Bound::Unbounded, |(_, run)| Bound::Excluded(run));
+        let runs = runs.range::<RunId, _>(rest(order, last));
+        runs.map(move |run| (ListCursor::Parent(group.clone(), *run), Waiter::Run(*run)))
+    });
+    let entry = |(execution, run)| (ListCursor::Executing(execution), Waiter::Run(run));
+    match order {
+        Order::Oldest if last_execution.is_some() => {
+            Box::new(indexes.executing_after(last_execution).map(entry))
+        }
+        Order::Oldest => Box::new(parents.chain(indexes.executing_after(None).map(entry))),
+        Order::Newest if last_parent.is_some() => Box::new(parents.rev()),
+        Order::Newest => Box::new(indexes.executing_before(last_execution).map(entry).chain(parents.rev())),
+    }
+}
+
+/// Returns the range of the keys that a listing reaches from `start` on.
+fn rest<T>(order: Order, start: Bound<T>) -> (Bound<T>, Bound<T>) {
+    match order {
+        Order::Oldest => (start, Bound::Unbounded),
+        Order::Newest => (Bound::Unbounded, start),
     }
 }
 

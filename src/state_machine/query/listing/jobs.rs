@@ -32,7 +32,7 @@ pub enum Queue {
     Waiting,
     /// Runs that may be dispatched: by node group, then in the order of dispatch (LTS's executable queue).
     Ready,
-    /// Executing runs, by the start of their execution.
+    /// Workflows that are running their steps, and then executing runs by the start of their execution.
     Executing,
     /// Active cron jobs, by id.
     Cron,
@@ -472,7 +472,9 @@ fn entry_attributes(run: Option<&RunView>, next: Option<Timestamp>) -> EntryAttr
                 ActiveState::Waiting { .. } if live.is_queued() => (live.due, last),
                 ActiveState::Waiting { until } => (*until, last),
                 ActiveState::Executing { tracker, .. } => (live.due, Some(tracker)),
-                ActiveState::Ready { .. } | ActiveState::Suspended { .. } => (live.due, last),
+                ActiveState::Ready { .. } | ActiveState::Suspended { .. } | ActiveState::Parent(_) => {
+                    (live.due, last)
+                }
             };
             EntryAttributes { due: Some(due), tracker, ended: None }
         }

@@ -160,8 +160,12 @@ impl ScheduleFacts<'_> {
     }
 
     fn runs_too_long(&self, now: Timestamp) -> bool {
-        let Some(ActiveState::Executing { since, .. }) = self.oldest_run else { return false };
-        self.job.spec.extension.notify.running_longer_than.is_some_and(|limit| now.since(*since) > limit)
+        let since = match self.oldest_run {
+            Some(ActiveState::Executing { since, .. }) => *since,
+            Some(ActiveState::Parent(state)) => state.since,
+            Some(_) | None => return false,
+        };
+        self.job.spec.extension.notify.running_longer_than.is_some_and(|limit| now.since(since) > limit)
     }
 
     fn is_behind(&self, now: Timestamp) -> bool {

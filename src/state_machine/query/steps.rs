@@ -1,0 +1,229 @@
+//! Reads the steps of a workflow, their children, and the inputs of a child.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::job_view::JobView;
+use super::lookup::{Page, RunState, RunView};
+use crate::domain::{RunId, StepName, Workflow};
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::{ActiveRun, Row};
+use crate::state_machine::schema::workflow::{
+    ChildLink, ChildRow, StepRow, TreePart, WorkflowId, WorkflowRow,
+};
+use crate::state_machine::tables::base_store::BaseError;
+use crate::state_machine::tables::row_reader::Rows;
+
+/// The maximum number of children that one page scans, so that it returns quickly even if matches are rare.
+const SCANNED_MAX: usize = 20_000;
+/// A page ends once the results, errors and keys of its children have this size.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// The steps of a run.
+#[derive(Clone, Debug)]
+pub struct StepsView {
+    pub definition: Arc<Workflow>,
+    /// `None` until the run has started its steps.
+    pub progress: Option<(WorkflowId, Arc<WorkflowRow>)>,
+}
+
+/// A child of a step.
+#[derive(Clone, Debug)]
+pub struct ChildView {
+    pub index: u32,
+    pub row: Arc<ChildRow>,
+    /// The child's run, until it ends.
+    pub active: Option<Arc<ActiveRun>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChildOutcome {
+    Active,
+    Succeeded,
+    /// The child ended without success.
+    Failed,
+}
+
+/// The position of a step in its definition, and the index of one of its children.
+pub type InputCursor = (usize, u32);
+
+impl ChildView {
+    pub fn run(&self) -> RunId {
+        RunId { job: self.row.job, number: 0 }
+    }
+
+    fn bytes(&self) -> usize {
+        self.row.key.len() + self.row.end.as_ref().map_or(0, |end| end.result.len() + end.error.len())
+    }
+}
+
+impl ChildOutcome {
+    fn of(row: &ChildRow) -> ChildOutcome {
+        match &row.end {
+            None => ChildOutcome::Active,
+            Some(_) if row.has_succeeded() => ChildOutcome::Succeeded,
+            Some(_) => ChildOutcome::Failed,
+        }
+    }
+}
+
+impl RunView {
+    /// The steps that the run has started, if any.
+    pub fn workflow(&self) -> Option<WorkflowId> {
+        match &self.state {
+            RunState::Active(active) => active.parent_state().and(active.extension.workflow),
+            RunState::Ended(row) => row.extension.workflow,
+        }
+    }
+}
+
+impl Rows<'_> {
+    /// Returns the steps of a run, or those of the job if it has no run. It returns `None` if the run is not a
+    /// workflow, or if its steps have expired.
+    ///
+    /// # Errors
+    /// Fails if the disk fails, as do all other reads in this file.
+    pub fn steps_of(&self, job: &JobView, run: Option<&RunView>) -> Result<Option<StepsView>, BaseError> {
+        if let Some(id) = run.and_then(RunView::workflow) {
+            return self.started_steps(id);
+        }
+        let definition = match run.map(|run| (run.id, &run.state)) {
+            Some((id, RunState::Active(active))) => {
+                self.spec_of(id, active)?.and_then(|spec| spec.definition())
+            }
+            // The run was executed, so it belongs to a revision without steps.
+            Some((_, RunState::Ended(row))) if row.executions > 0 => None,
+            Some((_, RunState::Ended(_))) | None => job.row.spec.definition(),
+        };
+        Ok(definition.map(|definition| StepsView { definition, progress: None }))
+    }
+
+    pub fn started_steps(&self, id: WorkflowId) -> Result<Option<StepsView>, BaseError> {
+        let rows = self.definition(id)?.zip(self.workflow(id)?);
+        Ok(rows.map(|(definition, row)| StepsView { definition, progress: Some((id, row)) }))
+    }
+
+    /// Returns the steps that an active child belongs to, and the position of its own step among them.
+    pub fn step_of_child(&self, link: &ChildLink) -> Result<Option<(StepsView, usize)>, BaseError> {
+        Ok(self.started_steps(link.workflow)?.and_then(|steps| {
+            let position = steps.progress.as_ref()?.1.steps.iter().position(|step| step.slot == link.slot)?;
+            Some((steps, position))
+        }))
+    }
+
+    /// Returns the nearest ancestor of a child whose job is suspended.
+    pub fn suspended_ancestor(&self, child: &ActiveRun) -> Result<Option<RunId>, BaseError> {
+        let mut next = child.extension.child.as_ref().map(|link| link.parent);
+        while let Some(run) = next {
+            let Some(active) = self.active_run(run)? else { break };
+            if !active.despite_suspend && self.job_row(run.job)?.is_some_and(|job| job.suspended.is_some()) {
+                return Ok(Some(run));
+            }
+            next = active.extension.child.as_ref().map(|link| link.parent);
+        }
+        Ok(None)
+    }
+
+    /// Returns a page of a step's children, starting at the index `first`. The page's cursor is the index at which to
+    /// continue. Children that a retry is going to replace are left out.
+    pub fn step_children(
+        &self,
+        (id, step): (WorkflowId, &StepRow),
+        outcome: Option<ChildOutcome>,
+        first: u32,
+        limit: usize,
+    ) -> Result<Page<ChildView, u32>, BaseError> {
+        let mut page = Page { rows: Vec::new(), next: None };
+        if first >= step.created {
+            return Ok(page);
+        }
+        let key = |index| Key::Tree(id.tree, TreePart::Child(id.node, step.slot, index));
+        let (from, to, mut bytes) = (key(first), key(step.created), 0);
+        for (scanned, row) in self.scan(Bound::Included(&from), &to).enumerate() {
+            let (Key::Tree(_, TreePart::Child(_, _, index)), Row::Child(row)) = row? else { continue };
+            if page.rows.len() >= limit || bytes >= PAGE_BYTES || scanned >= SCANNED_MAX {
+                page.next = Some(index);
+                break;
+            }
+            let is_stale = index >= step.next && !row.has_succeeded();
+            if is_stale || outcome.is_some_and(|wanted| wanted != ChildOutcome::of(&row)) {
+                continue;
+            }
+            let mut child = ChildView { index, row, active: None };
+            if child.row.end.is_none() {
+                child.active = self.active_run(child.run())?;
+            }
+            bytes += child.bytes();
+            page.rows.push(child);
+        }
+        Ok(page)
+    }
+
+    /// Returns the first active child of each step, by slot. `oldest` holds the workflow's oldest active children.
+    /// A step that has none among them is represented by one of its most recent children.
+    pub fn first_active_children(
+        &self,
+        (id, workflow): (WorkflowId, &WorkflowRow),
+        oldest: &[RunId],
+    ) -> Result<BTreeMap<u32, ChildView>, BaseError> {
+        let running = || workflow.steps.iter().filter(|step| step.active > 0);
+        let mut wanted: BTreeSet<u32> =
+            running().filter(|step| step.next > 1).map(|step| step.slot).collect();
+        let mut first_indexes = BTreeMap::new();
+        for run in oldest {
+            if wanted.is_empty() {
+                break;
+            }
+            let link = self.active_run(*run)?.and_then(|active| active.extension.child.clone());
+            if let Some(link) = link.filter(|link| link.workflow == id && wanted.remove(&link.slot)) {
+                first_indexes.insert(link.slot, link.index);
+            }
+        }
+        let mut children = BTreeMap::new();
+        for step in running() {
+            let first =
+                first_indexes.get(&step.slot).copied().unwrap_or(step.next.saturating_sub(step.active));
+            let child = self.step_children((id, step), Some(ChildOutcome::Active), first, 1)?.rows.pop();
+            children.extend(child.map(|child| (step.slot, child)));
+        }
+        Ok(children)
+    }
+
+    /// Returns a page of the children of the predecessors of the step at `position`, in the order of the definition.
+    /// `only` selects one predecessor.
+    pub fn inputs(
+        &self,
+        (steps, position): (&StepsView, usize),
+        only: Option<&StepName>,
+        first: InputCursor,
+        limit: usize,
+    ) -> Result<Page<(StepName, ChildView), InputCursor>, BaseError> {
+        let mut page = Page { rows: Vec::new(), next: None };
+        let Some((id, workflow)) = &steps.progress else { return Ok(page) };
+        let predecessors = steps.definition.steps[position].predecessors();
+        let wanted: BTreeSet<&StepName> =
+            predecessors.filter(|name| only.is_none_or(|only| only == *name)).collect();
+        let mut bytes = 0;
+        for (source, step) in workflow.steps.iter().enumerate().skip(first.0) {
+            if !wanted.contains(&step.name) {
+                continue;
+            }
+            let from = if source == first.0 { first.1 } else { 0 };
+            let children = self.step_children((*id, step), None, from, limit - page.rows.len())?;
+            for child in children.rows {
+                if bytes >= PAGE_BYTES {
+                    page.next = Some((source, child.index));
+                    return Ok(page);
+                }
+                bytes += child.bytes();
+                page.rows.push((step.name.clone(), child));
+            }
+            if let Some(index) = children.next {
+                page.next = Some((source, index));
+                break;
+            }
+        }
+        Ok(page)
+    }
+}
