@@ -60,6 +60,7 @@ use crate::protocol::pb::node_service_server::NodeServiceServer;
 use crate::protocol::pb::schedule_service_server::ScheduleServiceServer;
 use crate::protocol::pb::selection_service_server::SelectionServiceServer;
 use crate::protocol::pb::task_tracker_service_server::TaskTrackerServiceServer;
+use crate::protocol::pb::workflow_service_server::WorkflowServiceServer;
 
 const _: () =
     assert!(crate::protocol::limits::JOBS_MAX == crate::state_machine::schema::limits::SUBMIT_JOBS_MAX);
@@ -95,6 +96,7 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         ScheduleServiceServer::new(services::schedule::ScheduleHandler(tracker.clone()))
             .max_decoding_message_size(request_bytes_max),
     )
+    .add_service(WorkflowServiceServer::new(services::workflow::WorkflowHandler(tracker.clone())))
     .add_service(LeadershipServiceServer::new(services::leadership::LeadershipHandler(tracker.clone())))
     .add_service(ClusterServiceServer::new(services::cluster::service::ClusterHandler::of(&tracker)))
     .add_service(NodeServiceServer::new(services::node::NodeHandler(tracker.clone())))

@@ -130,6 +130,13 @@ reasons! {
     TooManyRuns "TOO_MANY_RUNS" FailedPrecondition 409 Never exit 6:
         "The job has reached its limit of active runs, so no further run can be started manually."
         fix "Wait until some of its runs have finished, or cancel the job."
+    WorkflowRejected "WORKFLOW_REJECTED" FailedPrecondition 409 Never exit 6:
+        "The operation does not fit the workflow. For example, it retries a child on its own, names \
+         an unknown step, or returns steps that the job may not spawn."
+        fix "Follow the advice in the error message. `raftsman job steps` shows the workflow's steps."
+    ExecutionUnknown "EXECUTION_UNKNOWN" FailedPrecondition 412 Never exit 6:
+        "The execution has ended, was reclaimed, or belongs to another TaskTracker."
+        fix "Stop working on the execution. If the run is still active, the cluster starts another one."
     IdempotencyMismatch "IDEMPOTENCY_MISMATCH" AlreadyExists 409 Never exit 6:
         "The request id or sequence number was already used for a different request."
         fix "Use a new id or sequence number for each new request, and reuse one only for a retry."

@@ -90,6 +90,8 @@ pub(crate) fn rejection_error(rejection: &Rejection) -> RpcError {
         | Rejection::AlreadyRetried(_)
         | Rejection::AlreadyDismissed(_) => Reason::RunNotFound,
         Rejection::TooManyActive(_) => Reason::TooManyRuns,
+        Rejection::Workflow(_) => Reason::WorkflowRejected,
+        Rejection::UnknownExecution(_) => Reason::ExecutionUnknown,
         Rejection::LimitsChanged => Reason::Busy,
         Rejection::UnknownGroup(_) => Reason::GroupNotFound,
         Rejection::GroupInUse { .. } => Reason::GroupInUse,

@@ -16,8 +16,13 @@ use crate::api::common::readiness;
 use crate::jobtracker::JobTracker;
 
 /// The empty name stands for the whole node. The others are the services that need a leader.
-const SERVICES: [&str; 4] =
-    ["", "raftsman.v1.JobService", "raftsman.v1.ScheduleService", "raftsman.v1.TaskTrackerService"];
+const SERVICES: [&str; 5] = [
+    "",
+    "raftsman.v1.JobService",
+    "raftsman.v1.ScheduleService",
+    "raftsman.v1.TaskTrackerService",
+    "raftsman.v1.WorkflowService",
+];
 /// Readiness is also polled, because no event signals that the node has fallen too far behind.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -16,3 +16,4 @@ pub(crate) mod monitor;
 pub(crate) mod node;
 pub(crate) mod schedule;
 pub(crate) mod task_tracker;
+pub(crate) mod workflow;

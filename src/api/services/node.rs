@@ -13,7 +13,7 @@ use crate::api::common::handler_support::{commit_info, invalid_argument, read_ro
 use crate::api::common::idempotency::IdempotencyKey;
 use crate::api::common::pagination::{self, FilterFingerprint};
 use crate::api::forwarding::peer_calls;
-use crate::domain::{FieldError, Identity, NodeGroup, Position};
+use crate::domain::{FieldError, Identity, Labels, NodeGroup, Position};
 use crate::jobtracker::{JobTracker, Subscription};
 use crate::protocol::pb::node_service_client::NodeServiceClient;
 use crate::protocol::pb::node_service_server::NodeService;
@@ -54,10 +54,16 @@ impl NodeService for NodeHandler {
             (FilterFingerprint::of("nodes", &without_paging), pagination::size(request.page_size));
         let after: Option<NodeCursor> = filters.parse_cursor(&request.page_token)?;
         let note = |machine: &StateMachine| machine.tables().load_snapshot();
-        let (trackers, mark) =
-            read_rows(&self.0, request.consistency, note, |rows, busy| rows.trackers(&busy)).await?;
+        let (trackers, mark) = read_rows(&self.0, request.consistency, note, |rows, busy| {
+            let mut trackers = Vec::new();
+            for view in rows.trackers(&busy)? {
+                trackers.push((rows.offered_labels(&view.node_group, &view.identity)?, view));
+            }
+            Ok(trackers)
+        })
+        .await?;
         let mut nodes = jobtrackers(&self.0.raft().metrics());
-        nodes.extend(trackers.iter().map(|view| tasktracker(&self.0, view)));
+        nodes.extend(trackers.iter().map(|(labels, view)| tasktracker(&self.0, view, labels)));
         nodes.extend(listeners(&self.0).await.iter().map(jobclient));
         let wanted = |node: &pb::Node| {
             (request.r#type == 0 || request.r#type == node.r#type)
@@ -292,7 +298,7 @@ fn jobtrackers(metrics: &NodeMetrics) -> Vec<pb::Node> {
     metrics.voters.iter().chain(&metrics.learners).map(node).collect()
 }
 
-fn tasktracker(tracker: &JobTracker, view: &TrackerView) -> pb::Node {
+fn tasktracker(tracker: &JobTracker, view: &TrackerView, labels: &Labels) -> pb::Node {
     let details = tracker.tasktracker_info().get(&view.node_group, &view.identity).unwrap_or_default();
     pb::Node {
         r#type: pb::NodeType::Tasktracker.into(),
@@ -308,6 +314,7 @@ fn tasktracker(tracker: &JobTracker, view: &TrackerView) -> pb::Node {
         drained: view.row.drained.as_ref().map(|drained| dispatch_controls::hold(&drained.hold)),
         executing: u32::try_from(view.executing).unwrap_or(u32::MAX),
         kinds: view.row.kinds.iter().map(ToString::to_string).collect(),
+        labels: labels.clone().into_iter().collect(),
         version: details.version,
         host: details.host,
         ..pb::Node::default()

@@ -1,5 +1,5 @@
 //! `TaskTrackerService`: sessions and long polls. The leader serves them, and a follower forwards them to the
-//! leader (one hop).
+//! leader (one hop). Every JobTracker serves `Emit` and `ReadInputs` itself.
 
 use std::future::ready;
 
@@ -12,6 +12,7 @@ use crate::api::forwarding::leader_location::{LeaderLocation, locate_leader, not
 use crate::api::forwarding::leader_router::{LeaderRouter, Route, connect};
 use crate::api::forwarding::peer_calls;
 use crate::api::long_poll::tasktracker::TaskTrackerPolls;
+use crate::api::services::workflow::execution;
 use crate::api::streams::session_stream::{self, Responses};
 use crate::jobtracker::JobTracker;
 use crate::jobtracker::leader::LeaderHandle;
@@ -87,6 +88,17 @@ impl TaskTrackerService for TaskTrackerHandler {
                 .await
                 .map_err(peer_calls::call_error),
         }
+    }
+
+    async fn emit(&self, request: Request<pb::EmitRequest>) -> RpcResult<pb::EmitResponse> {
+        execution::emit(&self.tracker, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn read_inputs(
+        &self,
+        request: Request<pb::ReadInputsRequest>,
+    ) -> RpcResult<pb::ReadInputsResponse> {
+        execution::read_inputs(&self.tracker, request.into_inner()).await.map(Response::new)
     }
 }
 

@@ -13,3 +13,4 @@ pub(crate) mod trace_context;
 pub(crate) mod update;
 pub(crate) mod views;
 pub(crate) mod wait_reasons;
+pub(crate) mod workflow_retry;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tonic::Status;
 
 use super::service::{parse_reason, reply_error};
-use super::views;
+use super::{views, workflow_retry};
 use crate::api::common::handler_support::{
     commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_after_entry,
     rejection_status, request_key, require_level,
@@ -21,6 +21,7 @@ use crate::state_machine::schema::command::{
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::reply::{OperationReply, Rejection};
 use crate::state_machine::schema::row::Recurrence;
+use crate::state_machine::schema::workflow::{RetrySteps, StepChoices};
 use crate::state_machine::{BaseError, Command, Reply, RunState, RunView, StateMachine};
 
 pub(crate) async fn terminate(
@@ -32,7 +33,15 @@ pub(crate) async fn terminate(
     let key = request_key(request.idempotency.take(), "terminate", &request)?;
     let done = propose_command(tracker, Command::Terminate(Terminate { request: key, run, reason })).await?;
     let (outcome, execution) = match &done.reply {
-        Reply::Terminating(execution) => (pb::TerminateOutcome::Requested, execution.as_u64()),
+        Reply::Terminating(execution) => {
+            // A workflow has no execution, and the reply holds the id of its steps instead.
+            let has_steps = |machine: &StateMachine| {
+                Ok(machine.tables().run(run)?.is_some_and(|run| run.workflow().is_some()))
+            };
+            let is_workflow =
+                supports_workflows(tracker) && read_after_entry(tracker, done.index, has_steps).await?;
+            (pb::TerminateOutcome::Requested, if is_workflow { 0 } else { execution.as_u64() })
+        }
         Reply::Rejected(Rejection::UnknownRun(_)) => (pb::TerminateOutcome::NotFound, 0),
         Reply::Rejected(Rejection::NotExecuting(_)) => {
             let ended = read_after_entry(tracker, done.index, |machine| is_ended(machine, run)).await?;
@@ -44,6 +53,10 @@ pub(crate) async fn terminate(
     Ok(pb::TerminateResponse { outcome: outcome.into(), execution, committed: commit_info(&done) })
 }
 
+fn supports_workflows(tracker: &JobTracker) -> bool {
+    tracker.with_state(StateMachine::feature_level) >= level::WORKFLOWS
+}
+
 fn is_ended(machine: &StateMachine, run: RunId) -> Result<bool, BaseError> {
     Ok(matches!(machine.tables().run(run)?, Some(RunView { state: RunState::Ended(_), .. })))
 }
@@ -52,14 +65,28 @@ pub(crate) async fn retry(
     tracker: &JobTracker,
     request: pb::RetryRequest,
 ) -> Result<pb::RetryResponse, Status> {
-    let done = propose_command(tracker, Command::Retry(retry_command(request)?)).await?;
+    let steps = workflow_retry::parse_choices(&request)?;
+    let names_steps = steps != StepChoices::default();
+    let mut retry = retry_command(request)?;
+    if names_steps {
+        require_level(tracker, level::WORKFLOWS, "rerunning or skipping steps")?;
+    }
+    if supports_workflows(tracker) {
+        retry.target = workflow_retry::resolve_target(tracker, retry.target, names_steps).await?;
+    }
+    let command =
+        if names_steps { Command::RetrySteps(RetrySteps { retry, steps }) } else { Command::Retry(retry) };
+    let done = propose_command(tracker, command).await?;
     let (outcome, committed) = (retry_outcome(&done)?.into(), commit_info(&done));
     let Reply::Retried(run) = done.reply else {
         return Ok(pb::RetryResponse { outcome, committed, ..pb::RetryResponse::default() });
     };
     let live = read_after_entry(tracker, done.index, |machine| machine.tables().active_run(run)).await?;
-    let is_queued = live.is_some_and(|live| live.is_queued());
-    let state = if is_queued { pb::RunState::Waiting } else { pb::RunState::Ready };
+    let state = match live {
+        Some(live) if live.is_queued() => pb::RunState::Waiting,
+        Some(live) if live.parent_state().is_some() => pb::RunState::Executing,
+        Some(_) | None => pb::RunState::Ready,
+    };
     Ok(pb::RetryResponse { outcome, state: state.into(), committed, run_id: run.to_string() })
 }
 
@@ -126,7 +153,19 @@ pub(crate) async fn dismiss(
     let done = propose_command(tracker, Command::Dismiss(Dismiss { request: key, run, reason })).await?;
     let (outcome, run) = match &done.reply {
         Reply::Operation(OperationReply::Dismissed(run)) => (Outcome::Dismissed, Some(run)),
-        Reply::Rejected(Rejection::AlreadyDismissed(run)) => (Outcome::AlreadyDismissed, Some(run)),
+        Reply::Rejected(Rejection::AlreadyDismissed(run)) => {
+            let job =
+                read_after_entry(tracker, done.index, |machine| machine.tables().job_row(run.job)).await?;
+            if let Some(root) =
+                job.and_then(|job| job.spec.extension.parent.as_ref().map(|parent| parent.root))
+            {
+                let problem = format!(
+                    "run {run} belongs to a workflow and is not in the dead queue; dismiss run {root} instead"
+                );
+                return Err(rejection_status(&done, &Rejection::Workflow(problem)));
+            }
+            (Outcome::AlreadyDismissed, Some(run))
+        }
         Reply::Rejected(Rejection::AlreadyRetried(run)) => (Outcome::AlreadyRetried, Some(run)),
         Reply::Rejected(Rejection::NotDead(_) | Rejection::NoDeadRun(_)) => (Outcome::NotDead, None),
         Reply::Rejected(Rejection::UnknownRun(_) | Rejection::UnknownJob) => (Outcome::NotFound, None),

@@ -6,7 +6,9 @@ use crate::protocol::pb;
 
 /// Sets the progress of an executing run, if its TaskTracker's stream is connected to this node.
 pub(crate) fn add(tracker: &JobTracker, run: Option<&mut pb::Run>) {
-    let Some(run) = run.filter(|run| run.state() == pb::RunState::Executing) else { return };
+    let Some(run) = run.filter(|run| run.state() == pb::RunState::Executing && !run.has_steps) else {
+        return;
+    };
     let Some(attempt) = run.attempts.last() else { return };
     let Ok(identity) = Identity::new(attempt.tasktracker.as_str()) else { return };
     let reported = tracker.progress().of(ExecutionId::from_u64(attempt.execution), &identity);

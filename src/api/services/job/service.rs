@@ -23,6 +23,7 @@ use crate::domain::{
 use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::{CallerContext, Committed, JobTracker};
 use crate::protocol::pb::job_service_server::JobService;
+use crate::protocol::workflow::{step_payload_bytes, uses_workflow_fields};
 use crate::protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration};
 use crate::state_machine::schema::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
 use crate::state_machine::schema::level;
@@ -50,7 +51,13 @@ impl JobService for JobHandler {
         let Reply::ClientOpened(client) = done.reply else { return Err(mismatch_status(&done)) };
         let window = u32::try_from(CLIENT_WINDOW).expect("the window fits in a u32");
         let client_id = client.to_string();
-        Ok(Response::new(pb::OpenClientResponse { client_id, window, committed: commit_info(&done) }))
+        let feature_level = self.0.with_state(StateMachine::feature_level);
+        Ok(Response::new(pb::OpenClientResponse {
+            client_id,
+            window,
+            committed: commit_info(&done),
+            feature_level,
+        }))
     }
 
     async fn submit_job(
@@ -90,6 +97,13 @@ impl JobService for JobHandler {
         }
         if request.jobs.iter().any(uses_level_8_fields) {
             require_level(&self.0, level::JOB_SETS, "a job's description, owner, tags or notify policy")?;
+        }
+        if request.jobs.iter().any(uses_workflow_fields) {
+            require_level(
+                &self.0,
+                level::WORKFLOWS,
+                "a job's steps, shards, labels, sticky key or may_spawn",
+            )?;
         }
         let (now, by) = (self.0.now(), submitter(&self.0));
         let parsed: Vec<_> = request
@@ -341,7 +355,8 @@ impl JobHandler {
         };
         let mut job = found.ok_or_else(|| not_found::job(&self.0, &job))?;
         run_progress::add(&self.0, job.run.as_mut());
-        if request.payload_bytes_max.is_some_and(|max| job.payload_bytes > max) {
+        let in_steps = job.spec.as_ref().map_or(0, |spec| step_payload_bytes(&spec.steps));
+        if request.payload_bytes_max.is_some_and(|max| job.payload_bytes as usize + in_steps > max as usize) {
             views::omit_payload(&mut job);
         }
         Ok(pb::GetJobResponse { job: Some(job), read: mark })
@@ -358,16 +373,15 @@ impl JobHandler {
             (pagination::after::<u64>(&request.page_token)?, pagination::size(request.page_size));
         let order = pagination::order(request.newest_first);
         let scope = CallerContext::scope();
-        let runs = |rows: &Rows<'_>, ()| match resolve(rows, &job)? {
-            Some(id) if rows.job_row(id)?.is_some_and(|row| scope.has_job(&row.spec)) => {
-                rows.runs(id, order, after, limit).map(Some)
-            }
-            Some(_) | None => Ok(None),
+        let runs = |rows: &Rows<'_>, ()| {
+            let Some(id) = resolve(rows, &job)? else { return Ok(None) };
+            let Some(row) = rows.job_row(id)?.filter(|row| scope.has_job(&row.spec)) else { return Ok(None) };
+            Ok(Some((row, rows.runs(id, order, after, limit)?)))
         };
         let (found, mark) = read_rows(&self.0, request.consistency, |_| (), runs).await?;
-        let found = found.ok_or_else(|| not_found::job(&self.0, &job))?;
+        let (row, found) = found.ok_or_else(|| not_found::job(&self.0, &job))?;
         let next_page_token = found.next.map(|number| number.to_string()).unwrap_or_default();
-        let mut runs: Vec<pb::Run> = found.rows.iter().map(views::run).collect();
+        let mut runs: Vec<pb::Run> = found.rows.iter().map(|run| views::run(&row.spec, run)).collect();
         runs.iter_mut().for_each(|run| run_progress::add(&self.0, Some(run)));
         Ok(pb::ListRunsResponse { runs, next_page_token, read: mark })
     }
@@ -560,6 +574,7 @@ pub(crate) fn reply_error(done: &Committed) -> Status {
         | Reply::Online(_)
         | Reply::Dispatched(_)
         | Reply::Completed(_)
+        | Reply::Emitted(_)
         | Reply::Duplicate(_) => mismatch_status(done),
     }
 }
@@ -624,14 +639,19 @@ impl WaitTarget {
                 Ok(Some((
                     done,
                     views::job_state(view.state),
-                    view.run.as_ref().map(views::run),
+                    view.run.as_ref().map(|run| views::run(&view.row.spec, run)),
                     content_type,
                 )))
             }
             WaitTarget::Run(run) => {
                 let Some(run) = machine.tables().run(*run)? else { return Ok(None) };
                 let done = matches!(run.state, RunState::Ended(_));
-                Ok(Some((done, views::job_state(view.state), Some(views::run(&run)), content_type)))
+                Ok(Some((
+                    done,
+                    views::job_state(view.state),
+                    Some(views::run(&view.row.spec, &run)),
+                    content_type,
+                )))
             }
         }
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::wait_reasons::WaitExplainer;
 use crate::domain::{ExecutionId, JobId, JobSpec, RunId, Timestamp};
+use crate::protocol::workflow::omit_step_payloads;
 use crate::protocol::{duration, pb, timestamp};
 use crate::state_machine::schema::command::ReclaimReason;
 use crate::state_machine::schema::row::{
@@ -54,7 +55,7 @@ pub(crate) fn state_filter(state: pb::JobState) -> Option<JobState> {
     }
 }
 
-fn final_run_state(final_state: FinalState) -> pb::RunState {
+pub(crate) fn final_run_state(final_state: FinalState) -> pb::RunState {
     match final_state {
         FinalState::Succeeded => pb::RunState::Succeeded,
         FinalState::Failed => pb::RunState::Failed,
@@ -74,20 +75,33 @@ fn skip_reason(reason: SkipReason) -> pb::SkipReason {
     }
 }
 
-pub(crate) fn run(view: &RunView) -> pb::Run {
-    match &view.state {
+/// Converts a run of the job with this specification.
+pub(crate) fn run(job: &JobSpec, view: &RunView) -> pb::Run {
+    let mut run = match &view.state {
         RunState::Active(active) => active_run(view.id, active),
         RunState::Ended(row) => ended_run(view.id, row),
+    };
+    run.has_steps = view.workflow().is_some();
+    // A dead child is stored as dismissed only to keep it out of the dead queue.
+    run.dismissed &= job.extension.parent.is_none();
+    run
+}
+
+pub(crate) fn active_run_state(active: &ActiveRun) -> pb::RunState {
+    match &active.state {
+        ActiveState::Waiting { .. } => pb::RunState::Waiting,
+        ActiveState::Ready { .. } => pb::RunState::Ready,
+        ActiveState::Suspended { .. } => pb::RunState::Suspended,
+        ActiveState::Executing { .. } | ActiveState::Parent(_) => pb::RunState::Executing,
     }
 }
 
 fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
-    let (state, due) = match &active.state {
-        ActiveState::Waiting { .. } if active.is_queued() => (pb::RunState::Waiting, active.due),
-        ActiveState::Waiting { until } => (pb::RunState::Waiting, *until),
-        ActiveState::Ready { .. } => (pb::RunState::Ready, active.due),
-        ActiveState::Suspended { until } => (pb::RunState::Suspended, until.unwrap_or(active.due)),
-        ActiveState::Executing { .. } => (pb::RunState::Executing, active.due),
+    let due = match &active.state {
+        ActiveState::Waiting { .. } if active.is_queued() => active.due,
+        ActiveState::Waiting { until } => *until,
+        ActiveState::Suspended { until } => until.unwrap_or(active.due),
+        ActiveState::Ready { .. } | ActiveState::Executing { .. } | ActiveState::Parent(_) => active.due,
     };
     let mut attempts: Vec<pb::Attempt> = active.attempts.iter().map(attempt).collect();
     if let ActiveState::Executing { execution, session, tracker, since } = &active.state {
@@ -106,7 +120,7 @@ fn active_run(id: RunId, active: &ActiveRun) -> pb::Run {
         revision: active.revision.into(),
         planned_time: Some(timestamp(active.planned())),
         count: 1,
-        state: state.into(),
+        state: active_run_state(active).into(),
         due_time: Some(timestamp(due)),
         retries: active.retries,
         reclaims: active.reclaims,
@@ -214,7 +228,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         create_time: Some(timestamp(view.row.created)),
         end_time: ended,
         next_time: next_time(view).map(timestamp),
-        run: view.run.as_ref().map(run),
+        run: view.run.as_ref().map(|current| run(spec, current)),
         counts: None,
         why_waiting: waiting.as_ref().map(|waiting| waiting.sentence.clone()).unwrap_or_default(),
         waiting: waiting.map(|waiting| waiting.details),
@@ -224,6 +238,7 @@ pub(crate) fn job(reasons: &WaitExplainer<'_>, view: &JobView) -> Result<pb::Sto
         secret_param_names: spec.secret_params.reveal().keys().cloned().collect(),
         job_set: String::new(),
         summary: None,
+        parent: spec.extension.parent.as_deref().map(pb::Parent::from),
     })
 }
 
@@ -245,6 +260,7 @@ pub(crate) fn job_with_details(
 pub(crate) fn omit_payload(job: &mut pb::StoredJob) {
     if let Some(spec) = &mut job.spec {
         spec.payload = Bytes::new();
+        omit_step_payloads(&mut spec.steps);
     }
 }
 
@@ -281,7 +297,10 @@ pub(crate) fn next_time(view: &JobView) -> Option<Timestamp> {
     let waiting = match &view.run {
         Some(RunView { state: RunState::Active(active), .. }) => match active.state {
             ActiveState::Waiting { until } => Some(until).filter(|_| !active.is_queued()),
-            ActiveState::Ready { .. } | ActiveState::Executing { .. } | ActiveState::Suspended { .. } => None,
+            ActiveState::Ready { .. }
+            | ActiveState::Executing { .. }
+            | ActiveState::Suspended { .. }
+            | ActiveState::Parent(_) => None,
         },
         Some(_) | None => None,
     };

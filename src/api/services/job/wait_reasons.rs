@@ -6,21 +6,52 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use crate::domain::{Kind, NodeGroup, Timestamp};
+use crate::domain::{Identity, Kind, Labels, NodeGroup, RunId, Timestamp};
 use crate::protocol::{pb, timestamp};
 use crate::state_machine::schema::row::{ActiveRun, ActiveState, Hold};
-use crate::state_machine::{BaseError, JobView, LoadSnapshot, Rows, RunState, RunView};
+use crate::state_machine::{BaseError, JobView, LoadSnapshot, Rows, RunState, RunView, TrackerView};
 
 /// One reason for waiting, in both forms.
 #[derive(Clone, Debug)]
 pub(crate) struct WaitExplanation {
     pub(crate) details: pb::Waiting,
     pub(crate) sentence: String,
+    pub(crate) detail: Option<WaitDetail>,
+}
+
+/// The reasons that share a `WaitReason` with others, because that enum was released without them.
+#[derive(Clone, Debug)]
+pub(crate) enum WaitDetail {
+    Approval,
+    /// The job of this ancestor is suspended.
+    HeldBy(RunId),
+    LabelsNotOffered(Labels),
+    PinnedUnavailable(Identity),
+    PinnedBusy,
+    Sticky,
+}
+
+/// What a ready run requires of a TaskTracker.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Demand {
+    group: NodeGroup,
+    kind: Kind,
+    labels: Labels,
+    pin: Option<Identity>,
+    is_sticky: bool,
 }
 
 impl WaitExplanation {
     fn new(reason: pb::WaitReason, sentence: String) -> WaitExplanation {
-        WaitExplanation { details: pb::Waiting { reason: reason.into(), ..pb::Waiting::default() }, sentence }
+        WaitExplanation {
+            details: pb::Waiting { reason: reason.into(), ..pb::Waiting::default() },
+            sentence,
+            detail: None,
+        }
+    }
+
+    fn because(self, detail: WaitDetail) -> WaitExplanation {
+        WaitExplanation { detail: Some(detail), ..self }
     }
 
     fn since(mut self, at: Timestamp) -> WaitExplanation {
@@ -34,12 +65,12 @@ impl WaitExplanation {
     }
 }
 
-/// Computes why jobs wait. Many rows of a page share a reason, so the reason for ready runs is cached by node
-/// group and kind.
+/// Computes why jobs wait. Many rows of a page share a reason, so the reason for ready runs is cached by their
+/// demand.
 pub(crate) struct WaitExplainer<'a> {
     rows: &'a Rows<'a>,
     busy: &'a LoadSnapshot,
-    ready: RefCell<BTreeMap<(NodeGroup, Kind), WaitExplanation>>,
+    ready: RefCell<BTreeMap<Demand, WaitExplanation>>,
 }
 
 impl<'a> WaitExplainer<'a> {
@@ -50,42 +81,99 @@ impl<'a> WaitExplainer<'a> {
 
     /// Returns the reason that blocks the job's next execution, or `None` if the job is running or has ended.
     pub(crate) fn explain(&self, view: &JobView) -> Result<Option<WaitExplanation>, BaseError> {
-        let active = match &view.run {
-            Some(RunView { state: RunState::Active(active), .. }) => Some(active),
-            Some(_) | None => None,
-        };
-        if let Some(since) = view.row.suspended {
-            return Ok(Some(suspended(view, active.map(|active| &active.state), since)));
+        match (&view.run, view.row.suspended) {
+            (Some(RunView { state: RunState::Active(active), .. }), Some(since)) => {
+                self.suspended_run(view, active, since).map(Some)
+            }
+            (Some(RunView { id, state: RunState::Active(active) }), None) => {
+                self.explain_run(view, *id, active)
+            }
+            (_, Some(since)) => Ok(Some(suspended(view, None, since))),
+            (_, None) => Ok(between_runs(view)),
         }
-        let Some(active) = active else { return Ok(between_runs(view)) };
-        Ok(match &active.state {
-            ActiveState::Executing { .. } => None,
-            ActiveState::Waiting { .. } if active.is_queued() => {
+    }
+
+    /// Returns the reason that blocks one active run of the job, or `None` if nothing does.
+    pub(crate) fn explain_run(
+        &self,
+        view: &JobView,
+        run: RunId,
+        active: &ActiveRun,
+    ) -> Result<Option<WaitExplanation>, BaseError> {
+        let suspended_since = view.row.suspended.filter(|_| !active.despite_suspend);
+        Ok(match (&active.state, suspended_since) {
+            (ActiveState::Executing { .. }, _) => None,
+            (ActiveState::Waiting { .. }, _) if active.is_queued() => {
                 let sentence = "this retry starts when the earlier runs of its job have ended".to_owned();
                 Some(WaitExplanation::new(pb::WaitReason::Retry, sentence))
             }
-            ActiveState::Waiting { until } if active.executions > 0 => {
+            (ActiveState::Waiting { until }, _) if active.executions > 0 => {
                 let sentence = format!("its next retry is at {until}");
                 Some(WaitExplanation::new(pb::WaitReason::Retry, sentence).until(*until))
             }
-            ActiveState::Waiting { until } => Some(
+            (ActiveState::Waiting { until }, _) => Some(
                 WaitExplanation::new(pb::WaitReason::NotDue, format!("it is due at {until}")).until(*until),
             ),
-            ActiveState::Ready { .. } => Some(self.ready(active)?),
-            ActiveState::Suspended { .. } => {
-                let sentence = "it is held while its job is suspended".to_owned();
-                Some(WaitExplanation::new(pb::WaitReason::Suspended, sentence))
+            // A workflow needs no TaskTracker.
+            (ActiveState::Ready { .. }, _) if active.extension.is_workflow => {
+                paused(self.rows, &active.node_group)?
             }
+            (ActiveState::Ready { .. }, _) => Some(self.ready(view, run, active)?),
+            (ActiveState::Suspended { .. } | ActiveState::Parent(_), Some(since)) => {
+                Some(self.suspended_run(view, active, since)?)
+            }
+            (ActiveState::Parent(_), None) => self.held(active)?,
+            (ActiveState::Suspended { .. }, None) => Some(self.held(active)?.unwrap_or_else(|| {
+                WaitExplanation::new(
+                    pb::WaitReason::Suspended,
+                    "it is held while its job is suspended".to_owned(),
+                )
+            })),
         })
     }
 
-    fn ready(&self, active: &ActiveRun) -> Result<WaitExplanation, BaseError> {
-        let cache_key = (active.node_group.clone(), active.kind.clone());
-        if let Some(reason) = self.ready.borrow().get(&cache_key) {
+    fn suspended_run(
+        &self,
+        view: &JobView,
+        active: &ActiveRun,
+        since: Timestamp,
+    ) -> Result<WaitExplanation, BaseError> {
+        // An approval is a child that has been suspended since its creation.
+        if let Some(link) = active.extension.child.as_deref().filter(|_| since == view.row.created)
+            && let Some((steps, position)) = self.rows.step_of_child(link)?
+            && steps.definition.steps[position].approval
+        {
+            let waiting =
+                WaitExplanation::new(pb::WaitReason::Suspended, "it waits for an approval".to_owned());
+            return Ok(waiting.since(since).because(WaitDetail::Approval));
+        }
+        Ok(suspended(view, Some(&active.state), since))
+    }
+
+    /// Returns the reason for a child that has a suspended ancestor.
+    fn held(&self, active: &ActiveRun) -> Result<Option<WaitExplanation>, BaseError> {
+        Ok(self.rows.suspended_ancestor(active)?.map(|ancestor| {
+            let sentence = format!("it is held while its workflow {ancestor} is suspended");
+            WaitExplanation::new(pb::WaitReason::Suspended, sentence).because(WaitDetail::HeldBy(ancestor))
+        }))
+    }
+
+    fn ready(&self, view: &JobView, run: RunId, active: &ActiveRun) -> Result<WaitExplanation, BaseError> {
+        let older =
+            if active.revision == view.row.revision { None } else { self.rows.spec_of(run, active)? };
+        let route = older.as_ref().unwrap_or(&view.row.spec).extension.route.as_deref();
+        let demand = Demand {
+            group: active.node_group.clone(),
+            kind: active.kind.clone(),
+            labels: route.map(|route| route.labels.clone()).unwrap_or_default(),
+            pin: route.and_then(|route| route.pin.clone()),
+            is_sticky: route.is_some_and(|route| route.sticky_key.is_some()),
+        };
+        if let Some(reason) = self.ready.borrow().get(&demand) {
             return Ok(reason.clone());
         }
-        let reason = why_ready(self.rows, self.busy, active)?;
-        self.ready.borrow_mut().insert(cache_key, reason.clone());
+        let reason = why_ready(self.rows, self.busy, &demand)?;
+        self.ready.borrow_mut().insert(demand, reason.clone());
         Ok(reason)
     }
 }
@@ -93,6 +181,7 @@ impl<'a> WaitExplainer<'a> {
 fn suspended(view: &JobView, active: Option<&ActiveState>, since: Timestamp) -> WaitExplanation {
     let effect = match active {
         Some(ActiveState::Executing { .. }) => "running executions continue, but no scheduled run starts",
+        Some(ActiveState::Parent(_)) => "running executions continue, but no further child starts",
         Some(ActiveState::Ready { .. } | ActiveState::Waiting { .. }) => "only manually started runs execute",
         Some(ActiveState::Suspended { .. }) | None => "nothing of it runs",
     };
@@ -113,39 +202,90 @@ fn between_runs(view: &JobView) -> Option<WaitExplanation> {
     })
 }
 
-fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, active: &ActiveRun) -> Result<WaitExplanation, BaseError> {
-    let group = &active.node_group;
-    let mut online = rows.trackers_of(group, busy)?;
-    online.retain(|tracker| tracker.row.is_online());
-    if let Some(Hold { since, by, reason }) = rows.paused(group)? {
-        let paused_by = if by.is_empty() { String::new() } else { format!(" by {by}") };
-        let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
-        let sentence = format!("node group {group} is paused since {since}{paused_by}{why}");
-        let mut paused = WaitExplanation::new(pb::WaitReason::GroupPaused, sentence).since(since);
-        (paused.details.by, paused.details.comment) = (by.to_string(), reason.to_string());
+fn paused(rows: &Rows<'_>, group: &NodeGroup) -> Result<Option<WaitExplanation>, BaseError> {
+    let Some(Hold { since, by, reason }) = rows.paused(group)? else { return Ok(None) };
+    let paused_by = if by.is_empty() { String::new() } else { format!(" by {by}") };
+    let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
+    let sentence = format!("node group {group} is paused since {since}{paused_by}{why}");
+    let mut paused = WaitExplanation::new(pb::WaitReason::GroupPaused, sentence).since(since);
+    (paused.details.by, paused.details.comment) = (by, reason);
+    Ok(Some(paused))
+}
+
+/// Formats labels as `name=value`.
+pub(crate) fn label_list(labels: &Labels, separator: &str) -> String {
+    labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(separator)
+}
+
+fn why_ready(rows: &Rows<'_>, busy: &LoadSnapshot, demand: &Demand) -> Result<WaitExplanation, BaseError> {
+    let Demand { group, kind, labels, pin, .. } = demand;
+    if let Some(paused) = paused(rows, group)? {
         return Ok(paused);
     }
-    if online.is_empty() {
-        let sentence = format!("no TaskTracker of node group {group} is online");
-        return Ok(WaitExplanation::new(pb::WaitReason::NoTasktracker, sentence));
-    }
-    let capable: Vec<_> =
-        online.iter().filter(|t| t.row.kinds.is_empty() || t.row.kinds.contains(&active.kind)).collect();
+    let mut capable = rows.trackers_of(group, busy)?;
+    capable.retain(|t| t.row.is_online() && pin.as_ref().is_none_or(|pin| *pin == t.identity));
     if capable.is_empty() {
-        let sentence = format!("no TaskTracker of node group {group} accepts kind {}", active.kind);
-        return Ok(WaitExplanation::new(pb::WaitReason::KindNotTaken, sentence));
+        let Some(pin) = pin else {
+            let sentence = format!("no TaskTracker of node group {group} is online");
+            return Ok(WaitExplanation::new(pb::WaitReason::NoTasktracker, sentence));
+        };
+        let sentence = format!("it can run only on TaskTracker {pin}, which is offline");
+        let offline = WaitExplanation::new(pb::WaitReason::NoTasktracker, sentence);
+        return Ok(offline.because(WaitDetail::PinnedUnavailable(pin.clone())));
+    }
+    let none = match pin {
+        Some(pin) => format!("it can run only on TaskTracker {pin}, which no longer"),
+        None => format!("no TaskTracker of node group {group}"),
+    };
+    capable.retain(|t| t.row.kinds.is_empty() || t.row.kinds.contains(kind));
+    if capable.is_empty() {
+        return Ok(WaitExplanation::new(pb::WaitReason::KindNotTaken, format!("{none} accepts kind {kind}")));
+    }
+    if !labels.is_empty() {
+        for tracker in std::mem::take(&mut capable) {
+            let offered = rows.offered_labels(group, &tracker.identity)?;
+            if labels.iter().all(|(name, value)| offered.get(name) == Some(value)) {
+                capable.push(tracker);
+            }
+        }
+    }
+    if capable.is_empty() {
+        let sentence = format!("{none} offers the labels {} for kind {kind}", label_list(labels, ", "));
+        let unlabelled = WaitExplanation::new(pb::WaitReason::NoTasktracker, sentence);
+        return Ok(unlabelled.because(WaitDetail::LabelsNotOffered(labels.clone())));
     }
     if capable.iter().all(|t| t.row.drained.is_some()) {
         let sentence = format!("every TaskTracker of node group {group} that could run it is drained");
         return Ok(WaitExplanation::new(pb::WaitReason::Drained, sentence));
     }
+    Ok(slots_busy(busy, demand, &capable))
+}
+
+fn slots_busy(busy: &LoadSnapshot, demand: &Demand, capable: &[TrackerView]) -> WaitExplanation {
+    let group = &demand.group;
     let (slots, used) =
         capable.iter().fold((0, 0), |(slots, used), t| (slots + t.row.slots() as usize, used + t.executing));
     let ready = busy.ready(group);
     let ahead = ready.map(|runs| format!("; ready runs: {runs}")).unwrap_or_default();
-    let sentence = format!("{used} of {slots} slots of node group {group} are busy{ahead}");
-    let mut explanation = WaitExplanation::new(pb::WaitReason::SlotsBusy, sentence);
+    let (sentence, detail) = match &demand.pin {
+        Some(pin) => (
+            format!("it can run only on TaskTracker {pin}, where {used} of {slots} slots are busy"),
+            Some(WaitDetail::PinnedBusy),
+        ),
+        None if demand.is_sticky => (
+            "it waits for a slot on the TaskTracker that owns its sticky key".to_owned(),
+            Some(WaitDetail::Sticky),
+        ),
+        None if demand.labels.is_empty() => {
+            (format!("{used} of {slots} slots of node group {group} are busy{ahead}"), None)
+        }
+        None => {
+            (format!("{used} of {slots} slots with its labels in node group {group} are busy{ahead}"), None)
+        }
+    };
+    let mut explanation =
+        WaitExplanation { detail, ..WaitExplanation::new(pb::WaitReason::SlotsBusy, sentence) };
     (explanation.details.slots, explanation.details.busy_slots) = (slots as u64, used as u64);
     explanation.details.ready_runs = ready.map_or(0, |runs| runs as u64);
-    Ok(explanation)
+    explanation
 }

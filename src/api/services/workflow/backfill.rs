@@ -1,0 +1,176 @@
+//! `WorkflowService.Backfill`: submits an ordinary workflow whose one step runs a copy of a periodic job for each of
+//! its scheduled times.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use tonic::Status;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::backfill_times::scheduled_times;
+use crate::api::common::handler_support::{
+    commit_info, invalid_argument, mismatch_status, parse_job_ref, propose_command, read_rows, request_key,
+    require_level,
+};
+use crate::api::services::job::not_found;
+use crate::api::services::job::service::{reply_error, resolve, submitter};
+use crate::domain::workflow::limits::{BACKFILL_TIMES_MAX, PARALLEL_MAX};
+use crate::domain::{
+    Children, FanOut, FieldError, JobId, JobSpec, Millis, OnFailure, Step, StepName, TaskId, Timestamp,
+    Workflow,
+};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::protocol::{Reason, RpcError, pb, read_timestamp};
+use crate::state_machine::schema::command::Submit;
+use crate::state_machine::schema::level;
+use crate::state_machine::schema::reply::SubmitReply;
+use crate::state_machine::schema::row::JobRow;
+use crate::state_machine::{Command, Reply, Rows};
+
+const STEP: &str = "backfill";
+/// Added to the job's priority, so that its scheduled runs go first.
+const PRIORITY_OFFSET: i32 = 100;
+/// The part of the job's task id that fits into 64 characters together with the suffix.
+const TASK_PREFIX_CHARS: usize = 38;
+
+pub(super) async fn backfill(
+    tracker: &JobTracker,
+    mut request: pb::BackfillRequest,
+) -> Result<pb::BackfillResponse, Status> {
+    let key = request_key(request.idempotency.take(), "backfill", &request)?;
+    let target = match request.target.take() {
+        Some(pb::backfill_request::Target::JobId(id)) => parse_job_ref(Some(id), None),
+        Some(pb::backfill_request::Target::Task(task)) => parse_job_ref(None, Some(task)),
+        None => parse_job_ref(None, None),
+    }?;
+    let (range, parallel) = parse(&request).map_err(invalid_argument)?;
+    require_level(tracker, level::WORKFLOWS, "a backfill")?;
+    let (scope, missing) = (CallerContext::scope(), request.missing);
+    let read = |rows: &Rows<'_>, ()| {
+        let Some(id) = resolve(rows, &target)? else { return Ok(None) };
+        let Some(job) = rows.job_row(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
+        let succeeded = if missing { rows.succeeded_times(id, &range)? } else { Some(BTreeSet::new()) };
+        Ok(Some((id, job, succeeded, rows.first_reply(&key)?.is_some())))
+    };
+    let (found, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
+    let (id, job, succeeded, is_retry) = found.ok_or_else(|| not_found::job(tracker, &target))?;
+    let succeeded = succeeded.ok_or_else(|| {
+        let problem =
+            "cannot be used, because the job has too many runs since from_time; omit it, or start later";
+        invalid_argument(vec![FieldError::new("missing", problem)])
+    })?;
+    let past = range.start..range.end.min(tracker.now() + Millis::new(1));
+    let mut times = past_times(Arc::clone(&job), past).await?;
+    let all = times.len();
+    times.retain(|time| !succeeded.contains(time));
+    let task_id = task_id(id, &job.spec.task_id, &range);
+    let response = pb::BackfillResponse {
+        task_id: task_id.to_string(),
+        planned_times: Some(pb::PlannedTimes::from(times.as_slice())),
+        already_succeeded: u32::try_from(all - times.len()).unwrap_or(u32::MAX),
+        ..pb::BackfillResponse::default()
+    };
+    if request.dry_run || times.is_empty() && !is_retry {
+        return Ok(response);
+    }
+    // Without a job, the command only returns the stored reply.
+    let mut jobs = Vec::new();
+    if !is_retry {
+        let fan_out = FanOut { children: Children::PlannedTimes(Arc::new(times)), parallel, tolerate: 0 };
+        let mut spec = backfill_job(&job.spec, task_id, fan_out);
+        spec.priority = request.priority.unwrap_or(spec.priority);
+        spec.submitted_by = submitter(tracker);
+        spec.extension.description = format!("Backfill of job {id} from {} to {}", range.start, range.end);
+        spec.check().map_err(invalid_argument)?;
+        jobs.push(Arc::new(spec));
+    }
+    let done = propose_command(tracker, Command::Submit(Submit { request: key, jobs, rejected: Vec::new() }))
+        .await?;
+    let Reply::Submitted(replies) = &done.reply else { return Err(reply_error(&done)) };
+    let (job, exists) = match replies.as_slice() {
+        [SubmitReply::Accepted(job)] => (job, false),
+        [SubmitReply::Exists(job)] => (job, true),
+        _ => return Err(mismatch_status(&done)),
+    };
+    Ok(pb::BackfillResponse { job_id: job.to_string(), exists, committed: commit_info(&done), ..response })
+}
+
+/// Returns the range and the parallelism. All violations are reported together.
+fn parse(request: &pb::BackfillRequest) -> Result<(Range<Timestamp>, u32), Vec<FieldError>> {
+    let [from, to] = [("from_time", request.from_time), ("to_time", request.to_time)].map(|(field, time)| {
+        let time = time.ok_or_else(|| FieldError::new(field, "is missing; give both ends of the range"))?;
+        read_timestamp(time).map_err(|problem| FieldError::new(field, problem))
+    });
+    let given = request.parallel.unwrap_or(1);
+    let parallel = u32::try_from(given).ok().filter(|parallel| (1..=PARALLEL_MAX).contains(parallel));
+    let parallel = parallel.ok_or_else(|| {
+        FieldError::new("parallel", format!("is {given}; must be between 1 and {PARALLEL_MAX}"))
+    });
+    match (from, to, parallel) {
+        (Ok(from), Ok(to), Ok(parallel)) if from < to => Ok((from..to, parallel)),
+        (Ok(from), Ok(to), parallel) if from >= to => {
+            let order =
+                FieldError::new("to_time", format!("is {to}; must be after from_time, which is {from}"));
+            Err(std::iter::once(order).chain(parallel.err()).collect())
+        }
+        (from, to, parallel) => Err([from.err(), to.err(), parallel.err()].into_iter().flatten().collect()),
+    }
+}
+
+/// Evaluates the schedule on a blocking thread, because a long range takes a while.
+async fn past_times(job: Arc<JobRow>, range: Range<Timestamp>) -> Result<Vec<Timestamp>, Status> {
+    let compute =
+        move || scheduled_times(&job.spec.schedule, job.schedule_since, &range, BACKFILL_TIMES_MAX + 1);
+    let computed = tokio::task::spawn_blocking(compute).await;
+    let computed =
+        computed.map_err(|error| Status::from(RpcError::not_applied(Reason::Internal, error.to_string())))?;
+    let times = computed.map_err(invalid_argument)?;
+    if let Some(excess) = times.get(BACKFILL_TIMES_MAX) {
+        let problem = format!(
+            "makes the range hold more than {BACKFILL_TIMES_MAX} scheduled times; end it at {excess}, and backfill \
+             the rest separately"
+        );
+        return Err(invalid_argument(vec![FieldError::new("to_time", problem)]));
+    }
+    Ok(times)
+}
+
+/// The same job and range give the same task id, so a second request finds a backfill that is still active.
+pub(super) fn task_id(job: JobId, task: &TaskId, range: &Range<Timestamp>) -> TaskId {
+    let prefix: String = task.as_str().chars().take(TASK_PREFIX_CHARS).collect();
+    let hash = xxh3_64(format!("{job} {} {}", range.start, range.end).as_bytes());
+    TaskId::new(format!("{prefix}-backfill-{hash:016x}")).expect("the id is short and its prefix is valid")
+}
+
+/// Returns the workflow whose children are copies of `job`. They inherit everything that the step does not set.
+pub(super) fn backfill_job(job: &JobSpec, task_id: TaskId, fan_out: FanOut) -> JobSpec {
+    let mut step = Step {
+        fan_out,
+        sticky: job.extension.route.as_ref().is_some_and(|route| route.sticky_key.is_some()),
+        ..Step::new(StepName::new(STEP).expect("the constant is a valid name"))
+    };
+    match job.definition() {
+        Some(nested) => (step.workflow, step.run_timeout) = (Some(nested), job.workflow_timeout()),
+        None => {
+            (step.kind, step.retry, step.run_timeout) = (Some(job.kind.clone()), job.retry, job.run_timeout)
+        }
+    }
+    // With the job's own kind, the backfill is within the scope of every token that can reach the job.
+    let mut spec = JobSpec {
+        content_type: job.content_type.clone(),
+        payload: job.payload.clone(),
+        params: job.params.clone(),
+        secret_params: job.secret_params.clone(),
+        priority: job.priority.saturating_add(PRIORITY_OFFSET),
+        // Nested steps can produce feedback.
+        submit_node_group: job.submit_node_group.clone().filter(|_| job.is_workflow()),
+        ..JobSpec::new(job.node_group.clone(), task_id, job.kind.clone())
+    };
+    spec.extension.owner = job.extension.owner.clone();
+    spec.extension.tags = job.extension.tags.clone();
+    spec.extension.route = job.extension.route.clone();
+    spec.extension.may_spawn = job.extension.may_spawn.clone();
+    spec.extension.workflow = Some(Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Continue }));
+    spec
+}

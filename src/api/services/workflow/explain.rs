@@ -1,0 +1,232 @@
+//! `WorkflowService.Explain`: the summary of a run, and the causes of its state in the order of their importance.
+
+use tonic::Status;
+
+use super::explainer::{Explainer, cause, related_to, with_detail};
+use super::step_causes::StepsContext;
+use super::subject::{Subject, Target, step_position};
+use crate::api::common::handler_support::invalid_argument;
+use crate::domain::{FieldError, RunId, Timestamp};
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb;
+use crate::state_machine::schema::row::{
+    ActiveRun, ActiveState, FinalState, HistoryRow, LoggedOperation, SkipReason,
+};
+use crate::state_machine::schema::workflow::StepState;
+use crate::state_machine::{BaseError, JobView, RunState, RunView};
+
+pub(super) async fn explain(
+    tracker: &JobTracker,
+    request: pb::ExplainRequest,
+) -> Result<pb::ExplainResponse, Status> {
+    let named = match request.target {
+        Some(pb::explain_request::Target::RunId(run)) => (Some(run), None, None),
+        Some(pb::explain_request::Target::JobId(job)) => (None, Some(job), None),
+        Some(pb::explain_request::Target::Task(task)) => (None, None, Some(task)),
+        None => (None, None, None),
+    };
+    let (target, step) = (Target::parse(named, Target::Newest)?, request.step);
+    let build = |explainer: &Explainer<'_>, subject: &Subject| explainer.explain(subject, &step);
+    let (response, read) = target.read(tracker, pb::Consistency::Linearizable.into(), build).await?;
+    Ok(pb::ExplainResponse { read, ..response.map_err(|error| invalid_argument(vec![error]))? })
+}
+
+impl Explainer<'_> {
+    /// Explains the subject or, unless `step` is empty, one of its steps.
+    pub(super) fn explain(
+        &self,
+        subject: &Subject,
+        step: &str,
+    ) -> Result<Result<pb::ExplainResponse, FieldError>, BaseError> {
+        let (job, run) = (&subject.job, subject.run.as_ref());
+        let context = self.steps_context(subject)?;
+        let (mut summary, mut causes) = (summary(job, run), self.own_causes(job, run)?);
+        if step.is_empty() {
+            if let Some(context) = &context {
+                causes.extend(self.causes_of_all_steps(context, run)?);
+            }
+            if let Some(run) = run {
+                causes.extend(self.late_start(job, run)?);
+            }
+            if run.is_none_or(|run| matches!(run.state, RunState::Ended(_))) {
+                causes.extend(self.schedule_cause(job)?);
+            }
+        } else {
+            let position =
+                match step_position(context.as_ref().map(|context| &*context.steps.definition), step) {
+                    Ok(position) => position,
+                    Err(error) => return Ok(Err(error)),
+                };
+            if let Some(context) = &context {
+                let row = context.steps.progress.as_ref().map(|(_, workflow)| &workflow.steps[position]);
+                let state = row.map_or(StepState::Pending, |row| row.state);
+                // The state of the run matters only to a step that has not ended.
+                causes.retain(|_| !state.has_ended());
+                causes.extend(self.step_causes(context, position)?);
+                summary = format!("step {step} {}", step_phrase(state));
+            }
+        }
+        let run_id = run.map(|run| run.id.to_string()).unwrap_or_default();
+        Ok(Ok(pb::ExplainResponse { job_id: job.id.to_string(), run_id, summary, causes, read: None }))
+    }
+
+    /// Steps that someone can act on come before those that only follow from them.
+    fn causes_of_all_steps(
+        &self,
+        context: &StepsContext,
+        run: Option<&RunView>,
+    ) -> Result<Vec<pb::Cause>, BaseError> {
+        let mut causes = Vec::new();
+        // After a retry has taken over the steps, their state no longer describes this run.
+        if context.steps.progress.as_ref().map(|(_, row)| row.run) == run.map(|run| run.id) {
+            for position in 0..context.steps.definition.steps.len() {
+                causes.extend(self.step_causes(context, position)?);
+            }
+        }
+        causes.sort_by_key(|cause| (cause.code != "step_failed", cause.remedy.is_empty()));
+        Ok(causes)
+    }
+
+    fn own_causes(&self, job: &JobView, run: Option<&RunView>) -> Result<Vec<pb::Cause>, BaseError> {
+        let Some(run) = run else { return Ok(Vec::new()) };
+        let cause = match &run.state {
+            RunState::Active(active) if active.stop.is_some() => {
+                let whom = if active.parent_state().is_some() { "its children" } else { "its execution" };
+                Some(cause(
+                    "stopping",
+                    format!("it was cancelled or terminated, and waits for {whom} to stop"),
+                    "",
+                ))
+            }
+            RunState::Active(active) => self.wait_cause(job, (run.id, &**active))?,
+            RunState::Ended(row) => self.end_cause(job, run.id, row)?,
+        };
+        Ok(cause.into_iter().collect())
+    }
+
+    fn end_cause(&self, job: &JobView, run: RunId, row: &HistoryRow) -> Result<Option<pb::Cause>, BaseError> {
+        let root = job.row.spec.extension.parent.as_ref().map(|parent| parent.root);
+        let retried = row.extension.retried_by.map(|number| RunId { number, ..run });
+        let retry = match (retried, root) {
+            (Some(retry), _) => format!("it was retried; see `raftsman job explain {retry}`"),
+            (None, Some(root)) => format!("retry its workflow with `raftsman job retry {root}`"),
+            (None, None) => {
+                format!("read `raftsman job logs {run}`, and retry it with `raftsman job retry {run}`")
+            }
+        };
+        let (code, description) = match row.final_state {
+            FinalState::Succeeded => return Ok(None),
+            FinalState::Skipped { reason, last, count } => {
+                return self.skip_cause(job, (run, row), (reason, last, count)).map(Some);
+            }
+            FinalState::Failed => ("failed", with_detail("it failed".to_owned(), &row.error)),
+            FinalState::Dead => {
+                ("dead", with_detail("it is dead and is not retried automatically".to_owned(), &row.error))
+            }
+            FinalState::Cancelled => {
+                let (by, reason) = self.requester(job.id, LoggedOperation::Cancelled, "cancel")?;
+                let detail = if reason.is_empty() && row.error != "cancelled" { &row.error } else { &reason };
+                ("cancelled", with_detail(format!("it was cancelled{by}"), detail))
+            }
+        };
+        Ok(Some(related_to(retried.or(root), cause(code, description, retry))))
+    }
+
+    fn skip_cause(
+        &self,
+        job: &JobView,
+        (run, row): (RunId, &HistoryRow),
+        (reason, last, count): (SkipReason, Timestamp, u64),
+    ) -> Result<pb::Cause, BaseError> {
+        let (id, spec) = (job.id, &job.row.spec);
+        let update = |flags: &str| format!("`raftsman job update {id} {flags}`");
+        let rerun = match &spec.extension.parent {
+            Some(parent) => format!("retry its workflow with `raftsman job retry {}`", parent.root),
+            None if spec.is_periodic() => format!(
+                "run the skipped times with `raftsman job backfill {id} --from FROM --to TO --missing`"
+            ),
+            None => format!("run it now with `raftsman job retry {run}`"),
+        };
+        let (code, why, remedy) = match reason {
+            SkipReason::PreviousStillActive => (
+                "skipped_overlap",
+                "the previous run was still active".to_owned(),
+                format!("{rerun}; if runs may overlap, use {}", update("--allow-overlap true")),
+            ),
+            SkipReason::TooManyActive => (
+                "skipped_too_many_active",
+                "the job had too many active runs".to_owned(),
+                format!("find out why they are slow with `raftsman job runs {id}`, then {rerun}"),
+            ),
+            SkipReason::Misfired => (
+                "skipped_misfire",
+                format!("it was more than {} overdue (misfire)", spec.misfire_after),
+                format!("{rerun}; {} changes the policy", update("--misfire POLICY")),
+            ),
+            SkipReason::DeadlinePassed => (
+                "skipped_start_deadline",
+                "it could not start before its start deadline".to_owned(),
+                format!(
+                    "check the TaskTrackers with `raftsman tasktracker list -g {}`, then {rerun}",
+                    spec.node_group
+                ),
+            ),
+            SkipReason::Superseded => (
+                "skipped_replaced",
+                "a newer revision replaced the job".to_owned(),
+                format!("see what changed with `raftsman job history {id}`"),
+            ),
+            SkipReason::Suspended => ("skipped_suspended", "the job was suspended".to_owned(), rerun),
+        };
+        let what = match count {
+            0 | 1 => format!("the scheduled time {} was", row.planned()),
+            _ => format!("{count} scheduled times from {} to {last} were", row.planned()),
+        };
+        let is_blocked = matches!(reason, SkipReason::PreviousStillActive | SkipReason::TooManyActive);
+        let earlier = if is_blocked { self.earlier_active_run(run)? } else { None };
+        Ok(related_to(earlier, cause(code, format!("{what} skipped, because {why}"), remedy)))
+    }
+}
+
+fn summary(job: &JobView, run: Option<&RunView>) -> String {
+    let Some(run) = run else { return format!("job {} has no run", job.id) };
+    let state = match &run.state {
+        RunState::Active(active) => active_phrase(active),
+        RunState::Ended(row) => {
+            let verb = match row.final_state {
+                FinalState::Succeeded => "succeeded",
+                FinalState::Failed => "failed",
+                FinalState::Dead => "became dead",
+                FinalState::Cancelled => "was cancelled",
+                FinalState::Skipped { .. } => "was skipped",
+            };
+            format!("{verb} at {}", row.ended)
+        }
+    };
+    format!("run {} {state}", run.id)
+}
+
+fn active_phrase(active: &ActiveRun) -> String {
+    match &active.state {
+        ActiveState::Waiting { .. } => "is waiting".to_owned(),
+        ActiveState::Ready { since } => format!("has been ready to start since {since}"),
+        ActiveState::Suspended { .. } => "is suspended".to_owned(),
+        ActiveState::Executing { tracker, since, .. } => {
+            format!("has been running on {tracker} since {since}")
+        }
+        ActiveState::Parent(state) => format!("has been running its steps since {}", state.since),
+    }
+}
+
+fn step_phrase(state: StepState) -> &'static str {
+    match state {
+        StepState::Pending => "has not started",
+        StepState::Running => "has started and has not ended",
+        StepState::Succeeded => "succeeded",
+        StepState::Failed => "failed",
+        StepState::Blocked => "was blocked",
+        StepState::NotNeeded => "was not needed",
+        StepState::Skipped => "was skipped",
+        StepState::Cancelled => "was cancelled",
+    }
+}

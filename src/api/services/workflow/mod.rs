@@ -1,0 +1,53 @@
+//! `WorkflowService`: the steps and children of workflows, explanations and backfills. The two calls of
+//! `TaskTrackerService` that concern workflows are in `execution`.
+
+mod backfill;
+mod backfill_times;
+pub(crate) mod execution;
+mod explain;
+mod explainer;
+mod late_start;
+mod step_causes;
+mod steps;
+mod subject;
+#[cfg(test)]
+mod tests;
+
+use tonic::{Request, Response, Status};
+
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb;
+use crate::protocol::pb::workflow_service_server::WorkflowService;
+
+pub(crate) struct WorkflowHandler(pub(crate) JobTracker);
+
+#[tonic::async_trait]
+impl WorkflowService for WorkflowHandler {
+    async fn get_steps(
+        &self,
+        request: Request<pb::GetStepsRequest>,
+    ) -> Result<Response<pb::GetStepsResponse>, Status> {
+        steps::get_steps(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn list_children(
+        &self,
+        request: Request<pb::ListChildrenRequest>,
+    ) -> Result<Response<pb::ListChildrenResponse>, Status> {
+        steps::list_children(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn explain(
+        &self,
+        request: Request<pb::ExplainRequest>,
+    ) -> Result<Response<pb::ExplainResponse>, Status> {
+        explain::explain(&self.0, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn backfill(
+        &self,
+        request: Request<pb::BackfillRequest>,
+    ) -> Result<Response<pb::BackfillResponse>, Status> {
+        backfill::backfill(&self.0, request.into_inner()).await.map(Response::new)
+    }
+}

@@ -1,0 +1,168 @@
+//! Explains why a step is waiting, did not run or failed.
+
+use std::collections::BTreeMap;
+
+use super::explainer::{AWAITING_APPROVAL, Explainer, cause, related_to, with_detail};
+use super::steps::distinct_predecessors;
+use super::subject::Subject;
+use crate::domain::{RunId, Step};
+use crate::protocol::pb;
+use crate::state_machine::BaseError;
+use crate::state_machine::query::steps::{ChildView, StepsView};
+use crate::state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowRow};
+
+/// The maximum number of steps that one sentence names.
+const NAMES_MAX: usize = 5;
+
+/// The steps of a run, with what their explanations have in common.
+pub(super) struct StepsContext {
+    pub(super) steps: StepsView,
+    /// The first active child of each step, by slot.
+    first_active: BTreeMap<u32, ChildView>,
+    /// The run at the top of the tree, if the workflow is nested.
+    root: Option<RunId>,
+}
+
+impl Explainer<'_> {
+    /// Returns `None` if the subject has no steps.
+    pub(super) fn steps_context(&self, subject: &Subject) -> Result<Option<StepsContext>, BaseError> {
+        let Some(steps) = self.rows.steps_of(&subject.job, subject.run.as_ref())? else { return Ok(None) };
+        let first_active = match &steps.progress {
+            Some((id, row)) => self.rows.first_active_children((*id, &**row), &subject.children)?,
+            None => BTreeMap::new(),
+        };
+        let root = subject.job.row.spec.extension.parent.as_ref().map(|parent| parent.root);
+        Ok(Some(StepsContext { steps, first_active, root }))
+    }
+
+    /// Returns the causes of one step, the most important first.
+    pub(super) fn step_causes(
+        &self,
+        context: &StepsContext,
+        position: usize,
+    ) -> Result<Vec<pb::Cause>, BaseError> {
+        let Some((_, workflow)) = &context.steps.progress else { return Ok(Vec::new()) };
+        let (step, row) = (&context.steps.definition.steps[position], &workflow.steps[position]);
+        let (run, name) = (workflow.run, &step.name);
+        let retry =
+            || format!("retry the workflow with `raftsman job retry {}`", context.root.unwrap_or(run));
+        let mut causes = match row.state {
+            StepState::Pending => {
+                let waiting = predecessors_in(step, workflow, |state| !state.has_ended());
+                waiting
+                    .map(|names| cause("predecessors", format!("it waits for {names}"), ""))
+                    .into_iter()
+                    .collect()
+            }
+            StepState::Running => self.running_causes(context, run, (step, row))?,
+            StepState::Succeeded => Vec::new(),
+            StepState::Failed => {
+                let remedy = match context.root {
+                    Some(_) => format!("fix the cause and {}", retry()),
+                    None => format!(
+                        "fix the cause and {}, or add `--skip {name}` to continue without it",
+                        retry()
+                    ),
+                };
+                vec![cause("step_failed", with_detail("it failed".to_owned(), &row.error), remedy)]
+            }
+            StepState::Blocked => {
+                let why = match predecessors_in(step, workflow, |state| !state.is_success()) {
+                    Some(names) => format!("{names} did not succeed"),
+                    None => why_stopped(workflow),
+                };
+                vec![cause("step_blocked", format!("it did not start, because {why}"), "")]
+            }
+            StepState::NotNeeded => {
+                vec![cause(
+                    "step_not_needed",
+                    "it runs only after a failure, and none of its predecessors failed",
+                    "",
+                )]
+            }
+            StepState::Skipped => vec![cause("step_skipped", "an operator skipped it in a retry", "")],
+            StepState::Cancelled => {
+                vec![cause(
+                    "step_cancelled",
+                    format!("it was cancelled, because {}", why_stopped(workflow)),
+                    retry(),
+                )]
+            }
+        };
+        causes.iter_mut().for_each(|cause| cause.step = name.to_string());
+        Ok(causes)
+    }
+
+    fn running_causes(
+        &self,
+        context: &StepsContext,
+        run: RunId,
+        (step, row): (&Step, &StepRow),
+    ) -> Result<Vec<pb::Cause>, BaseError> {
+        let (name, total, parallel) = (&step.name, row.total.unwrap_or(0), step.fan_out.parallel);
+        let mut causes = Vec::new();
+        if let Some(child) = context.first_active.get(&row.slot)
+            && let Some(mut cause) = self.child_cause(child)?
+        {
+            if total > 1 {
+                cause.description = format!("child {}: {}", child.index, cause.description);
+            } else if cause.code == AWAITING_APPROVAL {
+                cause.remedy = format!(
+                    "approve it with `raftsman job approve {run} {name}`, or add `--reject` to reject it"
+                );
+            }
+            causes.push(related_to(Some(child.run()), cause));
+        }
+        if row.next < total && row.active >= parallel {
+            let left = total - row.next;
+            let description = format!(
+                "{left} of {total} children wait, because the step runs at most {parallel} at a time"
+            );
+            causes.push(cause(
+                "parallel_limit",
+                description,
+                "wait; a higher `parallel` applies to later runs",
+            ));
+        }
+        if row.failed > 0 {
+            let description =
+                with_detail(format!("{} of {total} children did not succeed", row.failed), &row.error);
+            let remedy = format!("list them with `raftsman job steps {run} --step {name} --failed`");
+            causes.push(cause("children_failed", description, remedy));
+        }
+        Ok(causes)
+    }
+
+    fn child_cause(&self, child: &ChildView) -> Result<Option<pb::Cause>, BaseError> {
+        let (Some(active), Some(job)) = (&child.active, self.rows.job_view(child.row.job)?) else {
+            return Ok(None);
+        };
+        let run = child.run();
+        let nested = || {
+            cause("nested_steps", "it waits for its own steps", format!("see `raftsman job explain {run}`"))
+        };
+        Ok(self.wait_cause(&job, (run, &**active))?.or_else(|| active.parent_state().map(|_| nested())))
+    }
+}
+
+/// Names the step's predecessors whose state matches, or returns `None` if there are none.
+fn predecessors_in(step: &Step, workflow: &WorkflowRow, matches: fn(StepState) -> bool) -> Option<String> {
+    let mut names = distinct_predecessors(step);
+    names.retain(|name| workflow.step(name).is_some_and(|row| matches(row.state)));
+    let shown = names.iter().take(NAMES_MAX).map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
+    match names.len() {
+        0 => None,
+        1 => Some(format!("step {shown}")),
+        2..=NAMES_MAX => Some(format!("steps {shown}")),
+        count => Some(format!("steps {shown} and {} more", count - NAMES_MAX)),
+    }
+}
+
+fn why_stopped(workflow: &WorkflowRow) -> String {
+    match &workflow.halt {
+        Some(Halt::Failure(step)) => format!("step {step} failed and the workflow stops on failure"),
+        Some(Halt::Timeout) => "the workflow timed out".to_owned(),
+        Some(Halt::Restore) => "the cluster was restored from a snapshot".to_owned(),
+        None => "the workflow was cancelled or terminated".to_owned(),
+    }
+}

@@ -1,0 +1,201 @@
+//! `WorkflowService.GetSteps` and `WorkflowService.ListChildren`.
+
+use tonic::Status;
+
+use super::explainer::{AWAITING_APPROVAL, Explainer};
+use super::step_causes::StepsContext;
+use super::subject::{Subject, Target, step_position};
+use crate::api::common::handler_support::invalid_argument;
+use crate::api::common::pagination::{self, FilterFingerprint};
+use crate::api::services::job::views;
+use crate::domain::{Children, Step, StepName};
+use crate::jobtracker::JobTracker;
+use crate::protocol::{pb, timestamp};
+use crate::state_machine::BaseError;
+use crate::state_machine::query::steps::{ChildOutcome, ChildView};
+use crate::state_machine::schema::workflow::StepState;
+
+/// The part of a child's result that a listing shows.
+const RESULT_BYTES_MAX: usize = 4 << 10;
+
+pub(super) async fn get_steps(
+    tracker: &JobTracker,
+    request: pb::GetStepsRequest,
+) -> Result<pb::GetStepsResponse, Status> {
+    let named = match request.target {
+        Some(pb::get_steps_request::Target::RunId(run)) => (Some(run), None, None),
+        Some(pb::get_steps_request::Target::JobId(job)) => (None, Some(job), None),
+        Some(pb::get_steps_request::Target::Task(task)) => (None, None, Some(task)),
+        None => (None, None, None),
+    };
+    let target = Target::parse(named, Target::NewestUnskipped)?;
+    let (response, read) = target.read(tracker, request.consistency, read_steps).await?;
+    Ok(pb::GetStepsResponse { read, ..response })
+}
+
+pub(super) fn read_steps(
+    explainer: &Explainer<'_>,
+    subject: &Subject,
+) -> Result<pb::GetStepsResponse, BaseError> {
+    let spec = &subject.job.row.spec;
+    let mut response = pb::GetStepsResponse {
+        run: subject.run.as_ref().map(|run| views::run(spec, run)),
+        parent: spec.extension.parent.as_deref().map(pb::Parent::from),
+        ..pb::GetStepsResponse::default()
+    };
+    let Some(context) = explainer.steps_context(subject)? else { return Ok(response) };
+    if let Some((_, row)) = &context.steps.progress {
+        response.start_time = Some(timestamp(row.started));
+        if subject.run.as_ref().is_some_and(|run| run.id != row.run) {
+            response.continued_by = row.run.to_string();
+        }
+    }
+    for position in 0..context.steps.definition.steps.len() {
+        response.steps.push(step_status(explainer, &context, position)?);
+    }
+    Ok(response)
+}
+
+fn step_status(
+    explainer: &Explainer<'_>,
+    context: &StepsContext,
+    position: usize,
+) -> Result<pb::StepStatus, BaseError> {
+    let step = &context.steps.definition.steps[position];
+    let mut definition = pb::Step::from(step);
+    omit_input(&mut definition);
+    let mut status = pb::StepStatus {
+        step: Some(definition),
+        state: pb::StepState::Pending.into(),
+        predecessors: distinct_predecessors(step).into_iter().map(ToString::to_string).collect(),
+        ..pb::StepStatus::default()
+    };
+    let Some((id, workflow)) = &context.steps.progress else { return Ok(status) };
+    let row = &workflow.steps[position];
+    let causes = explainer.step_causes(context, position)?;
+    status.awaiting_approval = causes.iter().any(|cause| cause.code == AWAITING_APPROVAL);
+    // The failure of a step is in `error`.
+    if row.state != StepState::Failed {
+        status.why = causes.into_iter().next().map(|cause| cause.description).unwrap_or_default();
+    }
+    if row.total == Some(1) {
+        let children = explainer.rows.step_children((*id, row), None, 0, 1)?.rows;
+        status.child = children.first().map(|only| child(step, only));
+    }
+    Ok(pb::StepStatus {
+        state: step_state(row.state).into(),
+        total: row.total.unwrap_or(0),
+        active: row.active,
+        succeeded: row.succeeded,
+        failed: row.failed,
+        items: row.items,
+        start_time: row.started.map(timestamp),
+        end_time: row.ended.map(timestamp),
+        error: row.error.clone(),
+        ..status
+    })
+}
+
+pub(super) fn distinct_predecessors(step: &Step) -> Vec<&StepName> {
+    let mut names = Vec::new();
+    for name in step.predecessors() {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    names
+}
+
+fn omit_input(step: &mut pb::Step) {
+    step.payload = None;
+    step.params.clear();
+    step.steps.iter_mut().for_each(omit_input);
+}
+
+fn step_state(state: StepState) -> pb::StepState {
+    match state {
+        StepState::Pending => pb::StepState::Pending,
+        StepState::Running => pb::StepState::Running,
+        StepState::Succeeded => pb::StepState::Succeeded,
+        StepState::Failed => pb::StepState::Failed,
+        StepState::Blocked => pb::StepState::Blocked,
+        StepState::NotNeeded => pb::StepState::NotNeeded,
+        StepState::Skipped => pb::StepState::Skipped,
+        StepState::Cancelled => pb::StepState::Cancelled,
+    }
+}
+
+pub(super) async fn list_children(
+    tracker: &JobTracker,
+    request: pb::ListChildrenRequest,
+) -> Result<pb::ListChildrenResponse, Status> {
+    let target = Target::parse((Some(request.run_id.clone()), None, None), Target::Newest)?;
+    let without_paging = pb::ListChildrenRequest {
+        page_size: 0,
+        page_token: String::new(),
+        consistency: 0,
+        ..request.clone()
+    };
+    let filters = FilterFingerprint::of("children", &without_paging);
+    let first = filters.parse_cursor::<u32>(&request.page_token)?.unwrap_or(0);
+    let limit = pagination::size(request.page_size);
+    let outcome = match request.filter() {
+        pb::ChildFilter::Unspecified => None,
+        pb::ChildFilter::Active => Some(ChildOutcome::Active),
+        pb::ChildFilter::Succeeded => Some(ChildOutcome::Succeeded),
+        pb::ChildFilter::Failed => Some(ChildOutcome::Failed),
+    };
+    let read_page = |explainer: &Explainer<'_>, subject: &Subject| {
+        let steps = explainer.rows.steps_of(&subject.job, subject.run.as_ref())?;
+        let position = match step_position(steps.as_ref().map(|steps| &*steps.definition), &request.step) {
+            Ok(position) => position,
+            Err(error) => return Ok(Err(error)),
+        };
+        let mut response = pb::ListChildrenResponse::default();
+        if let Some(steps) = &steps
+            && let Some((id, workflow)) = &steps.progress
+        {
+            let page =
+                explainer.rows.step_children((*id, &workflow.steps[position]), outcome, first, limit)?;
+            let step = &steps.definition.steps[position];
+            response.children = page.rows.iter().map(|view| child(step, view)).collect();
+            response.next_page_token = page.next.map(|index| filters.token(&index)).unwrap_or_default();
+        }
+        Ok(Ok(response))
+    };
+    let (response, read) = target.read(tracker, request.consistency, read_page).await?;
+    Ok(pb::ListChildrenResponse { read, ..response.map_err(|error| invalid_argument(vec![error]))? })
+}
+
+fn child(step: &Step, view: &ChildView) -> pb::Child {
+    let end = view.row.end.as_ref();
+    let is_parent = view.active.as_ref().is_some_and(|active| active.parent_state().is_some());
+    pb::Child {
+        index: view.index,
+        job_id: view.row.job.to_string(),
+        state: child_state(view).into(),
+        key: child_key(step, view),
+        create_time: Some(timestamp(view.row.created)),
+        end_time: end.map(|end| timestamp(end.at)),
+        result: end.map(|end| end.result.slice(..end.result.len().min(RESULT_BYTES_MAX))).unwrap_or_default(),
+        error: end.map(|end| end.error.clone()).unwrap_or_default(),
+        has_steps: is_parent || end.is_some_and(|end| end.node.is_some()),
+    }
+}
+
+pub(super) fn child_state(view: &ChildView) -> pb::RunState {
+    match (&view.row.end, &view.active) {
+        (Some(end), _) => views::final_run_state(end.final_state),
+        (None, Some(active)) => views::active_run_state(active),
+        (None, None) => pb::RunState::Unspecified,
+    }
+}
+
+fn child_key(step: &Step, view: &ChildView) -> String {
+    match &step.fan_out.children {
+        Children::PlannedTimes(times) => {
+            times.get(view.index as usize).map(ToString::to_string).unwrap_or_default()
+        }
+        _ => view.row.key.clone(),
+    }
+}

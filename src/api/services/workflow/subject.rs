@@ -1,0 +1,129 @@
+//! Finds the job and run that a read is about, within the caller's scope.
+
+use tonic::Status;
+
+use super::explainer::Explainer;
+use crate::api::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
+use crate::api::services::job::not_found;
+use crate::api::services::job::service::resolve;
+use crate::domain::{FieldError, Principal, Right, RunId, Scope, Workflow};
+use crate::jobtracker::{CallerContext, JobTracker};
+use crate::protocol::{parse_id, pb};
+use crate::state_machine::schema::command::JobRef;
+use crate::state_machine::schema::row::ActiveRun;
+use crate::state_machine::{BaseError, JobView, Order, Rows, RunView, StateMachine, Tables};
+
+/// The maximum number of active children that are copied from the index.
+const OLDEST_CHILDREN_MAX: usize = 2_000;
+
+pub(super) enum Target {
+    Run(RunId),
+    /// The job's newest run.
+    Newest(JobRef),
+    /// The job's newest run that was not skipped.
+    NewestUnskipped(JobRef),
+}
+
+pub(super) struct Subject {
+    pub(super) job: JobView,
+    /// `None` if the job has no such run yet.
+    pub(super) run: Option<RunView>,
+    /// The oldest active children of the run. They are read a moment after the rows, so they are only a hint.
+    pub(super) children: Vec<RunId>,
+}
+
+impl Target {
+    /// `of_job` selects the run that a job stands for.
+    pub(super) fn parse(
+        (run, job, task): (Option<String>, Option<String>, Option<pb::TaskKey>),
+        of_job: fn(JobRef) -> Target,
+    ) -> Result<Target, Status> {
+        match run {
+            Some(run) => {
+                parse_id("run_id", &run).map(Target::Run).map_err(|error| invalid_argument(vec![error]))
+            }
+            None if job.is_none() && task.is_none() => Err(invalid_argument(vec![FieldError::new(
+                "target",
+                "is missing; give run_id, job_id or task",
+            )])),
+            None => parse_job_ref(job, task).map(of_job),
+        }
+    }
+
+    /// Reads the subject without its children, which only the indexes have.
+    pub(super) fn find(&self, rows: &Rows<'_>, scope: &Scope) -> Result<Option<Subject>, BaseError> {
+        let id = match self {
+            Target::Run(run) => Some(run.job),
+            Target::Newest(job) | Target::NewestUnskipped(job) => resolve(rows, job)?,
+        };
+        let Some(job) = id.map(|id| rows.job_view(id)).transpose()?.flatten() else { return Ok(None) };
+        // Access to a tree is access to its root. A child that has outlived its root stands for itself.
+        let root = job.row.spec.extension.parent.as_ref().map(|parent| rows.job_row(parent.root.job));
+        if !scope.has_job(&root.transpose()?.flatten().as_ref().unwrap_or(&job.row).spec) {
+            return Ok(None);
+        }
+        let run = match self {
+            Target::Run(run) => match rows.run(*run)? {
+                None => return Ok(None),
+                found => found,
+            },
+            Target::Newest(_) => rows.runs(job.id, Order::Newest, None, 1)?.rows.pop(),
+            Target::NewestUnskipped(_) => rows.newest_unskipped_run(job.id)?,
+        };
+        Ok(Some(Subject { job, run, children: Vec::new() }))
+    }
+
+    /// Finds the subject, and then runs `read` on the rows of the same moment without blocking writers.
+    pub(super) async fn read<T: Send>(
+        &self,
+        tracker: &JobTracker,
+        consistency: i32,
+        read: impl FnOnce(&Explainer<'_>, &Subject) -> Result<T, BaseError> + Send,
+    ) -> Result<(T, Option<pb::ReadMark>), Status> {
+        let scope = CallerContext::scope();
+        let may_read_audit = scope.is_all() && may_operate();
+        let note = |machine: &StateMachine| machine.tables().load_snapshot();
+        let (found, mark) = read_rows(tracker, consistency, note, |rows: &Rows<'_>, load| {
+            let Some(mut subject) = self.find(rows, &scope)? else { return Ok(None) };
+            if let Some(run) = subject.run.as_ref().map(|run| run.id) {
+                subject.children = tracker.with_state(|machine| oldest_children(machine.tables(), run));
+            }
+            let sticky_owner = |run: &ActiveRun| {
+                tracker.with_state(|machine| machine.tables().indexes().sticky_owner(run).cloned())
+            };
+            let explainer = Explainer::new(rows, &load, &sticky_owner, may_read_audit);
+            read(&explainer, &subject).map(Some)
+        })
+        .await?;
+        let missing = || match self {
+            Target::Run(run) => not_found::run(tracker, *run),
+            Target::Newest(job) | Target::NewestUnskipped(job) => not_found::job(tracker, job),
+        };
+        Ok((found.ok_or_else(missing)?, mark))
+    }
+}
+
+pub(super) fn oldest_children(tables: &Tables, parent: RunId) -> Vec<RunId> {
+    tables.indexes().workflows().children_after(parent, RunId::default()).take(OLDEST_CHILDREN_MAX).collect()
+}
+
+fn may_operate() -> bool {
+    match CallerContext::current().map(|context| context.who) {
+        Some(Principal::Token { role, .. }) => role.has(Right::Operate),
+        Some(Principal::Anybody | Principal::Owner) | None => true,
+    }
+}
+
+/// Returns the position of the step that a request names.
+pub(super) fn step_position(definition: Option<&Workflow>, name: &str) -> Result<usize, FieldError> {
+    let steps = definition.map_or(&[][..], |definition| &definition.steps[..]);
+    steps.iter().position(|step| step.name.as_str() == name).ok_or_else(|| {
+        let names: Vec<&str> = steps.iter().map(|step| step.name.as_str()).collect();
+        let problem = if names.is_empty() {
+            format!("is {name:?}, but the run has no steps; name the run of a workflow")
+        } else {
+            format!("is {name:?}, which is not a step of the run; its steps are {}", names.join(", "))
+        };
+        FieldError::new("step", problem)
+    })
+}

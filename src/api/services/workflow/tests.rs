@@ -1,0 +1,332 @@
+//! Tests of the workflow queries and their explanations, on a state machine without a cluster.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::explainer::Explainer;
+use super::subject::{Subject, Target, oldest_children};
+use super::{backfill, execution, steps};
+use crate::domain::{
+    Action, Children, FanOut, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Outcome, Route, RunId,
+    Schedule, Scope, Step, StepName, TaskId, Timestamp, Workflow,
+};
+use crate::protocol::pb;
+use crate::state_machine::query::steps::ChildOutcome;
+use crate::state_machine::schema::command::{
+    Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
+    TrackerOnline,
+};
+use crate::state_machine::schema::level::WORKFLOWS;
+use crate::state_machine::schema::reply::SubmitReply;
+use crate::state_machine::schema::row::ActiveRun;
+use crate::state_machine::{
+    Command, EmptyBaseStore, JobFilter, JobListRequest, LogEntry, Order, Queue, Reply, StateMachine,
+};
+
+struct Fixture {
+    machine: StateMachine,
+    now: Timestamp,
+}
+
+fn group() -> NodeGroup {
+    NodeGroup::new("trade").unwrap()
+}
+
+fn job(task: &str) -> JobSpec {
+    JobSpec::new(group(), TaskId::new(task).unwrap(), Kind::new("work").unwrap())
+}
+
+fn step(name: &str, children: u32, after: &[&str]) -> Step {
+    Step {
+        kind: Some(Kind::new("work").unwrap()),
+        after: after.iter().map(|name| StepName::new(name).unwrap()).collect(),
+        fan_out: FanOut::of(if children == 1 { Children::One } else { Children::Shards(children) }),
+        ..Step::new(StepName::new(name).unwrap())
+    }
+}
+
+fn workflow(task: &str, steps: Vec<Step>) -> JobSpec {
+    let mut spec = job(task);
+    spec.extension.workflow = Some(Arc::new(Workflow { steps, ..Workflow::default() }));
+    spec
+}
+
+impl Fixture {
+    fn new() -> Fixture {
+        let machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+        let mut fixture = Fixture { machine, now: Timestamp::from_millis(1_000_000) };
+        fixture.apply(Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }));
+        fixture
+    }
+
+    fn apply(&mut self, command: Command) -> Reply {
+        let entry = LogEntry { at: self.now, commands: vec![command] };
+        self.machine.apply(self.machine.applied_index() + 1, &entry).unwrap().replies.pop().unwrap()
+    }
+
+    fn submit(&mut self, spec: JobSpec) -> RunId {
+        let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+        let Reply::Submitted(replies) = self.apply(Command::Submit(submit)) else {
+            panic!("the submit failed")
+        };
+        let [SubmitReply::Accepted(job)] = replies[..] else { panic!("{replies:?}") };
+        RunId { job, number: 0 }
+    }
+
+    fn suspend(&mut self, job: JobId, reason: &str) {
+        let (job, reason) = (JobRef::Id(job), reason.to_owned());
+        self.apply(Command::Suspend(JobOperation {
+            request: RequestKey::None,
+            job,
+            expected_revision: 0,
+            reason,
+        }));
+    }
+
+    fn connect(&mut self, capacity: u32, kind: &str) {
+        let (identity, kinds) = (Identity::new("w1").unwrap(), vec![Kind::new(kind).unwrap()]);
+        self.apply(Command::TrackerOnline(TrackerOnline {
+            node_group: group(),
+            identity,
+            incarnation: 1,
+            capacity,
+            held_executions: Vec::new(),
+            kinds,
+        }));
+    }
+
+    fn dispatch(&mut self) {
+        let (session, _) = self.machine.tables().indexes().sessions().next().unwrap();
+        self.apply(Command::Dispatch(Dispatch { session, runs_max: 100 }));
+    }
+
+    /// Dispatches the ready runs and ends them with `action`.
+    fn execute(&mut self, action: Action) {
+        self.dispatch();
+        let outcome =
+            Outcome { action, result: Bytes::from_static(b"7"), error: String::new(), retry_after: None };
+        let executions = self.machine.tables().indexes().executing_after(None);
+        let results = executions
+            .map(|(execution, run)| Completion { execution, run, outcome: outcome.clone(), resent: false })
+            .collect();
+        self.apply(Command::Complete(Complete { results }));
+    }
+
+    fn read<T>(&self, run: RunId, read: impl FnOnce(&Explainer<'_>, &Subject) -> T) -> T {
+        let tables = self.machine.tables();
+        let mut subject = Target::Run(run).find(tables, &Scope::default()).unwrap().unwrap();
+        subject.children = oldest_children(tables, run);
+        let (load, owner) = (tables.load_snapshot(), |_: &ActiveRun| None::<Identity>);
+        let explainer = Explainer::new(tables, &load, &owner, false);
+        read(&explainer, &subject)
+    }
+
+    fn causes(&self, run: RunId) -> Vec<pb::Cause> {
+        self.read(run, |explainer, subject| explainer.explain(subject, "").unwrap().unwrap().causes)
+    }
+
+    fn codes(&self, run: RunId) -> Vec<String> {
+        self.causes(run).into_iter().map(|cause| cause.code).collect()
+    }
+
+    fn steps(&self, run: RunId) -> Vec<pb::StepStatus> {
+        self.read(run, |explainer, subject| steps::read_steps(explainer, subject).unwrap().steps)
+    }
+
+    /// Reads all pages of a listing, one entry at a time.
+    fn list(&self, queue: Queue, filter: JobFilter, order: Order) -> Vec<JobId> {
+        let mut request = JobListRequest { queue, filter, order, after: None, limit: 1 };
+        let mut jobs = Vec::new();
+        loop {
+            let page = self.machine.tables().list(&request).unwrap();
+            jobs.extend(page.rows.iter().map(|entry| entry.view.id));
+            request.after = page.next;
+            if request.after.is_none() {
+                return jobs;
+            }
+        }
+    }
+}
+
+#[test]
+fn plain_run_is_explained_from_its_submit_to_its_late_start() {
+    let mut fixture = Fixture::new();
+    let later = fixture.now + Millis::from_secs(3600);
+    let delayed = fixture.submit(JobSpec { schedule: Schedule::TriggerTime(later), ..job("delayed") });
+    assert_eq!(fixture.codes(delayed), ["not_due"]);
+    fixture.suspend(delayed.job, "stocktaking");
+    let causes = fixture.causes(delayed);
+    assert!(causes[0].description.ends_with(": stocktaking"), "{causes:?}");
+    assert!(causes[0].remedy.contains(&format!("raftsman job resume {}", delayed.job)), "{causes:?}");
+
+    let (first, second) = (fixture.submit(job("first")), fixture.submit(job("second")));
+    assert_eq!(fixture.codes(first), ["no_tasktracker"]);
+    fixture.now = fixture.now + Millis::from_secs(60);
+    fixture.connect(1, "work");
+    fixture.dispatch();
+    assert_eq!(fixture.codes(second), ["slots_busy"]);
+    let late = &fixture.causes(first)[0];
+    assert!(
+        late.description.contains("60s after") && late.description.contains("w1 came online"),
+        "{late:?}"
+    );
+
+    let other = fixture.submit(JobSpec { kind: Kind::new("other").unwrap(), ..job("other") });
+    assert_eq!(fixture.codes(other), ["kind_not_accepted"]);
+    let mut labelled = job("labelled");
+    labelled.extension.route =
+        Route { labels: [("gpu".into(), "a100".into())].into(), ..Route::default() }.unless_empty();
+    let labelled = fixture.submit(labelled);
+    assert!(fixture.causes(labelled)[0].remedy.contains("--label gpu=a100"));
+}
+
+#[test]
+fn steps_name_what_they_wait_for() {
+    let mut fixture = Fixture::new();
+    let mut wide = step("wide", 3, &[]);
+    wide.fan_out.parallel = 2;
+    let approval = Step { approval: true, ..step("ok", 1, &[]) };
+    let run = fixture.submit(workflow("flow", vec![step("last", 1, &["wide", "ok"]), wide, approval]));
+    assert_eq!(fixture.codes(run), ["no_tasktracker", "parallel_limit", "awaiting_approval", "predecessors"]);
+    let steps = fixture.steps(run);
+    assert_eq!(steps[0].why, "it waits for steps wide, ok");
+    assert_eq!((steps[1].total, steps[1].active, steps[1].awaiting_approval), (3, 2, false));
+    assert!(steps[2].awaiting_approval);
+
+    fixture.suspend(run.job, "");
+    assert_eq!(fixture.codes(run)[..2], ["suspended", "ancestor_suspended"]);
+    let unknown = fixture.read(run, |explainer, subject| explainer.explain(subject, "nope").unwrap());
+    assert!(unknown.unwrap_err().problem.ends_with("its steps are last, wide, ok"));
+}
+
+#[test]
+fn failed_step_is_explained_before_the_steps_that_it_blocks() {
+    let mut fixture = Fixture::new();
+    fixture.connect(8, "work");
+    let run = fixture.submit(workflow("flow", vec![step("b", 1, &["a"]), step("a", 2, &[])]));
+    fixture.execute(Action::ExecuteFailed);
+    assert_eq!(fixture.codes(run)[1..], ["step_failed", "step_blocked"]);
+    let tables = fixture.machine.tables();
+    let steps =
+        fixture.read(run, |_, subject| tables.steps_of(&subject.job, subject.run.as_ref()).unwrap().unwrap());
+    let (id, row) = steps.progress.unwrap();
+    let count = |outcome| tables.step_children((id, &row.steps[1]), Some(outcome), 0, 10).unwrap().rows.len();
+    assert_eq!([ChildOutcome::Active, ChildOutcome::Succeeded, ChildOutcome::Failed].map(count), [0, 0, 2]);
+}
+
+#[test]
+fn inputs_are_paged_by_step_and_index() {
+    let mut fixture = Fixture::new();
+    fixture.connect(8, "work");
+    let steps =
+        vec![step("a", 3, &[]), step("unrelated", 1, &[]), step("b", 1, &[]), step("sum", 1, &["b", "a"])];
+    let run = fixture.submit(workflow("flow", steps));
+    fixture.execute(Action::ExecuteSuccess);
+    let tables = fixture.machine.tables();
+    let sum = tables.active_run(oldest_children(tables, run)[0]).unwrap().unwrap();
+    let (steps, position) = tables.step_of_child(sum.extension.child.as_deref().unwrap()).unwrap().unwrap();
+    for limit in 1..=5 {
+        let (mut inputs, mut next) = (Vec::new(), Some((0, 0)));
+        while let Some(first) = next {
+            let page = tables.inputs((&steps, position), None, first, limit).unwrap();
+            assert!(page.rows.len() <= limit);
+            assert!(page.rows.iter().all(|(_, child)| child.row.end.as_ref().unwrap().result == "7"));
+            inputs.extend(page.rows.iter().map(|(step, child)| format!("{step}{}", child.index)));
+            next = page.next;
+        }
+        assert_eq!(inputs, ["a0", "a1", "a2", "b0"], "pages of {limit}");
+    }
+    let only = StepName::new("b").unwrap();
+    assert_eq!(tables.inputs((&steps, position), Some(&only), (0, 0), 9).unwrap().rows.len(), 1);
+}
+
+#[test]
+fn parents_are_in_the_executing_queue_and_hold_their_task_id() {
+    let mut fixture = Fixture::new();
+    fixture.connect(8, "work");
+    let roots = ["one", "two"].map(|task| fixture.submit(workflow(task, vec![step("a", 1, &[])])));
+    fixture.dispatch();
+    let mut oldest = fixture.list(Queue::Executing, JobFilter::default(), Order::Oldest);
+    assert_eq!((oldest.len(), oldest[0], oldest[1]), (4, roots[0].job, roots[1].job));
+    oldest.reverse();
+    assert_eq!(fixture.list(Queue::Executing, JobFilter::default(), Order::Newest), oldest);
+    let by_task = JobFilter { task_id: Some(TaskId::new("one").unwrap()), ..JobFilter::default() };
+    assert_eq!(fixture.list(Queue::Executing, by_task, Order::Oldest), [roots[0].job]);
+    let tables = fixture.machine.tables();
+    assert_eq!(tables.groups(&tables.counts_snapshot()).unwrap()[0].live.executing, 4);
+}
+
+#[test]
+fn child_is_told_why_its_workflow_was_cancelled() {
+    let mut fixture = Fixture::new();
+    fixture.connect(8, "work");
+    let run = fixture.submit(workflow("flow", vec![step("a", 1, &[])]));
+    fixture.dispatch();
+    let reason = "wrong day".to_owned();
+    fixture.apply(Command::Cancel(Cancel { request: RequestKey::None, job: JobRef::Id(run.job), reason }));
+    let tables = fixture.machine.tables();
+    let (execution, child) = tables.indexes().executing_after(None).next().unwrap();
+    assert_eq!(
+        tables.stop_reason(child, execution).unwrap(),
+        format!("its workflow {run} was cancelled: wrong day")
+    );
+}
+
+#[test]
+fn child_is_visible_only_to_a_scope_that_has_its_root() {
+    let mut fixture = Fixture::new();
+    let other = NodeGroup::new("other").unwrap();
+    let run =
+        fixture.submit(workflow("flow", vec![Step { node_group: Some(other.clone()), ..step("a", 1, &[]) }]));
+    let tables = fixture.machine.tables();
+    let child = Target::Run(oldest_children(tables, run)[0]);
+    let is_visible =
+        |group| child.find(tables, &Scope { groups: vec![group], kinds: Vec::new() }).unwrap().is_some();
+    assert_eq!([group(), other].map(is_visible), [true, false]);
+}
+
+#[test]
+fn backfill_runs_copies_of_the_job_at_its_scheduled_times() {
+    let mut original = JobSpec {
+        payload: Bytes::from_static(b"input"),
+        run_timeout: Some(Millis::from_secs(9)),
+        start_deadline: Some(Millis::from_secs(1)),
+        ..job(&"x".repeat(64))
+    };
+    original.extension.route = Route { sticky_key: Some("k".into()), ..Route::default() }.unless_empty();
+    let times = [1_000, 2_000].map(Timestamp::from_millis);
+    let task_until = |end| backfill::task_id(JobId::default(), &original.task_id, &(times[0]..end));
+    assert_ne!(task_until(times[1]), task_until(Timestamp::MAX));
+    let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(times.to_vec())));
+    let spec = backfill::backfill_job(&original, task_until(Timestamp::MAX), fan_out);
+    assert_eq!(spec.check(), Ok(()));
+    let mut fixture = Fixture::new();
+    let run = fixture.submit(spec);
+    let tables = fixture.machine.tables();
+    let children = oldest_children(tables, run);
+    let planned: Vec<_> =
+        children.iter().map(|run| tables.active_run(*run).unwrap().unwrap().planned()).collect();
+    assert_eq!(planned, times);
+    let copy = Arc::clone(&tables.job_row(children[0].job).unwrap().unwrap().spec);
+    assert_eq!(
+        (&copy.kind, &copy.payload, copy.run_timeout),
+        (&original.kind, &original.payload, original.run_timeout)
+    );
+    assert_eq!((copy.start_deadline, copy.priority), (None, original.priority + 100));
+    assert_eq!(copy.extension.route, original.extension.route);
+}
+
+#[test]
+fn oversized_emit_is_rejected_before_it_is_proposed() {
+    let invalid_fields = |items: Vec<pb::Item>| {
+        let errors = execution::parse_emit(pb::EmitRequest { items, ..Default::default() }).err();
+        errors.into_iter().flatten().map(|error| error.field.into_owned()).collect::<Vec<_>>()
+    };
+    let item = |bytes: usize, key: &str| pb::Item { payload: vec![0; bytes].into(), key: key.to_owned() };
+    assert!(invalid_fields(vec![item(1, "k"); 1_000]).is_empty());
+    assert_eq!(invalid_fields(vec![item(1, "k"); 1_001]), ["items"]);
+    assert_eq!(invalid_fields(vec![item(1 << 20, "k")]), ["items"]);
+    assert_eq!(invalid_fields(vec![item(0, ""), item(0, &"k".repeat(257))]), ["items[1].key"]);
+    assert_eq!(invalid_fields(vec![item(0, "two\nlines")]), ["items[0].key"]);
+}
