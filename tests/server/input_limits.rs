@@ -86,14 +86,15 @@ fn grpc_path(call: &MethodDescriptor) -> String {
     format!("/{}/{}", call.parent_service().full_name(), call.name())
 }
 
-/// The path to every list and map in a message.
+/// The path to every list and map in a message. A message that contains its own type is not followed into it.
 fn lists(message: &MessageDescriptor) -> Vec<Vec<FieldDescriptor>> {
     let mut found = Vec::new();
     for field in message.fields() {
         if field.is_list() || field.is_map() {
             found.push(vec![field.clone()]);
         }
-        let inner = field.kind().as_message().map(lists).unwrap_or_default();
+        let inner =
+            field.kind().as_message().filter(|inner| *inner != message).map(lists).unwrap_or_default();
         found.extend(inner.into_iter().map(|path| [vec![field.clone()], path].concat()));
     }
     found
@@ -103,6 +104,8 @@ fn lists(message: &MessageDescriptor) -> Vec<Vec<FieldDescriptor>> {
 fn items_max(list: &FieldDescriptor) -> usize {
     match (list.name(), list.kind()) {
         ("jobs", _) if list.parent_message().name() == "SubmitRequest" => 10_000,
+        ("steps" | "may_spawn", _) if list.parent_message().name() == "Job" => 65_536,
+        ("steps", _) if list.parent_message().name() == "Step" => 65_536,
         ("lines", _) => 65_536,
         (_, Kind::Message(_)) => 16_384,
         _ => 65_536,

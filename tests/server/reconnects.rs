@@ -74,6 +74,14 @@ impl TaskTrackerService for RecreatedCluster {
     async fn r#return(&self, _: Request<pb::ReturnRequest>) -> Reply<pb::ReturnResponse> {
         Err(Status::unimplemented("return"))
     }
+
+    async fn emit(&self, _: Request<pb::EmitRequest>) -> Reply<pb::EmitResponse> {
+        Err(Status::unimplemented("emit"))
+    }
+
+    async fn read_inputs(&self, _: Request<pb::ReadInputsRequest>) -> Reply<pb::ReadInputsResponse> {
+        Err(Status::unimplemented("read_inputs"))
+    }
 }
 
 #[tokio::test]

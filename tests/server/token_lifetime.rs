@@ -21,7 +21,8 @@ const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlar
     Resume Trigger Delete Update ListJobs CountJobs ListRuns GetLogs SearchLogs QuerySeries ListGroupStats GetProcess \
     ListSlowEntries GetLogLevel SetLogLevel ListNodes ListNodeEvents ListNodeGroups DeleteNodeGroup PauseGroup ResumeGroup \
     DrainTaskTracker UndrainTaskTracker SetSlots SelectJobs ActOnJobs Report Complete Return DismissRun \
-    SetTarget DeleteTarget ApplyJobs PruneJobs ListJobSet ListRevisions RollbackJob ListSchedules";
+    SetTarget DeleteTarget ApplyJobs PruneJobs ListJobSet ListRevisions RollbackJob ListSchedules \
+    Emit ReadInputs GetSteps ListChildren Explain Backfill";
 /// The task id of a job that is submitted after the token has ended.
 const TOO_LATE: &str = "too-late";
 

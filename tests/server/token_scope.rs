@@ -151,13 +151,27 @@ impl ScopeFixture {
             "ListRuns",
             "ListRevisions",
             "RollbackJob",
+            "GetSteps",
+            "Explain",
+            "Backfill",
         ] {
             cases.push((call, json!({ "job_id": waiting }), HIDDEN));
             cases.push((call, json!({ "task": { "node_group": group, "task_id": "dead" } }), by_task));
         }
-        for call in ["Terminate", "Retry", "DismissRun", "GetRun", "Wait", "GetLogs"] {
+        for call in [
+            "Terminate",
+            "Retry",
+            "DismissRun",
+            "GetRun",
+            "Wait",
+            "GetLogs",
+            "GetSteps",
+            "ListChildren",
+            "Explain",
+        ] {
             cases.extend([dead, running].map(|job| (call, json!({ "run_id": format!("{job}/0") }), HIDDEN)));
         }
+        cases.push(("Retry", json!({ "run_id": format!("{dead}/0"), "skip_steps": ["a"] }), HIDDEN));
         for call in ["SearchLogs", "TailLogs"] {
             cases.push((call, json!({ "filter": { "job_id": dead } }), HIDDEN));
             cases.push((call, json!({ "filter": { "node_group": group } }), DENIED));
@@ -252,6 +266,13 @@ impl ScopeFixture {
             ("Poll", tasktracker(group, "victim", hello), DENIED),
             ("Poll", tasktracker(group, "new", json!({ "kinds": [kind] })), DENIED),
         ]);
+        for call in ["Emit", "ReadInputs"] {
+            let claim = |group: &str, name: &str| json!({ "node_group": group, "identity": name, "execution": execution });
+            cases.push((call, claim(group, "victim"), DENIED));
+            cases.extend(
+                ["victim", "absent"].map(|name| (call, claim("spare", name), Some(Reason::ExecutionUnknown))),
+            );
+        }
         let line = json!({ "number": 1, "level": "INFO", "text": "forged" });
         let result = |execution: &Value, job: &str| json!({ "results": [{ "execution": execution, "action": "EXECUTE_SUCCESS", "run_id": format!("{job}/0") }] });
         let progress = json!([{ "execution": execution, "done": 1, "total": 2 }]);
