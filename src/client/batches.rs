@@ -10,8 +10,10 @@ use prost::Message as _;
 use super::ClientError;
 use super::counters::AtomicCounters;
 use super::fail_store::{FailStoreHandle, PendingResult};
+use super::feature_level::WORKFLOWS;
 use super::retry::RetryingCaller;
 use super::session::{Sequences, is_busy, mutate, mutate_unless_busy};
+use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
@@ -100,7 +102,9 @@ impl BatchSender {
         jobs: Vec<pb::Job>,
         fail_store: &FailStoreHandle,
     ) -> Result<Vec<BatchItem>, ClientError> {
-        if !fail_store.may_send(&jobs).await {
+        // The replay checks the feature level of jobs that were admitted while the cluster could not be asked.
+        let is_unchecked = !self.sequences.has_seen_level(WORKFLOWS) && jobs.iter().any(uses_workflow_fields);
+        if is_unchecked || !fail_store.may_send(&jobs).await {
             return fail_store.save(jobs, None, None).await;
         }
         match self.send(&jobs, Some(fail_store)).await {

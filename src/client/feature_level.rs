@@ -3,13 +3,18 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+use tokio::time::Instant;
+
 use super::{ClientError, JobClient};
 use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
+use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{Reason, RpcError, pb};
 
 /// The feature level of job sets, run overrides, and a job's description, owner, tags and notification policy.
 const JOB_SETS: u32 = 8;
+/// The feature level of steps, shards, labels and sticky keys.
+pub(super) const WORKFLOWS: u32 = 9;
 
 /// What a client has learned about its cluster's feature level.
 #[derive(Debug, Default)]
@@ -20,7 +25,47 @@ pub(super) struct KnownLevel {
     is_hidden: AtomicBool,
 }
 
+/// Returns the error for a request that needs the level [`WORKFLOWS`].
+pub(super) fn workflows_unsupported() -> RpcError {
+    level_too_low("workflows, shards, labels and sticky keys")
+}
+
+fn level_too_low(feature: &str) -> RpcError {
+    let text = format!(
+        "the cluster's feature level is too low for {feature}; upgrade all JobTrackers, then run \
+         `raftsman cluster finish-upgrade`"
+    );
+    RpcError::not_applied(Reason::NodeBehind, text)
+}
+
 impl JobClient {
+    /// Checks that the cluster would not drop a field of these jobs.
+    ///
+    /// A client with a FailStore must accept jobs while the cluster cannot be asked. It saves those that need the level
+    /// [`WORKFLOWS`], and checks again before it sends them.
+    pub(super) async fn require_job_support(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
+        let needs_workflows = jobs.iter().any(uses_workflow_fields);
+        match &self.0.batches.fail_store {
+            None if needs_workflows => self.require_workflow_support(self.0.caller.deadline()).await,
+            None => self.require_metadata_support(jobs).await,
+            Some(fail_store) if needs_workflows && fail_store.stats().waiting_jobs == 0 => {
+                match self.require_workflow_support(Instant::now() + fail_store.save_after()).await {
+                    Err(ClientError::NotDone(_)) => Ok(()),
+                    checked => checked,
+                }
+            }
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Fails with NODE_BEHIND if the cluster has not reached the level [`WORKFLOWS`].
+    pub(super) async fn require_workflow_support(&self, deadline: Instant) -> Result<(), ClientError> {
+        match self.0.batches.sequences.has_level(&self.0.caller, deadline, WORKFLOWS).await? {
+            true => Ok(()),
+            false => Err(ClientError::Refused(workflows_unsupported())),
+        }
+    }
+
     /// Checks that the cluster would not drop the description, owner, tags or notification policy of these jobs.
     pub(crate) async fn require_metadata_support(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
         if !jobs.iter().any(pb::Job::has_metadata) {
@@ -38,13 +83,7 @@ impl JobClient {
     pub(crate) async fn require_feature_level(&self, needed: u32, feature: &str) -> Result<(), ClientError> {
         match self.supports(needed).await {
             Ok(true) => Ok(()),
-            Ok(false) => {
-                let text = format!(
-                    "the cluster's feature level is too low for {feature}; upgrade all JobTrackers, then run \
-                     `raftsman cluster finish-upgrade`"
-                );
-                Err(ClientError::Refused(RpcError::not_applied(Reason::NodeBehind, text)))
-            }
+            Ok(false) => Err(ClientError::Refused(level_too_low(feature))),
             // Only reads were sent, so nothing can have been applied.
             Err(ClientError::Unknown(rpc_error)) => Err(ClientError::NotDone(rpc_error)),
             Err(error) => Err(error),
@@ -69,7 +108,10 @@ impl JobClient {
                 Err(error) => return Err(error),
             }
         }
-        Ok(needed <= JOB_SETS && self.leader_has_schedule_service().await?)
+        if needed >= WORKFLOWS {
+            return self.0.batches.sequences.has_level(caller, caller.deadline(), needed).await;
+        }
+        self.leader_has_schedule_service().await
     }
 
     /// A leader with the schedule service knows the fields of its level, and rejects them itself until the upgrade is

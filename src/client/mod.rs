@@ -27,11 +27,13 @@ mod listen;
 mod log_tail;
 mod retry;
 mod session;
+mod step;
 mod submit;
 mod submitter;
 #[cfg(test)]
 mod tests;
 mod update;
+mod workflows;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,8 +52,10 @@ pub use fail_store::{DeadLetter, FailStoreContents, FailStoreOptions, FailStoreS
 pub use handle::{CancelResult, JobHandle, JobRef, SubmitOutcome};
 pub use listen::{Feedback, Listen};
 pub use log_tail::LogTail;
+pub use step::Step;
 pub use submit::{Retry, Submit};
 pub use update::{JobUpdate, UpdateResult};
+pub use workflows::RetrySteps;
 
 // Names from earlier releases; see `compat.rs`.
 #[doc(hidden)]
@@ -174,11 +178,7 @@ impl JobClient {
 
     /// Checks that the cluster supports the jobs, and waits for the submit limiter.
     async fn admit(&self, jobs: &[pb::Job]) -> Result<(), ClientError> {
-        // A client with a FailStore must accept jobs while the cluster cannot be asked.
-        let mut admitted = match self.0.batches.fail_store {
-            Some(_) => Ok(()),
-            None => self.require_metadata_support(jobs).await,
-        };
+        let mut admitted = self.require_job_support(jobs).await;
         if let (Ok(()), Some(limiter)) = (&admitted, &self.0.limiter) {
             admitted = limiter.admit(jobs.len()).await;
         }

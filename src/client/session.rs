@@ -2,7 +2,7 @@
 //! which lets the cluster deduplicate retries.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -27,6 +27,8 @@ pub(super) struct Sequences {
     identity: Identity,
     /// The lock is held while a session is being opened, so that concurrent calls share one session.
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
+    /// The highest feature level that the cluster has reported when a session was opened.
+    feature_level: AtomicU32,
 }
 
 #[derive(Debug)]
@@ -51,7 +53,34 @@ impl Sequences {
     }
 
     pub(super) fn new(identity: Identity) -> Sequences {
-        Sequences { identity, session: tokio::sync::Mutex::new(None) }
+        Sequences { identity, session: tokio::sync::Mutex::new(None), feature_level: AtomicU32::new(0) }
+    }
+
+    /// Returns whether the cluster is known to have reached a feature level of 9 or higher, without asking it.
+    pub(super) fn has_seen_level(&self, needed: u32) -> bool {
+        self.feature_level.load(Ordering::Relaxed) >= needed
+    }
+
+    /// Returns whether the cluster has reached a feature level of 9 or higher. Only `OpenClient` reports the level to
+    /// every token that may submit, so a level that is too low is checked again by opening an unused session.
+    pub(super) async fn has_level(
+        &self,
+        caller: &RetryingCaller,
+        deadline: Instant,
+        needed: u32,
+    ) -> Result<bool, ClientError> {
+        if self.has_seen_level(needed) {
+            return Ok(true);
+        }
+        // Another call may hold the lock until a later deadline.
+        let Ok(mut session) = tokio::time::timeout_at(deadline, self.session.lock()).await else {
+            return Err(ClientError::NotDone(caller.unreachable_error()));
+        };
+        if !self.has_seen_level(needed) {
+            let opened = self.open(caller, deadline).await?;
+            session.get_or_insert(opened);
+        }
+        Ok(self.has_seen_level(needed))
     }
 
     pub(super) async fn take(
@@ -78,6 +107,11 @@ impl Sequences {
         if let Some(session) = &*session {
             return Ok(Arc::clone(session));
         }
+        let opened = self.open(caller, deadline).await?;
+        Ok(Arc::clone(session.insert(opened)))
+    }
+
+    async fn open(&self, caller: &RetryingCaller, deadline: Instant) -> Result<Arc<Session>, ClientError> {
         let request = pb::OpenClientRequest {
             identity: self.identity.as_str().into(),
             start_number: fastrand::u64(1..),
@@ -92,11 +126,11 @@ impl Sequences {
             ClientError::Unknown(rpc_error) => ClientError::NotDone(rpc_error),
             other => other,
         })?;
+        self.feature_level.fetch_max(opened.feature_level, Ordering::Relaxed);
         let permits =
             usize::try_from(opened.window.clamp(1, IN_FLIGHT_MAX)).expect("the window is clamped to 64");
         let (client_id, window) = (opened.client_id, Arc::new(Semaphore::new(permits)));
-        let opened = Arc::new(Session { client_id, window, last: AtomicU64::new(0) });
-        Ok(Arc::clone(session.insert(opened)))
+        Ok(Arc::new(Session { client_id, window, last: AtomicU64::new(0) }))
     }
 }
 

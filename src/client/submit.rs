@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{ClientError, JobClient, JobHandle};
+use super::step::{TOLERATE_ALL, wire_count};
+use super::{ClientError, JobClient, JobHandle, Step};
 use crate::domain::{
-    Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict,
+    Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
+use crate::protocol::workflow::on_failure_to_pb;
 use crate::protocol::{JSON, Payload, duration, pb};
 
 /// Constructors for common retry policies. Pass the result to [`Submit::retry`].
@@ -210,7 +212,7 @@ impl Submit {
         self
     }
 
-    /// Adds a label for searching and for routing notifications. A job has at most 16 tags.
+    /// Adds a tag for searching and for routing notifications. A job has at most 16 tags.
     pub fn tag(mut self, tag: impl Into<String>) -> Submit {
         self.job.tags.push(tag.into());
         self
@@ -219,6 +221,78 @@ impl Submit {
     /// Sets the conditions that raise an alarm for the job. Default: a failed run and the recovery from it notify.
     pub fn notify(mut self, policy: NotifyPolicy) -> Submit {
         self.job.notify = Some(policy.into());
+        self
+    }
+
+    /// Adds a step, which makes the job a workflow. Like the other options for workflows, shards and routing, it
+    /// requires feature level 9.
+    pub fn step(mut self, step: Step) -> Submit {
+        self.job.steps.push(step.into());
+        self
+    }
+
+    /// Sets what happens to the other steps when one fails. Default: independent steps continue.
+    pub fn on_failure(mut self, on_failure: OnFailure) -> Submit {
+        self.job.on_failure = on_failure_to_pb(on_failure).into();
+        self
+    }
+
+    /// Splits each run into a fixed number of children, from 1 to 1,000,000.
+    pub fn shards(mut self, shards: u32) -> Submit {
+        self.job.sharding = Some(pb::job::Sharding::Shards(wire_count(shards)));
+        self
+    }
+
+    /// Splits each run into as many children as there are eligible TaskTrackers when it starts.
+    pub fn auto_shards(mut self) -> Submit {
+        self.job.sharding = Some(pb::job::Sharding::AutoShards(true));
+        self
+    }
+
+    /// Executes each run once on every eligible TaskTracker.
+    pub fn broadcast(mut self) -> Submit {
+        self.job.sharding = Some(pb::job::Sharding::Broadcast(true));
+        self
+    }
+
+    /// Limits the active children of a sharded or broadcast job, from 1 to 4,096. Default: 1,024.
+    pub fn parallel(mut self, children: u32) -> Submit {
+        self.job.parallel = Some(wire_count(children));
+        self
+    }
+
+    /// Sets how many children of a sharded or broadcast job may end without success before the run fails. Default: 0.
+    pub fn tolerate(mut self, children: u32) -> Submit {
+        self.job.tolerate = wire_count(children);
+        self
+    }
+
+    /// Lets a run of a sharded or broadcast job succeed even if all its children fail.
+    pub fn tolerate_all(mut self) -> Submit {
+        self.job.tolerate = TOLERATE_ALL;
+        self
+    }
+
+    /// Adds a label that a TaskTracker must have to execute the job. A job requires at most 8 labels.
+    pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> Submit {
+        self.job.labels.insert(name.into(), value.into());
+        self
+    }
+
+    /// Runs jobs with the same key and labels on the same TaskTracker while it is online.
+    pub fn sticky_key(mut self, key: impl Into<String>) -> Submit {
+        self.job.sticky_key = key.into();
+        self
+    }
+
+    /// Allows the job's executions to return steps of this kind in the job's own node group.
+    pub fn may_spawn(self, kind: impl Into<String>) -> Submit {
+        self.may_spawn_in(kind, "")
+    }
+
+    /// Allows the job's executions to return steps of this kind in `node_group`.
+    pub fn may_spawn_in(mut self, kind: impl Into<String>, node_group: impl Into<String>) -> Submit {
+        self.job.may_spawn.push(pb::SpawnTarget { kind: kind.into(), node_group: node_group.into() });
         self
     }
 

@@ -34,6 +34,7 @@ pub(super) enum InjectedFault {
 #[derive(Debug, Default)]
 pub(super) struct Cluster {
     pub(super) clients: u64,
+    pub(super) feature_level: u32,
     /// The identities that opened a session, in order.
     pub(super) identities: Vec<String>,
     responses: BTreeMap<(String, u64), (Vec<pb::Job>, pb::SubmitResponse)>,
@@ -96,7 +97,8 @@ impl JobService for FakeJobs {
         cluster.identities.push(request.into_inner().identity);
         cluster.clients += 1;
         let client_id = format!("{}.0", cluster.clients);
-        Ok(Response::new(pb::OpenClientResponse { client_id, window: 16, committed: None }))
+        let feature_level = cluster.feature_level;
+        Ok(Response::new(pb::OpenClientResponse { client_id, window: 16, committed: None, feature_level }))
     }
 
     async fn submit(
