@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::workflow::{OutputSlot, WorkflowLink};
 use super::{BizLogger, Journal};
 use crate::domain::{ExecutionId, Timestamp, TraceContext};
 use crate::protocol::{pb, read_timestamp};
@@ -50,6 +51,8 @@ pub(super) struct StopSignal {
     killed: Notify,
     /// Cleanup tasks that must finish before the execution counts as ended.
     cleanup_tasks: Mutex<Vec<JoinHandle<()>>>,
+    /// The execution's items and steps. They share this allocation, so that other jobs need no additional one.
+    pub(super) output: OutputSlot,
 }
 
 impl StopSignal {
@@ -101,11 +104,11 @@ impl StopSignal {
 /// The context of one execution, passed to its runner. Cloning is cheap.
 #[derive(Clone)]
 pub struct JobContext {
-    push: Arc<pb::JobPush>,
-    stop: Arc<StopSignal>,
+    pub(super) push: Arc<pb::JobPush>,
+    pub(super) stop: Arc<StopSignal>,
     journal: Arc<Journal>,
     deadline: Option<Instant>,
-    tasktracker: Arc<str>,
+    pub(super) link: Arc<WorkflowLink>,
 }
 
 impl fmt::Debug for JobContext {
@@ -120,9 +123,9 @@ impl JobContext {
         stop: Arc<StopSignal>,
         journal: Arc<Journal>,
         deadline: Option<Instant>,
-        tasktracker: Arc<str>,
+        link: Arc<WorkflowLink>,
     ) -> JobContext {
-        JobContext { push, stop, journal, deadline, tasktracker }
+        JobContext { push, stop, journal, deadline, link }
     }
 
     /// Returns a number that increases with each execution of a run. Pass it to the systems that the job
@@ -191,7 +194,7 @@ impl JobContext {
 
     /// Returns the identity of the TaskTracker that runs this execution.
     pub fn tasktracker(&self) -> &str {
-        &self.tasktracker
+        &self.link.identity
     }
 
     /// Returns the run's scheduled time, which a retry does not change. Returns the Unix epoch if the cluster

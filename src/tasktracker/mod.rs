@@ -19,7 +19,8 @@
 //! fencing token.
 //!
 //! Internally, `session` makes the decisions without I/O, `run` is the main loop, `pool` runs user code,
-//! `stream` carries the gRPC messages, and `journal` buffers log lines and progress.
+//! `stream` carries the gRPC messages, `journal` buffers log lines and progress, and `workflow` sends
+//! items and steps and reads inputs.
 
 mod context;
 mod endpoint;
@@ -45,6 +46,7 @@ mod sync_timer;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod workflow;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -68,10 +70,13 @@ pub use runner::{JobError, JobResult, JobRunner, RawRun, RawRunner};
 pub(crate) use shell::run_supervisor_if_requested;
 #[cfg(feature = "cli")]
 pub use shell::{Background, ExitCodes, ShellRunner};
+#[cfg(feature = "cli")]
+pub use workflow::StepParser;
+pub use workflow::{Input, Inputs, Shard};
 
 use crate::connection::{self, Access, ClusterConnection, FailStore, FailStoreError, Leader, load_identity};
 use crate::domain::limits::CAPACITY_MAX;
-use crate::domain::{BizLogLevel, Clock, FieldError, Identity, Kind, NodeGroup, SystemClock};
+use crate::domain::{BizLogLevel, Clock, FieldError, Identity, Kind, Labels, NodeGroup, Route, SystemClock};
 use crate::net::tls::{Files, Mode, Port};
 use crate::platform::Probe;
 use crate::protocol::{Payload, Reason};
@@ -80,6 +85,7 @@ use pool::{RunnerPool, Runners};
 use resource_gate::ResourceGate;
 use runner::TypedRunner;
 use session::TaskTrackerInfo;
+use workflow::WorkflowLink;
 
 /// The default drain timeout, just under Kubernetes' default grace period of 30 seconds.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(25);
@@ -121,6 +127,7 @@ impl TaskTracker {
             identity: None,
             data_dir: None,
             concurrency: CONCURRENCY_DEFAULT,
+            labels: Labels::new(),
             runners: Runners::default(),
             drain_timeout: DRAIN_TIMEOUT_DEFAULT,
             hooks: Hooks::default(),
@@ -177,6 +184,7 @@ pub struct TaskTrackerBuilder {
     identity: Option<String>,
     data_dir: Option<PathBuf>,
     concurrency: u32,
+    labels: Labels,
     runners: Runners,
     drain_timeout: Duration,
     hooks: Hooks,
@@ -232,6 +240,13 @@ impl TaskTrackerBuilder {
     /// Sets the maximum number of executions that run at once, from 1 to 4,096. The default is 16.
     pub fn concurrency(mut self, executions: u32) -> TaskTrackerBuilder {
         self.concurrency = executions;
+        self
+    }
+
+    /// Adds a label, replacing any earlier value of the same name. A TaskTracker offers at most 32 labels. It gets the
+    /// jobs that require only labels that it has, including jobs that require none.
+    pub fn label(mut self, name: impl Into<String>, value: impl Into<String>) -> TaskTrackerBuilder {
+        self.labels.insert(name.into(), value.into());
         self
     }
 
@@ -389,6 +404,7 @@ impl TaskTrackerBuilder {
             return Err(FieldError::new("runners", "are missing; register at least one").into());
         }
         self.thresholds.check()?;
+        Route::check_labels(&self.labels, Route::OFFERED_LABELS_MAX)?;
         let settings = connection::connect_config(self.addresses.as_deref(), self.access)?;
         let host = crate::platform::host();
         let identity = resolve_identity(self.identity, self.data_dir.as_ref(), &host)?;
@@ -407,17 +423,18 @@ impl TaskTrackerBuilder {
             start_number: fastrand::u64(1..),
             capacity: self.concurrency,
             kinds: self.runners.kinds(),
+            labels: self.labels,
             host,
             pid: std::process::id(),
         };
+        let link = ClusterConnection::open(settings, seed);
         let pool = RunnerPool::new(
             self.runners,
             Arc::clone(&journal),
             Arc::clone(&clock),
-            identity.as_str(),
+            WorkflowLink::to_cluster(identity.as_str(), link.clone()),
             ends_sender,
         );
-        let link = ClusterConnection::open(settings, seed);
         let (hooks, drain_timeout) = (self.hooks, self.drain_timeout);
         let (control_requests, gate) =
             (self.control_requests, resource_gate(self.thresholds, self.host_sampler));

@@ -19,6 +19,7 @@ use tracing::Instrument;
 
 use super::context::StopSignal;
 use super::runner::{error_outcome, outcome};
+use super::workflow::WorkflowLink;
 use super::{JobContext, JobError, JobResult, Journal, RawRunner, StopCause};
 use crate::domain::{Action, Clock, ExecutionId, Outcome, Timestamp};
 use crate::protocol::{pb, read_duration, read_timestamp};
@@ -64,8 +65,7 @@ pub(super) struct RunnerPool {
     runners: Runners,
     journal: Arc<Journal>,
     clock: Arc<dyn Clock>,
-    /// The TaskTracker's identity.
-    tasktracker: Arc<str>,
+    link: Arc<WorkflowLink>,
     active: BTreeMap<ExecutionId, ActiveExecution>,
     /// Receives the ended executions. The channel is sized for the initial concurrency, so that a send does
     /// not normally wait.
@@ -83,10 +83,10 @@ impl RunnerPool {
         runners: Runners,
         journal: Arc<Journal>,
         clock: Arc<dyn Clock>,
-        tasktracker: &str,
+        link: Arc<WorkflowLink>,
         ends: mpsc::Sender<EndedExecution>,
     ) -> RunnerPool {
-        RunnerPool { runners, journal, clock, tasktracker: tasktracker.into(), active: BTreeMap::new(), ends }
+        RunnerPool { runners, journal, clock, link, active: BTreeMap::new(), ends }
     }
 
     /// Starts an execution. Its end is reported exactly once, whether it returns, panics or is killed.
@@ -125,8 +125,8 @@ impl RunnerPool {
         let start_at = push.start_at.and_then(|at| read_timestamp(at).ok()).unwrap_or(now);
         let begin = Instant::now() + start_at.since(now).into();
         let deadline = timeout.map(|span| begin + span.into());
-        let tasktracker = Arc::clone(&self.tasktracker);
-        let context = JobContext::new(push, stop, Arc::clone(&self.journal), deadline, tasktracker);
+        let link = Arc::clone(&self.link);
+        let context = JobContext::new(push, stop, Arc::clone(&self.journal), deadline, link);
         let running = async move {
             let runner =
                 runner.ok_or_else(|| JobError::fail(format!("no runner for {:?}", context.kind())))?;
@@ -136,7 +136,8 @@ impl RunnerPool {
                     () = context.cancelled() => return Err(JobError::Cancelled.into()),
                 }
             }
-            runner.run_raw(context, payload).await
+            let result = runner.run_raw(context.clone(), payload).await?;
+            context.finish_output().await.map(|()| result)
         };
         running.instrument(span)
     }
@@ -250,7 +251,7 @@ mod tests {
                 runners,
                 Arc::new(Journal::new(clock.clone(), BizLogLevel::Debug)),
                 clock,
-                "w1",
+                WorkflowLink::in_memory("w1", Arc::default()),
                 ends,
             ),
             ended,

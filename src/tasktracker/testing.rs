@@ -29,8 +29,10 @@ use tokio::sync::mpsc;
 
 use super::pool::{EndedExecution, RunnerPool, Runners};
 use super::runner::TypedRunner;
+use super::workflow::{InMemory, WorkflowLink};
 use super::{JobRunner, Journal, RawRunner, StopCause, TaskTrackerBuilder};
-use crate::domain::{Action, BizLogLevel, Clock, ExecutionId, Millis, Outcome, SystemClock};
+use crate::domain::workflow::{ITEM_KEY_PARAM, SHARD_INDEX_PARAM, SHARD_TOTAL_PARAM};
+use crate::domain::{Action, BizLogLevel, Clock, ExecutionId, Item, Millis, Outcome, SystemClock};
 use crate::protocol::{JSON, Payload, duration, pb};
 
 /// The id of every test execution.
@@ -51,6 +53,16 @@ pub struct Tester {
 pub struct TestJob {
     push: pb::JobPush,
     stop_after: Option<Duration>,
+    inputs: Vec<pb::Input>,
+}
+
+/// The items and steps of an execution. Both are empty if it did not succeed. The steps are not validated.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct TestOutput {
+    pub items: Vec<Item>,
+    pub steps: Vec<pb::Step>,
+    pub on_failure: pb::OnFailure,
 }
 
 /// How an execution ended.
@@ -89,10 +101,20 @@ impl Tester {
     /// # Panics
     /// Panics outside a Tokio runtime.
     pub async fn run(&self, job: TestJob) -> TestOutcome {
+        self.run_with_output(job).await.0
+    }
+
+    /// Like [`Tester::run`], and also returns the items that the job emitted and the steps that it returned.
+    ///
+    /// # Panics
+    /// Panics outside a Tokio runtime.
+    pub async fn run_with_output(&self, job: TestJob) -> (TestOutcome, TestOutput) {
+        let memory = Arc::new(InMemory { inputs: job.inputs, ..InMemory::default() });
+        let link = WorkflowLink::in_memory(TASKTRACKER, Arc::clone(&memory));
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let journal = Arc::new(Journal::new(Arc::clone(&clock), BizLogLevel::Debug));
         let (ends, mut ended) = mpsc::channel(1);
-        let mut pool = RunnerPool::new(self.runners.clone(), Arc::clone(&journal), clock, TASKTRACKER, ends);
+        let mut pool = RunnerPool::new(self.runners.clone(), Arc::clone(&journal), clock, link, ends);
         let execution = ExecutionId::from_u64(EXECUTION);
         let timeout = job.push.run_timeout.and_then(|span| crate::protocol::read_duration(span).ok());
         let mut push = job.push;
@@ -109,7 +131,14 @@ impl Tester {
         let logged = journal.fetch().lines.into_iter().flat_map(|(_, lines)| lines);
         let lines = logged.chain(pool.remove(execution)).map(|line| text(&line)).collect();
         let Outcome { action, result, error, retry_after } = outcome;
-        TestOutcome { action, result, error, retry_after: retry_after.map(Duration::from), lines }
+        let mut output = TestOutput::default();
+        let emitted = std::mem::take(&mut *memory.emitted.lock());
+        for request in emitted.into_iter().filter(|_| action == Action::ExecuteSuccess) {
+            output.on_failure = request.on_failure();
+            output.items.extend(request.items.into_iter().map(Item::from));
+            output.steps = request.steps;
+        }
+        (TestOutcome { action, result, error, retry_after: retry_after.map(Duration::from), lines }, output)
     }
 }
 
@@ -163,7 +192,7 @@ impl TestJob {
             attempt: 1,
             ..pb::JobPush::default()
         };
-        TestJob { push, stop_after: None }
+        TestJob { push, stop_after: None, inputs: Vec::new() }
     }
 
     #[must_use]
@@ -176,6 +205,47 @@ impl TestJob {
     pub fn param(mut self, name: impl Into<String>, value: impl Into<String>) -> TestJob {
         self.push.params.insert(name.into(), value.into());
         self
+    }
+
+    /// Makes the job a child of the step with this name.
+    #[must_use]
+    pub fn step(mut self, name: impl Into<String>) -> TestJob {
+        let (root_run_id, run_id) = ("6.0/0".into(), "6.0/0".into());
+        self.push.parent = Some(pb::Parent { root_run_id, run_id, step: name.into(), index: 0 });
+        self
+    }
+
+    /// Sets the job's position in a fan-out.
+    #[must_use]
+    pub fn shard(self, index: u32, total: u32) -> TestJob {
+        self.param(SHARD_INDEX_PARAM, index.to_string()).param(SHARD_TOTAL_PARAM, total.to_string())
+    }
+
+    /// Sets the key of the job's item.
+    #[must_use]
+    pub fn item_key(self, key: impl Into<String>) -> TestJob {
+        self.param(ITEM_KEY_PARAM, key)
+    }
+
+    /// Adds a successful child with this result to a predecessor. The job becomes a step if it is not one yet.
+    #[must_use]
+    pub fn input(self, step: impl Into<String>, result: impl Into<Bytes>) -> TestJob {
+        let state = pb::RunState::Succeeded.into();
+        self.add_input(pb::Input { step: step.into(), state, result: result.into(), ..Default::default() })
+    }
+
+    /// Like [`TestJob::input`], for a child that failed.
+    #[must_use]
+    pub fn failed_input(self, step: impl Into<String>, error: impl Into<String>) -> TestJob {
+        let state = pb::RunState::Failed.into();
+        self.add_input(pb::Input { step: step.into(), state, error: error.into(), ..Default::default() })
+    }
+
+    fn add_input(mut self, input: pb::Input) -> TestJob {
+        let last = self.inputs.iter().rfind(|earlier| earlier.step == input.step);
+        let index = last.map_or(0, |last| last.index + 1);
+        self.inputs.push(pb::Input { index, ..input });
+        if self.push.parent.is_some() { self } else { self.step("test") }
     }
 
     /// Sets the attempt number. The default is 1, the first attempt.

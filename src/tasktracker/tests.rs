@@ -44,7 +44,8 @@ pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>
     let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
     let stop = Arc::new(StopSignal::default());
     journal.open(crate::domain::ExecutionId::from_u64(push.execution));
-    let context = JobContext::new(Arc::new(push), Arc::clone(&stop), Arc::clone(&journal), None, "w1".into());
+    let link = super::workflow::WorkflowLink::in_memory("w1", Arc::default());
+    let context = JobContext::new(Arc::new(push), Arc::clone(&stop), Arc::clone(&journal), None, link);
     (context, journal, stop)
 }
 

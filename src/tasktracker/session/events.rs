@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::samples::ProcessUsage;
-use crate::domain::{ExecutionId, Millis};
+use crate::domain::{ExecutionId, Labels, Millis};
 use crate::protocol::{Reason, pb};
 use crate::tasktracker::StopCause;
 use crate::tasktracker::pool::EndedExecution;
@@ -21,6 +21,7 @@ pub(in crate::tasktracker) struct TaskTrackerInfo {
     pub(in crate::tasktracker) capacity: u32,
     /// The job kinds that it runs. Empty means all.
     pub(in crate::tasktracker) kinds: Vec<String>,
+    pub(in crate::tasktracker) labels: Labels,
     pub(in crate::tasktracker) host: String,
     pub(in crate::tasktracker) pid: u32,
 }

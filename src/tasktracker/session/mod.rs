@@ -260,6 +260,7 @@ impl Session {
             draining: self.draining.is_some(),
             stream_number: self.streams,
             pid: self.info.pid,
+            labels: self.info.labels.clone(),
         })));
     }
 

@@ -27,6 +27,7 @@ impl Scenario {
             start_number: 7,
             capacity,
             kinds: vec!["k".into()],
+            labels: Default::default(),
             host: "h".into(),
             pid: 1,
         };

@@ -1,0 +1,113 @@
+//! Reads the outcomes of a step's predecessors, one page at a time.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+
+use crate::protocol::pb;
+use crate::tasktracker::{JobContext, JobError, JobResult};
+
+/// The largest page that the cluster returns.
+const PAGE_SIZE: i32 = 1000;
+
+/// The outcome of one child of a predecessor.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Input {
+    /// The name of the predecessor.
+    pub step: String,
+    /// The index among the predecessor's children, starting at 0.
+    pub index: u32,
+    /// The key of the child's item, or the TaskTracker of a broadcast. It may be empty.
+    pub key: String,
+    /// The child's final state.
+    pub state: pb::RunState,
+    /// The value that the child returned.
+    pub result: Bytes,
+    /// The start of the child's error message.
+    pub error: String,
+}
+
+impl Input {
+    pub fn is_success(&self) -> bool {
+        self.state == pb::RunState::Succeeded
+    }
+
+    /// Decodes the result of a typed runner.
+    ///
+    /// # Errors
+    /// [`JobError::Fail`] if the result is not valid JSON for `T`, because a retry would read the same result.
+    pub fn result<T: DeserializeOwned>(&self) -> JobResult<T> {
+        serde_json::from_slice(&self.result).map_err(|error| {
+            JobError::fail(format!(
+                "cannot decode the result of child {} of step {}: {error}",
+                self.index, self.step
+            ))
+        })
+    }
+
+    /// Returns the line that scripts and HTTP services receive for this input, including its line feed.
+    #[cfg(feature = "cli")]
+    pub(in crate::tasktracker) fn json_line(&self) -> String {
+        let line = serde_json::json!({
+            "step": self.step,
+            "index": self.index,
+            "key": self.key,
+            "state": self.state.as_str_name().trim_start_matches("RUN_STATE_"),
+            "result": String::from_utf8_lossy(&self.result),
+            "error": self.error,
+        });
+        format!("{line}\n")
+    }
+}
+
+impl From<pb::Input> for Input {
+    fn from(input: pb::Input) -> Input {
+        let state = input.state();
+        let pb::Input { step, index, key, result, error, .. } = input;
+        Input { step, index, key, state, result, error }
+    }
+}
+
+/// The inputs of an execution. Only one page is in memory at a time. Create one with [`JobContext::inputs`].
+#[derive(Debug)]
+#[must_use = "nothing is read before `next` is called"]
+pub struct Inputs {
+    context: JobContext,
+    step: String,
+    page: VecDeque<pb::Input>,
+    /// `None` after the last page.
+    page_token: Option<String>,
+}
+
+impl Inputs {
+    pub(super) fn new(context: JobContext, step: String) -> Inputs {
+        let page_token = context.parent().map(|_| String::new());
+        Inputs { context, step, page: VecDeque::new(), page_token }
+    }
+
+    /// Returns the next input, or `None` after the last one.
+    ///
+    /// # Errors
+    /// If the step is not a predecessor, or the execution is stopped while the cluster is unreachable.
+    pub async fn next(&mut self) -> JobResult<Option<Input>> {
+        while self.page.is_empty() {
+            let Some(page_token) = self.page_token.clone() else { break };
+            let context = &self.context;
+            let request = pb::ReadInputsRequest {
+                node_group: context.node_group().into(),
+                identity: context.tasktracker().into(),
+                execution: context.fencing_token(),
+                step: self.step.clone(),
+                page_size: PAGE_SIZE,
+                page_token,
+            };
+            let page =
+                context.link.read_inputs(context, request).await.map_err(|error| error.to_job_error())?;
+            self.page = page.inputs.into();
+            self.page_token = Some(page.next_page_token).filter(|token| !token.is_empty());
+        }
+        Ok(self.page.pop_front().map(Input::from))
+    }
+}

@@ -1,0 +1,177 @@
+//! Makes the `Emit` and `ReadInputs` calls of running executions.
+//!
+//! Both calls are idempotent, so they are retried across leader changes and overload until the execution is asked to
+//! stop. The session asks for that before the cluster gives the run to another TaskTracker.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tonic::{Response, Status};
+
+use crate::connection::{Backoff, ClusterConnection, ClusterView, GrpcChannel, MESSAGE_BYTES_MAX, Target};
+use crate::protocol::{Reason, RpcError, is_connection_lost, pb};
+use crate::tasktracker::{JobContext, JobError};
+use pb::task_tracker_service_client::TaskTrackerServiceClient;
+
+/// The time limit of one attempt. It is longer than an election.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The longest pause between attempts, even if the cluster asks for a longer one.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+/// The identity of a TaskTracker, and the destination of its executions' calls.
+#[derive(Debug)]
+pub(in crate::tasktracker) struct WorkflowLink {
+    pub(in crate::tasktracker) identity: String,
+    destination: Destination,
+}
+
+#[derive(Debug)]
+enum Destination {
+    Cluster(ClusterConnection),
+    Memory(Arc<InMemory>),
+}
+
+/// Replaces the cluster in tests of runners.
+#[derive(Debug, Default)]
+pub(in crate::tasktracker) struct InMemory {
+    pub(in crate::tasktracker) inputs: Vec<pb::Input>,
+    pub(in crate::tasktracker) emitted: Mutex<Vec<pb::EmitRequest>>,
+}
+
+/// The reason why a call failed for good.
+#[derive(Debug)]
+pub(super) enum LinkError {
+    /// Another execution would be rejected too.
+    Rejected(String),
+    /// Another execution may succeed.
+    Interrupted(String),
+}
+
+impl LinkError {
+    pub(super) fn to_job_error(&self) -> anyhow::Error {
+        match self {
+            LinkError::Rejected(why) => JobError::fail(why.clone()),
+            LinkError::Interrupted(why) => anyhow::Error::msg(why.clone()),
+        }
+    }
+}
+
+impl WorkflowLink {
+    pub(in crate::tasktracker) fn to_cluster(
+        identity: &str,
+        connection: ClusterConnection,
+    ) -> Arc<WorkflowLink> {
+        Arc::new(WorkflowLink { identity: identity.into(), destination: Destination::Cluster(connection) })
+    }
+
+    pub(in crate::tasktracker) fn in_memory(identity: &str, memory: Arc<InMemory>) -> Arc<WorkflowLink> {
+        Arc::new(WorkflowLink { identity: identity.into(), destination: Destination::Memory(memory) })
+    }
+
+    pub(super) async fn emit(&self, context: &JobContext, request: pb::EmitRequest) -> Result<(), LinkError> {
+        match &self.destination {
+            Destination::Cluster(connection) => {
+                let call = |channel: GrpcChannel| {
+                    let request = request.clone();
+                    async move { TaskTrackerServiceClient::new(channel).emit(request).await }
+                };
+                retry(connection, context, "send the items or steps", call).await?;
+            }
+            Destination::Memory(memory) => memory.emitted.lock().push(request),
+        }
+        Ok(())
+    }
+
+    pub(super) async fn read_inputs(
+        &self,
+        context: &JobContext,
+        request: pb::ReadInputsRequest,
+    ) -> Result<pb::ReadInputsResponse, LinkError> {
+        match &self.destination {
+            Destination::Cluster(connection) => {
+                let call = |channel: GrpcChannel| {
+                    let request = request.clone();
+                    let mut client =
+                        TaskTrackerServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+                    async move { client.read_inputs(request).await }
+                };
+                retry(connection, context, "read the inputs", call).await
+            }
+            Destination::Memory(memory) => {
+                let mut inputs = memory.inputs.clone();
+                inputs.retain(|input| request.step.is_empty() || input.step == request.step);
+                Ok(pb::ReadInputsResponse { inputs, next_page_token: String::new() })
+            }
+        }
+    }
+}
+
+/// Repeats `call` until it succeeds, fails permanently or the execution is asked to stop. An execution that was already
+/// asked still gets one attempt, so that a runner that finishes within its grace period can succeed.
+async fn retry<T, Calling>(
+    connection: &ClusterConnection,
+    context: &JobContext,
+    action: &str,
+    call: impl Fn(GrpcChannel) -> Calling,
+) -> Result<T, LinkError>
+where
+    Calling: Future<Output = Result<Response<T>, Status>>,
+{
+    let mut backoff = Backoff::seeded(context.fencing_token());
+    loop {
+        let target = tokio::select! {
+            biased;
+            target = connection.target() => target,
+            () = context.cancelled() => {
+                return Err(LinkError::Interrupted(format!("cannot {action}: no JobTracker is reachable")));
+            }
+        };
+        let error = match attempt(connection, &target, call(target.channel.clone())).await {
+            Ok(response) => return Ok(response),
+            Err(error) => error,
+        };
+        let why = format!("cannot {action}: {error}");
+        if matches!(error.reason, Reason::ExecutionUnknown | Reason::Internal | Reason::Unauthenticated) {
+            return Err(LinkError::Interrupted(why));
+        }
+        if !error.reason.is_retryable() {
+            return Err(LinkError::Rejected(why));
+        }
+        let pause = error.retry_after.unwrap_or_else(|| backoff.next_delay()).min(PAUSE_MAX);
+        tokio::select! {
+            biased;
+            () = context.cancelled() => return Err(LinkError::Interrupted(why)),
+            () = tokio::time::sleep(pause) => {}
+        }
+    }
+}
+
+async fn attempt<T>(
+    connection: &ClusterConnection,
+    target: &Target,
+    call: impl Future<Output = Result<Response<T>, Status>>,
+) -> Result<T, RpcError> {
+    let leader_changed = async {
+        let is_other =
+            |view: &ClusterView| view.target.as_ref().is_some_and(|new| new.leads && !new.is_same(target));
+        // This cannot fail, because the connection owns the sender.
+        let _ = connection.watch().wait_for(is_other).await;
+    };
+    let result = tokio::select! {
+        result = async { target.monitor(call).await? } => result,
+        // A follower forwards the call to the current leader, so only a call to the leader is abandoned.
+        () = leader_changed, if target.leads => {
+            return Err(RpcError::unknown(Reason::OutcomeUnknown, "the leader changed"));
+        }
+        () = tokio::time::sleep(ATTEMPT_TIMEOUT) => {
+            return Err(RpcError::unknown(Reason::DeadlineExceeded, format!("no response within {ATTEMPT_TIMEOUT:?}")));
+        }
+    };
+    result.map(Response::into_inner).map_err(|status| {
+        if is_connection_lost(&status) {
+            connection.report_broken(target);
+        }
+        RpcError::from(status)
+    })
+}
