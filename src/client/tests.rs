@@ -545,3 +545,27 @@ fn futures_of_the_client_can_be_spawned() {
     spawnable(async |client: JobClient| client.submit_all([client.submit_raw("k", "1")]).await.len());
     spawnable(async |client: JobClient| client.list_jobs(pb::ListJobsRequest::default()).await.map(drop));
 }
+
+#[tokio::test]
+async fn workflow_fields_are_sent_only_after_the_feature_level_has_risen() {
+    let (_node, jobs, client) = one_leader(&[]).await;
+    let steps = || [Step::new("list", "k"), Step::new("map", "k").items_from("list").tolerate_all()];
+    let raw = || client.submit_raw("k", "");
+    for submit in
+        [client.submit_workflow(steps()), raw().shards(2), raw().sticky_key("a"), raw().may_spawn("k")]
+    {
+        assert_eq!(submit.await.unwrap_err().reason(), Some(Reason::NodeBehind));
+    }
+    let retried = client.retry_steps("1.0/0", RetrySteps::new().skip("list")).await;
+    assert_eq!(retried.unwrap_err().reason(), Some(Reason::NodeBehind));
+    assert_eq!(jobs.0.lock().submits, 0);
+
+    jobs.0.lock().feature_level = 9;
+    client.submit_workflow(steps()).await.unwrap();
+    let sessions = jobs.0.lock().clients;
+    raw().broadcast().await.unwrap();
+    let cluster = jobs.0.lock();
+    assert_eq!(cluster.clients, sessions, "a sufficient level is not checked again");
+    let map = &cluster.jobs[0].steps[1];
+    assert_eq!((&map.fan_out, map.tolerate), (&Some(pb::step::FanOut::ItemsFrom("list".into())), -1));
+}

@@ -12,12 +12,14 @@ use super::{DeadLetter, FailStoreHandle};
 use crate::client::ClientError;
 use crate::client::batches::{CommitResult, split_response};
 use crate::client::counters::AtomicCounters;
+use crate::client::feature_level::{WORKFLOWS, workflows_unsupported};
 use crate::client::handle::rejection_error;
 use crate::client::retry::{RetryingCaller, Route};
 use crate::client::session::Sequences;
 use crate::connection::FailStoreError;
 use crate::domain::{Clock, SystemClock};
 use crate::fault_injection::planted::{self, Bug};
+use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{Reason, RpcError, pb};
 use pb::job_service_client::JobServiceClient;
 
@@ -83,9 +85,19 @@ pub(in crate::client) async fn replay(
 
 impl FailStoreHandle {
     async fn send_next(&self, caller: &RetryingCaller, sequences: &Sequences) -> Result<(), ReplayDelay> {
-        let Some(batch) = self.with_state(|state| state.spool.next_request()).await? else {
+        let Some(mut batch) = self.with_state(|state| state.spool.next_request()).await? else {
             return Err(ReplayDelay::AllHeld);
         };
+        // A batch that has a key has already passed this check.
+        if batch.key.is_none()
+            && batch.jobs.iter().any(uses_workflow_fields)
+            && !sequences.has_level(caller, caller.deadline(), WORKFLOWS).await.map_err(cluster_delay)?
+        {
+            batch.separate_workflow_jobs();
+            if batch.jobs.iter().any(uses_workflow_fields) {
+                return self.settle_all(batch, workflows_unsupported(), false).await;
+            }
+        }
         let fresh = planted::is(Bug::ReplayUnderANewKey);
         let (batch, key) = match batch.key.clone().filter(|_| !fresh) {
             Some(key) => (batch, key),

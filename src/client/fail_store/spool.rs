@@ -16,6 +16,7 @@ use crate::client::batches::{BATCH_BYTES_MAX, BATCH_JOBS_MAX};
 use crate::connection::{FailStore, FailStoreError};
 use crate::domain::Timestamp;
 use crate::fault_injection::planted::{self, Bug};
+use crate::protocol::workflow::uses_workflow_fields;
 use crate::protocol::{RpcError, pb, truncate_utf8};
 
 /// The maximum length of a dead letter's error message.
@@ -80,6 +81,19 @@ impl PendingBatch {
     pub(super) fn positions(&self) -> impl Iterator<Item = (u64, usize)> {
         self.submissions.iter().flat_map(|(number, _, jobs)| (0..*jobs).map(|index| (*number, index)))
     }
+
+    /// Shortens a batch without a key, so that either all its jobs use workflow fields or none does.
+    pub(super) fn separate_workflow_jobs(&mut self) {
+        let first = self.jobs.first().map(uses_workflow_fields);
+        let alike = self.jobs.iter().take_while(|job| Some(uses_workflow_fields(job)) == first).count();
+        while self.jobs.len() > alike && self.submissions.len() > 1 {
+            let removed = self.submissions.pop().map_or(0, |(_, _, jobs)| jobs);
+            self.jobs.truncate(self.jobs.len() - removed);
+        }
+        if let Some((last, ..)) = self.submissions.last() {
+            self.last_record = RecordKey::Submission(*last).number();
+        }
+    }
 }
 
 impl Spool {
@@ -136,7 +150,7 @@ impl Spool {
     /// idempotency key of an earlier attempt that may have been applied.
     ///
     /// Without such a key, a new submission starts wherever the node group changes, so that one group can be
-    /// held on its own.
+    /// held on its own. Jobs that use workflow fields are separated too, so that they can be rejected on their own.
     ///
     /// # Errors
     /// If the store is full, nothing is saved. After a disk error, the jobs may or may not be saved.
@@ -147,7 +161,11 @@ impl Spool {
         now: Timestamp,
     ) -> Result<Vec<(u64, usize)>, SpoolError> {
         let first = submission_number(self.next, &jobs);
-        let parts = jobs.chunk_by(|one, next| tried.is_some() || one.node_group == next.node_group);
+        let parts = jobs.chunk_by(|one, next| {
+            tried.is_some()
+                || (one.node_group == next.node_group
+                    && uses_workflow_fields(one) == uses_workflow_fields(next))
+        });
         let (mut records, mut positions) = (Vec::<(u64, Bytes)>::new(), Vec::new());
         for (number, part) in (first..).zip(parts) {
             let saved =

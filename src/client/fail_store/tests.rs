@@ -324,3 +324,25 @@ async fn a_full_node_group_holds_up_only_its_own_jobs() {
     last.sent().await.expect("the group accepts jobs again");
     assert_eq!(task_ids(&jobs), ["a", "b", "c", "f1", "f2", "f3"]);
 }
+
+#[tokio::test]
+async fn saved_workflow_jobs_become_dead_letters_below_their_feature_level() {
+    let directory = tempfile::tempdir().unwrap();
+    let (node, jobs) = leader().await;
+    jobs.0.lock().leaderless = true;
+    let client = client_of(&node, FailStoreOptions::at(directory.path()));
+    submit(&client, "first").await;
+    let job = |task_id: &str| client.submit_raw("k", "1").task_id(task_id);
+    let saved = client.submit_all([job("before"), job("routed").label("zone", "a"), job("after")]).await;
+    assert!(saved.iter().all(Result::is_ok));
+    jobs.0.lock().leaderless = false;
+    client.fail_store_drained().await;
+    assert_eq!(task_ids(&jobs), ["first", "before", "after"]);
+    let letters = client.dead_letters().await.unwrap();
+    assert_eq!((letters.len(), letters[0].reason.as_str()), (1, "NODE_BEHIND"));
+
+    jobs.0.lock().feature_level = 9;
+    assert!(client.resend(&letters[0]).await.unwrap());
+    client.fail_store_drained().await;
+    assert_eq!(jobs.0.lock().jobs[3].labels["zone"], "a");
+}
