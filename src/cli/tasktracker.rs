@@ -11,6 +11,7 @@ use super::common::failure::{CommandResult, Failure};
 use super::common::job_log_level::Level;
 use super::common::logging::{self, LogStyle};
 use super::common::shutdown::register_shutdown_signal;
+use super::job_files::parse_steps;
 use super::{GlobalOptions, dispatch_control, node};
 use crate::domain::{FieldError, Millis};
 use crate::net::tls::Mode;
@@ -82,6 +83,12 @@ struct Run {
     /// http: trust only the CAs in this PEM file for an https --url. Default: the system's CAs and those of --ca-file
     #[arg(long, env = "RAFTSMAN_URL_CA_FILE", hide_env_values = true, value_name = "FILE")]
     url_ca_file: Option<PathBuf>,
+    /// http: for a job that is a step of a workflow, POST its inputs as JSON lines in place of its payload
+    #[arg(long)]
+    send_inputs: bool,
+    /// Label that this TaskTracker offers to jobs that require it; repeatable
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = parse_label)]
+    labels: Vec<(String, String)>,
     /// Only run jobs of this kind; repeatable. Default: all kinds
     #[arg(long = "kind", value_name = "KIND")]
     kinds: Vec<String>,
@@ -210,6 +217,7 @@ impl Run {
             builder = builder.http_tls(mode, cert, key);
         }
         builder = self.http_hosts.iter().fold(builder, |builder, name| builder.http_host(name));
+        builder = self.labels.iter().fold(builder, |builder, (name, value)| builder.label(name, value));
         if let Some(identity) = &self.identity {
             builder = builder.identity(identity);
         }
@@ -268,6 +276,12 @@ impl Run {
         if self.url.is_some() {
             return Err(Failure::usage("--url", "requires --runner http; the shell runner uses --command"));
         }
+        if self.send_inputs {
+            return Err(Failure::usage(
+                "--send-inputs",
+                "requires --runner http; scripts read $RAFTSMAN_INPUTS",
+            ));
+        }
         let runner = match (&self.command, self.script_from_payload) {
             (Some(command), _) => ShellRunner::command(command),
             (None, true) => ShellRunner::script_from_payload(),
@@ -284,7 +298,11 @@ impl Run {
             Background::Stay => tasktracker::Background::Stay,
             Background::Stop => tasktracker::Background::Stop,
         };
-        Ok(runner.exit_codes(exit_codes).grace(self.grace.into()).background(background))
+        Ok(runner
+            .exit_codes(exit_codes)
+            .grace(self.grace.into())
+            .background(background)
+            .step_parser(parse_steps))
     }
 
     fn http(&self, ca_file: Option<&Path>) -> Result<HttpRunner, Failure> {
@@ -293,13 +311,20 @@ impl Run {
         }
         let url =
             self.url.as_deref().ok_or_else(|| Failure::usage("--url", "is required with --runner http"))?;
-        Ok(match (&self.url_ca_file, ca_file) {
+        let runner = match (&self.url_ca_file, ca_file) {
             (Some(own), _) if is_https(url) => HttpRunner::with_ca_file(url, own)
                 .map_err(|invalid| FieldError { field: "url_ca_file".into(), ..invalid })?,
             (None, Some(shared)) if is_https(url) => HttpRunner::with_extra_ca_file(url, shared)?,
             _ => HttpRunner::new(url)?,
-        })
+        };
+        let runner = runner.step_parser(parse_steps);
+        Ok(if self.send_inputs { runner.send_inputs() } else { runner })
     }
+}
+
+fn parse_label(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("must be NAME=VALUE, such as zone=eu")?;
+    Ok((name.to_owned(), value.to_owned()))
 }
 
 fn is_https(url: &str) -> bool {
@@ -368,6 +393,15 @@ mod tests {
               url: "ftp://x" is not a URL such as http://127.0.0.1:8080/jobs
         "#]]
         .assert_eq(&actual.concat());
+    }
+
+    #[test]
+    fn labels_need_a_value_and_inputs_need_the_http_runner() {
+        let labels = run("--runner shell --command cat --label zone=eu --label gpu=a=b").labels;
+        assert_eq!(labels, [("zone".to_owned(), "eu".to_owned()), ("gpu".to_owned(), "a=b".to_owned())]);
+        assert!(parse_label("gpu").is_err());
+        let error = run("--runner shell --command cat --send-inputs").shell().unwrap_err().message();
+        assert!(error.contains("--send-inputs: requires --runner http"), "{error}");
     }
 
     #[test]

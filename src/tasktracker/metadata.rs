@@ -104,6 +104,30 @@ pub(super) const METADATA_FIELDS: &[MetadataField] = &[
         value: |context| Some(context.tasktracker().into()),
     },
     MetadataField {
+        variable: "RAFTSMAN_STEP",
+        header: "x-raftsman-step",
+        description: "The name of the workflow step that created the job, if any",
+        value: |context| context.step().map(str::to_owned),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_SHARD_INDEX",
+        header: "x-raftsman-shard-index",
+        description: "The job's index among the children of a fan-out, starting at 0",
+        value: |context| context.shard().map(|shard| shard.index.to_string()),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_SHARD_TOTAL",
+        header: "x-raftsman-shard-total",
+        description: "The number of children of that fan-out",
+        value: |context| context.shard().map(|shard| shard.total.to_string()),
+    },
+    MetadataField {
+        variable: "RAFTSMAN_ITEM_KEY",
+        header: "x-raftsman-item-key",
+        description: "The key of the item that is the job's payload, if any",
+        value: |context| context.item_key().map(str::to_owned),
+    },
+    MetadataField {
         variable: "TRACEPARENT",
         header: "traceparent",
         description: "The submitter's [W3C trace context](https://www.w3.org/TR/trace-context/), if any",

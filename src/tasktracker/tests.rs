@@ -18,6 +18,7 @@ use pb::session_response::Message as FromCluster;
 use pb::task_tracker_service_server::{TaskTrackerService, TaskTrackerServiceServer};
 
 mod control;
+mod workflow;
 
 /// Returns a job context with its journal and its stop signal.
 #[cfg(feature = "cli")]
@@ -44,7 +45,7 @@ pub(super) fn context_with(params: &[(&str, &str)]) -> (JobContext, Arc<Journal>
     let journal = Arc::new(Journal::new(Arc::new(SystemClock), BizLogLevel::Debug));
     let stop = Arc::new(StopSignal::default());
     journal.open(crate::domain::ExecutionId::from_u64(push.execution));
-    let link = super::workflow::WorkflowLink::in_memory("w1", Arc::default());
+    let link = WorkflowLink::in_memory("w1", Arc::default());
     let context = JobContext::new(Arc::new(push), Arc::clone(&stop), Arc::clone(&journal), None, link);
     (context, journal, stop)
 }
@@ -125,6 +126,7 @@ struct FakeTrackerService {
     sessions: mpsc::Sender<FakeSession>,
     /// If set, every session is rejected with this reason.
     rejection: Option<Reason>,
+    calls: Arc<StdMutex<workflow::WorkflowCalls>>,
 }
 
 #[tonic::async_trait]
@@ -141,6 +143,18 @@ impl TaskTrackerService for FakeTrackerService {
         let session = FakeSession { requests: request.into_inner(), responses };
         self.sessions.send(session).await.map_err(|_| Status::unavailable("the test is over"))?;
         Ok(Response::new(ReceiverStream::new(stream)))
+    }
+
+    async fn emit(&self, request: Request<pb::EmitRequest>) -> Result<Response<pb::EmitResponse>, Status> {
+        let response = self.calls.lock().unwrap().emit(request.get_ref())?;
+        Ok(Response::new(response))
+    }
+
+    async fn read_inputs(
+        &self,
+        request: Request<pb::ReadInputsRequest>,
+    ) -> Result<Response<pb::ReadInputsResponse>, Status> {
+        Ok(Response::new(workflow::inputs_page(&request.get_ref().page_token)))
     }
 
     async fn poll(&self, _: Request<pb::PollRequest>) -> Result<Response<pb::PollResponse>, Status> {
@@ -168,6 +182,7 @@ struct FakeNode {
     server: FakeServer,
     leadership: FakeLeadership,
     sessions: mpsc::Receiver<FakeSession>,
+    calls: Arc<StdMutex<workflow::WorkflowCalls>>,
 }
 
 impl FakeNode {
@@ -179,10 +194,15 @@ impl FakeNode {
         let (sender, sessions) = mpsc::channel(8);
         let leadership = FakeLeadership::new();
         let leads = LeadershipServiceServer::new(leadership.clone());
-        let tracks = TaskTrackerServiceServer::new(FakeTrackerService { sessions: sender, rejection });
+        let calls = Arc::new(StdMutex::new(workflow::WorkflowCalls::default()));
+        let tracks = TaskTrackerServiceServer::new(FakeTrackerService {
+            sessions: sender,
+            rejection,
+            calls: Arc::clone(&calls),
+        });
         let server =
             FakeServer::start(move |_| Server::builder().add_service(leads).add_service(tracks)).await;
-        FakeNode { server, leadership, sessions }
+        FakeNode { server, leadership, sessions, calls }
     }
 
     async fn session(&mut self) -> FakeSession {

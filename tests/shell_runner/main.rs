@@ -6,6 +6,7 @@
 mod cluster;
 mod job_files;
 mod process_watcher;
+mod workflows;
 
 use std::time::Duration;
 

@@ -8,15 +8,18 @@ mod request;
 mod response;
 #[cfg(test)]
 mod tests;
+mod workflow;
 
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
+use reqwest::header::{CONTENT_TYPE, HeaderValue};
 use reqwest::{Client, Url};
 
-use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
+use super::workflow::parse_json_steps;
+use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
 use crate::domain::FieldError;
 use crate::net::http_client::{ProxyPolicy, Trust, client};
 
@@ -28,6 +31,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct HttpRunner {
     client: Client,
     url: Url,
+    step_parser: StepParser,
+    sends_inputs: bool,
 }
 
 impl HttpRunner {
@@ -70,24 +75,60 @@ impl HttpRunner {
     fn with_trust(trust: &Trust, url: Url) -> anyhow::Result<HttpRunner> {
         let client =
             client(&url, trust, ProxyPolicy::Environment)?.connect_timeout(CONNECT_TIMEOUT).build()?;
-        Ok(HttpRunner { client, url })
+        Ok(HttpRunner { client, url, step_parser: parse_json_steps, sends_inputs: false })
+    }
+
+    /// Sets the parser for returned steps. The default reads JSON with the most common fields of job files.
+    #[must_use]
+    pub fn step_parser(mut self, parser: StepParser) -> HttpRunner {
+        self.step_parser = parser;
+        self
+    }
+
+    /// Posts the inputs of each job that is a step of a workflow, as JSON lines, in place of its payload.
+    #[must_use]
+    pub fn send_inputs(mut self) -> HttpRunner {
+        self.sends_inputs = true;
+        self
     }
 
     async fn call(&self, context: JobContext, payload: Bytes) -> JobResult<Bytes> {
-        let call = async {
-            let request =
-                self.client.post(self.url.clone()).headers(request::headers(&context)).body(payload);
-            // Omit the URL from the error. It may contain a password or token, and the error is visible to
-            // everyone who can read the job.
-            let sent = request.send().await.map_err(reqwest::Error::without_url);
-            let describe = || format!("the call to {} failed", self.url.origin().ascii_serialization());
-            response::result(sent.with_context(describe)?).await
+        let body = tokio::select! {
+            body = self.post(&context, payload) => body?,
+            () = context.cancelled() => return Err(JobError::Cancelled.into()),
         };
-        tokio::select! {
-            result = call => result,
-            () = context.cancelled() => Err(JobError::Cancelled.into()),
+        match body {
+            Body::Result(result) => Ok(result),
+            Body::Output(output) => {
+                Box::pin(workflow::send_output(&output, &context, self.step_parser)).await
+            }
         }
     }
+
+    async fn post(&self, context: &JobContext, mut body: Bytes) -> JobResult<Body> {
+        let mut headers = request::headers(context);
+        if self.sends_inputs && context.step().is_some() {
+            body = Box::pin(workflow::inputs_body(context)).await?;
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static(workflow::INPUTS_TYPE));
+        }
+        let request = self.client.post(self.url.clone()).headers(headers).body(body);
+        // Omit the URL from the error. It may contain a password or token, and the error is visible to
+        // everyone who can read the job.
+        let sent = request.send().await.map_err(reqwest::Error::without_url);
+        let describe = || format!("the call to {} failed", self.url.origin().ascii_serialization());
+        let response = sent.with_context(describe)?;
+        if workflow::has_output(&response) {
+            return workflow::read_output(response).await.map(Body::Output);
+        }
+        response::result(response).await.map(Body::Result)
+    }
+}
+
+/// The body of a successful response.
+enum Body {
+    Result(Bytes),
+    /// A JSON object with a result, items and steps.
+    Output(Bytes),
 }
 
 impl RawRunner for HttpRunner {

@@ -9,6 +9,7 @@ use crate::domain::{Action, Millis, Outcome, limits};
 use crate::net::http_client::testing::{ca_file, https_service};
 use crate::tasktracker::StopCause;
 use crate::tasktracker::runner;
+use crate::tasktracker::testing::{TestJob, TestOutcome, TestOutput, Tester};
 use crate::tasktracker::tests::context;
 
 /// Serves one request with `response` and returns the request text and the outcome.
@@ -135,4 +136,68 @@ fn only_http_and_https_urls_are_accepted() {
     }
     let idle = HttpRunner::with_ca_file("http://127.0.0.1:1/x", &ca_file()).unwrap_err();
     assert_eq!(idle.field, "ca_file");
+}
+
+/// Runs `job` with a service that responds with `output` once the request ends with `last_bytes`.
+async fn call_step(job: TestJob, last_bytes: &str, output: &str) -> (String, TestOutcome, TestOutput) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let runner = HttpRunner::new(&format!("http://{}/jobs", listener.local_addr().unwrap())).unwrap();
+    let tester = Tester::raw(runner.send_inputs());
+    let served = async {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        let mut request = Vec::new();
+        while !request.ends_with(last_bytes.as_bytes()) {
+            assert_ne!(socket.read_buf(&mut request).await.unwrap(), 0, "the request ended early");
+        }
+        let media_type = "Content-Type: application/vnd.raftsman+json; charset=utf-8";
+        let response =
+            format!("HTTP/1.1 200 OK\r\n{media_type}\r\nContent-Length: {}\r\n\r\n{output}", output.len());
+        socket.write_all(response.as_bytes()).await.unwrap();
+        String::from_utf8(request).unwrap()
+    };
+    let (request, (outcome, output)) = tokio::join!(served, tester.run_with_output(job));
+    (request, outcome, output)
+}
+
+#[tokio::test]
+async fn response_can_have_a_result_items_and_steps() {
+    let body = r#"{"result": {"n":3}, "items": ["a", 2, {"key": "k", "payload": {"id":3}}],
+        "steps": [{"name": "map", "kind": "k", "each_item": true}]}"#;
+    let (_, outcome, output) = call_step(TestJob::raw("k", "the payload"), "the payload", body).await;
+    assert_eq!(outcome.result, r#"{"n":3}"#, "{outcome:?}");
+    let items: Vec<(&str, &str)> = output
+        .items
+        .iter()
+        .map(|item| (item.key.as_str(), std::str::from_utf8(&item.payload).unwrap()))
+        .collect();
+    assert_eq!(items, [("", "a"), ("", "2"), ("k", r#"{"id":3}"#)]);
+    assert_eq!(output.steps[0].name, "map");
+}
+
+#[tokio::test]
+async fn invalid_output_fails_the_run() {
+    for (body, expected) in [
+        (r#"{"item": []}"#, "unknown field `item`"),
+        (r#"{"items": ["a", {"id": 3}]}"#, "items[1] of the response: an item that is an object"),
+        (r#"{"steps": [{"name": "a", "shards": 2, "broadcast": true}]}"#, "may have only one of"),
+    ] {
+        let (_, outcome, _) = call_step(TestJob::raw("k", "the payload"), "the payload", body).await;
+        assert!(outcome.action == Action::ExecuteFailed && outcome.error.contains(expected), "{outcome:?}");
+    }
+}
+
+#[tokio::test]
+async fn step_receives_its_position_and_inputs() {
+    let job = TestJob::raw("k", "the payload").step("sum").shard(1, 4).input("count", "7");
+    let (request, outcome, _) = call_step(job, "}\n", r#"{"result": "done"}"#).await;
+    assert_eq!(outcome.result, "done");
+    for part in [
+        "content-type: application/x-ndjson",
+        "x-raftsman-step: sum",
+        "x-raftsman-shard-index: 1",
+        "x-raftsman-shard-total: 4",
+        r#""result":"7""#,
+    ] {
+        assert!(request.contains(part), "{part} in {request}");
+    }
 }

@@ -22,6 +22,7 @@ mod spawn;
 mod supervisor;
 #[cfg(target_os = "linux")]
 mod supervisor_pool;
+mod workflow_files;
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -32,9 +33,11 @@ use anyhow::Context as _;
 use bytes::Bytes;
 
 use super::environment::environment;
-use super::{JobContext, JobError, JobResult, RawRun, RawRunner};
+use super::workflow::parse_json_steps;
+use super::{JobContext, JobError, JobResult, RawRun, RawRunner, StepParser};
 #[cfg(target_os = "linux")]
 pub(super) use leftovers::stop_leftovers;
+use marker::RunMarker;
 use output::{CapturedOutput, OutputReader, Streams};
 use run::CommandRun;
 use script::Program;
@@ -43,6 +46,7 @@ use spawn::{LaunchOptions, Processes};
 pub(crate) use supervisor::run_supervisor_if_requested;
 #[cfg(target_os = "linux")]
 use supervisor_pool::SupervisorPool;
+use workflow_files::WorkflowFiles;
 
 /// Supervisors exist only on Linux.
 #[cfg(not(target_os = "linux"))]
@@ -95,6 +99,7 @@ pub struct ShellRunner {
     exit_codes: ExitCodes,
     grace: Duration,
     background: Background,
+    step_parser: StepParser,
     /// `None` in programs whose binary cannot act as a supervisor.
     supervisors: Option<Arc<SupervisorPool>>,
 }
@@ -113,7 +118,14 @@ impl ShellRunner {
 
     fn with_script(script: Script) -> ShellRunner {
         let (exit_codes, background) = (ExitCodes::default(), Background::default());
-        ShellRunner { script, exit_codes, grace: GRACE_DEFAULT, background, supervisors: None }
+        ShellRunner {
+            script,
+            exit_codes,
+            grace: GRACE_DEFAULT,
+            background,
+            step_parser: parse_json_steps,
+            supervisors: None,
+        }
     }
 
     #[must_use]
@@ -134,6 +146,13 @@ impl ShellRunner {
     #[must_use]
     pub fn background(mut self, background: Background) -> ShellRunner {
         self.background = background;
+        self
+    }
+
+    /// Sets the parser for returned steps. The default reads JSON with the most common fields of job files.
+    #[must_use]
+    pub fn step_parser(mut self, parser: StepParser) -> ShellRunner {
+        self.step_parser = parser;
         self
     }
 
@@ -161,11 +180,15 @@ impl ShellRunner {
             Some(_) => format!("cannot run the script's interpreter {}", program.program),
             None => format!("cannot run {}", program.program),
         };
+        let marker = RunMarker::create(context.tasktracker());
+        let workflow_files = WorkflowFiles::prepare(marker.directory(), &context).await?;
+        let mut environment = environment(&context);
+        environment.extend(workflow_files.variables());
         let (streams, files) = Streams::open().context("cannot open pipes")?;
         let plan = LaunchOptions {
             program,
-            tasktracker: context.tasktracker().into(),
-            environment: environment(&context),
+            marker,
+            environment,
             files,
             orphan_grace: self.grace.min(ORPHAN_GRACE_MAX),
             may_stay: self.background == Background::Stay,
@@ -173,11 +196,18 @@ impl ShellRunner {
         let started = Processes::start(plan, self.supervisors.as_ref()).await;
         let run = CommandRun::new(started.with_context(|| cannot_run.clone())?, context.clone());
         let (mut output, logger) = (CapturedOutput::empty(), context.biz_logger());
-        let status = {
+        let processes = {
             let following = std::pin::pin!(streams.capture(&input, &logger, &mut output));
             run.wait(OutputReader::new(following), self.grace, self.background).await.context(cannot_run)?
         };
-        self.outcome(status, &context, output)
+        // Releasing the processes removes the directory, so the files are opened first.
+        let (status, written) = (processes.status(), workflow_files.open_written());
+        processes.release();
+        let result = self.outcome(status, &context, output)?;
+        if let Some(written) = written? {
+            Box::pin(written.send(&context, self.step_parser)).await?;
+        }
+        Ok(result)
     }
 
     fn outcome(

@@ -1,7 +1,6 @@
 //! Drives one run of a command until it has ended and its remaining processes are handled.
 
 use std::io;
-use std::process::ExitStatus;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -32,8 +31,7 @@ impl CommandRun {
         CommandRun { processes: Some(processes), context, logger }
     }
 
-    /// Waits for the run to end and returns the exit status of the main process, or `None` if its supervisor
-    /// was killed.
+    /// Waits for the run to end and returns its processes, which the caller must release.
     ///
     /// # Errors
     /// Fails if the program could not be started.
@@ -42,7 +40,7 @@ impl CommandRun {
         mut output: OutputReader<'_, F>,
         grace: Duration,
         background: Background,
-    ) -> io::Result<Option<ExitStatus>> {
+    ) -> io::Result<Processes> {
         let processes = self.processes.as_mut().expect("the run has not ended");
         let ended = async {
             tokio::select! {
@@ -66,10 +64,7 @@ impl CommandRun {
             ));
         }
         output.closes_within(OUTPUT_CLOSE_TIMEOUT).await;
-        let processes = self.processes.take().expect("the run has not ended");
-        let status = processes.status();
-        processes.release();
-        Ok(status)
+        Ok(self.processes.take().expect("the run has not ended"))
     }
 }
 

@@ -25,8 +25,7 @@ use super::script::Program;
 #[derive(Debug)]
 pub(super) struct LaunchOptions {
     pub(super) program: Program,
-    /// The identity of the TaskTracker.
-    pub(super) tasktracker: String,
+    pub(super) marker: RunMarker,
     pub(super) environment: Vec<(String, String)>,
     /// The command's stdin, stdout and stderr.
     pub(super) files: [OwnedFd; 3],
@@ -73,7 +72,7 @@ impl Processes {
         options: LaunchOptions,
         supervisors: Option<&Arc<SupervisorPool>>,
     ) -> io::Result<Processes> {
-        let marker = RunMarker::create(&options.tasktracker);
+        let marker = options.marker;
         let Program { program, mut arguments, script } = options.program;
         if let Some(script) = script {
             arguments.push(marker.write_script(&script)?);

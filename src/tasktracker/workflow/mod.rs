@@ -72,7 +72,8 @@ impl JobContext {
     /// # Errors
     /// See [`JobContext::emit`].
     pub async fn emit_keyed(&self, key: impl Into<String>, payload: impl Serialize) -> JobResult {
-        match serde_json::to_vec(&payload) {
+        let encoded = serde_json::to_vec(&payload);
+        match encoded {
             Ok(json) => self.emit_raw(Item { payload: json.into(), key: key.into() }).await,
             Err(error) => {
                 let mut output = self.stop.output.lock().await;

@@ -1,1 +1,144 @@
+//! Reads the steps that a script or an HTTP service returns as text.
+//!
+//! The command line passes its parser for job files to the runners. A program that embeds a runner gets a JSON parser
+//! for the most common fields of the same format.
 
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use serde::Deserialize;
+
+use crate::protocol::pb;
+use crate::tasktracker::{JobContext, JobError, JobResult};
+use pb::step::FanOut;
+
+/// The maximum size of the text. It leaves room for the syntax around the 1 MiB of data that steps may hold.
+pub(in crate::tasktracker) const STEP_TEXT_BYTES_MAX: usize = 4 << 20;
+
+/// Parses returned steps and their failure policy. The error describes the problem to the author of the job.
+pub type StepParser = fn(&str) -> Result<(Vec<pb::Step>, pb::OnFailure), String>;
+
+/// Makes the run continue with the steps in `text`. Blank text has no steps.
+///
+/// # Errors
+/// [`JobError::Fail`] if the text is too long or invalid. `source` names its origin in the message.
+pub(in crate::tasktracker) async fn return_step_text(
+    context: &JobContext,
+    parser: StepParser,
+    source: &str,
+    text: &[u8],
+) -> JobResult {
+    let invalid = |problem: String| JobError::fail(format!("invalid steps in {source}: {problem}"));
+    if text.len() > STEP_TEXT_BYTES_MAX {
+        return Err(invalid(format!("at most {STEP_TEXT_BYTES_MAX} bytes are allowed; emit data as items")));
+    }
+    let text = std::str::from_utf8(text).map_err(|_| invalid("the text is not UTF-8".into()))?;
+    let text = text.trim_start_matches('\u{feff}');
+    if !text.trim().is_empty() {
+        let (steps, on_failure) = parser(text).map_err(invalid)?;
+        context.stop.output.lock().await.set_steps(steps, on_failure);
+    }
+    Ok(())
+}
+
+/// The default [`StepParser`]. It reads a JSON list of steps, or an object with `steps` and `on_failure`.
+pub(in crate::tasktracker) fn parse_json_steps(text: &str) -> Result<(Vec<pb::Step>, pb::OnFailure), String> {
+    let parsed: Result<JsonWorkflow, serde_json::Error> = match text.trim_start().starts_with('[') {
+        true => serde_json::from_str(text).map(|steps| JsonWorkflow { steps, on_failure: None }),
+        false => serde_json::from_str(text),
+    };
+    let workflow = parsed.map_err(|error| format!("{error}; this runner reads steps only as JSON"))?;
+    let on_failure = match workflow.on_failure {
+        None | Some(JsonOnFailure::Continue) => pb::OnFailure::Continue,
+        Some(JsonOnFailure::Stop) => pb::OnFailure::Stop,
+    };
+    let steps: Result<Vec<pb::Step>, String> = workflow.steps.into_iter().map(JsonStep::into_step).collect();
+    Ok((steps?, on_failure))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct JsonWorkflow {
+    steps: Vec<JsonStep>,
+    on_failure: Option<JsonOnFailure>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum JsonOnFailure {
+    Continue,
+    Stop,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum JsonWhen {
+    Success,
+    Failure,
+    Always,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct JsonStep {
+    name: String,
+    kind: String,
+    node_group: String,
+    content_type: String,
+    payload: Option<String>,
+    payload_from: String,
+    params: BTreeMap<String, String>,
+    priority: Option<i32>,
+    after: Vec<String>,
+    when: Option<JsonWhen>,
+    items_from: Option<String>,
+    each_item: bool,
+    shards: Option<i32>,
+    broadcast: bool,
+    parallel: Option<i32>,
+    tolerate: i32,
+    labels: BTreeMap<String, String>,
+    sticky: bool,
+}
+
+impl JsonStep {
+    fn into_step(self) -> Result<pb::Step, String> {
+        let fan_outs = [
+            self.items_from.map(FanOut::ItemsFrom),
+            self.each_item.then_some(FanOut::EachItem(true)),
+            self.shards.map(FanOut::Shards),
+            self.broadcast.then_some(FanOut::Broadcast(true)),
+        ];
+        let mut fan_outs = fan_outs.into_iter().flatten();
+        let fan_out = fan_outs.next();
+        if fan_outs.next().is_some() {
+            return Err(format!(
+                "step {:?} may have only one of items_from, each_item, shards and broadcast",
+                self.name
+            ));
+        }
+        let when = match self.when {
+            None | Some(JsonWhen::Success) => pb::When::Success,
+            Some(JsonWhen::Failure) => pb::When::Failure,
+            Some(JsonWhen::Always) => pb::When::Always,
+        };
+        Ok(pb::Step {
+            name: self.name,
+            kind: self.kind,
+            node_group: self.node_group,
+            content_type: self.content_type,
+            payload: self.payload.map(Bytes::from),
+            payload_from: self.payload_from,
+            params: self.params,
+            priority: self.priority,
+            after: self.after,
+            when: when.into(),
+            fan_out,
+            parallel: self.parallel,
+            tolerate: self.tolerate,
+            labels: self.labels,
+            sticky: self.sticky,
+            ..Default::default()
+        })
+    }
+}
