@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use crate::domain::{FieldError, OnFailure, RetryPolicy, When};
-use crate::protocol::workflow::on_failure_to_pb;
+use crate::protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
 use crate::protocol::{JSON, Payload, duration, pb};
 use pb::step::FanOut;
 
@@ -231,9 +231,6 @@ impl From<Step> for pb::Step {
         step.0
     }
 }
-
-/// The value of `tolerate` that lets every child fail.
-pub(super) const TOLERATE_ALL: i32 = -1;
 
 /// Converts a count without wrapping, so that a count that is too large stays too large.
 pub(super) fn wire_count(count: u32) -> i32 {

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::step::{TOLERATE_ALL, wire_count};
+use super::step::wire_count;
 use super::{ClientError, JobClient, JobHandle, Step};
 use crate::domain::{
     Backoff, CronSchedule, DstRule, FieldError, Millis, MisfirePolicy, NotifyPolicy, OnConflict, OnFailure,
     RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
-use crate::protocol::workflow::on_failure_to_pb;
+use crate::protocol::workflow::{TOLERATE_ALL, on_failure_to_pb};
 use crate::protocol::{JSON, Payload, duration, pb};
 
 /// Constructors for common retry policies. Pass the result to [`Submit::retry`].
