@@ -62,7 +62,7 @@ pub(super) struct Dev {
     /// Store data in this directory. Default: a temporary directory that is deleted on exit
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
-    /// Run a first job, then create sample jobs, including one that runs every 10 seconds
+    /// Run a first job, then create sample jobs, including a workflow and a job that runs every 10 seconds
     #[arg(long)]
     demo: bool,
     /// Run one job, print its result and exit

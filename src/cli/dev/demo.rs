@@ -7,14 +7,21 @@ use crate::cli::common::output::print_stdout;
 use crate::cli::job::NODE_GROUP_DEFAULT;
 use crate::client::{JobAction, JobClient, JobRef, Retry, Submit, SubmitOutcome};
 use crate::domain::Millis;
+use crate::domain::workflow::WORKFLOW_KIND;
 use crate::jobtracker::JobTracker;
 use crate::protocol::pb::access_service_client::AccessServiceClient;
-use crate::protocol::{duration, pb};
+use crate::protocol::{Reason, duration, pb};
+
 /// A slow script that prints its progress, so that the user can watch it run and its log grow.
 const SLOW_SCRIPT: &str = "for part in $(seq 1 12); do echo \"imported part $part of 12\"; sleep 1.5; done";
 const FAILING_SCRIPT: &str = "echo 'cannot reach the warehouse: connection refused' >&2; exit 1";
+/// Emits one item for each store. The key is the store, and the payload is the script that settles it.
+const LIST_STORES_SCRIPT: &str = r#"for store in berlin lisbon osaka seoul toronto; do
+  printf '%s\tsleep 2; echo settled %s\n' "$store" "$store"
+done > "$RAFTSMAN_ITEMS""#;
+const TOTAL_SCRIPT: &str = r#"echo "$(grep -c settled "$RAFTSMAN_INPUTS") stores are settled""#;
 
-/// Submits a recurring job and one example of each job state.
+/// Submits a recurring job, a workflow and one example of each job state.
 pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> CommandResult {
     let heartbeat = client.submit_raw("sh", "date").task_id("demo-every-10s").cron("*/10 * * * * ?", "UTC");
     let heartbeat = heartbeat.await?;
@@ -27,6 +34,11 @@ pub(super) async fn start(client: &JobClient, tracker: &JobTracker) -> CommandRe
                 .reason("waiting for the new disk"),
         )
         .await?;
+    match client.submit_job(settlement()).await {
+        // A persistent data directory may come from a release that does not support workflows.
+        Err(error) if error.reason() != Some(Reason::NodeBehind) => return Err(error.into()),
+        Ok(_) | Err(_) => {}
+    }
     create_token(client).await;
     tracker.begin_series().await;
     let status = match heartbeat.outcome() {
@@ -53,6 +65,35 @@ async fn create_token(client: &JobClient) {
     // A persistent data directory may come from a release that does not support tokens.
     if let Err(error) = client.call(request, call).await {
         tracing::debug!(%error, "cannot create the demo token");
+    }
+}
+
+/// Returns a workflow that lists the stores, settles each one in a child job, and adds up the results.
+fn settlement() -> pb::Job {
+    let step = |name: &str, script: &'static str| pb::Step {
+        name: name.into(),
+        kind: "sh".into(),
+        payload: Some(script.into()),
+        ..Default::default()
+    };
+    let settle = pb::Step {
+        payload: None,
+        fan_out: Some(pb::step::FanOut::ItemsFrom("list-stores".into())),
+        parallel: Some(2),
+        ..step("settle", "")
+    };
+    let total = pb::Step { after: vec!["settle".into()], ..step("total", TOTAL_SCRIPT) };
+    let page = pb::Step {
+        after: vec!["total".into()],
+        when: pb::When::Failure.into(),
+        ..step("page-on-call", "echo 'the settlement failed'")
+    };
+    pb::Job {
+        task_id: "demo-settlement".into(),
+        node_group: NODE_GROUP_DEFAULT.into(),
+        kind: WORKFLOW_KIND.into(),
+        steps: vec![step("list-stores", LIST_STORES_SCRIPT), settle, total, page],
+        ..Default::default()
     }
 }
 
