@@ -46,11 +46,13 @@ const PAGES: &[Page] = pages! {
     "operations" "operations/cluster" "starting a cluster, checking its health and replacing nodes"
     "performance" "reference/performance" "benchmarks and capacity planning"
     "retries" "guides/retries" "retry policies, backoff and dead runs"
+    "routing" "guides/routing" "choosing TaskTrackers with labels and sticky keys"
     "runners" "guides/runners" "the shell and HTTP runners"
     "security" "operations/security" "TLS, API tokens and roles"
     "tasktracker" "guides/tasktracker" "running jobs as scripts or HTTP requests; fencing tokens"
     "troubleshooting" "operations/troubleshooting" "causes and fixes, by symptom"
     "upgrades" "operations/upgrades" "rolling upgrades and rollbacks"
+    "workflows" "guides/workflows" "steps, fan-outs, shards, approvals and backfills"
 };
 
 /// Show help for a command, a manual page or an error reason

@@ -76,7 +76,7 @@ const EXIT_CODES_HELP: &str = "Exit codes:
   4    unavailable: no connection, no leader, or timed out
   5    unauthenticated or permission denied
   6    conflict, or not in the required state
-  7    the job did not succeed (job wait, job submit --wait)
+  7    the job did not succeed (job wait, job submit --wait, job steps --watch)
   8    the cluster is unhealthy
   9    saved in the FailStore, to be sent later (job submit --fail-store)
   130  interrupted";
@@ -341,6 +341,10 @@ mod tests {
             "raftsman alarm silence dead_run trade --for 2h",
             "raftsman cron preview @daily",
             "raftsman ver",
+            "raftsman job exp",
+            "raftsman job b cancel --kind k",
+            "raftsman job approve 42.0 release --reject",
+            "raftsman job approve --task-id deploy release",
         ];
         for line in lines {
             Cli::try_parse_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));

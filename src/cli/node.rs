@@ -6,7 +6,7 @@ use super::GlobalOptions;
 use super::common::connect::{monitor, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::json::{self, JsonObject};
-use super::common::output::{Column, Format, Row, Shape, column, wide};
+use super::common::output::{Column, Format, Row, Shape, column, labels_text, wide};
 use super::common::pagination::{Limit, page_size, wants_more};
 use super::common::time_args::{TimeBound, time_range};
 #[cfg(feature = "server")]
@@ -192,7 +192,7 @@ impl From<NodeType> for pb::NodeType {
     }
 }
 
-const COLUMNS: [Column; 10] = [
+const COLUMNS: [Column; 11] = [
     column("TYPE"),
     column("IDENTITY"),
     column("NODE_GROUP"),
@@ -203,6 +203,7 @@ const COLUMNS: [Column; 10] = [
     wide("ID"),
     wide("KINDS"),
     wide("VERSION"),
+    wide("LABELS"),
 ];
 
 impl NodeCommand {
@@ -293,6 +294,7 @@ fn row(node: &pb::Node) -> Row<JsonObject> {
             node.id.clone(),
             kinds,
             node.version.clone(),
+            labels_text(&node.labels),
         ],
         json: json::to_json(node),
     }

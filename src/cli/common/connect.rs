@@ -18,6 +18,7 @@ use crate::protocol::pb::monitor_service_client::MonitorServiceClient;
 use crate::protocol::pb::node_service_client::NodeServiceClient;
 use crate::protocol::pb::schedule_service_client::ScheduleServiceClient;
 use crate::protocol::pb::selection_service_client::SelectionServiceClient;
+use crate::protocol::pb::workflow_service_client::WorkflowServiceClient;
 use crate::protocol::{Reason, RpcError, pb};
 
 /// The maximum response size, which is enough for a page of 1,000 jobs.
@@ -211,6 +212,10 @@ pub(crate) fn jobs(via: CallChannel) -> JobServiceClient<CallChannel> {
 
 pub(crate) fn schedules(via: CallChannel) -> ScheduleServiceClient<CallChannel> {
     ScheduleServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
+}
+
+pub(crate) fn workflows(via: CallChannel) -> WorkflowServiceClient<CallChannel> {
+    WorkflowServiceClient::new(via).max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
 pub(crate) fn clients(via: CallChannel) -> JobClientServiceClient<CallChannel> {

@@ -47,6 +47,8 @@ records! {
     // Job sets, revisions and schedules.
     ApplyJobsResponse ApplyResult FieldChange JobSetMember ListJobSetResponse ListRevisionsResponse ListSchedulesResponse
     PruneJobsResponse Revision RollbackJobResponse ScheduleStatus
+    // Workflows.
+    BackfillResponse Child ExplainResponse GetStepsResponse
 }
 
 /// A JSON object with its members sorted by name.
@@ -186,6 +188,7 @@ mod tests {
                 ],
                 "count": 1,
                 "dismissed": false,
+                "has_steps": false,
                 "manual": false,
                 "reclaims": 0,
                 "result": {
@@ -206,6 +209,8 @@ mod tests {
                   "time_zone": "UTC"
                 },
                 "kind": "sh",
+                "labels": {},
+                "may_spawn": [],
                 "need_feedback": false,
                 "node_group": "trade",
                 "params": {},
@@ -215,8 +220,10 @@ mod tests {
                 "priority": 100,
                 "rely_on_previous_cycle": true,
                 "retries_max": 0,
+                "steps": [],
                 "tags": [],
-                "task_id": "t1"
+                "task_id": "t1",
+                "tolerate": 0
               },
               "state": "DEAD"
             }"#]]
@@ -247,6 +254,10 @@ mod tests {
             Kind::Enum(enum_type) => {
                 Value::EnumNumber(enum_type.values().map(|enum_name| enum_name.number()).max().unwrap_or(0))
             }
+            // A step contains steps, so filling them would never end.
+            Kind::Message(inner) if inner == *field.parent_message() => {
+                Value::Message(DynamicMessage::new(inner))
+            }
             Kind::Message(inner) => Value::Message(filled(&inner)),
             kind => panic!("{} is {kind:?}", field.full_name()),
         };
@@ -267,7 +278,7 @@ mod tests {
             without.clear_field(&field);
             pairs.push((field.name().to_owned(), with(sample_value(&field)), without));
             let Kind::Message(inner) = field.kind() else { continue };
-            if field.is_map() || inner.package_name() != of.package_name() {
+            if field.is_map() || inner == *of || inner.package_name() != of.package_name() {
                 continue;
             }
             let whole = |inner| {

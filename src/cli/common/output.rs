@@ -1,6 +1,7 @@
 //! Prints rows to stdout as a table, as JSON or as ids. The format does not depend on whether stdout is a
 //! terminal.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use clap::ValueEnum;
@@ -80,7 +81,13 @@ impl Output {
         out.flush()
     }
 
-    fn render<Json: Serialize>(&self, shape: Shape, columns: &[Column], rows: &[Row<Json>]) -> String {
+    /// Formats `rows` as `print` writes them.
+    pub(crate) fn render<Json: Serialize>(
+        &self,
+        shape: Shape,
+        columns: &[Column],
+        rows: &[Row<Json>],
+    ) -> String {
         match self.format {
             Format::Table => self.table(columns, rows, false),
             Format::Wide => self.table(columns, rows, true),
@@ -119,6 +126,11 @@ pub(crate) fn printable(text: &str) -> String {
         }
     }
     line
+}
+
+/// Formats labels as `gpu=a100,zone=eu`.
+pub(crate) fn labels_text(labels: &BTreeMap<String, String>) -> String {
+    labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
 }
 
 /// The reason why serializing a row cannot fail.

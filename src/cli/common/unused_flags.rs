@@ -80,6 +80,7 @@ impl Warnings<'_> {
             "job list" if ["waiting", "ready"].contains(&line.value("queue").as_str()) => {
                 self.ignored(&["newest"], "on the waiting and ready queues, which keep their order");
             }
+            "job steps" if !line.has("step") => self.ignored(&["limit", "all"], "without --step"),
             "cron preview" if is_interval(&line.value("expression")) => {
                 self.ignored(&["dst"], "on @every, which is a fixed interval");
             }

@@ -2,7 +2,9 @@
 
 use super::super::common::connect::schedules;
 use super::super::common::json;
+use super::super::common::output::labels_text;
 use super::super::common::pagination::page_size;
+use super::workflow_flags::TOLERATE_ALL;
 use crate::cli::job_files::in_largest_unit;
 use crate::client::JobClient;
 use crate::protocol::{display_message, pb};
@@ -69,6 +71,12 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Owner:", spec.owner.clone()),
         ("Tags:", spec.tags.join(", ")),
         ("Job set:", job.job_set.clone()),
+        ("Parent:", job.parent.as_ref().map(parent_text).unwrap_or_default()),
+        ("Steps:", steps_text(job, &spec)),
+        ("Sharding:", sharding_text(&spec)),
+        ("Labels:", labels_text(&spec.labels)),
+        ("Sticky key:", spec.sticky_key.clone()),
+        ("May spawn:", spec.may_spawn.iter().map(spawn_target_text).collect::<Vec<_>>().join(", ")),
         ("Schedule:", schedule_text(&spec)),
         ("Next run:", json::time(job.next_time)),
         ("Notifies:", spec.notify.map(notify_text).unwrap_or_default()),
@@ -77,6 +85,46 @@ pub(super) fn lines(job: &pb::StoredJob) -> Vec<(&'static str, String)> {
         ("Last error:", display_message(error)),
     ];
     lines.into_iter().filter(|(_, value)| !value.is_empty()).collect()
+}
+
+fn parent_text(parent: &pb::Parent) -> String {
+    let pb::Parent { root_run_id, run_id, step, index } = parent;
+    let root = if root_run_id == run_id { String::new() } else { format!(", within run {root_run_id}") };
+    format!("run {run_id}, step {step}, index {index}{root}")
+}
+
+/// Lists the top-level steps. Steps that an execution returned are not part of the job's specification.
+fn steps_text(job: &pb::StoredJob, spec: &pb::Job) -> String {
+    let names: Vec<&str> = spec.steps.iter().map(|step| step.name.as_str()).collect();
+    let see = format!("see `raftsman job steps {}`", job.job_id);
+    match names.is_empty() {
+        false => format!("{}; {see}", names.join(", ")),
+        true if job.run.as_ref().is_some_and(|run| run.has_steps) => see,
+        true => String::new(),
+    }
+}
+
+fn sharding_text(spec: &pb::Job) -> String {
+    use pb::job::Sharding::{AutoShards, Broadcast, Shards};
+    let children = match spec.sharding {
+        Some(Shards(1)) => "1 shard".to_owned(),
+        Some(Shards(count)) => format!("{count} shards"),
+        Some(AutoShards(true)) => "as many shards as eligible TaskTrackers".to_owned(),
+        Some(Broadcast(true)) => "one child on each eligible TaskTracker".to_owned(),
+        Some(AutoShards(false) | Broadcast(false)) | None => return String::new(),
+    };
+    let parallel = spec.parallel.map(|count| format!(", at most {count} at a time")).unwrap_or_default();
+    let tolerated = match spec.tolerate {
+        0 => String::new(),
+        TOLERATE_ALL => ", all may fail".to_owned(),
+        count => format!(", {count} may fail"),
+    };
+    format!("{children}{parallel}{tolerated}")
+}
+
+fn spawn_target_text(target: &pb::SpawnTarget) -> String {
+    let pb::SpawnTarget { kind, node_group } = target;
+    if node_group.is_empty() { kind.clone() } else { format!("{kind}@{node_group}") }
 }
 
 /// Returns the error of the job's newest run or, if it has none, of that run's last failed attempt.

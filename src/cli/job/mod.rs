@@ -1,5 +1,7 @@
 //! `raftsman job`: its subcommands, and the table rows for jobs and runs that they share.
 
+mod approve;
+mod backfill;
 mod bulk;
 mod bulk_preview;
 mod bulk_targets;
@@ -8,6 +10,7 @@ mod common_flags;
 mod delete;
 mod details;
 mod dismiss;
+mod explain;
 mod history;
 mod logs;
 mod metadata_flags;
@@ -18,6 +21,9 @@ mod rollback;
 mod run_counts;
 mod schedules;
 mod show;
+mod step_tree;
+mod step_watch;
+mod steps;
 mod submit;
 mod suspend;
 mod target;
@@ -25,6 +31,7 @@ mod terminate;
 mod trigger;
 mod update;
 mod wait;
+mod workflow_flags;
 
 use clap::Subcommand;
 
@@ -52,10 +59,14 @@ enum Subcommands {
     List(Box<show::List>),
     Schedules(schedules::Schedules),
     Runs(show::Runs),
+    Steps(steps::Steps),
+    Explain(explain::Explain),
     Wait(wait::Wait),
     Update(Box<update::Update>),
     History(history::History),
     Rollback(rollback::Rollback),
+    // The aliases keep abbreviations working that `explain` and `backfill` would make ambiguous.
+    #[command(aliases = ["e", "ex", "exp"])]
     Export(job_files::ExportArgs),
     Cancel(cancel::Cancel),
     Terminate(terminate::Terminate),
@@ -64,7 +75,10 @@ enum Subcommands {
     Suspend(suspend::Suspend),
     Resume(resume::Resume),
     Trigger(trigger::Trigger),
+    Approve(approve::Approve),
+    Backfill(backfill::Backfill),
     Delete(delete::Delete),
+    #[command(alias = "b")]
     Bulk(Box<bulk::Bulk>),
     Logs(logs::Logs),
 }
@@ -77,6 +91,8 @@ impl JobCommand {
             Subcommands::List(list) => list.run(global).await,
             Subcommands::Schedules(schedules) => schedules.run(global).await,
             Subcommands::Runs(runs) => runs.run(global).await,
+            Subcommands::Steps(steps) => steps.run(global).await,
+            Subcommands::Explain(explain) => explain.run(global).await,
             Subcommands::Wait(wait) => wait.run(global).await,
             Subcommands::Update(update) => update.run(global).await,
             Subcommands::History(history) => history.run(global).await,
@@ -89,6 +105,8 @@ impl JobCommand {
             Subcommands::Suspend(suspend) => suspend.run(global).await,
             Subcommands::Resume(resume) => resume.run(global).await,
             Subcommands::Trigger(trigger) => trigger.run(global).await,
+            Subcommands::Approve(approve) => approve.run(global).await,
+            Subcommands::Backfill(backfill) => backfill.run(global).await,
             Subcommands::Delete(delete) => delete.run(global).await,
             Subcommands::Bulk(bulk) => bulk.run(global).await,
             Subcommands::Logs(logs) => logs.run(global).await,
@@ -122,7 +140,7 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
         id: job.job_id.clone(),
         cells: vec![
             job.job_id.clone(),
-            spec.task_id,
+            task_cell(spec.task_id, job.parent.as_ref()),
             spec.node_group,
             spec.kind,
             json::job_type(job.job_type()),
@@ -141,6 +159,14 @@ fn job_row(job: &pb::StoredJob) -> Row<JsonObject> {
             spec.tags.join(","),
         ],
         json: json::to_json(job),
+    }
+}
+
+/// Returns the TASK_ID cell. A child shares the task id of its workflow, so its step and index are appended.
+fn task_cell(task_id: String, parent: Option<&pb::Parent>) -> String {
+    match parent {
+        Some(parent) => format!("{task_id}/{}[{}]", parent.step, parent.index),
+        None => task_id,
     }
 }
 

@@ -1,11 +1,14 @@
 //! `raftsman job retry`. It prints the exact outcome and maps it to an exit code.
 
+use clap::builder::NonEmptyStringValueParser;
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{enum_name, run_state};
 use super::outcome::print;
 use super::target::RunTarget;
+use super::workflow_flags::require_workflows;
 use crate::protocol::pb;
 
 /// Retry a finished run as a new run of the same job
@@ -13,13 +16,23 @@ use crate::protocol::pb;
 /// The new run keeps the original scheduled time. Given a job id, the job's last dead run is
 /// retried, unless it has already been retried or dismissed.
 ///
-/// Example:
+/// A workflow resumes: children that succeeded do not run again, and the steps that follow a
+/// repeated step are evaluated again.
+///
+/// Examples:
+///   raftsman job retry 42.0/3 --rerun split --skip notify
 ///   raftsman job list --state dead -o id | xargs -rn1 raftsman job retry
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(super) struct Retry {
     #[command(flatten)]
     target: RunTarget,
+    /// Workflows: run this top-level step again completely, even if it succeeded; repeatable
+    #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
+    rerun: Vec<String>,
+    /// Workflows: count this top-level step as successful without running it again; repeatable
+    #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
+    skip: Vec<String>,
     /// Reason to record in the job log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
@@ -29,7 +42,12 @@ impl Retry {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
         let id = self.target.id(&client).await?;
+        if !self.rerun.is_empty() || !self.skip.is_empty() {
+            require_workflows(&client, "--rerun and --skip").await?;
+        }
         let mut request = pb::RetryRequest {
+            rerun_steps: self.rerun,
+            skip_steps: self.skip,
             reason: self.reason,
             idempotency: new_idempotency(),
             ..pb::RetryRequest::default()

@@ -11,7 +11,7 @@ use super::super::common::time_args::{TimeBound, time_range};
 use super::super::group::warn_if_unknown;
 use super::metadata_flags::MetadataFilter;
 use super::target::{Target, job_id};
-use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row};
+use super::{JOB_COLUMNS, RUN_COLUMNS, details, job_row, run_counts, run_row, task_cell};
 use crate::client::JobRef;
 use crate::protocol::pb;
 
@@ -47,6 +47,8 @@ enum RawField {
 /// Jobs are ordered by id. With --queue, the following queues list runs in their own order:
 /// waiting by due time, ready in dispatch order, executing by start time, and finished and dead
 /// by finish time, newest first.
+///
+/// In tables, a child of a workflow appears as `TASK_ID/STEP[INDEX]`.
 ///
 /// Examples:
 ///   raftsman job list -g trade --state ready --state executing
@@ -405,7 +407,7 @@ fn entry_row(job: &pb::StoredJob, now: Option<prost_types::Timestamp>) -> Row<Js
         id: id.clone(),
         cells: vec![
             id,
-            spec.task_id,
+            task_cell(spec.task_id, job.parent.as_ref()),
             spec.node_group,
             spec.kind,
             json::job_state(job.state()).into(),

@@ -14,12 +14,37 @@ use super::super::common::json::enum_name;
 use super::super::common::output::{Row, Shape, column, print_stderr};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, ZONE_DEFAULT, explain};
+use super::super::job_files::read_job_file;
 use super::NODE_GROUP_DEFAULT;
 use super::metadata_flags::MetadataFlags;
 use super::wait::Waiter;
+use super::workflow_flags::{WorkflowFlags, require_support};
 use crate::client::SubmitOutcome;
 use crate::domain::{DstRule, Millis, limits};
 use crate::protocol::{duration, pb, timestamp};
+
+/// The arguments and groups of arguments that cannot be combined with `--file`.
+const SET_BY_FILE: [&str; 19] = [
+    "kind",
+    "node_group",
+    "priority",
+    "schedule",
+    "tz",
+    "dst",
+    "count",
+    "first",
+    "allow_overlap",
+    "misfire",
+    "misfire_after",
+    "retries",
+    "backoff",
+    "jitter",
+    "timeout",
+    "start_deadline",
+    "feedback",
+    "MetadataFlags",
+    "WorkflowFlags",
+];
 
 /// Submit a job
 ///
@@ -27,10 +52,15 @@ use crate::protocol::{duration, pb, timestamp};
 /// Automatic retries of the request are idempotent. To rerun the command safely yourself, pass
 /// --request-id.
 ///
+/// With --file, the job is read from a YAML or JSON file, which can define steps; see `raftsman
+/// help workflows`. The flags for the task id, payload, params and --on-conflict override the file.
+///
 /// Examples:
 ///   raftsman job submit echo --payload '{"hi":1}' --wait
 ///   raftsman job submit order.ship -g trade --payload-file order.json --retries 5 --backoff 1s..1h
 ///   raftsman job submit report --cron '0 0 2 * * ?' --tz Asia/Shanghai --misfire skip
+///   raftsman job submit -f close.yaml --param month=2031-04 --wait
+///   raftsman job submit reindex --shards 16 --parallel 4 --label disk=ssd
 ///   raftsman job submit ping --every 30s --count 10
 ///   raftsman job submit cleanup --in 5m --timeout 90s
 ///   raftsman job submit order.ship --feedback shop
@@ -41,7 +71,11 @@ use crate::protocol::{duration, pb, timestamp};
 #[command(verbatim_doc_comment)]
 pub(super) struct Submit {
     /// Job kind, which selects the runner on the TaskTracker
-    kind: String,
+    #[arg(required_unless_present = "file")]
+    kind: Option<String>,
+    /// Read the job from this YAML or JSON file
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = SET_BY_FILE)]
+    file: Option<PathBuf>,
     /// Node group whose TaskTrackers may run the job
     #[arg(short = 'g', long, value_name = "GROUP", default_value = NODE_GROUP_DEFAULT)]
     node_group: String,
@@ -132,6 +166,8 @@ pub(super) struct Submit {
 
     #[command(flatten)]
     metadata: MetadataFlags,
+    #[command(flatten)]
+    workflow: WorkflowFlags,
 
     /// Idempotency key: for 24 hours, a request with the same key returns the original response
     #[arg(long, value_name = "NAME")]
@@ -244,16 +280,13 @@ impl Submit {
         if let Some(directory) = self.fail_store.take() {
             return submit_or_save(global, self.into_job(payload)?, &directory, waiter).await;
         }
-        let request_id = self.request_id.take();
-        // A retry with the same request id must be identical, so the task id defaults to the request id
-        // instead of a random value.
-        self.task_id = self.task_id.take().or_else(|| request_id.clone());
-        let request_id = request_id.unwrap_or_else(random_request_id);
+        let request_id = self.request_id.clone().unwrap_or_else(random_request_id);
         let job = self.into_job(payload)?;
         let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
 
         let client = global.connect.client().await?;
         client.require_metadata_support(std::slice::from_ref(&job)).await?;
+        require_support(&client, &job).await?;
         let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
         let request = pb::SubmitRequest { jobs: vec![job], idempotency };
         let response = client.call(request, async |via, request| jobs(via).submit(request).await).await?;
@@ -280,21 +313,48 @@ impl Submit {
         submitted.print(global)
     }
 
-    fn take_payload(&mut self) -> Result<Bytes, Failure> {
-        Ok(read_payload(self.payload.take(), self.payload_file.take())?.unwrap_or_default())
+    fn take_payload(&mut self) -> Result<Option<Bytes>, Failure> {
+        read_payload(self.payload.take(), self.payload_file.take())
     }
 
-    fn into_job(self, payload: Bytes) -> Result<pb::Job, Failure> {
-        let is_json = !payload.is_empty() && serde_json::from_slice::<serde_json::Value>(&payload).is_ok();
-        let guessed = if is_json { "application/json" } else { "" };
+    /// Builds the job from the file or the flags, and then applies the flags that are allowed with both.
+    fn into_job(self, payload: Option<Bytes>) -> Result<pb::Job, Failure> {
+        let mut job = match &self.file {
+            Some(path) => read_job_file(path).map_err(|problem| Failure::usage("--file", problem))?,
+            None => self.job_of_flags()?,
+        };
+        if let Some(task_id) = self.task_id {
+            job.task_id = task_id;
+        } else if job.task_id.is_empty() {
+            // A retry with the same request id must be identical, so the task id defaults to the request id
+            // instead of a random value.
+            job.task_id = self.request_id.unwrap_or_else(random_request_id);
+        }
+        if job.node_group.is_empty() {
+            job.node_group = self.node_group;
+        }
+        if let Some(payload) = payload {
+            let is_json = serde_json::from_slice::<serde_json::Value>(&payload).is_ok();
+            job.content_type = if is_json { "application/json" } else { "" }.into();
+            job.payload = payload;
+        }
+        if let Some(content_type) = self.content_type {
+            job.content_type = content_type;
+        }
+        job.params.extend(self.params);
+        job.secret_params.extend(self.secret_params);
+        if self.on_conflict != OnConflict::default() || job.on_conflict() == pb::OnConflict::Unspecified {
+            job.on_conflict = pb::OnConflict::from(self.on_conflict).into();
+        }
+        if let Some(traceparent) = self.traceparent {
+            job.trace = Some(pb::TraceContext { traceparent, tracestate: String::new() });
+        }
+        Ok(job)
+    }
+
+    fn job_of_flags(&self) -> Result<pb::Job, Failure> {
         let job = pb::Job {
-            task_id: self.task_id.clone().unwrap_or_else(random_request_id),
-            node_group: self.node_group.clone(),
-            kind: self.kind.clone(),
-            content_type: self.content_type.clone().unwrap_or_else(|| guessed.into()),
-            payload,
-            params: self.params.iter().cloned().collect(),
-            secret_params: self.secret_params.iter().cloned().collect(),
+            kind: self.kind.clone().unwrap_or_default(),
             priority: Some(self.priority),
             schedule: self.schedule()?,
             retry: Some(self.retry()),
@@ -303,15 +363,11 @@ impl Submit {
             rely_on_previous_cycle: Some(!self.allow_overlap),
             misfire: Some(pb::MisfirePolicy { policy: Some(self.misfire.into()) }),
             misfire_after: Some(duration(self.misfire_after)),
-            on_conflict: pb::OnConflict::from(self.on_conflict).into(),
             need_feedback: self.feedback.is_some(),
             submit_node_group: self.feedback.clone().unwrap_or_default(),
-            trace: self
-                .traceparent
-                .map(|traceparent| pb::TraceContext { traceparent, tracestate: String::new() }),
             ..pb::Job::default()
         };
-        Ok(self.metadata.applied_to(job))
+        Ok(self.workflow.applied_to(self.metadata.applied_to(job)))
     }
 
     fn schedule(&self) -> Result<Option<pb::job::Schedule>, Failure> {
@@ -609,6 +665,14 @@ mod tests {
             }
         "#]]
         .assert_eq(&format!("{spec:#?}\n"));
+    }
+
+    #[test]
+    fn flags_that_define_the_job_conflict_with_a_file() {
+        for flag in ["echo", "--every=1s", "--retries=1", "--owner=ops", "--shards=2"] {
+            let error = parse_error(&["-f", "job.yaml", flag]);
+            assert!(error.contains("cannot be used with"), "{flag}: {error}");
+        }
     }
 
     #[test]

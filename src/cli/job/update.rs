@@ -1,6 +1,8 @@
 //! `raftsman job update`: changes an active job. The change applies to every run that has not been dispatched
 //! yet.
 
+use std::path::{Path, PathBuf};
+
 use super::super::GlobalOptions;
 use super::super::common::connect::{jobs, new_idempotency};
 use super::super::common::failure::{CommandResult, Failure};
@@ -8,9 +10,11 @@ use super::super::common::json::{enum_name, job_state, to_json};
 use super::super::common::output::{Row, Shape, column};
 use super::super::common::time_args::TypedTime;
 use super::super::cron::{Dst, explain};
+use super::super::job_files::parse_steps;
 use super::metadata_flags::MetadataFlags;
 use super::submit::{Backoff, Misfire, backoff, misfire, name_and_value, secret_param};
 use super::target::Target;
+use super::workflow_flags::{WorkflowFlags, require_support};
 use crate::client::JobRef;
 use crate::domain::{DstRule, Millis};
 use crate::protocol::{duration, pb, timestamp};
@@ -132,6 +136,21 @@ pub(super) struct Update {
     /// Remove all tags
     #[arg(long, conflicts_with = "tags")]
     clear_tags: bool,
+
+    #[command(flatten)]
+    workflow: WorkflowFlags,
+    /// Replace the steps with those in this YAML or JSON file: a list, or a map with `steps` and `on_failure`
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["shards", "broadcast"])]
+    steps_file: Option<PathBuf>,
+    /// Stop splitting runs into shards or broadcasting them
+    #[arg(long, conflicts_with_all = ["shards", "broadcast", "parallel", "tolerate"])]
+    no_sharding: bool,
+    /// Remove all required labels
+    #[arg(long, conflicts_with = "labels")]
+    clear_labels: bool,
+    /// Forbid executions to return steps
+    #[arg(long, conflicts_with = "may_spawn")]
+    clear_may_spawn: bool,
 }
 
 /// A duration, or `none` to remove one.
@@ -207,6 +226,7 @@ impl Update {
             return Err(Failure::usage("--priority", "or another field to change is required; see --help"));
         }
         let client = global.connect.client().await?;
+        require_support(&client, &changes.job).await?;
         let request = pb::UpdateRequest {
             target: Some(target),
             job: Some(changes.job),
@@ -235,8 +255,27 @@ impl Update {
         if cron_zone.is_some() && (self.every.is_some() || self.count.is_some()) {
             return Err(Failure::usage("--tz", "needs --first on a repeat job: an interval has no zone"));
         }
-        let mut changes =
-            Changes { job: self.metadata.applied_to(pb::Job::default()), paths: self.metadata.paths() };
+        let mut changes = Changes {
+            job: self.workflow.applied_to(self.metadata.applied_to(pb::Job::default())),
+            paths: [self.metadata.paths(), self.workflow.paths()].concat(),
+        };
+        if let Some(path) = &self.steps_file {
+            let (steps, on_failure) = read_steps(path)?;
+            changes.set("steps", Some(steps), |job, steps| job.steps = steps);
+            changes.set("on_failure", Some(on_failure), pb::Job::set_on_failure);
+        }
+        // A field that the mask names and the job leaves unset is cleared.
+        let cleared = [
+            ("shards", self.no_sharding),
+            ("auto_shards", self.no_sharding),
+            ("broadcast", self.no_sharding),
+            ("parallel", self.no_sharding),
+            ("tolerate", self.no_sharding),
+            ("labels", self.clear_labels),
+            ("may_spawn", self.clear_may_spawn),
+        ];
+        let cleared = cleared.into_iter().filter(|(_, is_cleared)| *is_cleared);
+        changes.paths.extend(cleared.map(|(path, _)| path.to_owned()));
         changes.set("tags", self.clear_tags.then(Vec::new), |job, tags| job.tags = tags);
         changes.set("node_group", self.move_to, |job, group| job.node_group = group);
         changes.set("kind", self.kind, |job, kind| job.kind = kind);
@@ -284,6 +323,12 @@ impl Update {
         changes.set("submit_node_group", self.feedback, |job, group| job.submit_node_group = group);
         Ok(changes)
     }
+}
+
+fn read_steps(path: &Path) -> Result<(Vec<pb::Step>, pb::OnFailure), Failure> {
+    let text = std::fs::read_to_string(path).map_err(|error| error.to_string());
+    text.and_then(|text| parse_steps(&text))
+        .map_err(|problem| Failure::usage("--steps-file", format!("{}: {problem}", path.display())))
 }
 
 impl From<Backoff> for pb::retry_policy::Backoff {

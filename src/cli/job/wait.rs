@@ -5,14 +5,17 @@ use std::time::Duration;
 use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Row, Shape, column, print_stderr, wide, write_raw};
+use super::super::common::output::{Row, Shape, column, print_stderr, printable, wide, write_raw};
 use super::shortened;
+use super::step_watch::show_progress;
 use super::target::RunTarget;
 use crate::client::{ClientError, JobClient};
 use crate::domain::Millis;
 use crate::protocol::{Reason, display_message, pb};
 
 /// Wait for a job or run to finish; exits 7 if it does not succeed
+///
+/// On a terminal, the steps of a workflow are shown while it runs.
 ///
 /// Examples:
 ///   raftsman job wait 42.0 --timeout 5m
@@ -54,6 +57,7 @@ impl Waiter<'_> {
     /// Waits for `id` to finish, prints its final state, and fails unless it succeeded.
     pub(super) async fn wait_for(self, client: &JobClient, id: &str) -> CommandResult {
         let why = async {
+            show_progress(client, id).await;
             tokio::time::sleep(WAIT_REASON_DELAY).await;
             print_wait_reason(client, id).await;
             std::future::pending().await
@@ -71,6 +75,9 @@ impl Waiter<'_> {
         }
         let ended = ended.map_err(|error| self.wait_failure(id, error))?;
         let succeeded = succeeded(id, &ended);
+        let failed_workflow = ended.run.as_ref().filter(|run| run.has_steps && !succeeded);
+        let steps_command = failed_workflow
+            .map(|run| self.global.suggested_command(format_args!("job steps {}", run.run_id)));
         if self.raw {
             let run = ended.run.unwrap_or_default();
             write_raw(&run.result)?;
@@ -78,13 +85,16 @@ impl Waiter<'_> {
                 print_stderr(format_args!(
                     "{id} finished as {}: {}",
                     json::run_state(run.state()),
-                    display_message(&run.error)
+                    printable(&display_message(&run.error))
                 ));
             }
         } else {
             let columns =
                 [column("ID"), column("STATE"), column("RESULT"), column("ERROR"), wide("ATTEMPTS")];
             self.global.output().print(Shape::One, &columns, &[row(id, &ended)])?;
+        }
+        if let Some(command) = steps_command {
+            print_stderr(format_args!("see the outcome of each step with `{command}`"));
         }
         if succeeded { Ok(()) } else { Err(Failure::Unsuccessful) }
     }
@@ -122,7 +132,7 @@ async fn print_wait_reason(client: &JobClient, id: &str) {
     let job = id.split('/').next().unwrap_or(id);
     let why = client.get(job).await.map(|job| job.why_waiting).unwrap_or_default();
     if !why.is_empty() {
-        print_stderr(format_args!("{id} is waiting: {}", display_message(&why)));
+        print_stderr(format_args!("{id} is waiting: {}", printable(&display_message(&why))));
     }
 }
 

@@ -1,0 +1,108 @@
+//! `raftsman job approve`: decides an approval step by resuming or cancelling its suspended child.
+
+use clap::builder::NonEmptyStringValueParser;
+
+use super::super::GlobalOptions;
+use super::super::common::connect::{jobs, new_idempotency};
+use super::super::common::failure::{CommandResult, Failure};
+use super::super::common::json::{JsonObject, to_json};
+use super::super::common::output::printable;
+use super::outcome::OutcomeRow;
+use super::step_tree::{list_children, step_state};
+use super::steps::{FoundStep, find_step};
+use super::target::RunTarget;
+use super::workflow_flags::require_workflows;
+use crate::client::JobClient;
+use crate::protocol::pb;
+
+/// Approve or reject a step that waits for an approval
+///
+/// A rejected step counts as failed. If several children of the step are waiting, the command
+/// decides the first one, or the one that --index names. Exits 6 if nothing is waiting for an
+/// approval, or 3 if the step does not exist.
+///
+/// Examples:
+///   raftsman job approve 42.0 release
+///   raftsman job approve --task-id deploy -g ops production/confirm
+///   raftsman job approve 42.0/3 release --reject --reason 'totals differ'
+#[derive(Debug, clap::Args)]
+#[command(verbatim_doc_comment, allow_missing_positional = true)]
+pub(super) struct Approve {
+    #[command(flatten)]
+    target: RunTarget,
+    /// Name of the step. Name a nested step as OUTER/INNER
+    #[arg(value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
+    step: String,
+    /// Decide the child with this index; see `raftsman job steps --step`
+    #[arg(long, value_name = "NUMBER")]
+    index: Option<u32>,
+    /// Reject the step instead of approving it
+    #[arg(long)]
+    reject: bool,
+    /// Reason to record in the job log
+    #[arg(long, default_value = "", hide_default_value = true)]
+    reason: String,
+}
+
+impl Approve {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        let client = global.connect.client().await?;
+        require_workflows(&client, "approvals").await?;
+        let id = self.target.id(&client).await?;
+        let step = find_step(&client, &id, &self.step).await?;
+        let conflict = |problem: &str| {
+            Failure::Conflict(printable(&format!("step {} of {id} {problem}; nothing changed", self.step)))
+        };
+        if !step.status.step.as_ref().is_some_and(|step| step.approval) {
+            return Err(conflict("does not need an approval"));
+        }
+        let Some(job_id) = self.waiting_child(&client, &step).await? else {
+            let which = self.index.map(|index| format!(" with index {index}")).unwrap_or_default();
+            let state = step_state(&step.status);
+            return Err(conflict(&format!("is {state}, and no child{which} is waiting for an approval")));
+        };
+        let Some(json) = self.decide(&client, job_id.clone()).await? else {
+            return Err(conflict("has already been decided"));
+        };
+        let outcome = if self.reject { "REJECTED" } else { "APPROVED" };
+        OutcomeRow { job_id, outcome, detail: ("step", self.step), json }.print(global)
+    }
+
+    /// Returns the job id of the child to decide.
+    async fn waiting_child(&self, client: &JobClient, step: &FoundStep) -> Result<Option<String>, Failure> {
+        // An approved child also appears suspended while its workflow is. Only the step's status tells them apart.
+        let is_decided = step.status.total == 1 && !step.status.awaiting_approval;
+        let mut has_more = step.status.active > 0 && !is_decided;
+        let mut request = step.children(pb::ChildFilter::Active);
+        while has_more {
+            let page = list_children(client, request.clone()).await?;
+            let is_waiting = |child: &pb::Child| {
+                child.state() == pb::RunState::Suspended
+                    && self.index.is_none_or(|index| index == child.index)
+            };
+            if let Some(child) = page.children.into_iter().find(is_waiting) {
+                return Ok(Some(child.job_id));
+            }
+            has_more = !page.next_page_token.is_empty();
+            request.page_token = page.next_page_token;
+        }
+        Ok(None)
+    }
+
+    /// Resumes or cancels the child. Returns the response, or `None` if the child was no longer waiting.
+    async fn decide(&self, client: &JobClient, job_id: String) -> Result<Option<JsonObject>, Failure> {
+        let (reason, idempotency) = (self.reason.clone(), new_idempotency());
+        if self.reject {
+            use pb::CancelOutcome::{CancelRequested, Cancelled};
+            let target = Some(pb::cancel_request::Target::JobId(job_id));
+            let request = pb::CancelRequest { target, idempotency, reason };
+            let response = client.call(request, async |via, request| jobs(via).cancel(request).await).await?;
+            return Ok(matches!(response.outcome(), Cancelled | CancelRequested).then(|| to_json(&response)));
+        }
+        use pb::ResumeOutcome::{Ended, Resumed};
+        let target = Some(pb::resume_request::Target::JobId(job_id));
+        let request = pb::ResumeRequest { target, expected_revision: 0, reason, idempotency };
+        let response = client.call(request, async |via, request| jobs(via).resume(request).await).await?;
+        Ok(matches!(response.outcome(), Resumed | Ended).then(|| to_json(&response)))
+    }
+}

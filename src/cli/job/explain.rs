@@ -1,0 +1,96 @@
+//! `raftsman job explain`: prints why a run or step is in its state, and what would release it.
+
+use clap::builder::NonEmptyStringValueParser;
+
+use super::super::GlobalOptions;
+use super::super::common::connect::workflows;
+use super::super::common::failure::CommandResult;
+use super::super::common::json::to_json;
+use super::super::common::output::{Format, Row, Shape, printable, write_raw};
+use super::target::RunTarget;
+use crate::protocol::{display_message, pb};
+
+/// Explain why a run is waiting, was skipped, started late or failed
+///
+/// Prints the causes, the most important first, and what would resolve each one. A job id stands
+/// for the job's newest run. With -o json, each cause has a stable `code`.
+///
+/// Examples:
+///   raftsman job explain 42.0/3
+///   raftsman job explain --task-id nightly-close -g finance --step settle
+#[derive(Debug, clap::Args)]
+#[command(verbatim_doc_comment)]
+pub(super) struct Explain {
+    #[command(flatten)]
+    target: RunTarget,
+    /// Explain only this step of a workflow
+    #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
+    step: Option<String>,
+}
+
+impl Explain {
+    pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
+        use pb::explain_request::Target::{JobId, RunId};
+        let client = global.connect.client().await?;
+        let id = self.target.id(&client).await?;
+        let target = Some(if id.contains('/') { RunId(id) } else { JobId(id) });
+        let request = pb::ExplainRequest { target, step: self.step.unwrap_or_default() };
+        let response =
+            client.read(request, async |via, request| workflows(via).explain(request).await).await?;
+        let output = global.output();
+        if matches!(output.format, Format::Table | Format::Wide) {
+            return Ok(write_raw(text(&response).as_bytes())?);
+        }
+        let row = Row { id: explained_id(&response).into(), cells: Vec::new(), json: to_json(&response) };
+        Ok(output.print(Shape::One, &[], &[row])?)
+    }
+}
+
+fn explained_id(response: &pb::ExplainResponse) -> &str {
+    if response.run_id.is_empty() { &response.job_id } else { &response.run_id }
+}
+
+fn text(response: &pb::ExplainResponse) -> String {
+    let mut lines = vec![format!("{}: {}", explained_id(response), response.summary)];
+    for cause in &response.causes {
+        let step = if cause.step.is_empty() { String::new() } else { format!("Step {}: ", cause.step) };
+        lines.push(format!("- {step}{}", display_message(&cause.description)));
+        for (label, value) in [("Fix", &cause.remedy), ("See run", &cause.related_run_id)] {
+            if !value.is_empty() {
+                lines.push(format!("  {label}: {value}"));
+            }
+        }
+    }
+    lines.iter().map(|line| printable(line) + "\n").collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cause_is_followed_by_its_remedy_and_is_escaped() {
+        let waiting = pb::Cause {
+            step: "settle".into(),
+            description: "No TaskTracker is online.".into(),
+            remedy: "Start one.".into(),
+            related_run_id: "43.1/0".into(),
+            ..Default::default()
+        };
+        let failed = pb::Cause { description: "It said \u{1b}[2J\nno.".into(), ..Default::default() };
+        let response = pb::ExplainResponse {
+            run_id: "42.0/3".into(),
+            summary: "The run is executing.".into(),
+            causes: vec![waiting, failed],
+            ..Default::default()
+        };
+        expect_test::expect![[r#"
+            42.0/3: The run is executing.
+            - Step settle: No TaskTracker is online.
+              Fix: Start one.
+              See run: 43.1/0
+            - It said \u{1b}[2J no.
+        "#]]
+        .assert_eq(&text(&response));
+    }
+}
