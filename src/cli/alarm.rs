@@ -341,7 +341,7 @@ fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
             target.error.clone(),
             // A JobTracker of an earlier release reports only the transport.
             if target.format() == pb::TargetFormat::Unspecified { target.kind.clone() } else { format },
-            target.route.as_ref().map(route).unwrap_or_default(),
+            route_cell(target),
             if target.recipients.is_empty() { target.host.clone() } else { target.recipients.join(",") },
             if target.configured { "configuration" } else { "stored" }.to_owned(),
         ],
@@ -349,7 +349,9 @@ fn target(target: &pb::AlarmTarget) -> Row<JsonObject> {
     }
 }
 
-fn route(route: &pb::TargetRoute) -> String {
+/// Describes which alarms a target receives. A stored target receives `dead_run` only if its route names that rule.
+fn route_cell(target: &pb::AlarmTarget) -> String {
+    let Some(route) = &target.route else { return String::new() };
     let lists = [
         ("group", &route.node_groups),
         ("owner", &route.owners),
@@ -358,7 +360,11 @@ fn route(route: &pb::TargetRoute) -> String {
     ];
     let lists = lists.iter().filter(|(_, values)| !values.is_empty());
     let parts: Vec<String> = lists.map(|(name, values)| format!("{name}={}", values.join(","))).collect();
-    if parts.is_empty() { "all".into() } else { parts.join(" ") }
+    match (parts.is_empty(), target.configured) {
+        (true, true) => "all".into(),
+        (true, false) => "all but dead_run".into(),
+        (false, _) => parts.join(" "),
+    }
 }
 
 fn silence(silence: &pb::Silence) -> Row<JsonObject> {
@@ -371,5 +377,17 @@ fn silence(silence: &pb::Silence) -> Row<JsonObject> {
             silence.by.clone(),
         ],
         json: json::to_json(silence),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_route_of_a_stored_target_excludes_dead_run() {
+        let stored = pb::AlarmTarget { route: Some(pb::TargetRoute::default()), ..Default::default() };
+        assert_eq!(route_cell(&stored), "all but dead_run");
+        assert_eq!(route_cell(&pb::AlarmTarget { configured: true, ..stored }), "all");
     }
 }
