@@ -12,7 +12,7 @@ use super::common::builds;
 use super::common::connect::{cluster, nodes};
 use super::common::failure::{CommandResult, Failure};
 use super::common::http_get;
-use super::common::output::{Column, Row, Shape, column};
+use super::common::output::{Column, Row, Shape, column, counted};
 use crate::jobtracker::backup::{DataDirCheckError, DataDirReport, check_data_dir};
 use crate::protocol::pb::access_service_client::AccessServiceClient;
 use crate::protocol::pb::alarm_service_client::AlarmServiceClient;
@@ -185,7 +185,7 @@ fn check_cluster(status: &pb::StatusResponse) -> Vec<Finding> {
                 node.lag <= LAG_MAX,
                 "node",
                 &node.name,
-                format!("up, {} entries behind", node.lag),
+                format!("up, {} behind", counted(node.lag, "entry", "entries")),
                 "check its CPU, disk and network",
             ),
             _ if node.repairing => Finding::failed(
@@ -281,7 +281,11 @@ fn max_sample(metrics: &str, name: &str) -> Option<f64> {
 
 fn check_group(group: &pb::NodeGroup) -> Finding {
     let ready = group.counts.as_ref().map_or(0, |counts| counts.ready);
-    let found = format!("{} TaskTrackers are online, {ready} runs are ready", group.tasktrackers_online);
+    let found = format!(
+        "{} online, {} ready",
+        counted(group.tasktrackers_online, "TaskTracker is", "TaskTrackers are"),
+        counted(ready, "run is", "runs are")
+    );
     let is_served = ready == 0 || group.tasktrackers_online > 0 || group.paused.is_some();
     Finding::subject(
         is_served,

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
-use super::common::output::{Column, Row, Shape, column, print_stderr, wide};
+use super::common::output::{Column, Row, Shape, column, counted, print_stderr, wide};
 use crate::client::{DeadLetter, FailStoreContents, JobClient, SavedJob};
 use crate::domain::{Millis, Timestamp};
 
@@ -219,13 +219,15 @@ async fn replay(global: &GlobalOptions, directory: &Path, timeout: Millis) -> Co
         let (waiting, shown) = (stats.waiting_jobs, directory.display());
         let again = global.suggested_command(format_args!("fail-store replay {shown}"));
         return Err(Failure::StillPending(format!(
-            "{waiting} jobs are still waiting in {shown}\n  Run `{again}` to continue"
+            "{} still waiting in {shown}\n  Run `{again}` to continue",
+            counted(waiting, "job is", "jobs are")
         )));
     }
     match dead {
         0 => Ok(()),
         _ => Err(Failure::Conflict(format!(
-            "{dead} jobs were rejected; see `raftsman fail-store list {} --dead`",
+            "{} rejected; see `raftsman fail-store list {} --dead`",
+            counted(dead, "job was", "jobs were"),
             directory.display()
         ))),
     }

@@ -14,7 +14,7 @@ use tempfile::NamedTempFile;
 use super::GlobalOptions;
 use super::common::failure::{CommandResult, Failure};
 use super::common::fencing_floor::FencingFloor;
-use super::common::output::{Column, Format, Row, Shape, column, print_stderr, write_raw};
+use super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, write_raw};
 use super::jobtracker::Settings;
 use crate::client::ClientError;
 use crate::domain::{Clock, SystemClock};
@@ -210,7 +210,7 @@ fn show(global: &GlobalOptions, file: &Path, found: &SnapshotSummary) -> Command
         ("checksums".into(), format!("valid ({} parts and the whole file, {bytes} bytes)", content.parts)),
     ];
     let tables = content.inventory.tables.iter();
-    facts.extend(tables.map(|(name, table)| (format!("table {name}"), format!("{} rows", table.rows))));
+    facts.extend(tables.map(|(name, table)| (format!("table {name}"), counted(table.rows, "row", "rows"))));
     facts.extend(content.inventory.queues.iter().map(|(group, queue)| {
         let counts = [
             ("waiting", queue.waiting),

@@ -128,6 +128,12 @@ pub(crate) fn printable(text: &str) -> String {
     line
 }
 
+/// Formats a count with the words that agree with it, such as `1 row was` or `2 rows were`.
+pub(crate) fn counted(count: impl std::fmt::Display, one: &str, many: &str) -> String {
+    let count = count.to_string();
+    format!("{count} {}", if count == "1" { one } else { many })
+}
+
 /// Formats labels as `gpu=a100,zone=eu`.
 pub(crate) fn labels_text(labels: &BTreeMap<String, String>) -> String {
     labels.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
@@ -223,6 +229,11 @@ mod tests {
         let bare = Output { format: Format::Table, headers: false };
         assert_eq!(bare.render(Shape::Many, &COLUMNS, &rows()[..1]), "42.0  SUCCEEDED\n");
         assert_eq!(shown(Format::Table, Shape::Many, &[]), "JOB  STATE\n");
+    }
+
+    #[test]
+    fn only_a_count_of_one_is_singular() {
+        assert_eq!([0, 1, 11].map(|count| counted(count, "row", "rows")), ["0 rows", "1 row", "11 rows"]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use super::super::GlobalOptions;
 use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
-use super::super::common::output::{print_stderr, warn};
+use super::super::common::output::{counted, print_stderr, warn};
 use super::deleted::{Attempt, EarlierJob, check_earlier};
 use super::difference::read_difference;
 use super::job_file::JobFileFlags;
@@ -63,7 +63,8 @@ pub(super) async fn execute(
     match report.skipped_count() {
         0 => Ok(()),
         skipped => {
-            Err(anyhow::anyhow!("{skipped} rows were not imported; see the report for the reasons").into())
+            let rows = counted(skipped, "row was", "rows were");
+            Err(anyhow::anyhow!("{rows} not imported; see the report for the reasons").into())
         }
     }
 }

@@ -7,7 +7,7 @@ use std::io;
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
-use super::super::common::output::{Column, Format, Row, Shape, column, print_stderr, warn, wide};
+use super::super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
 use crate::import::{Disposition, Entry, ImportedJob, Note, Plan, Reason};
 
 /// The result of submitting one job.
@@ -212,7 +212,7 @@ impl Report {
         let label = |outcome: &str| outcome.to_lowercase().replace('_', " ");
         let totals: Vec<String> =
             self.totals().into_iter().map(|(outcome, count)| format!("{count} {}", label(outcome))).collect();
-        print_stderr(format!("{} rows: {}", self.plan.entries.len(), totals.join(", ")));
+        print_stderr(format!("{}: {}", counted(self.plan.entries.len(), "row", "rows"), totals.join(", ")));
         self.warnings.iter().for_each(warn);
         Ok(())
     }

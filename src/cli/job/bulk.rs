@@ -7,7 +7,7 @@ use super::super::GlobalOptions;
 use super::super::cluster::confirm;
 use super::super::common::connect::{new_idempotency, selections};
 use super::super::common::failure::{CommandResult, Failure};
-use super::super::common::output::{Row, Shape, column, print_stderr};
+use super::super::common::output::{Row, Shape, column, counted, print_stderr};
 use super::bulk_preview::retriable;
 use super::bulk_targets::{Targets, jobs_of, sample};
 use super::show::Filter;
@@ -96,9 +96,9 @@ impl Bulk {
         let (action, filter) = (self.act, self.filter()?);
         let Targets { ids, skipped } = Targets::of(&client, action.into(), filter).await?;
         if !skipped.is_empty() {
-            let (count, name) = (skipped.len(), action.name());
+            let (count, name) = (counted(skipped.len(), "run", "runs"), action.name());
             print_stderr(format_args!(
-                "skipping {count} runs of active jobs: to {name} those jobs, select them without --queue; \
+                "skipping {count} of active jobs: to {name} those jobs, select them without --queue; \
                  `raftsman job bulk dismiss` clears dead runs"
             ));
         }

@@ -9,7 +9,7 @@ use super::super::GlobalOptions;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::job_log_level::Level;
 use super::super::common::json::{self, JsonObject};
-use super::super::common::output::{Column, Format, Output, Row, Shape, column, print_stderr, wide};
+use super::super::common::output::{Column, Format, Output, Row, Shape, column, counted, print_stderr, wide};
 use super::super::common::pagination::{page_size, wants_more};
 use super::super::common::time_args::{TimeBound, time_range};
 use super::NODE_GROUP_DEFAULT;
@@ -162,8 +162,8 @@ impl Logs {
             message.entries.retain(|entry| !shown.remove(&dedup_key(entry)));
             if message.missed > 0 {
                 print_stderr(format_args!(
-                    "missed {} lines (counted across all jobs) because this reader is too slow",
-                    message.missed
+                    "missed {} (counted across all jobs) because this reader is too slow",
+                    counted(message.missed, "line", "lines")
                 ));
             }
             if message.gap {
