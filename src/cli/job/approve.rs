@@ -11,7 +11,6 @@ use super::outcome::OutcomeRow;
 use super::step_tree::{list_children, step_state};
 use super::steps::{FoundStep, find_step};
 use super::target::RunTarget;
-use super::workflow_flags::require_workflows;
 use crate::client::JobClient;
 use crate::protocol::pb;
 
@@ -47,7 +46,6 @@ pub(super) struct Approve {
 impl Approve {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        require_workflows(&client, "approvals").await?;
         let id = self.target.id(&client).await?;
         let step = find_step(&client, &id, &self.step).await?;
         let conflict = |problem: &str| {

@@ -13,7 +13,6 @@ use super::shortened;
 use super::step_tree::{Selection, StepTree, child_run_id, elapsed, get_steps, list_children, step_name};
 use super::step_watch::watch;
 use super::target::RunTarget;
-use super::workflow_flags::require_workflows;
 use crate::client::JobClient;
 use crate::domain::Millis;
 use crate::protocol::{display_message, pb};
@@ -65,7 +64,6 @@ const CHILD_COLUMNS: [Column; 8] = [
 impl Steps {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         let client = global.connect.client().await?;
-        require_workflows(&client, "workflows").await?;
         let id = self.target.id(&client).await?;
         if let Some(step) = &self.step {
             return self.print_children(&client, global, find_step(&client, &id, step).await?).await;
