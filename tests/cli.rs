@@ -10,6 +10,7 @@ mod imports;
 mod job_files;
 mod job_metadata;
 mod secrets;
+mod workflow_commands;
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Command, Output, Stdio};

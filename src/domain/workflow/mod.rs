@@ -4,6 +4,7 @@
 
 mod check;
 mod child_spec;
+mod nesting;
 mod graph;
 #[cfg(test)]
 mod tests;
@@ -100,6 +101,7 @@ pub struct Step {
     pub may_spawn: Vec<SpawnTarget>,
     pub need_feedback: bool,
     /// Makes each child a nested workflow.
+    #[serde(deserialize_with = "nesting::deserialize")]
     pub workflow: Option<Arc<Workflow>>,
 }
 
