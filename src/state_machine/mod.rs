@@ -121,13 +121,17 @@ impl StateMachine {
     /// # Panics
     /// Panics if `index` is not greater than the last applied index.
     pub fn apply(&mut self, index: u64, entry: &LogEntry) -> Result<Applied, BaseError> {
+        self.apply_within(index, entry, Budget::default())
+    }
+
+    /// Applies an entry whose advance pass has this budget.
+    fn apply_within(&mut self, index: u64, entry: &LogEntry, mut budget: Budget) -> Result<Applied, BaseError> {
         self.advance(index);
         self.tables.rows.meta.now = self.tables.meta.now.max(entry.at.min(CLOCK_MAX));
         let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);
         let mut applied =
             Applied { index, replies: Vec::with_capacity(entry.commands.len()), effects: Vec::new() };
         let mut digest = Digest::new(self.tables.meta.digest, index);
-        let mut budget = Budget::default();
         for command in &entry.commands {
             // A dispatch can start the steps that the results earlier in this entry have released.
             if matches!(command, Command::Dispatch(_) | Command::DispatchOnly(_)) {

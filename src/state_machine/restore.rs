@@ -10,6 +10,7 @@ use super::index::active::Waiter;
 use super::lifecycle::end::{self, RunEnd};
 use super::lifecycle::occurrences;
 use super::lifecycle::workflow::advance;
+use super::lifecycle::workflow::budget::Budget;
 use super::schema::command::{Command, LogEntry, OfflineReason, TrackerOffline};
 use super::schema::key::Key;
 use super::schema::limits::DUE_PER_ENTRY_MAX;
@@ -126,6 +127,8 @@ enum Phase {
     Workflows(Vec<RunId>),
     Sessions(Vec<SessionId>),
     Ready,
+    /// The stopped workflows remain to be ended.
+    Parents,
     Due,
     /// The cron jobs after this id remain to be processed.
     Planned(JobId),
@@ -176,7 +179,16 @@ impl Restore {
                     change.prefetch_runs(runs.iter().copied())?;
                     runs.iter().try_for_each(|run| finish_missed_run(change, *run))
                 })?;
-                if runs.is_empty() { Phase::Due } else { Phase::Ready }
+                if runs.is_empty() { Phase::Parents } else { Phase::Ready }
+            }
+            Phase::Parents => {
+                let mut budget = Budget::default();
+                while budget.has_room_in_entry()
+                    && let Some(run) = machine.tables.indexes().workflows().first_queued()
+                {
+                    machine.apply_unlogged(at, |change| advance::take_turn(change, run, &mut budget))?;
+                }
+                if budget.turns() == 0 { Phase::Due } else { Phase::Parents }
             }
             Phase::Due => {
                 let due: Vec<Waiter> = machine.tables.indexes().due(at).take(DUE_PER_ENTRY_MAX).collect();
@@ -230,10 +242,11 @@ fn disconnect(machine: &mut StateMachine, at: Timestamp, sessions: Vec<SessionId
     let offline =
         |session| Command::TrackerOffline(TrackerOffline { session, reason: OfflineReason::Silent });
     let entry = LogEntry { at, commands: sessions.into_iter().map(offline).collect() };
-    machine.apply(machine.applied_index() + 1, &entry).map(drop)
+    // No workflow may start or create children before the restore has handled the missed runs.
+    machine.apply_within(machine.applied_index() + 1, &entry, Budget::exhausted()).map(drop)
 }
 
-/// Skips a workflow that has not started, and stops one that has. The new cluster's first entries end its run.
+/// Skips a workflow that has not started, and stops one that has.
 fn stop_workflow(change: &mut Change<'_>, run: RunId) -> Result<(), BaseError> {
     match change.active_run(run)? {
         Some(live) if live.parent_state().is_some() => advance::stop_for_restore(change, run),

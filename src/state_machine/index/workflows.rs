@@ -73,7 +73,7 @@ impl WorkflowIndex {
     /// that neither starves the other.
     pub(crate) fn next(&self, now: Timestamp, paused: &BTreeSet<NodeGroup>, turn: usize) -> Option<RunId> {
         let timed_out = self.deadlines.first().filter(|(deadline, _)| *deadline <= now).map(|(_, run)| *run);
-        let queued = || self.queue.first().map(|(_, run)| *run);
+        let queued = || self.first_queued();
         let ready = || self.first_ready(paused);
         timed_out.or_else(|| {
             if turn.is_multiple_of(2) { queued().or_else(ready) } else { ready().or_else(queued) }
@@ -86,6 +86,11 @@ impl WorkflowIndex {
             return Some(Timestamp::ZERO);
         }
         self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// The parent that has waited longest for its turn.
+    pub(crate) fn first_queued(&self) -> Option<RunId> {
+        self.queue.first().map(|(_, run)| *run)
     }
 
     fn first_ready(&self, paused: &BTreeSet<NodeGroup>) -> Option<RunId> {

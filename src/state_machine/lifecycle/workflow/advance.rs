@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::begin;
-use super::budget::Budget;
+use super::budget::{Budget, STEPS_PER_ROW};
 use super::control::{self, Control};
 use super::steps::Progress;
 use crate::domain::{OnFailure, RunId, When, Workflow};
@@ -68,6 +68,7 @@ fn continue_parent(
         Progress { run, live, id, definition: &definition, control, row: WorkflowRow::clone(&row) };
     let has_work_left = progress.advance(change, budget)?;
     let Progress { row: new_row, .. } = progress;
+    budget.spend(new_row.steps.len() / STEPS_PER_ROW, 0);
     let is_over = new_row.steps.iter().all(|step| step.state.has_ended());
     let must_halt = new_row.halt.is_none()
         && control != Control::Stop
@@ -91,8 +92,10 @@ pub(super) fn halt_on_failure(definition: &Workflow, row: &WorkflowRow) -> Optio
         return None;
     }
     let mut steps = definition.steps.iter().zip(&row.steps);
-    let failed =
-        steps.find(|(step, row)| row.state == StepState::Failed || row.failed > step.fan_out.tolerate);
+    // A step that succeeded in an earlier run stays successful, even if a newer revision tolerates fewer failures.
+    let failed = steps.find(|(step, row)| {
+        row.state == StepState::Failed || row.state == StepState::Running && row.failed > step.fan_out.tolerate
+    });
     failed.map(|(step, _)| Halt::Failure(step.name.clone()))
 }
 

@@ -8,6 +8,8 @@ const ENTRY_BYTES_MAX: usize = 1 << 20;
 const TURN_ROWS_MAX: usize = ENTRY_ROWS_MAX / 4;
 /// The rows that creating or ending a run costs.
 pub(super) const RUN_ROWS: usize = 4;
+/// A turn visits all steps of its workflow. This many of them cost as much as one row.
+pub(super) const STEPS_PER_ROW: usize = 4;
 
 /// The work that the advance pass has done in the current entry. The last unit of work may exceed a limit.
 #[derive(Debug, Default)]
@@ -19,6 +21,11 @@ pub(crate) struct Budget {
 }
 
 impl Budget {
+    /// Returns a budget that allows no turn.
+    pub(crate) fn exhausted() -> Budget {
+        Budget { rows: ENTRY_ROWS_MAX, ..Budget::default() }
+    }
+
     pub(crate) fn has_room_in_entry(&self) -> bool {
         self.rows < ENTRY_ROWS_MAX && self.bytes < ENTRY_BYTES_MAX
     }

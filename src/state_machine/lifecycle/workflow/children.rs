@@ -49,8 +49,8 @@ impl Progress<'_> {
                 NextInput::Later => return Ok(true),
             };
             self.row.steps[position].next += 1;
-            if earlier.as_ref().is_some_and(|child| child.has_succeeded()) {
-                budget.spend(1, item.map_or(0, |item| item.bytes()));
+            if let Some(child) = earlier.as_ref().filter(|child| child.has_succeeded()) {
+                budget.spend(1, result_bytes(child) + item.map_or(0, |item| item.bytes()));
                 continue;
             }
             let template = match &mut template {
@@ -87,13 +87,14 @@ impl Progress<'_> {
         let source_slot = self.row.step(source).map_or(0, |row| row.slot);
         let (producer, number) = &mut self.row.steps[position].source;
         loop {
-            let items = change.child(self.id, source_slot, *producer)?.end.as_ref().and_then(|end| end.items);
+            let child = change.child(self.id, source_slot, *producer)?;
+            let items = child.end.as_ref().and_then(|end| end.items);
             if let Some(items) = items.filter(|items| *number < items.count) {
                 *number += 1;
                 return Ok(NextInput::Item(change.item(self.id.tree, items.id, *number - 1)?));
             }
             (*producer, *number) = (*producer + 1, 0);
-            budget.spend(1, 0);
+            budget.spend(1, result_bytes(&child));
             if !budget.has_room() {
                 return Ok(NextInput::Later);
             }
@@ -104,7 +105,7 @@ impl Progress<'_> {
     fn template(&self, change: &Change<'_>, step: &Step) -> Result<JobSpec, BaseError> {
         let mut spec = step.child_spec(&*self.parent_spec(change)?, change.now());
         if let Some(source) = step.payload_from.as_ref().and_then(|name| self.row.step(name)) {
-            // A source that was blocked or skipped has no child, and so no result.
+            // A source that never started has no child, and so no result.
             let child = if source.created > 0 { Some(change.child(self.id, source.slot, 0)?) } else { None };
             spec.payload =
                 child.and_then(|child| Some(child.end.as_ref()?.result.clone())).unwrap_or_default();
@@ -201,6 +202,10 @@ impl Progress<'_> {
         change.put_new_active(RunId { job, number: 0 }, live);
         Ok(job)
     }
+}
+
+fn result_bytes(child: &ChildRow) -> usize {
+    child.end.as_ref().map_or(0, |end| end.result.len())
 }
 
 /// The size of the variable parts of a child's job.

@@ -13,7 +13,7 @@ use crate::state_machine::tables::base_store::BaseError;
 use crate::state_machine::tables::transaction::Change;
 
 /// What an item counts towards the size limit of its tree, in addition to its payload and key.
-const ITEM_BYTES: u64 = 16;
+pub(crate) const ITEM_BYTES: u64 = 16;
 
 /// Stages the output of the run's current execution. Returns the number of its items so far, or the reason why the
 /// output was rejected.

@@ -27,8 +27,10 @@ pub(crate) fn plan(
     // A retry that never started stands for the run that it was to continue.
     let from = original.extension.workflow.map(|_| run.number).or(original.extension.resumes);
     let Some(from) = from.filter(|_| spec.extension.parent.is_none()) else { return from_beginning() };
-    let Some(id) = change.tree_owned_by(RunId { number: from, ..run })? else {
-        let newer = original.extension.workflow.map(|id| change.rows_before().workflow(id)).transpose()?;
+    let owner = RunId { number: from, ..run };
+    let Some(id) = change.tree_owned_by(owner)? else {
+        let id = change.history_row(owner)?.and_then(|row| row.extension.workflow);
+        let newer = id.map(|id| change.rows_before().workflow(id)).transpose()?;
         return rejected(match newer.flatten() {
             Some(row) => {
                 format!("run {} has continued the steps of run {run}; retry that run instead", row.run)
