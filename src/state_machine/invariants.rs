@@ -6,6 +6,7 @@
 //! concurrency below its current executions. The model test checks that `Dispatch` respects the concurrency.
 
 mod job_sets;
+mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -35,8 +36,8 @@ use super::tables::base_store::BaseError;
 use super::tables::job_log;
 use super::tables::state::Tables;
 use crate::domain::{
-    AlarmRule, AlarmSubject, ClientId, Identity, JobId, NodeGroup, Position, RequestId, RunId, Schedule,
-    SessionId, TaskId, Timestamp, TokenId,
+    Action, AlarmRule, AlarmSubject, ClientId, Identity, JobId, JobSpec, Labels, NodeGroup, Position,
+    RequestId, RunId, Schedule, SessionId, TaskId, Timestamp, TokenId,
 };
 
 /// A violated invariant, with a human-readable message.
@@ -82,6 +83,12 @@ pub enum Violation {
     StatsMinute(String),
     #[error("{0} notification targets are stored, but at most {TARGETS_MAX} are allowed")]
     TooManyTargets(usize),
+    #[error("workflow tree {0}: {1}")]
+    Tree(Position, String),
+    #[error("{0} trees of finished runs are counted, but {1} exist")]
+    OwnedTrees(u64, u64),
+    #[error("TaskTracker {0}/{1} has a row of labels that is empty or has outlived the TaskTracker")]
+    TrackerLabels(NodeGroup, Identity),
 }
 
 impl StateMachine {
@@ -123,10 +130,19 @@ pub(super) fn check(tables: &Tables) -> Result<Vec<Violation>, BaseError> {
         job_sets::revisions_are_the_last_changes_of_a_job,
         job_sets::summaries_are_bounded_and_have_a_job,
         job_sets::targets_are_bounded,
+        workflows::active_children_match_their_rows,
+        workflows::step_counters_equal_a_scan,
+        workflows::parents_can_make_progress,
+        workflows::running_steps_meet_their_conditions,
+        workflows::trees_have_one_holder,
+        workflows::tree_bytes_add_up,
+        workflows::pinned_runs_execute_on_their_tracker,
+        workflows::labels_belong_to_a_tracker,
     ];
     invariants.iter().for_each(|invariant| invariant(&rows, &mut violations));
     indexes_mirror_rows(tables, &rows, &mut violations);
     histories_add_up(tables, &rows, &mut violations);
+    workflows::owned_trees_are_counted(tables, &rows, &mut violations);
     ids_are_unique_and_applied(tables, &rows, &mut violations);
     stats_rows_are_counted_and_aligned(tables, &rows, &mut violations);
     Ok(violations)
@@ -166,6 +182,8 @@ struct AllRows {
     revisions: BTreeMap<(JobId, u32), Arc<RevisionRow>>,
     summaries: BTreeMap<JobId, Arc<RunSummaryRow>>,
     targets: usize,
+    labels: BTreeMap<(NodeGroup, Identity), Arc<Labels>>,
+    trees: workflows::TreeRows,
 }
 
 impl AllRows {
@@ -252,7 +270,10 @@ impl AllRows {
             (Key::RunSummary(job), Row::RunSummary(row)) => drop(self.summaries.insert(job, row)),
             (Key::Target(_), Row::Target(_)) => self.targets += 1,
             (Key::Silence(..), Row::Silence(_)) => {}
-            (key, _) => return Some(key),
+            (Key::TrackerLabels(group, identity), Row::TrackerLabels(labels)) => {
+                self.labels.insert((group, identity), labels);
+            }
+            (key, row) => return self.trees.add(key, row),
         }
         None
     }
@@ -272,6 +293,12 @@ impl AllRows {
 
     fn is_active(&self, job: JobId) -> bool {
         self.periodic.contains_key(&job) || self.active_runs_of(job).next().is_some()
+    }
+
+    /// The specification of the revision that an active run uses.
+    fn spec_of(&self, job: JobId, active: &ActiveRun) -> Option<&Arc<JobSpec>> {
+        let newest = self.jobs.get(&job).filter(|job| job.revision == active.revision).map(|job| &job.spec);
+        newest.or(self.old_specs.get(&(job, active.revision)).map(|old| &old.spec))
     }
 
     fn is_known(&self, run: RunId) -> bool {
@@ -313,13 +340,22 @@ fn unexplained_executions(executions: u32, counted: u32, attempts: &[Attempt], c
     if attempts.len() < ATTEMPTS_RETAINED { unexplained } else { unexplained.min(cap) }
 }
 
-/// Each execution is the current one or ended in a retry, a reclaim or an interruption. A push that the
-/// TaskTracker returned does not count.
+/// Returns the executions that a TaskTracker received. A run whose steps started without one counts that start instead.
+fn dispatched_executions(executions: u32, attempts: &[Attempt], has_steps: bool) -> u32 {
+    executions - u32::from(has_steps && executions == 1 && attempts.is_empty())
+}
+
+/// Each execution is the current one, returned steps, or ended in a retry, a reclaim or an interruption. A push that
+/// the TaskTracker returned does not count.
 fn runs_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
     for (run, active) in &rows.active {
         let current = u32::from(active.execution().is_some());
-        let (executions, retries, reclaims) = (active.executions, active.retries, active.reclaims);
-        let wanted = i64::from(current);
+        let is_parent = active.parent_state().is_some();
+        let executions = dispatched_executions(active.executions, &active.attempts, is_parent);
+        let (retries, reclaims) = (active.retries, active.reclaims);
+        let success = AttemptEnd::Completed(Action::ExecuteSuccess);
+        let returned_steps = is_parent && active.attempts.last().is_some_and(|last| last.end == success);
+        let wanted = i64::from(current) + i64::from(returned_steps);
         if unexplained_executions(executions, retries + reclaims, &active.attempts, wanted) != wanted {
             let text = format!(
                 "{executions} executions do not match {retries} retries, {reclaims} reclaims \
@@ -327,11 +363,11 @@ fn runs_add_up(rows: &AllRows, violations: &mut Vec<Violation>) {
             );
             violations.push(Violation::Run(*run, text));
         }
-        if active.stop.is_some() && current == 0 {
+        if active.stop.is_some() && !active.is_in_flight() {
             violations
                 .push(Violation::Run(*run, "it was asked to stop but is waiting for another attempt".into()));
         }
-        let ended = usize::try_from(active.executions - current.min(active.executions)).unwrap_or(usize::MAX);
+        let ended = usize::try_from(executions - current.min(executions)).unwrap_or(usize::MAX);
         if active.attempts.len() != ended.min(ATTEMPTS_RETAINED) {
             violations.push(Violation::Run(
                 *run,
@@ -393,10 +429,12 @@ fn task_keys_point_at_jobs_and_back(rows: &AllRows, violations: &mut Vec<Violati
             Some(job) if (&job.spec.node_group, &job.spec.task_id) != (group, task) => {
                 report("holds the task key but has a different node group or task id");
             }
+            Some(job) if job.spec.extension.parent.is_some() => report("holds the task key but is a child"),
             Some(_) => {}
         }
     }
-    for (id, job) in rows.jobs.iter().filter(|(id, _)| rows.is_active(**id)) {
+    let submitted = rows.jobs.iter().filter(|(_, job)| job.spec.extension.parent.is_none());
+    for (id, job) in submitted.filter(|(id, _)| rows.is_active(**id)) {
         let key = rows.task_keys.get(&(job.spec.node_group.clone(), job.spec.task_id.clone()));
         if key != Some(id) {
             violations.push(Violation::Job(*id, "it is active but does not hold its task key".into()));
@@ -468,7 +506,7 @@ fn old_specs_count_their_users(rows: &AllRows, violations: &mut Vec<Violation>) 
             let text = format!("it runs revision {}, but the newest is {newest}", active.revision);
             violations.push(Violation::Run(*run, text));
         }
-        if !is_newest && active.execution().is_none() {
+        if !is_newest && !active.is_in_flight() {
             violations
                 .push(Violation::Run(*run, "it is waiting for an attempt but has an old revision".into()));
         }
@@ -510,10 +548,11 @@ fn suspended_jobs_dispatch_nothing(rows: &AllRows, violations: &mut Vec<Violatio
         }
         for (run, active) in rows.active_runs_of(*id) {
             let is_suspended = matches!(active.state, ActiveState::Suspended { .. });
-            if is_suspended && (!suspended || active.periodic || active.despite_suspend) {
+            let has_own_reason = suspended && !active.periodic && !active.despite_suspend;
+            if is_suspended && !has_own_reason && !workflows::waits_for_an_ancestor(rows, active) {
                 violations.push(Violation::Run(*run, "it is suspended without a reason".into()));
             }
-            if suspended && !is_suspended && active.execution().is_none() && !active.despite_suspend {
+            if suspended && !is_suspended && !active.is_in_flight() && !active.despite_suspend {
                 violations
                     .push(Violation::Run(*run, "its job is suspended, but it can be dispatched".into()));
             }
@@ -777,10 +816,7 @@ fn request_ages_mirror_requests(rows: &AllRows, violations: &mut Vec<Violation>)
 /// Each active run has the feedback group of its own job revision.
 fn active_runs_have_their_feedback_group(rows: &AllRows, violations: &mut Vec<Violation>) {
     for (run, active) in &rows.active {
-        let newest =
-            rows.jobs.get(&run.job).filter(|job| job.revision == active.revision).map(|job| &job.spec);
-        let old = rows.old_specs.get(&(run.job, active.revision)).map(|body| &body.spec);
-        let wanted = newest.or(old).and_then(|spec| spec.feedback_group());
+        let wanted = rows.spec_of(run.job, active).and_then(|spec| spec.feedback_group());
         if active.feedback_to.as_ref() != wanted {
             let text =
                 format!("its feedback goes to {:?}, but its job specifies {wanted:?}", active.feedback_to);
@@ -857,6 +893,10 @@ fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &mut Vec<Vio
         let key = Key::Tracker(group.clone(), identity.clone());
         rebuilt.update(&key, None, Some(&Row::Tracker(Arc::clone(row))));
     }
+    for ((group, identity), labels) in &rows.labels {
+        let key = Key::TrackerLabels(group.clone(), identity.clone());
+        rebuilt.update(&key, None, Some(&Row::TrackerLabels(Arc::clone(labels))));
+    }
     for ((group, run), row) in &rows.feedback {
         let key = Key::Feedback(group.clone(), *run);
         rebuilt.update(&key, None, Some(&Row::Feedback(Arc::clone(row))));
@@ -914,13 +954,16 @@ fn counters_cover_retained_runs(rows: &AllRows, violations: &mut Vec<Violation>)
         let Some(row) = rows.history.get(run) else { continue };
         let group = shown.entry(group.clone()).or_default();
         count_final_state(group, row.final_state);
-        group.dispatched += u64::from(row.executions);
+        let has_steps = row.extension.workflow.is_some();
+        group.exe_success += u64::from(row.final_state == FinalState::Succeeded && !has_steps);
+        group.dispatched += u64::from(dispatched_executions(row.executions, &row.attempts, has_steps));
         group.retried += u64::from(row.retries);
         group.reclaimed += u64::from(row.reclaims);
     }
     for active in rows.active.values() {
         let group = shown.entry(active.node_group.clone()).or_default();
-        group.dispatched += u64::from(active.executions);
+        let is_parent = active.parent_state().is_some();
+        group.dispatched += u64::from(dispatched_executions(active.executions, &active.attempts, is_parent));
         group.retried += u64::from(active.retries);
         group.reclaimed += u64::from(active.reclaims);
     }
@@ -935,7 +978,7 @@ fn counters_cover_retained_runs(rows: &AllRows, violations: &mut Vec<Violation>)
             ("skipped", counted.skipped, shown.skipped),
             ("retried", counted.retried, shown.retried),
             ("reclaimed", counted.reclaimed, shown.reclaimed),
-            ("executed with success", counted.exe_success, shown.succeeded),
+            ("executed with success", counted.exe_success, shown.exe_success),
         ];
         let below = pairs.into_iter().filter(|(_, counted, shown)| counted < shown);
         violations
