@@ -118,6 +118,7 @@ impl KnownIds {
             | Reply::Done
             | Reply::Updated(_)
             | Reply::Changed(_)
+            | Reply::Emitted(_)
             | Reply::Pruned(_)
             | Reply::Cancelled(_)
             | Reply::Terminating(_)

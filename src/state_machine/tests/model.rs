@@ -473,6 +473,9 @@ impl Model {
                 self.deduplicate(&it.operation.request, |model| model.trigger_with(it))
             }
             Command::SetTarget(it) => self.set_target(it),
+            Command::Emit(_) | Command::RetrySteps(_) | Command::TrackerOnlineWith(_) => {
+                unreachable!("the model has no workflows or labels")
+            }
             Command::SetJobAlarms(_) => unreachable!("the model has no alarms about jobs"),
         }
     }

@@ -1074,6 +1074,7 @@ fn view_of_machine(machine: &StateMachine) -> String {
                     ActiveState::Executing { execution, session, .. } => {
                         format!("executing {execution} {session}")
                     }
+                    ActiveState::Parent(_) => unreachable!("the model has no workflows"),
                 };
                 let counts = (live.executions, live.retries, live.reclaims);
                 let (due, revision, manual, stop) = (live.due, live.revision, live.manual, live.stop);

@@ -54,6 +54,7 @@ fn reply(reply: &Reply) -> String {
         Reply::FeedbackMoved(count) => format!("{count} moved"),
         Reply::Updated(result) => updated(result),
         Reply::Applied(results) => format!("{results:?}"),
+        Reply::Emitted(items) => format!("emitted {items}"),
         Reply::Pruned(results) => format!("pruned {results:?}"),
         Reply::Changed(true) => "switched".into(),
         Reply::Changed(false) => "as before".into(),
@@ -422,6 +423,7 @@ fn active_run(row: &ActiveRun) -> String {
         ActiveState::Executing { execution, session, tracker, .. } => {
             format!("executing {execution} on {tracker} {session}")
         }
+        ActiveState::Parent(state) => format!("waiting for its steps since {}", ms(state.since)),
     };
     let stop = row.stop.map_or(String::new(), |stop| format!(" stop {stop:?}"));
     let flags = [

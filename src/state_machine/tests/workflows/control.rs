@@ -1,0 +1,87 @@
+//! Tests that cancel, suspend, replace and restore reach a whole tree.
+
+use super::{Fixture, cancel, dispatch, fan_out, job, nested, operation, pushes, step, step_when, steps_of};
+use crate::domain::{Action, Children, JobSpec, OnConflict, RunId, Timestamp, When};
+use crate::state_machine::schema::reply::OperationReply;
+use crate::state_machine::schema::row::FinalState;
+use crate::state_machine::schema::workflow::StepChoices;
+use crate::state_machine::{Command, MissedPolicy, Reply, Restore};
+
+/// A tree of three levels with 120 leaves, which takes several entries to create.
+fn large_tree() -> JobSpec {
+    let middle = nested("middle", Children::Shards(2), vec![fan_out("leaf", Children::Shards(30))]);
+    job(vec![nested("top", Children::Shards(2), vec![middle]), step_when(When::Always, "clean", &["top"])])
+}
+
+#[test]
+fn nothing_is_dispatched_after_the_cancel_of_a_tree_that_is_still_growing() {
+    let mut it = Fixture::new();
+    let root = it.submit(large_tree());
+    assert_eq!(it.machine.tables().indexes().next_due(), Some(Timestamp::ZERO), "work must be left over");
+    assert!(pushes(it.entry(vec![cancel(root.job), dispatch(it.session)]).remove(1)).is_empty());
+    assert!(it.finish(root).is_empty());
+    assert_eq!(it.final_state(root), FinalState::Cancelled);
+}
+
+#[test]
+fn a_suspended_tree_starts_nothing_and_loses_nothing() {
+    let mut it = Fixture::new();
+    let root = it.submit(large_tree());
+    let started = it.dispatch();
+    let suspend = Command::Suspend(operation(root.job));
+    it.entry(vec![suspend.clone(), Command::Resume(operation(root.job)), suspend]);
+    it.lose_tracker();
+    assert!(!started.is_empty() && (0..5).all(|_| it.dispatch().is_empty()));
+    assert_eq!(
+        it.run(Command::Delete(operation(root.job))),
+        Reply::Operation(OperationReply::StillExecuting(root))
+    );
+    it.run(Command::Resume(operation(root.job)));
+    assert_eq!(it.finish(root).len(), 121);
+    assert_eq!(it.final_state(root), FinalState::Succeeded);
+    it.run(Command::Delete(operation(root.job)));
+    (0..10).for_each(|_| it.wait(1));
+    assert_eq!(it.tree_rows(), 0);
+}
+
+#[test]
+fn a_replacement_starts_after_the_running_workflow_has_ended() {
+    let mut it = Fixture::new();
+    let root = it.submit(job(vec![step("a", &[]), step("b", &["a"])]));
+    it.submit(JobSpec { on_conflict: OnConflict::Replace, ..job(vec![step("new", &[])]) });
+    assert_eq!(steps_of(&it.finish(root)), ["a", "b"]);
+    assert_eq!(steps_of(&it.finish(RunId { number: 1, ..root })), ["new"]);
+}
+
+/// Restores a workflow whose second step is executing in a nested workflow.
+fn restored(missed: MissedPolicy) -> (Fixture, RunId) {
+    let mut it = Fixture::new();
+    let inner = nested("inner", Children::One, vec![step("a", &[]), step("b", &["a"])]);
+    let root = it.submit(job(vec![inner, step_when(When::Failure, "page", &["inner"])]));
+    let push = it.start("a");
+    it.complete(&push, Action::ExecuteSuccess);
+    it.start("b");
+    it.reopen();
+    let mut restore = Restore::new(it.now, missed);
+    while restore.step(&mut it.machine).unwrap() {}
+    assert_eq!(it.machine.check().unwrap(), []);
+    (it, root)
+}
+
+#[test]
+fn a_restore_that_runs_late_continues_the_tree() {
+    let (mut it, root) = restored(MissedPolicy::RunLate);
+    it.session = it.connect("w");
+    assert_eq!(steps_of(&it.finish(root)), ["b"]);
+    assert_eq!(it.final_state(root), FinalState::Succeeded);
+}
+
+#[test]
+fn a_restore_that_skips_ends_the_tree_without_handlers_and_allows_a_retry() {
+    let (mut it, root) = restored(MissedPolicy::Skip);
+    assert_eq!(it.final_state(root), FinalState::Dead);
+    it.session = it.connect("w");
+    assert!(it.dispatch().is_empty());
+    let retry = it.retry(root, StepChoices::default());
+    assert_eq!(steps_of(&it.finish(retry)), ["b"]);
+}

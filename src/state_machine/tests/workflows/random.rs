@@ -1,0 +1,228 @@
+//! Runs random workflows under faults, and compares their final states with an independent interpreter.
+//!
+//! A child's kind decides what it does, so the outcome of a workflow does not depend on the order of events.
+//! `RAFTSMAN_SEEDS=n` runs more seeds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::{
+    Fixture, ROUNDS_MAX, cancel, fails_if, fan_out, job_of, name, operation, place, terminate, workflow,
+};
+use crate::domain::{Children, Kind, Millis, RunId, SpawnTarget, Step, StepName, When, Workflow};
+use crate::state_machine::schema::reply::Push;
+use crate::state_machine::schema::row::FinalState;
+use crate::state_machine::schema::workflow::{StepChoices, StepState};
+use crate::state_machine::{Command, EmptyBaseStore, Reply, StateMachine};
+
+const SEEDS: u64 = 40;
+/// `bad` fails in its first child. `emit` emits two items. The `spawn` kinds return a step over two items.
+const KINDS: [&str; 8] = ["ok", "ok", "emit", "emit", "emit", "bad", "spawn-ok", "spawn-bad"];
+
+struct Dice {
+    seed: u64,
+    throws: u64,
+}
+
+impl Dice {
+    fn below(&mut self, end: usize) -> usize {
+        self.throws += 1;
+        (xxh3_64_with_seed(&self.throws.to_le_bytes(), self.seed) % end as u64) as usize
+    }
+}
+
+fn random_workflow(dice: &mut Dice, depth: u32) -> Arc<Workflow> {
+    let mut steps: Vec<Step> = Vec::new();
+    for number in 0..1 + dice.below(if depth == 0 { 6 } else { 2 }) {
+        let mut step = Step::new(name(&format!("s{number}")));
+        let before: Vec<&Step> = steps.iter().filter(|_| dice.below(2) == 0).collect();
+        step.after = before.iter().map(|step| step.name.clone()).collect();
+        step.when = match dice.below(6) {
+            0 if !before.is_empty() => When::Failure,
+            1 => When::Always,
+            _ if before.iter().any(|step| step.when == When::Failure) => When::Always,
+            _ => When::Success,
+        };
+        step.fan_out.children = match (dice.below(4), before.first()) {
+            (0 | 1, Some(source)) => Children::ItemsFrom(source.name.clone()),
+            (2, _) => Children::Shards(3),
+            _ => Children::One,
+        };
+        if !step.has_one_child() {
+            (step.fan_out.parallel, step.fan_out.tolerate) = (1 + dice.below(3) as u32, dice.below(2) as u32);
+        }
+        if depth < 2 && dice.below(6) == 0 {
+            step.workflow = Some(random_workflow(dice, depth + 1));
+        } else {
+            step.kind = Some(Kind::new(KINDS[dice.below(KINDS.len())]).unwrap());
+        }
+        steps.push(step);
+    }
+    workflow(steps)
+}
+
+/// Returns the final states of the steps. Each step must be listed after its predecessors.
+fn interpret(workflow: &Workflow, is_repaired: bool) -> Vec<StepState> {
+    let mut ended = BTreeMap::<&StepName, (StepState, u32)>::new();
+    for step in &workflow.steps {
+        let has_trouble = step.after.iter().any(|name| is_trouble(ended[name].0));
+        let total = match &step.fan_out.children {
+            Children::ItemsFrom(source) => ended[source].1,
+            Children::Shards(count) => *count,
+            _ => 1,
+        };
+        let kind = step.kind.as_ref().map_or("", |kind| kind.as_str());
+        let failures = match (&step.workflow, kind) {
+            _ if is_repaired => 0,
+            (Some(inner), _) if interpret(inner, false).into_iter().any(is_trouble) => total,
+            (None, "spawn-bad") => total,
+            (None, "bad") => total.min(1),
+            _ => 0,
+        };
+        let outcome = match step.when {
+            When::Success if has_trouble => (StepState::Blocked, 0),
+            When::Failure if !has_trouble => (StepState::NotNeeded, 0),
+            _ if failures > step.fan_out.tolerate => (StepState::Failed, 0),
+            _ => (StepState::Succeeded, if kind == "emit" { 2 * total } else { 0 }),
+        };
+        ended.insert(&step.name, outcome);
+    }
+    workflow.steps.iter().map(|step| ended[&step.name].0).collect()
+}
+
+fn is_trouble(state: StepState) -> bool {
+    state == StepState::Failed || state == StepState::Blocked
+}
+
+struct Trial {
+    it: Fixture,
+    dice: Dice,
+    /// Whether the children of the kind `bad` succeed.
+    is_repaired: bool,
+}
+
+impl Trial {
+    fn emit(&mut self, push: &Push) {
+        let kind = push.spec.kind.as_str();
+        let steps = kind.strip_prefix("spawn-").map(|kind| workflow(vec![fan_out(kind, Children::EachItem)]));
+        if kind == "emit" || steps.is_some() {
+            assert_eq!(self.it.emit(push, 0..2, steps), Reply::Emitted(2));
+        }
+    }
+
+    /// Performs random events until the run has ended. Returns whether it was cancelled or terminated.
+    fn finish(&mut self, run: RunId, may_stop: bool) -> bool {
+        let (mut executing, mut is_suspended, mut is_stopped) = (Vec::<Push>::new(), false, false);
+        for _ in 0..ROUNDS_MAX {
+            if self.it.active(run).is_none() {
+                return is_stopped;
+            }
+            match self.dice.below(32) {
+                0 => {
+                    executing.drain(..).for_each(|push| self.emit(&push));
+                    self.it.lose_tracker();
+                }
+                1 | 2 if may_stop => {
+                    is_stopped = true;
+                    self.it.run(if self.dice.below(2) == 0 { cancel(run.job) } else { terminate(run) });
+                }
+                3 => {
+                    is_suspended = true;
+                    self.it.run(Command::Suspend(operation(run.job)));
+                }
+                4..=7 if is_suspended => {
+                    is_suspended = false;
+                    self.it.run(Command::Resume(operation(run.job)));
+                }
+                8 => _ = self.it.reopen(),
+                9 | 10 => {
+                    self.it.now = self.it.now + Millis::from_secs(2);
+                    self.it.run(Command::Expire);
+                }
+                11..=26 if !executing.is_empty() => {
+                    let push = executing.swap_remove(self.dice.below(executing.len()));
+                    self.emit(&push);
+                    let is_bad = push.spec.kind.as_str() == "bad" && place(&push).index == 0;
+                    self.it.complete(&push, fails_if(is_bad && !self.is_repaired));
+                }
+                _ => {
+                    let pushes = self.it.dispatch();
+                    assert!(pushes.is_empty() || !(is_suspended || is_stopped), "{pushes:?}");
+                    executing.extend(pushes);
+                }
+            }
+        }
+        panic!("run {run} does not end: {:#?}", self.it.progress(run));
+    }
+
+    /// Retries a run that did not succeed. Sometimes it skips a failed step or reruns any step.
+    fn retry(&mut self, run: RunId, definition: &Workflow) -> (RunId, StepChoices) {
+        let position = self.dice.below(definition.steps.len());
+        let chosen = vec![definition.steps[position].name.clone()];
+        let choices = match self.it.states(run)[position] {
+            StepState::Failed => StepChoices { rerun: Vec::new(), skip: chosen },
+            StepState::Succeeded => StepChoices { rerun: chosen, skip: Vec::new() },
+            _ => StepChoices::default(),
+        };
+        (self.it.retry(run, choices.clone()), choices)
+    }
+}
+
+/// Returns the final state of the first run.
+fn run_seed(seed: u64) -> FinalState {
+    let mut trial =
+        Trial { it: Fixture::with_short_retention(), dice: Dice { seed, throws: 0 }, is_repaired: false };
+    let definition = random_workflow(&mut trial.dice, 0);
+    let mut spec = job_of(Arc::clone(&definition));
+    let target = |kind: &str| SpawnTarget { kind: Kind::new(kind).unwrap(), node_group: None };
+    spec.extension.may_spawn = vec![target("bad"), target("ok")];
+    let mut run = trial.it.submit(spec);
+    if !trial.finish(run, seed.is_multiple_of(3)) {
+        let expected = interpret(&definition, false);
+        assert_eq!(trial.it.states(run), expected, "{definition:#?}");
+        let is_dead = expected.into_iter().any(is_trouble);
+        assert_eq!(trial.it.final_state(run), if is_dead { FinalState::Dead } else { FinalState::Succeeded });
+    }
+    let first_state = trial.it.final_state(run);
+    if first_state != FinalState::Succeeded && seed.is_multiple_of(2) {
+        run = trial.it.retry(run, StepChoices::default());
+        trial.finish(run, true);
+    }
+    if trial.it.final_state(run) != FinalState::Succeeded {
+        trial.is_repaired = true;
+        let (retry, choices) = trial.retry(run, &definition);
+        trial.finish(retry, false);
+        let mut expected = interpret(&definition, true);
+        for (step, state) in definition.steps.iter().zip(&mut expected) {
+            if choices.skip.contains(&step.name) && *state == StepState::Succeeded {
+                *state = StepState::Skipped;
+            }
+        }
+        assert_eq!(trial.it.states(retry), expected, "{choices:?} of {definition:#?}");
+        assert_eq!(trial.it.final_state(retry), FinalState::Succeeded);
+    }
+    let mut it = trial.it;
+    (0..6).for_each(|_| it.wait(400 * 24 * 3600));
+    assert_eq!(it.tree_rows(), 0);
+    let mut replica = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+    (1..).zip(&it.log).for_each(|(index, entry)| drop(replica.apply(index, entry).unwrap()));
+    assert_eq!(replica.digest(), it.machine.digest(), "reopening must not change the digest");
+    first_state
+}
+
+#[test]
+fn random_workflows_match_the_interpreter_and_leave_no_rows() {
+    let seeds = std::env::var("RAFTSMAN_SEEDS").map_or(SEEDS, |text| text.parse().unwrap()).max(SEEDS);
+    let mut states = Vec::new();
+    for seed in 0..seeds {
+        println!("seed {seed}");
+        states.push(run_seed(seed));
+    }
+    assert!(states.contains(&FinalState::Succeeded) && states.contains(&FinalState::Dead), "{states:?}");
+    assert!(
+        states.iter().any(|state| matches!(state, FinalState::Cancelled | FinalState::Failed)),
+        "{states:?}"
+    );
+}
