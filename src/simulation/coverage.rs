@@ -82,6 +82,13 @@ rare! {
     FeedbackAcked: 10_000 per mille, "acknowledged feedback";
     BizLines: 5_000 per mille, "entries with business log lines";
     Checks: 5_000 per mille, "checks of all tables";
+    // Only the seeds of workflows reach the following events. Their test requires each of them.
+    ChildExecutions: 0 per mille, "executions of children";
+    NestedChildren: 0 per mille, "executions of children of nested workflows";
+    ChildrenOfLaterRuns: 0 per mille, "executions of children of retried or triggered workflows";
+    WorkflowsSucceeded: 0 per mille, "workflows that succeeded";
+    WorkflowsDead: 0 per mille, "workflows that are dead";
+    WorkflowsCancelled: 0 per mille, "workflows that were cancelled";
 }
 
 const COUNT: usize = EVENTS.len();
@@ -102,6 +109,10 @@ impl EventCounts {
 
     pub(super) fn add(&mut self, event: RareEvent, count: u64) {
         self.0[event as usize] += count;
+    }
+
+    pub(super) fn of(&self, event: RareEvent) -> u64 {
+        self.0[event as usize]
     }
 
     pub(super) fn merge(&mut self, other: &EventCounts) {

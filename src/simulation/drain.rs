@@ -2,9 +2,9 @@
 //! drains. The whole history is then checked against the guarantees.
 
 use super::cluster::NODES;
-use super::guarantees;
 use super::history::CheckFailure;
 use super::world::{SimEvent, World};
+use super::{guarantees, workflows};
 use crate::domain::{Identity, JobId};
 use crate::state_machine::schema::command::{Cancel, JobOperation, JobRef, RequestKey};
 use crate::state_machine::{Command, StateMachine};
@@ -27,7 +27,8 @@ impl World {
             self.run_until(self.now + 500)?;
         }
         self.check_replicas_agree()?;
-        guarantees::check(&mut self.history, &self.cluster.replicas[0].machine)
+        let check = if self.has_workflows { workflows::check } else { guarantees::check };
+        check(&mut self.history, &self.cluster.replicas[0].machine)
     }
 
     fn heal(&mut self) -> Result<(), CheckFailure> {
@@ -61,6 +62,7 @@ impl World {
             self.leader_term.as_ref().is_some_and(|leader_term| leader_term.in_flight.is_empty());
         let feedback_delivered = !self.has_pending_feedback();
         no_active_runs
+            && indexes.workflows().parents().is_empty()
             && trackers_idle
             && nothing_in_flight
             && feedback_delivered

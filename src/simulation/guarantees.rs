@@ -135,7 +135,7 @@ fn check_deleted(machine: &StateMachine, job: JobId) -> Result<(), CheckFailure>
 }
 
 /// Returns all runs of a job. Checks that none is active and that their numbers have no gaps.
-fn ended_runs(machine: &StateMachine, job: JobId) -> Result<Runs, CheckFailure> {
+pub(super) fn ended_runs(machine: &StateMachine, job: JobId) -> Result<Runs, CheckFailure> {
     let page =
         machine.tables().runs(job, Order::Oldest, None, usize::MAX).map_err(|error| error.to_string())?;
     let mut runs = Runs::new();
@@ -167,7 +167,7 @@ fn check_revisions(id: JobId, row: &JobRow, revisions: &[Revision], runs: &Runs)
 }
 
 /// Checks that a run's history row matches its executions in the log.
-fn check_run(
+pub(super) fn check_run(
     history: &History,
     run: RunId,
     row: &HistoryRow,
@@ -245,6 +245,9 @@ fn check_final_state(
             false
         }
         (FinalState::Dead, _) => true,
+        (FinalState::Cancelled, _) if history.children.contains_key(&run) => {
+            !history.may_be_cancelled_by_root(run)
+        }
         (FinalState::Cancelled, _) => !history.jobs[&run.job].iter().any(|revision| revision.until.is_some()),
         (FinalState::Skipped { reason, count, .. }, last) => {
             rare.push((skipped(reason), count));

@@ -88,7 +88,7 @@ fn repeat(rng: &mut Rng, now: Timestamp) -> RepeatSchedule {
     RepeatSchedule { interval, count, first }
 }
 
-fn retry(rng: &mut Rng) -> RetryPolicy {
+pub(super) fn retry(rng: &mut Rng) -> RetryPolicy {
     let (initial, max) = (Millis::new(rng.between(50, 800)), Millis::new(2_000));
     let backoff = if rng.percent(50) {
         Backoff::Fixed(initial)

@@ -7,7 +7,7 @@
 //! history, so a seed is a complete bug report. `RAFTSMAN_SEED=n` replays one seed and `RAFTSMAN_SEEDS=n`
 //! runs the first n. `RAFTSMAN_TRACE=42.0` prints the commands that mention that job or execution. `history`
 //! checks the log during the run, `guarantees` checks the final state, and `coverage` counts the rare events that a
-//! run must cover.
+//! run must cover. The seeds from 2^32 on simulate workflows.
 //!
 //! The full-cluster simulation in `full_cluster` adds the real consensus, storage and peer protocol. Neither
 //! simulation runs the SDK's own code.
@@ -54,6 +54,8 @@ mod tests;
 mod tracker;
 #[cfg(test)]
 mod tracker_events;
+#[cfg(test)]
+mod workflows;
 #[cfg(test)]
 mod world;
 

@@ -84,6 +84,9 @@ impl World {
     }
 
     fn submit(&mut self, size: u64) {
+        if self.has_workflows {
+            return self.submit_workflow();
+        }
         let now = self.true_time();
         let jobs = jobs::batch(&mut self.rng, now, size);
         let request = self.request_key();

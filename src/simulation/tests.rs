@@ -6,7 +6,8 @@ use std::thread;
 
 use parking_lot::Mutex;
 
-use super::coverage::EventCounts;
+use super::coverage::{EventCounts, RareEvent};
+use super::workflows;
 use super::world::World;
 use crate::domain::{Clock, SystemClock};
 
@@ -109,6 +110,33 @@ fn simulation_upholds_the_guarantees() {
         "these events were too rare:\n{}",
         missing.join("\n")
     );
+}
+
+#[test]
+fn simulation_upholds_the_guarantees_of_workflows() {
+    // `RAFTSMAN_SEED` replays a seed of this test through the one above.
+    if env_number("RAFTSMAN_SEED").is_some() {
+        return;
+    }
+    let seeds = env_number("RAFTSMAN_SEEDS").unwrap_or(SEEDS_DEFAULT).max(SEEDS_TO_COUNT) / 8;
+    let mut covered = EventCounts::default();
+    for seed in (workflows::FIRST_SEED..).take(seeds as usize) {
+        covered.merge(&simulate_and_diagnose(seed).unwrap_or_else(|failure| panic!("{failure}")).counts);
+    }
+    let required = [
+        RareEvent::ChildExecutions,
+        RareEvent::NestedChildren,
+        RareEvent::ChildrenOfLaterRuns,
+        RareEvent::WorkflowsSucceeded,
+        RareEvent::WorkflowsDead,
+        RareEvent::WorkflowsCancelled,
+        RareEvent::Suspended,
+        RareEvent::LeaderChanges,
+        RareEvent::ReclaimsRestarted,
+    ];
+    for event in required {
+        assert!(covered.of(event) >= seeds / 2, "{event:?} was too rare:\n{}", covered.report());
+    }
 }
 
 #[test]

@@ -143,6 +143,8 @@ pub(super) struct World {
     pub(super) check_every: u64,
     /// Whether the healing phase has begun, in which no faults are injected.
     pub(super) healing: bool,
+    /// Whether the clients submit workflows instead of plain jobs.
+    pub(super) has_workflows: bool,
 }
 
 impl World {
@@ -174,6 +176,7 @@ impl World {
             pagination: PaginationCheck::default(),
             check_every,
             healing: false,
+            has_workflows: seed >= super::workflows::FIRST_SEED,
         };
         world.populate();
         world.after(1, SimEvent::Elect);

@@ -413,6 +413,7 @@ fn convert_hello(hello: Hello, stream_number: u64) -> session_messages::Hello {
         running,
         unacknowledged: unacked,
         draining,
+        labels: Default::default(),
         stream_number,
     }
 }

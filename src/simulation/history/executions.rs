@@ -48,6 +48,12 @@ impl History {
         }
         self.check_not_cancelled(*run)?;
         self.check_not_suspended(*run)?;
+        if push.spec.is_workflow() {
+            return Err(format!("run {run} was dispatched although it is a workflow"));
+        }
+        if let Some(place) = &push.spec.extension.parent {
+            self.child_dispatched(*run, place)?;
+        }
         if let Some(other) = self.overlaps(*run, &push.spec) {
             return Err(format!("run {run} was dispatched while its previous cycle {other} was executing"));
         }
@@ -64,7 +70,10 @@ impl History {
     pub(in crate::simulation) fn may_be_stopped(&self, execution: ExecutionId, true_time: Timestamp) -> bool {
         let Some(known) = self.executions.get(&execution) else { return true };
         let is_late = known.timeout.is_some_and(|timeout| true_time >= known.since + timeout);
-        known.end.is_some() || self.no_more_attempts.contains(&known.run) || is_late
+        known.end.is_some()
+            || self.no_more_attempts.contains(&known.run)
+            || is_late
+            || self.may_be_cancelled_by_root(known.run)
     }
 
     fn check_session(&self, session: SessionId, push: &Push) -> Result<(), CheckFailure> {
@@ -85,7 +94,7 @@ impl History {
 
     /// Checks that a cancelled or terminated run is not dispatched again, except by a manual retry or
     /// trigger.
-    fn check_not_cancelled(&self, run: RunId) -> Result<(), CheckFailure> {
+    pub(super) fn check_not_cancelled(&self, run: RunId) -> Result<(), CheckFailure> {
         if self.no_more_attempts.contains(&run) {
             return Err(format!("run {run} was dispatched although it must have no further attempt"));
         }

@@ -78,7 +78,8 @@ impl History {
                 } else {
                     RareEvent::CancelBetweenAttempts
                 });
-                if self.runs_of(*job).next().is_none() {
+                // A workflow has started as soon as it has created children.
+                if self.runs_of(*job).next().is_none() && self.workflow_spec(*job).is_none() {
                     return Err(format!("job {job} returned CANCEL_REQUESTED but never ran"));
                 }
                 self.stop(*job)

@@ -7,14 +7,15 @@
 mod executions;
 mod jobs;
 mod operations;
+mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::coverage::{EventCounts, RareEvent};
 use crate::domain::{
-    Action, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, RequestId, RunId,
-    SessionId, Timestamp,
+    Action, ClientId, ExecutionId, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Parent, RequestId,
+    RunId, SessionId, Timestamp,
 };
 use crate::state_machine::schema::command::{OfflineReason, ReclaimReason, RequestKey};
 use crate::state_machine::{Applied, Command, LogEntry, Reply};
@@ -90,6 +91,8 @@ pub(super) struct History {
     identities: BTreeMap<(NodeGroup, Identity), SessionId>,
     replies: BTreeMap<RequestIdentity, Reply>,
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
+    /// The children of workflows that were dispatched.
+    pub(super) children: BTreeMap<RunId, Parent>,
     /// The cancelled jobs, with the sequence number of the cancel.
     cancelled: BTreeMap<JobId, u64>,
     /// The runs that must have no further attempt.

@@ -1,0 +1,73 @@
+//! Tracks the children of workflows, and checks that none starts early, twice, or against a cancel or suspension.
+
+use super::{CheckFailure, ExecutionEnd, History};
+use crate::domain::{Action, Children, JobId, JobSpec, OnFailure, Parent, RunId, Step, When};
+use crate::simulation::coverage::RareEvent;
+
+impl History {
+    /// Returns the newest specification of a job if it is a workflow.
+    pub(super) fn workflow_spec(&self, job: JobId) -> Option<&JobSpec> {
+        Some(self.jobs.get(&job)?.last()?.spec.as_ref()).filter(|spec| spec.is_workflow())
+    }
+
+    pub(super) fn child_dispatched(&mut self, run: RunId, place: &Parent) -> Result<(), CheckFailure> {
+        self.count_event(RareEvent::ChildExecutions);
+        self.counts.add(RareEvent::ChildrenOfLaterRuns, u64::from(place.root.number > 0));
+        self.counts.add(RareEvent::NestedChildren, u64::from(place.run != place.root));
+        self.check_not_cancelled(place.root)
+            .and_then(|()| self.check_not_suspended(place.root))
+            .and_then(|()| self.check_predecessors(place))
+            .map_err(|failure| format!("child {run}: {failure}"))?;
+        if let Some((twin, _)) = self.children.iter().find(|(other, known)| **other != run && *known == place)
+        {
+            return Err(format!("{place:?} was created as both {twin} and {run}"));
+        }
+        self.children.insert(run, place.clone());
+        Ok(())
+    }
+
+    /// Checks the predecessors of a top-level step.
+    fn check_predecessors(&self, place: &Parent) -> Result<(), CheckFailure> {
+        let Some(workflow) = self.workflow_spec(place.run.job).and_then(JobSpec::definition) else {
+            return Ok(());
+        };
+        let Some(step) = workflow.steps.iter().find(|step| step.name == place.step) else {
+            return Err(format!("its workflow has no step {}", place.step));
+        };
+        for before in workflow.steps.iter().filter(|other| step.after.contains(&other.name)) {
+            let is_of_step = |other: &Parent| other.run == place.run && other.step == before.name;
+            if self.executing().any(|run| self.children.get(&run).is_some_and(is_of_step)) {
+                return Err(format!("it started while step {} was executing", before.name));
+            }
+            if step.when == When::Success && !self.has_succeeded(place.run.job, before) {
+                return Err(format!("it started before step {} had succeeded", before.name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether each child of a top-level step has succeeded in some run of the job. A step without a kind has no
+    /// executions of its own, so it counts as successful.
+    pub(in crate::simulation) fn has_succeeded(&self, job: JobId, step: &Step) -> bool {
+        let total = if let Children::Shards(count) = step.fan_out.children { count } else { 1 };
+        let success = Some(ExecutionEnd::Completed(Action::ExecuteSuccess));
+        let has_succeeded = |index: u32| {
+            self.children.iter().any(|(run, place)| {
+                (place.run.job, &place.step, place.index) == (job, &step.name, index)
+                    && self.ends_of(*run).any(|end| end == success)
+            })
+        };
+        step.kind.is_none() || (0..total).all(has_succeeded)
+    }
+
+    /// Whether the run is a child whose root was cancelled, or can time out or stop on a failure.
+    pub(in crate::simulation) fn may_be_cancelled_by_root(&self, run: RunId) -> bool {
+        let Some(place) = self.children.get(&run) else { return false };
+        let may_halt = |spec: &JobSpec| {
+            spec.workflow_timeout().is_some()
+                || spec.definition().is_some_and(|workflow| workflow.on_failure == OnFailure::Stop)
+        };
+        self.check_not_cancelled(place.root).is_err()
+            || self.workflow_spec(place.root.job).is_some_and(may_halt)
+    }
+}
