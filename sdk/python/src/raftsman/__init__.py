@@ -22,7 +22,10 @@ from .errors import (
     UnreadableValue,
 )
 from .feedback import Feedback, Listener
+from .items import Input, Item
 from .options import Job, JobOptions
+from .progress import Backfill, Cause, Child, Explanation, StepStatus
+from .steps import Step, StepOptions, Steps
 from .tasktracker import TaskTracker
 
 Ended = JobResult
@@ -36,10 +39,16 @@ __all__ = [
     "Access",
     "AsyncJobClient",
     "AsyncJobHandle",
+    "Backfill",
+    "Cause",
+    "Child",
     "Conflict",
     "Ended",
+    "Explanation",
     "Failed",
     "Feedback",
+    "Input",
+    "Item",
     "Job",
     "JobClient",
     "JobContext",
@@ -61,6 +70,10 @@ __all__ = [
     "RaftsmanError",
     "Refused",
     "Rejected",
+    "Step",
+    "StepOptions",
+    "StepStatus",
+    "Steps",
     "Stopped",
     "TaskTracker",
     "TooManyBlockedJobs",

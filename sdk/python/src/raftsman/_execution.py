@@ -16,8 +16,12 @@ from typing import Any, Callable
 from . import _django, _job_function
 from ._job_function import JobFunction
 from ._job_log import JobLogBuffer, current
+from ._step_channel import StepChannel
 from ._time_format import now
-from .context import JobContext, Killed, Stopped
+from ._transport import RequestAborted
+from .context import Failed, JobContext, Killed, Stopped
+from .errors import Rejected, UnreadableValue
+from .steps import Steps
 
 logger = logging.getLogger("raftsman")
 
@@ -34,10 +38,18 @@ class StopCause(enum.Enum):
 class Execution:
     """One execution, from its start until its result is handed to the session."""
 
-    def __init__(self, push: dict[str, Any], function: JobFunction, log_buffer: JobLogBuffer, limits: tuple[int, int]) -> None:
+    def __init__(
+        self,
+        push: dict[str, Any],
+        function: JobFunction,
+        log_buffer: JobLogBuffer,
+        limits: tuple[int, int],
+        open_channel: Callable[[threading.Event], StepChannel],
+    ) -> None:
         self.id: str = push["execution"]
         self.run_id: str = push.get("run_id", "")
         self.job = JobContext(push, log_buffer)
+        self._channel = self.job._channel = open_channel(self.job._stop)
         self.log_buffer = log_buffer
         self.cause: StopCause | None = None
         #: The monotonic times at which the run timeout expires and at which the stop request escalates.
@@ -84,7 +96,9 @@ class Execution:
         try:
             async with _django.around_async_job():
                 value = await self._job_function.call(*self._job_function.arguments(self.job))
-                outcome = _job_function.success_outcome(value, self._limits[0])
+                if self._close_channel(value):
+                    await asyncio.to_thread(self._channel.send)
+                outcome = self._success_outcome(value)
         except BaseException as error:
             outcome = outcome or self._failure_outcome(
                 error
@@ -159,11 +173,26 @@ class Execution:
         try:
             _django.close_stale_connections()
             value = self._job_function.call(*self._job_function.arguments(self.job))
-            return _job_function.success_outcome(value, self._limits[0])
+            if self._close_channel(value):
+                self._channel.send()
+            return self._success_outcome(value)
         except BaseException as error:
             return self._failure_outcome(error)
 
+    def _close_channel(self, value: Any) -> bool:
+        """Returns whether items or returned steps are left to send."""
+        return self._channel.close(value._encode() if isinstance(value, Steps) and len(value) else None)
+
+    def _success_outcome(self, value: Any) -> dict[str, Any]:
+        if self._channel.failure:
+            raise self._channel.failure
+        return _job_function.success_outcome(None if isinstance(value, Steps) else value, self._limits[0])
+
     def _failure_outcome(self, error: BaseException) -> dict[str, Any]:
+        if isinstance(self._channel.failure, (Rejected, UnreadableValue)):
+            error = Failed(f"cannot emit items or steps: {self._channel.failure}")
+        elif isinstance(error, RequestAborted):
+            self.job._stop_observed, error = True, Stopped()
         if self.cause is not None and isinstance(error, (Stopped, Killed, asyncio.CancelledError)):
             return {"action": "EXECUTE_EXCEPTION", "error": self.job._reason}
         outcome = _job_function.failure_outcome(error, self._limits[1])

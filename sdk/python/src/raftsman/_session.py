@@ -21,6 +21,7 @@ from ._execution import Execution, StopCause
 from ._fail_store import FailStore
 from ._job_function import JobFunction
 from ._reporter import Reporter
+from ._step_channel import StepChannel
 from ._throttled_log import ThrottledLog
 from ._time_format import parse_duration
 from ._transport import LONG_POLL_TIMEOUT, RequestAborted, Transport, path
@@ -54,13 +55,14 @@ class Session:
         ready: threading.Event,
         *,
         concurrency: int,
+        labels: Mapping[str, str],
         blocked_max: int,
         fail_store: FailStore | None,
         drain_timeout: float,
         loop: asyncio.AbstractEventLoop | None,
     ) -> None:
         self._transport, self._functions, self._concurrency = transport, functions, concurrency
-        self._blocked_max = blocked_max
+        self._labels, self._blocked_max = dict(labels), blocked_max
         #: Set when too many jobs are blocked. The session then drains, and `run` raises this error.
         self.failure: TooManyBlockedJobs | None = None
         self._drain_timeout, self._loop, self._has_own_loop = drain_timeout, loop, loop is None
@@ -138,6 +140,8 @@ class Session:
         kinds = [] if None in self._functions else sorted(kind for kind in self._functions if kind)
         body = {**self._identity_fields, "poll_number": number, "kinds": kinds, "capacity": self._concurrency, "running": running}
         body.update(owed=unacknowledged, draining=draining, leave=leave)
+        if self._labels:  # An older JobTracker rejects the field.
+            body["labels"] = self._labels
         response, sent_at = self._send_poll(body)
         if leave:
             return True
@@ -204,7 +208,9 @@ class Session:
 
     def _start(self, push: dict[str, Any], function: JobFunction) -> None:
         log_buffer = self._reporter.open_log_buffer(push["execution"], self._lines_max)
-        execution = Execution(push, function, log_buffer, (self._result_max, self._error_max))
+        fields = {"execution": push["execution"], **{name: self._identity_fields[name] for name in ("node_group", "identity")}}
+        open_channel = functools.partial(StepChannel, self._transport, fields)
+        execution = Execution(push, function, log_buffer, (self._result_max, self._error_max), open_channel)
         if push.get("run_timeout"):
             execution.timeout_at = time.monotonic() + parse_duration(push["run_timeout"], float("inf"))
         self._running[execution.id] = execution

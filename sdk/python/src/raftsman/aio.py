@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import functools
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
 
 from ._transport import Cancellation
 from .client import JobClient, JobHandle, JobInfo
 from .errors import Rejected
 from .options import Job, JobOptions, Kind
+from .progress import Explanation, StepStatus
+from .steps import StepRef, Steps
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -30,7 +32,7 @@ class AsyncJobClient:
         self._threads = concurrent.futures.ThreadPoolExecutor(_CALLS_MAX, "raftsman-call")
 
     async def submit(
-        self, kind: Kind, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
+        self, kind: Kind | Steps, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
     ) -> AsyncJobHandle:
         """See `JobClient.submit`."""
         call = functools.partial(self.client.submit, kind, payload, request_id=request_id, **options)
@@ -41,7 +43,9 @@ class AsyncJobClient:
         results = await self.call(functools.partial(self.client.submit_many, jobs, request_id=request_id))
         return [item if isinstance(item, Rejected) else AsyncJobHandle(self, item) for item in results]
 
-    async def cron(self, kind: Kind, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> AsyncJobHandle:
+    async def cron(
+        self, kind: Kind | Steps, expression: str, payload: Any = None, **options: Unpack[JobOptions]
+    ) -> AsyncJobHandle:
         """See `JobClient.cron`."""
         return AsyncJobHandle(self, await self.call(functools.partial(self.client.cron, kind, expression, payload, **options)))
 
@@ -87,6 +91,26 @@ class AsyncJobHandle:
     async def info(self) -> JobInfo:
         """See `JobHandle.info`."""
         return await self._client.call(self.job.info)
+
+    async def steps(self, *, run_id: str | None = None) -> dict[str, StepStatus]:
+        """See `JobHandle.steps`."""
+        return await self._client.call(lambda: self.job.steps(run_id=run_id))
+
+    async def explain(self, step: StepRef | None = None, *, run_id: str | None = None) -> Explanation:
+        """See `JobHandle.explain`."""
+        return await self._client.call(lambda: self.job.explain(step, run_id=run_id))
+
+    async def approve(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
+        """See `JobHandle.approve`."""
+        await self._client.call(lambda: self.job.approve(step, reason, run_id=run_id))
+
+    async def reject(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
+        """See `JobHandle.reject`."""
+        await self._client.call(lambda: self.job.reject(step, reason, run_id=run_id))
+
+    async def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:
+        """See `JobHandle.retry`."""
+        return await self._client.call(lambda: self.job.retry(reason, rerun=rerun, skip=skip))
 
     async def cancel(self, reason: str = "") -> str:
         """See `JobHandle.cancel`."""

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import time
 import uuid
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Callable, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
 
 from . import _aliases, _redirect, _serialization
 from ._access import Access
-from ._time_format import parse_timestamp
+from ._time_format import format_timestamp, parse_timestamp
 from ._transport import ATTEMPT_TIMEOUT, Cancellation, Transport, path, query
 from .errors import Conflict, JobFailed, NotAllowed, NotApplied, NotFinished, Rejected, UnreadableValue, batch_rejection
 from .feedback import Feedback, Listener
 from .options import Job, JobOptions, Kind, encode_options, resolve_kind, write_payload
+from .progress import Backfill, Child, Explanation, StepStatus
+from .steps import StepRef, Steps, step_name, step_names
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -27,6 +29,9 @@ _WAIT_POLL_TIMEOUT = 5.0
 _UNCHANGED: Any = object()
 #: The feature level that introduced run overrides.
 _OVERRIDES_LEVEL = 8
+#: The feature level that introduced workflows and routing, and the fields of a job that require it.
+_WORKFLOWS_LEVEL = 9
+_WORKFLOW_FIELDS = ("steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn")
 
 
 class JobClient:
@@ -73,6 +78,7 @@ class JobClient:
         self.node_group = node_group
         self.identity = identity or f"client-{uuid.uuid4().hex[:16]}"
         self.request_timeout = request_timeout
+        self._supports_workflows = False
 
     @property
     def patience(self) -> float:
@@ -84,20 +90,20 @@ class JobClient:
         self.request_timeout = seconds
 
     def submit(
-        self, kind: Kind, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
+        self, kind: Kind | Steps, payload: Any = None, *, request_id: str | None = None, **options: Unpack[JobOptions]
     ) -> JobHandle:
         """Submits a job. `JobOptions` describes the options.
 
             job = client.submit("order.ship", {"order_id": 7}, node_group="trade", max_retries=3)
 
-        `kind` may also be a function that is registered with a TaskTracker. Calls with the same `request_id` within 24 hours
-        submit the job only once.
+        `kind` may also be a function that is registered with a TaskTracker, or the `Steps` of a workflow. Calls with the same
+        `request_id` within 24 hours submit the job only once.
         """
         job = self._encode_job(Job(kind, payload, **options))
         response = self._mutate("jobs", body=job, request_id=request_id)
         return self._handle_for(response)
 
-    def cron(self, kind: Kind, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
+    def cron(self, kind: Kind | Steps, expression: str, payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
         """Submits a job that runs on a cron schedule.
 
             client.cron("report", "0 0 2 * * ?", task_id="nightly", time_zone="Asia/Shanghai")
@@ -131,14 +137,8 @@ class JobClient:
 
         The filters are those of `GET /v1/jobs`, such as `kind`, `search`, `owner`, `tags`, `queue` and `newest_first`.
         """
-        token: str | None = None
-        while True:
-            parameters = {name: _query_value(value) for name, value in filters.items()}
-            response = self._request("GET", path("jobs") + query(**{"page_size": 200, **parameters, "page_token": token}))
-            yield from (JobInfo.of(job) for job in response["jobs"])
-            token = response.get("next_page_token")
-            if not token:
-                return
+        parameters = {name: _query_value(value) for name, value in filters.items()}
+        yield from map(JobInfo.of, self._pages(path("jobs"), "jobs", **{"page_size": 200, **parameters}))
 
     def listen(self, group: str, handler: Callable[[Feedback], Any], *, concurrency: int = 8) -> Listener:
         """Calls `handler` in background threads with the result of each run whose job was submitted with `feedback=group`.
@@ -175,21 +175,53 @@ class JobClient:
             # A scoped token may not read the level. An older JobTracker still rejects the unknown field.
             return
         if level < _OVERRIDES_LEVEL:
-            fix = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`"
-            raise Conflict(f"the cluster's feature level is too low for run overrides; {fix}", reason="NODE_BEHIND")
+            raise _level_error("run overrides")
+
+    def _require_workflow_support(self) -> None:
+        """During an upgrade, a JobTracker may forward a workflow to an older leader, which would store it as a plain job."""
+        if self._supports_workflows:
+            return
+        try:
+            response = self._read("cluster")
+        except NotAllowed:
+            # A scoped token may not read the cluster, but it learns the level when it opens a client session.
+            response = self._request("POST", path("clients"), {"identity": "python-sdk"})
+        if response.get("feature_level", 0) < _WORKFLOWS_LEVEL:
+            raise _level_error("workflows and routing")
+        self._supports_workflows = True
+
+    def _encode_options(self, options: JobOptions) -> dict[str, Any]:
+        fields = encode_options(options)
+        if any(name in fields for name in _WORKFLOW_FIELDS):
+            self._require_workflow_support()
+        return fields
 
     def _handle_for(self, result: dict[str, Any]) -> JobHandle:
         return JobHandle(self, result["job_id"], result["outcome"], result["revision"], result.get("unchanged", False))
 
     def _encode_job(self, job: Job) -> dict[str, Any]:
-        kind, function_options = resolve_kind(job.kind)
+        function_options: JobOptions
+        if isinstance(job.kind, Steps):
+            kind, function_options = "workflow", {"steps": job.kind}
+        else:
+            kind, function_options = resolve_kind(job.kind)
         defaults: JobOptions = {"node_group": self.node_group, "task_id": uuid.uuid4().hex, **function_options}
         payload_fields = write_payload(job.payload, job.options.get("content_type"))
-        return {"kind": kind, **encode_options({**defaults, **job.options}), **payload_fields}
+        return {"kind": kind, **self._encode_options({**defaults, **job.options}), **payload_fields}
 
     def _request(self, method: str, target: str, body: dict[str, Any] | None = None, **call_options: Any) -> dict[str, Any]:
         response: dict[str, Any] = self._transport.call(method, target, body, timeout=self.request_timeout, **call_options).value
         return response
+
+    def _pages(self, target: str, name: str, /, **parameters: Any) -> Iterator[dict[str, Any]]:
+        """Iterates over the list `name` of a paged response."""
+        token: str | None = None
+        while True:
+            response = self._request("GET", target + query(**{**parameters, "page_token": token}))
+            yield from response.get(name, [])
+            token = response.get("next_page_token")
+            if not token:
+                return
 
     def _read(self, *parts: str) -> dict[str, Any]:
         return self._request("GET", path(*parts))
@@ -325,16 +357,83 @@ class JobHandle:
 
     def logs(self) -> Iterator[LogLine]:
         """Iterates over the job log, which holds the job's events and the lines that its code logged."""
-        token: str | None = None
-        while True:
-            target = path("jobs", self.id, "logs") + query(page_size=1000, page_token=token)
-            response = self.client._request("GET", target)
-            for line in response["entries"]:
-                logged_at = parse_timestamp(line.get("time"))
-                yield LogLine(logged_at, line["level"], line["type"], line.get("text", ""), line.get("run_id", ""))
-            token = response.get("next_page_token")
-            if not token:
-                return
+        for line in self.client._pages(path("jobs", self.id, "logs"), "entries", page_size=1000):
+            logged_at = parse_timestamp(line.get("time"))
+            yield LogLine(logged_at, line["level"], line["type"], line.get("text", ""), line.get("run_id", ""))
+
+    def steps(self, *, run_id: str | None = None) -> dict[str, StepStatus]:
+        """Returns the progress of each step by name, for the newest run or for the run `run_id`."""
+        statuses = map(StepStatus.of, self._read_steps(run_id).get("steps", []))
+        return {status.name: status for status in statuses}
+
+    def children(
+        self, step: StepRef = "shards", *, only: Literal["ACTIVE", "SUCCEEDED", "FAILED"] | None = None, run_id: str | None = None
+    ) -> Iterator[Child]:
+        """Iterates over the children of a step in index order. The default is the only step of a sharded job."""
+        run_id = run_id or self._read_steps(None).get("run", {}).get("run_id")
+        if run_id:
+            target = self._run_path(run_id, "children")
+            yield from map(Child.of, self.client._pages(target, "children", step=step_name(step), filter=only, page_size=1000))
+
+    def explain(self, step: StepRef | None = None, *, run_id: str | None = None) -> Explanation:
+        """Explains why the newest run, or one of its steps, is waiting, was skipped, started late or failed."""
+        target = self._run_path(run_id, "explain") + query(step=None if step is None else step_name(step))
+        return Explanation.of(self.client._request("GET", target))
+
+    def approve(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
+        """Approves the waiting children of a step. Raises `Conflict` if the step is not waiting for an approval."""
+        for child in self._awaiting_approval(step_name(step), run_id):
+            child.resume(reason)
+
+    def reject(self, step: StepRef, reason: str = "", *, run_id: str | None = None) -> None:
+        """Rejects the waiting children of a step. Raises `Conflict` if the step is not waiting for an approval."""
+        for child in self._awaiting_approval(step_name(step), run_id):
+            child.cancel(reason)
+
+    def backfill(
+        self,
+        start: datetime,
+        end: datetime,
+        *,
+        parallel: int = 1,
+        missing: bool = False,
+        priority: int | None = None,
+        dry_run: bool = False,
+        request_id: str | None = None,
+    ) -> Backfill:
+        """Runs a copy of this periodic job for each of its scheduled times from `start` (inclusive) to `end` (exclusive).
+
+        `missing` leaves out the times that have a successful run. `dry_run` only counts the times.
+        """
+        body: dict[str, Any] = {"from_time": format_timestamp(start), "to_time": format_timestamp(end)}
+        body.update(parallel=parallel, missing=missing, priority=priority, dry_run=dry_run)
+        self.client._require_workflow_support()
+        response = self.client._mutate("jobs", self.id, "backfill", body=body, request_id=request_id)
+        job = self.client.job(response["job_id"]) if response.get("job_id") else None
+        count = response.get("planned_times", {}).get("count", 0)
+        return Backfill(job, count, response.get("exists", False), response.get("already_succeeded", 0))
+
+    def _run_path(self, run_id: str | None, resource: str) -> str:
+        if not run_id:
+            return path("jobs", self.id, resource)
+        job_id, _, number = run_id.partition("/")
+        return path("jobs", job_id, "runs", number, resource)
+
+    def _read_steps(self, run_id: str | None) -> dict[str, Any]:
+        return self.client._request("GET", self._run_path(run_id, "steps"))
+
+    def _awaiting_approval(self, step: str, run_id: str | None) -> list[JobHandle]:
+        response = self._read_steps(run_id)
+        statuses = {status.name: status for status in map(StepStatus.of, response.get("steps", []))}
+        if step not in statuses:
+            raise Rejected(f"job {self.id} has no step {step!r}; its steps are {list(statuses)}", reason="INVALID_ARGUMENT")
+        is_approval = statuses[step].all["step"].get("approval", False)
+        children = self.children(step, only="ACTIVE", run_id=response.get("run", {}).get("run_id")) if is_approval else iter(())
+        waiting = [self.client.job(child.job_id) for child in children if child.state == "SUSPENDED"]
+        if not waiting:
+            text = f"step {step} of job {self.id} is not waiting for an approval; its state is {statuses[step].state}"
+            raise Conflict(text, reason="WORKFLOW_REJECTED")
+        return waiting
 
     def cancel(self, reason: str = "") -> str:
         """Cancels the job.
@@ -385,9 +484,17 @@ class JobHandle:
         outcome: str = self.client._mutate("jobs", self.id, "trigger", body=body)["outcome"]
         return outcome
 
-    def retry(self, reason: str = "") -> str:
-        """Retries the job's last dead run."""
-        return self._perform("retry", reason)
+    def retry(self, reason: str = "", *, rerun: Sequence[StepRef] = (), skip: Sequence[StepRef] = ()) -> str:
+        """Retries the job's last dead run. A workflow resumes at its failed steps.
+
+        The steps in `rerun` run again although they succeeded, and the failed steps in `skip` count as successful.
+        """
+        if not rerun and not skip:
+            return self._perform("retry", reason)
+        self.client._require_workflow_support()
+        body = {"rerun_steps": step_names(rerun), "skip_steps": step_names(skip), **_reason_field(reason)}
+        outcome: str = self.client._mutate("jobs", self.id, "retry", body=body)["outcome"]
+        return outcome
 
     @overload
     def update(
@@ -406,7 +513,7 @@ class JobHandle:
         """
         payload_fields = {} if payload is _UNCHANGED else write_payload(payload, options.get("content_type"))
         body = {
-            "job": {**encode_options(options), **payload_fields},
+            "job": {**self.client._encode_options(options), **payload_fields},
             "expected_revision": expected_revision,
             **_reason_field(reason),
         }
@@ -416,6 +523,11 @@ class JobHandle:
     def _perform(self, operation: str, reason: str) -> str:
         outcome: str = self.client._mutate("jobs", self.id, operation, body=_reason_field(reason))["outcome"]
         return outcome
+
+
+def _level_error(feature: str) -> Conflict:
+    fix = "upgrade all JobTrackers, then run `raftsman cluster finish-upgrade`"
+    return Conflict(f"the cluster's feature level is too low for {feature}; {fix}", reason="NODE_BEHIND")
 
 
 def _reason_field(reason: str) -> dict[str, Any]:

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import logging
 import threading
+from collections.abc import AsyncIterable, AsyncIterator, Iterable, Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
 from . import _serialization
 from ._job_log import JobLogBuffer, current
+from ._step_channel import StepChannel
 from ._time_format import Duration, parse_timestamp
+from ._transport import RequestAborted
+from .items import Input
+from .steps import StepRef, step_name
 
 
 class Failed(Exception):
@@ -51,6 +58,7 @@ class JobContext:
         self._stop = threading.Event()
         self._reason = ""
         self._stop_observed = False
+        self._channel: StepChannel | None = None
         #: The job's string parameters.
         self.params: dict[str, str] = push.get("params", {})
         #: The raw payload. The function's payload parameter receives the decoded value.
@@ -111,6 +119,76 @@ class JobContext:
         return dict(self._push.get("trace", {}))
 
     @property
+    def step(self) -> str:
+        """The name of the step that created the job. Empty outside a workflow."""
+        return str(self._push.get("parent", {}).get("step", ""))
+
+    @property
+    def shard_index(self) -> int:
+        """The job's index among the children of its step, starting at 0."""
+        return int(self.params.get("shard.index", 0))
+
+    @property
+    def shard_total(self) -> int:
+        """The number of children of the job's step. It is 1 for a job that is not part of a fan-out."""
+        return int(self.params.get("shard.total", 1))
+
+    @property
+    def item_key(self) -> str:
+        """The key of the item that the job processes. Empty if there is none."""
+        return self.params.get("item.key", "")
+
+    def emit(self, items: Iterable[Any]) -> None:
+        """Emits items, each of which becomes the payload of a child job. They take effect only if this job succeeds.
+
+        An item is encoded like a result; wrap it in `Item` to give it a key. Items are sent in batches while `items` is
+        consumed, and the last batch when the job returns. If one cannot be sent, the job fails even if it catches the error.
+        """
+        _check_items(items)
+        with self._open_channel() as channel:
+            for item in items:
+                if channel.add(item):
+                    channel.send()
+
+    async def emit_async(self, items: Iterable[Any] | AsyncIterable[Any]) -> None:
+        """Like `emit`, but it does not block the event loop, and it also accepts an async iterator."""
+        _check_items(items)
+        with self._open_channel() as channel:
+            async for item in items if isinstance(items, AsyncIterable) else _as_async(items):
+                if channel.add(item):
+                    await asyncio.to_thread(channel.send)
+
+    def inputs(self, step: StepRef = "") -> Iterator[Input]:
+        """Iterates over the outcomes of the children of one preceding step, or of all, fetching pages as needed."""
+        token: str | None = None
+        while token != "":
+            page, token = self._read_inputs(step, token)
+            yield from page
+
+    async def inputs_async(self, step: StepRef = "") -> AsyncIterator[Input]:
+        """Like `inputs`, for use with `async for`."""
+        token: str | None = None
+        while token != "":
+            page, token = await asyncio.to_thread(self._read_inputs, step, token)
+            for item in page:
+                yield item
+
+    def _read_inputs(self, step: StepRef, token: str | None) -> tuple[list[Input], str]:
+        with self._open_channel() as channel:
+            return channel.read_inputs(step_name(step), token or "")
+
+    @contextlib.contextmanager
+    def _open_channel(self) -> Iterator[StepChannel]:
+        """Turns a call that a stop request has aborted into `Stopped`."""
+        if self._channel is None:
+            raise TypeError("this JobContext does not belong to a TaskTracker, so it has no items or inputs")
+        try:
+            yield self._channel
+        except RequestAborted:
+            self._stop_observed = True
+            raise Stopped(self._reason) from None
+
+    @property
     def logger(self) -> logging.LoggerAdapter[Any]:
         """A logger that writes to the job log. Any other logger that is used inside a job also writes to it."""
         logger = logging.getLogger("raftsman.job")
@@ -152,6 +230,16 @@ class JobContext:
 
     def __repr__(self) -> str:
         return f"JobContext({self.kind} {self.run_id} {self.fencing_token})"
+
+
+def _check_items(items: object) -> None:
+    if isinstance(items, (str, bytes, bytearray, Mapping)):
+        raise TypeError(f"emit takes an iterable of items, not a {type(items).__name__}; put a single item into a list")
+
+
+async def _as_async(items: Iterable[Any]) -> AsyncIterator[Any]:
+    for item in items:
+        yield item
 
 
 def current_job() -> JobContext | None:

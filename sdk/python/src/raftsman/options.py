@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+from collections.abc import Collection, Iterable, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
 
@@ -13,8 +14,12 @@ from .errors import Rejected
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from .steps import Steps
+
 #: A job kind, or a function that is registered with a `TaskTracker`.
 Kind = Union[str, Callable[..., Any]]
+#: A kind that returned steps may use: a kind in the job's node group, a registered function, or `(kind, node_group)`.
+SpawnTarget = Union[Kind, tuple[str, str]]
 
 
 class JobOptions(TypedDict, total=False):
@@ -73,7 +78,7 @@ class JobOptions(TypedDict, total=False):
     """What the job is for, in at most 1,024 bytes."""
     owner: str
     """The person or team that is responsible for the job. Notifications can be routed by owner."""
-    tags: list[str]
+    tags: Collection[str]
     """At most 16 labels for searching and for routing notifications."""
     notify_on_failure: bool
     """Whether a run that ends as failed or dead notifies. Defaults to true."""
@@ -86,16 +91,33 @@ class JobOptions(TypedDict, total=False):
     notify_no_success_for: Duration | None
     """Notifies when a periodic job has not succeeded for this long. `None` turns this off."""
 
+    steps: Steps
+    """Makes the job a workflow. Passing `Steps` in place of the kind does the same, with the kind `workflow`."""
+    shards: int | Literal["auto"]
+    """Splits each run into this many child jobs, or into as many as there are eligible TaskTrackers."""
+    broadcast: bool
+    """Whether each eligible TaskTracker executes one child job."""
+    parallel: int
+    """The maximum number of active children. Defaults to 1,024."""
+    tolerate: int | Literal["all"]
+    """How many children may end without success. Defaults to 0."""
+    labels: dict[str, str]
+    """The labels that a TaskTracker must have to execute the job."""
+    sticky_key: str
+    """Jobs with the same key and labels run on the same TaskTracker while it is online."""
+    may_spawn: Sequence[SpawnTarget]
+    """The kinds of the steps that the job may return. Defaults to the list of the registered function."""
+
 
 class Job:
     """A job that has not been submitted yet, for use with `JobClient.submit_many`."""
 
-    def __init__(self, kind: Kind, payload: Any = None, **options: Unpack[JobOptions]) -> None:
+    def __init__(self, kind: Kind | Steps, payload: Any = None, **options: Unpack[JobOptions]) -> None:
         self.kind, self.payload, self.options = kind, payload, options
 
 
 def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
-    """Returns the name of the kind. For a registered function, also returns its TaskTracker's node group as an option."""
+    """Returns the name of the kind. For a registered function, also returns its node group and `may_spawn` as options."""
     if isinstance(kind, str):
         return kind, {}
     job = getattr(kind, "__raftsman_job__", None)
@@ -104,21 +126,33 @@ def resolve_kind(kind: Kind) -> tuple[str, JobOptions]:
             f"{kind!r} is not a job; pass a kind or a function decorated with @tracker.job(...)", reason="INVALID_ARGUMENT"
         )
     name, node_group = job
-    return name, {"node_group": node_group}
+    options: JobOptions = {"node_group": node_group}
+    if may_spawn := getattr(kind, "__raftsman_may_spawn__", None):
+        options["may_spawn"] = may_spawn
+    return name, options
+
+
+def check_option_names(options: Iterable[str], known: type, subject: str) -> None:
+    """@private Raises `TypeError` for an option that the TypedDict `known` does not have."""
+    unknown = [name for name in options if name not in known.__annotations__]
+    if unknown:
+        suggestions = difflib.get_close_matches(unknown[0], known.__annotations__, 1)
+        hint = f"; did you mean {suggestions[0]!r}?" if suggestions else ""
+        raise TypeError(f"unknown {subject} option {unknown[0]!r}{hint}")
 
 
 def encode_options(options: JobOptions) -> dict[str, Any]:
     """Converts options to fields of the API's `Job`. Options that were not given produce no field."""
-    unknown = [name for name in options if name not in JobOptions.__annotations__]
-    if unknown:
-        suggestions = difflib.get_close_matches(unknown[0], JobOptions.__annotations__, 1)
-        raise TypeError(f"unknown job option {unknown[0]!r}" + (f"; did you mean {suggestions[0]!r}?" if suggestions else ""))
+    check_option_names(options, JobOptions, "job")
     values: dict[str, Any] = dict(options)
     job = {name: values[name] for name in _PASS_THROUGH if name in values}
     job.update(
         {name: format_duration(values[name]) for name in ("run_timeout", "start_deadline", "misfire_after") if name in values}
     )
+    if isinstance(job.get("tags"), Iterable) and not isinstance(job["tags"], (str, list, tuple, dict)):
+        job["tags"] = sorted(job["tags"])  # A set has no order, and a resubmitted job must be identical in every process.
     job.update(_schedule(values))
+    job.update(_workflow(values))
     if retry := _retry(values):
         job["retry"] = retry
     if notify := _notify(values):
@@ -153,6 +187,37 @@ def _schedule(values: dict[str, Any]) -> dict[str, Any]:
         names = (("cron", "expression"), ("time_zone", "time_zone"))
         return {"cron": {field: values[option] for option, field in names if option in values}}
     return {}
+
+
+def _workflow(values: dict[str, Any]) -> dict[str, Any]:
+    fields = {name: values[name] for name in ("parallel", "labels", "sticky_key") if name in values}
+    if "steps" in values:
+        fields.update(values["steps"]._encode())
+    if "shards" in values:
+        fields.update({"auto_shards": True} if values["shards"] == "auto" else {"shards": values["shards"]})
+    if values.get("broadcast"):
+        fields["broadcast"] = True
+    if "tolerate" in values:
+        fields["tolerate"] = -1 if values["tolerate"] == "all" else values["tolerate"]
+    if "may_spawn" in values:
+        targets = dict.fromkeys(_spawn_targets(values["may_spawn"], ""))
+        fields["may_spawn"] = [{"kind": kind, **({"node_group": group} if group else {})} for kind, group in targets]
+    return fields
+
+
+def _spawn_targets(targets: Iterable[SpawnTarget], node_group: str) -> list[tuple[str, str]]:
+    """Returns kinds and node groups. A function adds its own targets, because a descendant can only narrow the list."""
+    if isinstance(targets, str):
+        raise TypeError(f"may_spawn takes a list; pass [{targets!r}]")
+    resolved = []
+    for target in targets:
+        if isinstance(target, tuple):
+            resolved.append(target)
+        else:
+            kind, options = resolve_kind(target)
+            group = options.get("node_group", node_group)
+            resolved += [(kind, group), *_spawn_targets(options.get("may_spawn", ()), group)]
+    return resolved
 
 
 def _retry(values: dict[str, Any]) -> dict[str, Any]:

@@ -10,7 +10,7 @@ import os
 import signal
 import socket
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Callable, TypeVar, overload
 
 from . import _aliases
@@ -22,6 +22,7 @@ from ._session import Session, generate_identity
 from ._signals import is_handled_by_application, on_shutdown_signal
 from ._transport import Transport
 from .errors import NotApplied
+from .options import SpawnTarget
 
 logger = logging.getLogger("raftsman")
 
@@ -44,6 +45,7 @@ class TaskTracker:
     The TaskTracker runs up to `concurrency` jobs at a time: synchronous functions in threads, and async functions on one
     event loop. `identity` is its stable name. With a `results_dir`, the identity and any unacknowledged results survive a
     restart. During a shutdown, jobs that are still running after `drain_timeout` seconds are interrupted and run elsewhere.
+    With `labels`, it also runs the jobs that require them.
 
     A job that is blocked in a call into C cannot be stopped. About 30 seconds after its run timeout, its slot is replaced.
     With more than `blocked_max` such jobs (default: `concurrency`), the TaskTracker becomes unhealthy, drains and raises
@@ -61,6 +63,7 @@ class TaskTracker:
         drain_timeout: float = 25.0,
         access: Access | None = None,
         blocked_max: int | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> None: ...
     @overload
     def __init__(
@@ -73,6 +76,7 @@ class TaskTracker:
         drain_timeout: float = ...,
         access: Access | None = None,
         blocked_max: int | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> None: ...
     @_aliases.keyword_aliases(slots="concurrency")
     def __init__(
@@ -85,10 +89,12 @@ class TaskTracker:
         drain_timeout: float = 25.0,
         access: Access | None = None,
         blocked_max: int | None = None,
+        labels: Mapping[str, str] | None = None,
     ) -> None:
         self.node_group = node_group
         self.identity = identity
         self.concurrency = concurrency
+        self.labels = dict(labels or {})
         self._blocked_max = blocked_max
         self._results_dir, self._drain_timeout, self._access = results_dir, drain_timeout, access
         self._functions: dict[str | None, JobFunction] = {}
@@ -106,7 +112,7 @@ class TaskTracker:
     def slots(self, concurrency: int) -> None:
         self.concurrency = concurrency
 
-    def job(self, kind: str | None = None, *, interrupt: bool = True) -> Callable[[F], F]:
+    def job(self, kind: str | None = None, *, interrupt: bool = True, may_spawn: Sequence[SpawnTarget] = ()) -> Callable[[F], F]:
         """Returns a decorator that registers a function for a job kind. Without a kind, it handles all unregistered kinds.
 
         The function may take the payload, a `JobContext` (or an unannotated parameter named `ctx`), both or neither. The
@@ -117,6 +123,9 @@ class TaskTracker:
         When a job is asked to stop, `ctx.cancelled` becomes true, and an async job is cancelled. If a synchronous job keeps
         running, `Stopped` is raised in it after a grace period, and `Killed` after a second one. With `interrupt=False`,
         only `ctx.cancelled` is set.
+
+        A function that returns `Steps` continues as a workflow. The steps must use the kinds in the job's `may_spawn`. The list
+        given here is the default when the function itself is submitted or made a step.
         """
 
         def register(call: F) -> F:
@@ -126,6 +135,7 @@ class TaskTracker:
             if kind is not None:
                 with contextlib.suppress(AttributeError):  # A bound method does not accept attributes.
                     call.__raftsman_job__ = (kind, self.node_group)  # type: ignore[attr-defined]
+                    call.__raftsman_may_spawn__ = may_spawn  # type: ignore[attr-defined]
             return call
 
         return register
@@ -238,6 +248,7 @@ class TaskTracker:
             identity_fields = {"node_group": self.node_group, "identity": self.identity}
             session_options: Any = {
                 "concurrency": self.concurrency,
+                "labels": self.labels,
                 "fail_store": fail_store,
                 "drain_timeout": self._drain_timeout,
                 "loop": loop,

@@ -1,0 +1,95 @@
+"""The calls of one execution that concern workflows: it sends items and returned steps, and reads inputs."""
+
+from __future__ import annotations
+
+import base64
+import collections
+import threading
+from typing import Any
+
+from . import _serialization
+from ._transport import RequestAborted, Transport, path
+from .errors import NotApplied, RaftsmanError, UnreadableValue
+from .items import Input, Item
+
+#: The cluster's limits for one `Emit` call. The size counts payloads and keys.
+_BATCH_ITEMS_MAX, _BATCH_BYTES_MAX = 1_000, 1 << 20
+_PAGE_SIZE = 1_000
+#: The delay, in seconds, after no connection could be set up.
+_RETRY_DELAY = 1.0
+
+
+class StepChannel:
+    """A thread-safe channel. Its calls are retried until `stop` is set, and then raise `RequestAborted`."""
+
+    def __init__(self, transport: Transport, execution_fields: dict[str, Any], stop: threading.Event) -> None:
+        self._transport, self._execution_fields, self._stop = transport, execution_fields, stop
+        #: `add` never waits for the network, because it also runs on event loops. Therefore sending has its own lock.
+        self._lock, self._send_lock = threading.Lock(), threading.Lock()
+        self._batch: list[dict[str, str]] = []
+        self._batch_bytes = self._first = 0
+        #: The requests that have not been committed yet, in order.
+        self._unsent: collections.deque[dict[str, Any]] = collections.deque()
+        #: Set once an item or step is lost. The execution must not succeed then, even if the job catches the error.
+        self.failure: RaftsmanError | RequestAborted | None = None
+
+    def add(self, value: Any) -> bool:
+        """Buffers an item. Returns whether the caller must now call `send`."""
+        if self.failure:
+            return True
+        item = value if isinstance(value, Item) else Item(value)
+        try:
+            payload = _serialization.write_result(item.payload)
+        except UnreadableValue as error:
+            self.failure = error
+            raise
+        key = str(item.key)
+        size = len(payload) + len(key.encode("utf-8", "replace"))
+        # Base64 bounds the size of the request, whereas JSON escapes can make text six times as long.
+        fields = {"payload_base64": base64.b64encode(payload).decode(), "key": key}
+        with self._lock:
+            if len(self._batch) == _BATCH_ITEMS_MAX or self._batch_bytes + size > _BATCH_BYTES_MAX:
+                self._close_batch()
+            self._batch.append(fields)
+            self._batch_bytes += size
+        return bool(self._unsent)
+
+    def close(self, step_fields: dict[str, Any] | None) -> bool:
+        """Queues the last items and the returned steps. Returns whether the caller must now call `send`."""
+        with self._lock:
+            self._close_batch()
+            if step_fields:
+                self._unsent.append({"first": self._first, **step_fields})
+        return bool(self._unsent)
+
+    def send(self) -> None:
+        """Returns when all queued requests are committed."""
+        with self._send_lock:
+            if self.failure:
+                raise self.failure
+            try:
+                while self._unsent:
+                    self._call("emit", self._unsent[0])
+                    self._unsent.popleft()
+            except (RaftsmanError, RequestAborted) as error:
+                self.failure = error
+                raise
+
+    def read_inputs(self, step: str, page_token: str) -> tuple[list[Input], str]:
+        """Returns one page of inputs and the token of the next page, which is empty after the last one."""
+        page = self._call("inputs", {"step": step, "page_size": _PAGE_SIZE, "page_token": page_token})
+        return [Input.of(data) for data in page.get("inputs", [])], page.get("next_page_token", "")
+
+    def _close_batch(self) -> None:
+        if self._batch:
+            self._unsent.append({"first": self._first, "items": self._batch})
+            self._batch, self._batch_bytes, self._first = [], 0, self._first + len(self._batch)
+
+    def _call(self, route: str, fields: dict[str, Any]) -> Any:
+        body = {**self._execution_fields, **fields}
+        while True:
+            try:
+                return self._transport.call("POST", path(route), body, timeout=None, abort=self._stop).value
+            except NotApplied:
+                if self._stop.wait(_RETRY_DELAY):
+                    raise RequestAborted from None

@@ -1,0 +1,185 @@
+"""The definition of a workflow: its steps, and their encoding for the HTTP API."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, Callable, Literal, TypedDict, Union
+
+from . import _serialization
+from ._time_format import Duration, format_duration
+from .errors import Rejected
+from .options import JobOptions, Kind, SpawnTarget, check_option_names, encode_options, resolve_kind, write_payload
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+#: A step, its name, or the registered function after which it is named.
+StepRef = Union[str, "Step", Callable[..., Any]]
+
+_INHERITED: Any = object()
+
+
+class StepOptions(TypedDict, total=False):
+    """The settings of a step, other than its kind and payload. Those without a comment are described in `JobOptions`."""
+
+    name: str
+    """The name, which is unique among the steps. Defaults to the name of the function, or to the kind."""
+    after: StepRef | Sequence[StepRef]
+    """The steps that must have ended first. Their results are in `JobContext.inputs`."""
+    when: Literal["SUCCESS", "FAILURE", "ALWAYS"]
+    """Runs the step if all its predecessors succeeded (the default), if one did not, or in either case."""
+    payload_from: StepRef
+    """A step with one child, whose result becomes the payload. It implies `after`."""
+    items_from: StepRef
+    """Creates one child for each item that this step emitted. It implies `after`."""
+    each_item: bool
+    """Only in steps that a job returns: creates one child for each item that the job emitted."""
+    delay: Duration
+    """How long each child waits before it becomes due."""
+    approval: bool
+    """Whether the step waits for `JobHandle.approve`."""
+    sticky: bool
+    """Whether the key of each item, or otherwise the workflow's `sticky_key`, is the sticky key of the child."""
+    need_feedback: bool
+    """Whether each child sends feedback to the workflow's `feedback` group."""
+
+    node_group: str
+    """Defaults to the node group of the function's TaskTracker, and for a kind to that of the workflow."""
+    params: dict[str, str]
+    """Parameters that are added to those of the workflow."""
+    priority: int
+    content_type: str
+    max_retries: int
+    retry_delay: Duration
+    retry_delay_max: Duration
+    run_timeout: Duration
+    start_deadline: Duration
+    shards: int | Literal["auto"]
+    broadcast: bool
+    parallel: int
+    tolerate: int | Literal["all"]
+    labels: dict[str, str]
+    may_spawn: Sequence[SpawnTarget]
+
+
+class Step:
+    """A template for the child jobs of a workflow. `StepOptions` describes the options.
+
+    `kind` is a kind, a registered function, nested `Steps`, or `None` for a step that only waits for its `delay` or its
+    approval. Without a `payload`, the step gets the payload of the workflow.
+    """
+
+    def __init__(self, kind: Kind | Steps | None, payload: Any = _INHERITED, **options: Unpack[StepOptions]) -> None:
+        check_option_names(options, StepOptions, "step")
+        values: dict[str, Any] = dict(options)
+        #: The step's name.
+        self.name: str = values.pop("name", None) or _default_name(kind)
+        self._fields = {"name": self.name, **_encode_links(values), **_encode_work(kind, values)}
+        if payload is not _INHERITED:
+            self._fields.update(write_payload(payload, options.get("content_type")))
+        elif any(self._fields.get(source) for source in ("payload_from", "items_from", "each_item")):
+            # Results and items are JSON, whatever the media type of the workflow's own payload is.
+            self._fields.setdefault("content_type", _serialization.JSON)
+
+    @property
+    def _predecessors(self) -> list[str]:
+        sources = [self._fields[source] for source in ("payload_from", "items_from") if source in self._fields]
+        return [*self._fields.get("after", []), *sources]
+
+    def __repr__(self) -> str:
+        return f"Step({self.name})"
+
+
+class Steps:
+    """The steps of a workflow. Submit them in place of a kind, or return them from a job.
+
+        client.submit(Steps().then(split).each(settle, parallel=200).then(total), task_id="close")
+        client.submit(Steps(Step(build), Step(lint), Step(ship, after=[build, lint])))
+
+    By default, independent steps continue after a failure; `on_failure="STOP"` cancels them. `add`, `then` and `each` take
+    the arguments of `Step` and return an extended copy.
+    """
+
+    def __init__(self, *steps: Step, on_failure: Literal["CONTINUE", "STOP"] = "CONTINUE") -> None:
+        self._steps, self._on_failure = steps, on_failure
+
+    def add(self, kind: Kind | Steps | None, payload: Any = _INHERITED, **options: Unpack[StepOptions]) -> Steps:
+        """Adds a step that has only the predecessors that its options name."""
+        extended = copy.copy(self)
+        extended._steps = (*self._steps, Step(kind, payload, **options))
+        return extended
+
+    def then(self, kind: Kind | Steps | None, payload: Any = _INHERITED, **options: Unpack[StepOptions]) -> Steps:
+        """Adds a step after all steps that have no successor yet. Steps with `when="FAILURE"` are disregarded."""
+        main = self._main_steps()
+        followed = {name for step in main for name in step._predecessors}
+        ends = [step.name for step in main if step.name not in followed]
+        linked: StepOptions = {**options, "after": [*ends, *step_names(options.get("after", []))]}
+        return self.add(kind, payload, **linked)
+
+    def each(self, kind: Kind | Steps, **options: Unpack[StepOptions]) -> Steps:
+        """Adds a step with one child for each item of the previous step or, if it is the first, of the job that returns it."""
+        main = self._main_steps()
+        source: StepOptions = {"items_from": main[-1]} if main else {"each_item": True}
+        linked: StepOptions = options if "items_from" in options or "each_item" in options else {**source, **options}
+        return self.add(kind, **linked)
+
+    def _main_steps(self) -> list[Step]:
+        return [step for step in self._steps if step._fields.get("when") != "FAILURE"]
+
+    def _encode(self) -> dict[str, Any]:
+        """Returns the fields of the API's `Job`, `Step` or `EmitRequest`."""
+        if not self._steps:
+            # The cluster would take a job with an empty list for a plain job.
+            text = "the workflow has no steps; add, then and each return a copy, so use their result"
+            raise Rejected(text, reason="INVALID_ARGUMENT")
+        return {"steps": [step._fields for step in self._steps], "on_failure": self._on_failure}
+
+    def __len__(self) -> int:
+        return len(self._steps)
+
+    def __repr__(self) -> str:
+        return f"Steps({', '.join(step.name for step in self._steps)})"
+
+
+def step_name(step: StepRef) -> str:
+    """@private Returns the name that a reference stands for."""
+    return step.name if isinstance(step, Step) else _default_name(step)
+
+
+def step_names(steps: StepRef | Sequence[StepRef]) -> list[str]:
+    """@private Returns the names that one or several references stand for."""
+    if isinstance(steps, (str, Step)) or callable(steps):
+        return [step_name(steps)]
+    return [step_name(step) for step in steps]
+
+
+def _default_name(kind: Kind | Steps | None) -> str:
+    if kind is None or isinstance(kind, Steps):
+        raise TypeError("a step without a kind needs a name; pass name=...")
+    name = getattr(kind, "__name__", "")
+    return name if name.isidentifier() and name.isascii() else resolve_kind(kind)[0]
+
+
+def _encode_links(values: dict[str, Any]) -> dict[str, Any]:
+    """Removes the options that a job does not have from `values`, and returns their fields."""
+    fields = {name: values.pop(name) for name in ("when", "approval", "sticky", "need_feedback") if name in values}
+    fields.update({name: step_name(values.pop(name)) for name in ("payload_from", "items_from") if name in values})
+    if after := step_names(values.pop("after", [])):
+        fields["after"] = list(dict.fromkeys(after))
+    if values.pop("each_item", False):
+        fields["each_item"] = True
+    if "delay" in values:
+        fields["delay"] = format_duration(values.pop("delay"))
+    return fields
+
+
+def _encode_work(kind: Kind | Steps | None, values: Any) -> dict[str, Any]:
+    if kind is None:
+        return encode_options(values)
+    if isinstance(kind, Steps):
+        return {**kind._encode(), **encode_options(values)}
+    name, defaults = resolve_kind(kind)
+    options: JobOptions = {**defaults, **values}  # type: ignore[typeddict-item]  # Only job options are left in `values`.
+    return {"kind": name, **encode_options(options)}
