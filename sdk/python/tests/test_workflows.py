@@ -64,6 +64,12 @@ def test_chained_steps_follow_the_open_ends_and_read_items_as_json() -> None:
     ]
 
 
+def test_each_takes_its_items_from_before_an_approval() -> None:
+    steps = Steps().then("a").then(None, name="ok", approval=True).each("b")
+    last = encode_options({"steps": steps})["steps"][-1]
+    assert (last["items_from"], last["after"]) == ("a", ["ok"])
+
+
 def test_function_supplies_name_group_and_transitive_spawn_targets() -> None:
     tracker = TaskTracker("photos")
 

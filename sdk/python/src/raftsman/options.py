@@ -190,7 +190,7 @@ def _schedule(values: dict[str, Any]) -> dict[str, Any]:
 
 
 def _workflow(values: dict[str, Any]) -> dict[str, Any]:
-    fields = {name: values[name] for name in ("parallel", "labels", "sticky_key") if name in values}
+    fields: dict[str, Any] = {name: values[name] for name in ("parallel", "labels", "sticky_key") if name in values}
     if "steps" in values:
         fields.update(values["steps"]._encode())
     if "shards" in values:

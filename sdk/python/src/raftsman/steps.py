@@ -119,10 +119,17 @@ class Steps:
         return self.add(kind, payload, **linked)
 
     def each(self, kind: Kind | Steps, **options: Unpack[StepOptions]) -> Steps:
-        """Adds a step with one child for each item of the previous step or, if it is the first, of the job that returns it."""
-        main = self._main_steps()
+        """Adds a step with one child for each item of the previous step or, if it is the first, of the job that returns it.
+
+        Delays and approvals emit nothing, so the step waits for them and takes the items of the step before them.
+        """
+        if "items_from" in options or "each_item" in options:
+            return self.add(kind, **options)
+        main, after = self._main_steps(), step_names(options.get("after", []))
+        while main and "kind" not in main[-1]._fields and "steps" not in main[-1]._fields:
+            after.append(main.pop().name)
         source: StepOptions = {"items_from": main[-1]} if main else {"each_item": True}
-        linked: StepOptions = options if "items_from" in options or "each_item" in options else {**source, **options}
+        linked: StepOptions = {**options, **source, "after": after}
         return self.add(kind, **linked)
 
     def _main_steps(self) -> list[Step]:
@@ -164,7 +171,8 @@ def _default_name(kind: Kind | Steps | None) -> str:
 
 def _encode_links(values: dict[str, Any]) -> dict[str, Any]:
     """Removes the options that a job does not have from `values`, and returns their fields."""
-    fields = {name: values.pop(name) for name in ("when", "approval", "sticky", "need_feedback") if name in values}
+    unchanged = ("when", "approval", "sticky", "need_feedback")
+    fields: dict[str, Any] = {name: values.pop(name) for name in unchanged if name in values}
     fields.update({name: step_name(values.pop(name)) for name in ("payload_from", "items_from") if name in values})
     if after := step_names(values.pop("after", [])):
         fields["after"] = list(dict.fromkeys(after))
@@ -181,5 +189,5 @@ def _encode_work(kind: Kind | Steps | None, values: Any) -> dict[str, Any]:
     if isinstance(kind, Steps):
         return {**kind._encode(), **encode_options(values)}
     name, defaults = resolve_kind(kind)
-    options: JobOptions = {**defaults, **values}  # type: ignore[typeddict-item]  # Only job options are left in `values`.
+    options: JobOptions = {**defaults, **values}
     return {"kind": name, **encode_options(options)}
