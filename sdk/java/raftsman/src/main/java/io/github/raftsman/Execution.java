@@ -4,8 +4,10 @@ import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.function.Supplier;
 
 /** One execution of a job. Provides the runner's {@link JobContext} and handles cancellation. */
 final class Execution implements JobContext, BizLogger {
@@ -20,6 +22,7 @@ final class Execution implements JobContext, BizLogger {
     private final byte[] payload;
     private final JobRunner runner;
     private final Owner owner;
+    private final StepChannel channel;
     private final Instant startTime = Instant.now();
     /** The run timeout's deadline on the monotonic clock, or null if the job has no timeout. */
     private final Long timeoutDeadline;
@@ -42,6 +45,8 @@ final class Execution implements JobContext, BizLogger {
 
         /** Signals that new log lines or progress are ready to send. */
         void signalUpdate();
+
+        StepChannel openChannel(String token, Supplier<String> cancelReason);
     }
 
     Execution(Map<String, Object> push, JobRunner runner, int logBytesMax, Owner owner) {
@@ -53,6 +58,7 @@ final class Execution implements JobContext, BizLogger {
         this.runner = runner;
         this.lines = new LogBuffer(logBytesMax);
         this.owner = owner;
+        this.channel = owner.openChannel(token, this::cancelReason);
         Duration timeout = Json.duration(push, "run_timeout");
         this.timeoutDeadline = timeout == null ? null : MonotonicClock.deadlineAfter(timeout);
     }
@@ -71,6 +77,9 @@ final class Execution implements JobContext, BizLogger {
         } catch (Throwable failure) {
             result = Result.exception(cancelReason != null ? cancelReason + " (" + failure + ")" : describe(failure));
         }
+        // An interrupt flag that the runner left behind would end the retries of the last items.
+        Thread.interrupted();
+        Result reported = channel.finish(result == null ? Result.success() : result);
         boolean isReturned;
         synchronized (this) {
             thread = null;
@@ -79,7 +88,6 @@ final class Execution implements JobContext, BizLogger {
         // Clear the interrupt flag, which was meant only for the job's code.
         Thread.interrupted();
         lines.end();
-        Result reported = result == null ? Result.success() : result;
         return new Completion(this, reported, isReturned && reported.action() == Action.EXECUTE_EXCEPTION);
     }
 
@@ -288,6 +296,23 @@ final class Execution implements JobContext, BizLogger {
     @Override
     public String tracestate() {
         return Json.text(Json.object(push, "trace"), "tracestate", null);
+    }
+
+    @Override
+    public String step() {
+        return Json.text(Json.object(push, "parent"), "step", "");
+    }
+
+    @Override
+    public void emit(Iterator<?> items) {
+        while (items.hasNext()) {
+            channel.add(items.next());
+        }
+    }
+
+    @Override
+    public Iterable<Input> inputs(String step) {
+        return channel.inputs(step);
     }
 
     @Override

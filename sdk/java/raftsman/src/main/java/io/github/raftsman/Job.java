@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -29,6 +30,12 @@ public final class Job {
 
     private static final byte[] EMPTY = {};
 
+    /** The fields that require feature level 9. */
+    private static final List<String> WORKFLOW_FIELDS = Arrays.asList(
+            "steps", "shards", "auto_shards", "broadcast", "parallel", "tolerate", "labels", "sticky_key", "may_spawn");
+    /** The values with which those fields have no effect. A job that the cluster returned can contain them. */
+    private static final List<String> NEUTRAL_JSON = Arrays.asList("null", "[]", "{}", "0", "\"\"");
+
     /** The fields that were set, under their HTTP API names. */
     private final Map<String, Object> spec;
 
@@ -52,6 +59,16 @@ public final class Job {
     }
 
     /**
+     * Creates a workflow, whose runs execute steps as child jobs. It requires feature level 9.
+     *
+     * @param steps 1 to 256 steps
+     * @return a job of the kind {@code workflow}
+     */
+    public static Job workflow(Step... steps) {
+        return of("workflow").steps(Arrays.asList(steps));
+    }
+
+    /**
      * Creates an empty set of changes for {@link JobHandle#update}. Only the fields that you set on it are updated.
      *
      * @return a job with no fields set
@@ -60,7 +77,7 @@ public final class Job {
         return new Job(Collections.<String, Object>emptyMap());
     }
 
-    private Job with(String field, Object value) {
+    Job with(String field, Object value) {
         Map<String, Object> copy = new LinkedHashMap<>(spec);
         copy.put(field, value);
         return new Job(copy);
@@ -492,6 +509,136 @@ public final class Job {
     }
 
     /**
+     * Makes the job a workflow, replacing any earlier steps. The timeout then limits the whole run, and retries belong
+     * on the steps.
+     *
+     * @param steps 1 to 256 steps
+     * @return a modified copy
+     * @throws InvalidRequestException if the list is empty
+     */
+    public Job steps(List<Step> steps) {
+        if (steps.isEmpty()) {
+            // The cluster would take a job with an empty list for a plain job.
+            throw new InvalidRequestException(
+                    "INVALID_ARGUMENT",
+                    "the workflow has no steps; add at least one",
+                    Collections.singletonMap("steps", "is empty"));
+        }
+        List<Map<String, Object>> list = new ArrayList<>();
+        steps.forEach(step -> list.add(step.json()));
+        return with("steps", list);
+    }
+
+    /**
+     * Sets what happens to the other steps when one fails. Default: {@link OnFailure#CONTINUE}.
+     *
+     * @param rule the failure policy
+     * @return a modified copy
+     */
+    public Job onFailure(OnFailure rule) {
+        return with("on_failure", rule.name());
+    }
+
+    /**
+     * Splits each run into child jobs; see {@link JobContext#shardIndex}. Retries and the timeout apply to each child.
+     *
+     * @param count 1 to 1,000,000
+     * @return a modified copy
+     */
+    public Job shards(int count) {
+        return fanOut("shards", count);
+    }
+
+    /**
+     * Splits each run into as many child jobs as there are eligible TaskTrackers.
+     *
+     * @return a modified copy
+     */
+    public Job autoShards() {
+        return fanOut("auto_shards", true);
+    }
+
+    /**
+     * Executes one child job of each run on each eligible TaskTracker.
+     *
+     * @return a modified copy
+     */
+    public Job broadcast() {
+        return fanOut("broadcast", true);
+    }
+
+    /** Sets the source of the children, replacing any earlier one. */
+    Job fanOut(String field, Object value) {
+        return without("shards", "auto_shards", "broadcast", "items_from", "each_item")
+                .with(field, value);
+    }
+
+    /**
+     * Sets the maximum number of active children of a sharded or broadcast job. Default: 1,024.
+     *
+     * @param children 1 to 4,096
+     * @return a modified copy
+     */
+    public Job parallel(int children) {
+        return with("parallel", children);
+    }
+
+    /**
+     * Sets how many children of a sharded or broadcast job may end without success. Default: 0.
+     *
+     * @param children 0 or more, or -1 for all
+     * @return a modified copy
+     */
+    public Job tolerate(int children) {
+        return with("tolerate", children);
+    }
+
+    /**
+     * Requires a label of the TaskTracker that executes the job. A job can require up to 8.
+     *
+     * @param name the label's name
+     * @param value the label's value
+     * @return a modified copy
+     */
+    public Job label(String name, String value) {
+        return withNested("labels", Objects.requireNonNull(name, "name"), Objects.requireNonNull(value, "value"));
+    }
+
+    /**
+     * Runs all jobs with the same key and labels on the same TaskTracker while it is online.
+     *
+     * @param key at most 256 bytes in UTF-8
+     * @return a modified copy
+     */
+    public Job stickyKey(String key) {
+        return with("sticky_key", Objects.requireNonNull(key, "key"));
+    }
+
+    /**
+     * Allows the job to return steps of a kind in its own node group. By default, it cannot return steps.
+     *
+     * @param kind the kind of the returned steps
+     * @return a modified copy
+     */
+    public Job maySpawn(String kind) {
+        return maySpawn(kind, null);
+    }
+
+    /**
+     * Allows the job to return steps of a kind in a node group.
+     *
+     * @param kind the kind of the returned steps
+     * @param nodeGroup the node group of the returned steps, or null for the job's own
+     * @return a modified copy
+     */
+    public Job maySpawn(String kind, String nodeGroup) {
+        Job target = nodeGroup == null ? of(kind) : of(kind).nodeGroup(nodeGroup);
+        List<Map<String, Object>> targets = Json.objects(spec, "may_spawn");
+        targets.add(target.spec);
+        return with("may_spawn", targets);
+    }
+
+    /**
      * Attaches a W3C trace context, which is passed to the runner.
      *
      * @param traceparent the value of the {@code traceparent} header
@@ -606,6 +753,17 @@ public final class Job {
     /** Returns the fields that were set, under their HTTP API names. */
     Map<String, Object> json() {
         return spec;
+    }
+
+    /** Returns whether the job requires feature level 9. */
+    boolean usesWorkflowFields() {
+        for (String field : WORKFLOW_FIELDS) {
+            if (spec.containsKey(field)
+                    && (field.equals("shards") || !NEUTRAL_JSON.contains(Json.write(spec.get(field))))) {
+                return true;
+            }
+        }
+        return false;
     }
 
     /** Returns a copy with defaults for the task id, node group and submit node group where they are unset. */

@@ -20,6 +20,8 @@ import java.util.concurrent.ConcurrentHashMap;
 public final class JobClient implements AutoCloseable {
     /** The feature level that introduced run overrides. */
     private static final int OVERRIDES_LEVEL = 8;
+    /** The feature level that introduced workflows and routing. */
+    private static final int WORKFLOWS_LEVEL = 9;
 
     private final Access access;
     private final ApiClient api;
@@ -27,6 +29,8 @@ public final class JobClient implements AutoCloseable {
     private final String identity;
     private final Set<Subscription> subscriptions =
             Collections.newSetFromMap(new ConcurrentHashMap<Subscription, Boolean>());
+
+    private volatile boolean supportsWorkflows;
 
     private JobClient(Builder builder) {
         this.access = builder.access;
@@ -73,6 +77,7 @@ public final class JobClient implements AutoCloseable {
      *     {@link OnConflict#REJECT}
      */
     public SubmittedJob submit(Job job) {
+        requireSupport(job);
         Map<String, Object> response =
                 api.post("/v1/jobs", job.withDefaults(nodeGroup).json());
         return toSubmittedJob(response, null);
@@ -113,6 +118,7 @@ public final class JobClient implements AutoCloseable {
      * @throws RaftsmanException if the first request fails as a whole
      */
     public List<SubmittedJob> submitAll(Collection<Job> jobs, String requestId) {
+        jobs.forEach(this::requireSupport);
         List<SubmittedJob> submitted = new ArrayList<>();
         for (List<Map<String, Object>> batch : Batches.of(jobs, nodeGroup)) {
             String key = submitted.isEmpty() ? requestId : requestId + '-' + submitted.size();
@@ -191,6 +197,20 @@ public final class JobClient implements AutoCloseable {
      * @return REQUESTED, NOT_EXECUTING, ALREADY_FINISHED or NOT_FOUND
      */
     public Outcome terminate(String runId, String reason) {
+        return api.operation("POST", runPath(runId) + "/terminate", JobHandle.reasonBody(reason));
+    }
+
+    /**
+     * Returns a handle for a run id. No request is sent.
+     *
+     * @param runId an id such as {@code 42.0/3}
+     * @return the run's handle
+     */
+    public RunHandle run(String runId) {
+        return new RunHandle(this, runPath(runId));
+    }
+
+    static String runPath(String runId) {
         int slash = runId.indexOf('/');
         if (slash < 0) {
             throw new InvalidRequestException(
@@ -198,9 +218,8 @@ public final class JobClient implements AutoCloseable {
                     "invalid run id \"" + runId + "\"; use the form 42.0/3",
                     Collections.singletonMap("run_id", "is not a valid run id"));
         }
-        String path = "/v1/jobs/" + Ids.encodePathSegment(runId.substring(0, slash)) + "/runs/"
+        return "/v1/jobs/" + Ids.encodePathSegment(runId.substring(0, slash)) + "/runs/"
                 + Ids.encodePathSegment(runId.substring(slash + 1));
-        return api.operation("POST", path + "/terminate", JobHandle.reasonBody(reason));
     }
 
     /**
@@ -276,10 +295,38 @@ public final class JobClient implements AutoCloseable {
             return;
         }
         if (level < OVERRIDES_LEVEL) {
-            String text = "the cluster's feature level is too low for run overrides; upgrade all JobTrackers, then run"
-                    + " `raftsman cluster finish-upgrade`";
-            throw new ConflictException("NODE_BEHIND", text, false, false, null);
+            throw levelError("run overrides");
         }
+    }
+
+    void requireSupport(Job job) {
+        if (job.usesWorkflowFields()) {
+            requireWorkflowSupport();
+        }
+    }
+
+    /** During an upgrade, a JobTracker may forward a workflow to an older leader, which would store a plain job. */
+    void requireWorkflowSupport() {
+        if (supportsWorkflows) {
+            return;
+        }
+        Map<String, Object> response;
+        try {
+            response = api.get("/v1/cluster");
+        } catch (AccessException scopedToken) {
+            // A scoped token may not read the cluster, but it learns the level when it opens a client session.
+            response = api.post("/v1/clients", Collections.singletonMap("identity", "java-sdk"), null);
+        }
+        if (Json.number(response, "feature_level", 0) < WORKFLOWS_LEVEL) {
+            throw levelError("workflows and routing");
+        }
+        supportsWorkflows = true;
+    }
+
+    private static ConflictException levelError(String feature) {
+        String text = "the cluster's feature level is too low for " + feature + "; upgrade all JobTrackers, then run"
+                + " `raftsman cluster finish-upgrade`";
+        return new ConflictException("NODE_BEHIND", text, false, false, null);
     }
 
     ApiClient api() {

@@ -2,6 +2,7 @@ package io.github.raftsman;
 
 import java.nio.charset.StandardCharsets;
 import java.time.Instant;
+import java.util.Iterator;
 import java.util.Map;
 
 /** The job data and execution state that a {@link JobRunner} receives. */
@@ -181,4 +182,81 @@ public interface JobContext {
      * @return the header value, or null if there was none
      */
     String tracestate();
+
+    /**
+     * Returns the step that created the job.
+     *
+     * @return the step's name, or an empty string outside a workflow
+     */
+    default String step() {
+        return "";
+    }
+
+    /**
+     * Returns the job's index among the children of its step.
+     *
+     * @return 0 or more, and less than {@link #shardTotal}
+     */
+    default int shardIndex() {
+        return Integer.parseInt(params().getOrDefault("shard.index", "0"));
+    }
+
+    /**
+     * Returns the number of children of the job's step.
+     *
+     * @return 1 if the job is not part of a fan-out
+     */
+    default int shardTotal() {
+        return Integer.parseInt(params().getOrDefault("shard.total", "1"));
+    }
+
+    /**
+     * Returns the key of the item that the job processes.
+     *
+     * @return the key, or an empty string if there is none
+     */
+    default String itemKey() {
+        return params().getOrDefault("item.key", "");
+    }
+
+    /**
+     * Emits items, each of which becomes the payload of a child job. They take effect only if this execution succeeds.
+     *
+     * <p>Items are sent in batches during the iteration, and the last batch when the runner returns. If one cannot be
+     * sent, the execution fails even if the runner catches the exception.
+     *
+     * @param items {@code String}, {@code byte[]} or {@link Item} values
+     * @throws RaftsmanException if the cluster rejects the items, or the execution is stopped while it is unreachable
+     */
+    default void emit(Iterable<?> items) {
+        emit(items.iterator());
+    }
+
+    /**
+     * Emits the items of an iterator, such as that of a stream; see {@link #emit(Iterable)}.
+     *
+     * @param items {@code String}, {@code byte[]} or {@link Item} values
+     */
+    default void emit(Iterator<?> items) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement emit");
+    }
+
+    /**
+     * Lists the outcomes of the children of all preceding steps.
+     *
+     * @return the inputs, ordered by step and index; pages are fetched during the iteration
+     */
+    default Iterable<Input> inputs() {
+        return inputs("");
+    }
+
+    /**
+     * Lists the outcomes of the children of one preceding step.
+     *
+     * @param step the step's name
+     * @return the inputs in index order; pages are fetched during the iteration
+     */
+    default Iterable<Input> inputs(String step) {
+        throw new UnsupportedOperationException(getClass().getName() + " does not implement inputs");
+    }
 }

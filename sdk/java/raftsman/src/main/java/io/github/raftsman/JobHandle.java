@@ -192,13 +192,51 @@ public class JobHandle {
     }
 
     /**
-     * Retries the job's most recent dead run as a new run.
+     * Retries the job's most recent dead run as a new run. A workflow resumes at its failed steps.
      *
      * @param reason a note for the job log, or null
      * @return ACCEPTED, NOT_DEAD or NOT_FOUND
      */
     public Outcome retry(String reason) {
         return operation("/retry", reason);
+    }
+
+    /**
+     * Retries a workflow, and repeats or skips some of its steps.
+     *
+     * @param rerun the steps that run again although they succeeded
+     * @param skip the failed steps that are to count as successful
+     * @param reason a note for the job log, or null
+     * @return ACCEPTED, NOT_DEAD or NOT_FOUND
+     * @throws ConflictException if the cluster is below feature level 9
+     */
+    public Outcome retry(List<String> rerun, List<String> skip, String reason) {
+        Map<String, Object> body = reasonBody(reason);
+        body.put("rerun_steps", rerun);
+        body.put("skip_steps", skip);
+        client.requireWorkflowSupport();
+        return client.api().operation("POST", path + "/retry", body);
+    }
+
+    /**
+     * Returns a handle that refers to the newest run at the time of each call. No request is sent.
+     *
+     * @return the run's handle
+     */
+    public RunHandle latestRun() {
+        return new RunHandle(client, path);
+    }
+
+    /**
+     * Runs a copy of this periodic job for each of its scheduled times in a range.
+     *
+     * @param backfill the range and settings
+     * @return the backfill's job id and size
+     * @throws ConflictException if the cluster is below feature level 9
+     */
+    public BackfillResult backfill(Backfill backfill) {
+        client.requireWorkflowSupport();
+        return new BackfillResult(client.api().post(path + "/backfill", backfill.json()));
     }
 
     /**
@@ -220,6 +258,7 @@ public class JobHandle {
     public Outcome update(Job changes, String reason) {
         Map<String, Object> body = reasonBody(reason);
         body.put("job", changes.json());
+        client.requireSupport(changes);
         return client.api().operation("POST", path + "/update", body);
     }
 

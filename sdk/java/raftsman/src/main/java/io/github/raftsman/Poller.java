@@ -36,6 +36,8 @@ final class Poller {
         /** Returns the job kinds that have a runner. An empty list means all kinds. */
         List<String> kinds();
 
+        Map<String, String> labels();
+
         boolean isDraining();
 
         /** Called for each poll response. */
@@ -139,6 +141,10 @@ final class Poller {
         body.put("poll_number", pollNumber);
         body.put("capacity", owner.concurrency());
         body.put("kinds", owner.kinds());
+        if (!owner.labels().isEmpty()) {
+            // An older JobTracker rejects the field, even if it is empty.
+            body.put("labels", owner.labels());
+        }
         body.put("running", executions.runningTokens());
         body.put("owed", executions.unacknowledgedTokens());
         body.put("draining", owner.isDraining());

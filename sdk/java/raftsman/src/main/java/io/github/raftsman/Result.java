@@ -2,6 +2,10 @@ package io.github.raftsman;
 
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.Arrays;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
 import java.util.Objects;
 
 /** The return value of a runner: an {@link Action} with an optional result or error message. */
@@ -12,8 +16,14 @@ public final class Result {
     private final byte[] value;
     private final String error;
     private final Duration retryAfter;
+    private final Map<String, Object> stepFields;
 
     private Result(Action action, byte[] value, String error, Duration retryAfter) {
+        this(action, value, error, retryAfter, Collections.<String, Object>emptyMap());
+    }
+
+    private Result(Action action, byte[] value, String error, Duration retryAfter, Map<String, Object> stepFields) {
+        this.stepFields = stepFields;
         this.action = Objects.requireNonNull(action, "action");
         this.value = value;
         this.error = error == null ? "" : error;
@@ -48,6 +58,31 @@ public final class Result {
      */
     public static Result success(byte[] bytes) {
         return new Result(Action.EXECUTE_SUCCESS, bytes.clone(), "", null);
+    }
+
+    /**
+     * Reports success, and continues the run as a workflow.
+     *
+     * @param steps steps within the job's {@link Job#maySpawn(String)} list; without any, the run simply succeeds
+     * @return an {@link Action#EXECUTE_SUCCESS} result
+     */
+    public static Result steps(Step... steps) {
+        return steps(Arrays.asList(steps), OnFailure.CONTINUE);
+    }
+
+    /**
+     * Reports success, and continues the run as a workflow with a failure policy.
+     *
+     * @param steps steps within the job's {@link Job#maySpawn(String)} list; without any, the run simply succeeds
+     * @param rule what happens to the other steps when one fails
+     * @return an {@link Action#EXECUTE_SUCCESS} result
+     */
+    public static Result steps(List<Step> steps, OnFailure rule) {
+        if (steps.isEmpty()) {
+            return success();
+        }
+        Job workflow = Job.changes().steps(steps).onFailure(rule);
+        return new Result(Action.EXECUTE_SUCCESS, EMPTY, "", null, workflow.json());
     }
 
     /**
@@ -147,6 +182,11 @@ public final class Result {
      */
     public Duration retryAfter() {
         return retryAfter;
+    }
+
+    /** Returns the returned steps as fields of an Emit request, or an empty map if there are none. */
+    Map<String, Object> stepFields() {
+        return stepFields;
     }
 
     @Override

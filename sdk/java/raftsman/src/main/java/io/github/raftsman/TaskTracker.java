@@ -171,6 +171,15 @@ public final class TaskTracker implements AutoCloseable {
     }
 
     /**
+     * Returns the labels that the TaskTracker offers.
+     *
+     * @return an unmodifiable map
+     */
+    public Map<String, String> labels() {
+        return session.labels();
+    }
+
+    /**
      * Shuts down gracefully: accepts no new jobs, waits for the running ones, reports their results and leaves the
      * cluster. Jobs that are still running after the drain timeout are interrupted and run elsewhere. A concurrent call
      * waits for the same shutdown.
@@ -184,6 +193,7 @@ public final class TaskTracker implements AutoCloseable {
     public static final class Builder {
         final String nodeGroup;
         final Map<String, JobRunner> runners = new LinkedHashMap<>();
+        final Map<String, String> labels = new LinkedHashMap<>();
         Access access = Access.fromEnvironment();
         JobRunner fallbackRunner;
         String identity;
@@ -290,6 +300,18 @@ public final class TaskTracker implements AutoCloseable {
          */
         public Builder identity(String identity) {
             this.identity = identity;
+            return this;
+        }
+
+        /**
+         * Offers a label, so that the TaskTracker also executes jobs that require it. It can offer up to 32.
+         *
+         * @param name the label's name
+         * @param value the label's value
+         * @return this builder
+         */
+        public Builder label(String name, String value) {
+            labels.put(Objects.requireNonNull(name, "name"), Objects.requireNonNull(value, "value"));
             return this;
         }
 

@@ -2,6 +2,7 @@ package io.github.raftsman;
 
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -11,6 +12,7 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 
 /**
  * One session of a {@link TaskTracker}, from start to shutdown. One thread polls, one reports results and log lines,
@@ -35,6 +37,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
 
     private final TaskTracker.Builder config;
     private final String identity;
+    private final Map<String, String> labels;
     private final ResultStore store;
     private final ExecutionTable executions;
     private final ApiClient api;
@@ -71,6 +74,7 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
             throw new SettingException("the TaskTracker has no runner; register one with runner(\"kind\", job -> ...)");
         }
         this.config = config;
+        this.labels = Collections.unmodifiableMap(new LinkedHashMap<>(config.labels));
         this.concurrency = concurrency;
         this.api = new ApiClient(config.access, Duration.ZERO);
         this.store = config.resultsDir == null ? null : ResultStore.open(config.resultsDir);
@@ -304,6 +308,20 @@ final class TaskTrackerSession implements Poller.Owner, Execution.Owner {
     @Override
     public List<String> kinds() {
         return config.fallbackRunner != null ? new ArrayList<>() : new ArrayList<>(config.runners.keySet());
+    }
+
+    @Override
+    public Map<String, String> labels() {
+        return labels;
+    }
+
+    @Override
+    public StepChannel openChannel(String token, Supplier<String> cancelReason) {
+        Map<String, Object> fields = new LinkedHashMap<>();
+        fields.put("node_group", config.nodeGroup);
+        fields.put("identity", identity);
+        fields.put("execution", token);
+        return new StepChannel(api, fields, cancelReason);
     }
 
     @Override

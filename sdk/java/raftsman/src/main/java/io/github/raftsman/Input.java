@@ -1,0 +1,91 @@
+package io.github.raftsman;
+
+import java.nio.charset.StandardCharsets;
+import java.util.Map;
+
+/** The outcome of one child of a preceding step; see {@link JobContext#inputs}. */
+public final class Input {
+    private final Map<String, Object> json;
+
+    Input(Map<String, Object> json) {
+        this.json = json;
+    }
+
+    /**
+     * Returns the step that the child belongs to.
+     *
+     * @return the step's name
+     */
+    public String step() {
+        return Json.text(json, "step", "");
+    }
+
+    /**
+     * Returns the child's index within its step.
+     *
+     * @return 0 or more
+     */
+    public int index() {
+        return (int) Json.number(json, "index", 0);
+    }
+
+    /**
+     * Returns the key of the child's item, or the TaskTracker of a broadcast.
+     *
+     * @return the key, or an empty string if there is none
+     */
+    public String key() {
+        return Json.text(json, "key", "");
+    }
+
+    /**
+     * Returns the child's state.
+     *
+     * @return the state of its only run
+     */
+    public JobState state() {
+        return Json.enumValue(JobState.class, json, "state", JobState.UNKNOWN);
+    }
+
+    /**
+     * Returns whether the child succeeded.
+     *
+     * @return true if the state is SUCCEEDED
+     */
+    public boolean isSuccess() {
+        return state() == JobState.SUCCEEDED;
+    }
+
+    /**
+     * Returns the child's result.
+     *
+     * @return the result bytes, or an empty array if there are none
+     */
+    public byte[] bytes() {
+        byte[] bytes = Json.bytes(json, "result");
+        return bytes == null ? new byte[0] : bytes;
+    }
+
+    /**
+     * Returns {@link #bytes}, decoded as UTF-8.
+     *
+     * @return the result text, or an empty string if there is none
+     */
+    public String text() {
+        return new String(bytes(), StandardCharsets.UTF_8);
+    }
+
+    /**
+     * Returns the start of the child's error message.
+     *
+     * @return the message, or an empty string if there was no error
+     */
+    public String error() {
+        return Json.text(json, "error", "");
+    }
+
+    @Override
+    public String toString() {
+        return Json.write(json);
+    }
+}

@@ -1,0 +1,139 @@
+package io.github.raftsman;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Supplier;
+
+/** The calls of one execution that concern workflows: it sends items and returned steps, and reads inputs. */
+final class StepChannel {
+    /** The cluster's limits for one request. */
+    private static final int BATCH_ITEMS_MAX = 1_000;
+
+    private static final int BATCH_BYTES_MAX = 1 << 20;
+    private static final int PAGE_SIZE = 1_000;
+    private static final Duration READ_TIMEOUT = Duration.ofSeconds(5);
+
+    private final ApiClient api;
+    private final Map<String, Object> executionFields;
+    /** Returns why the execution should stop, or null. Calls are retried until there is a reason. */
+    private final Supplier<String> cancelReason;
+
+    private final List<Map<String, Object>> batch = new ArrayList<>();
+    private long batchBytes;
+    private int committedItems;
+    /** Set once an item or step is lost. The execution must not succeed then, even if the runner catches the error. */
+    private RuntimeException failure;
+
+    StepChannel(ApiClient api, Map<String, Object> executionFields, Supplier<String> cancelReason) {
+        this.api = api;
+        this.executionFields = executionFields;
+        this.cancelReason = cancelReason;
+    }
+
+    /** Buffers an item, after sending the current batch if the item does not fit into it. */
+    synchronized void add(Object value) {
+        if (failure != null) {
+            throw failure;
+        }
+        try {
+            Item item = toItem(value);
+            if (batch.size() == BATCH_ITEMS_MAX || batchBytes + item.size() > BATCH_BYTES_MAX) {
+                sendBatch();
+            }
+            batch.add(item.json());
+            batchBytes += item.size();
+        } catch (RuntimeException e) {
+            failure = e;
+            throw e;
+        }
+    }
+
+    /** Sends the last items and the steps of a successful result, and returns the result to report. */
+    synchronized Result finish(Result result) {
+        boolean isSuccess = result.action() == Action.EXECUTE_SUCCESS;
+        if (isSuccess && failure == null) {
+            try {
+                sendBatch();
+                if (!result.stepFields().isEmpty()) {
+                    emit(result.stepFields());
+                }
+            } catch (RuntimeException e) {
+                failure = e;
+            }
+        }
+        if (failure == null) {
+            return result;
+        }
+        String error = "cannot emit items or steps: " + failure.getMessage();
+        boolean isRejected = failure instanceof InvalidRequestException
+                || failure instanceof ConflictException
+                || failure instanceof AccessException
+                || failure instanceof NotFoundException;
+        return isRejected ? Result.failed(error) : isSuccess ? Result.exception(error) : result;
+    }
+
+    Iterable<Input> inputs(String step) {
+        return new Pages<>(token -> readInputs(step, token), "inputs", Input::new);
+    }
+
+    private Map<String, Object> readInputs(String step, String token) {
+        Map<String, Object> body = new LinkedHashMap<>(executionFields);
+        body.put("step", step);
+        body.put("page_size", PAGE_SIZE);
+        body.put("page_token", token);
+        return Json.read(call("/v1/inputs", body));
+    }
+
+    private static Item toItem(Object value) {
+        if (value instanceof Item) {
+            return (Item) value;
+        }
+        if (value instanceof byte[]) {
+            return Item.of((byte[]) value);
+        }
+        if (value instanceof CharSequence) {
+            return Item.of(value.toString());
+        }
+        String type = value == null ? "null" : value.getClass().getName();
+        throw new InvalidRequestException(
+                "INVALID_ARGUMENT",
+                "cannot emit " + type + "; pass a String, a byte[] or an Item",
+                Collections.<String, String>emptyMap());
+    }
+
+    private void sendBatch() {
+        if (!batch.isEmpty()) {
+            emit(Collections.<String, Object>singletonMap("items", batch));
+            committedItems += batch.size();
+            batch.clear();
+            batchBytes = 0;
+        }
+    }
+
+    private void emit(Map<String, Object> fields) {
+        Map<String, Object> body = new LinkedHashMap<>(executionFields);
+        body.put("first", committedItems);
+        body.putAll(fields);
+        call("/v1/emit", body);
+    }
+
+    /** Makes at least one attempt, so that a runner can still succeed during its grace period. */
+    private String call(String path, Map<String, Object> body) {
+        String json = Json.write(body);
+        boolean[] isRetry = new boolean[1];
+        Supplier<String> attempt = () -> {
+            String reason = isRetry[0] ? cancelReason.get() : null;
+            if (reason != null) {
+                throw new UnavailableException("CLOSED", "the execution was stopped: " + reason, false, true, null);
+            }
+            isRetry[0] = true;
+            return json;
+        };
+        long never = MonotonicClock.deadlineAfter(Duration.ofDays(36_500));
+        return api.send(new ApiClient.Request("POST", path, null, attempt, READ_TIMEOUT, never));
+    }
+}
