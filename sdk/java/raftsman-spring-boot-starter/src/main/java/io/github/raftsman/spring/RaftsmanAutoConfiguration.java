@@ -54,6 +54,7 @@ public class RaftsmanAutoConfiguration {
         if (settings.blockedMax() != null) {
             builder.blockedMax(settings.blockedMax());
         }
+        settings.labels().forEach(builder::label);
         // No shutdown hook: Spring stops the TaskTracker before it destroys the beans that jobs use.
         builder.stopsWithProcess(false)
                 .identity(settings.identity())

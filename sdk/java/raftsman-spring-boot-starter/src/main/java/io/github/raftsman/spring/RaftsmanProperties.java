@@ -4,6 +4,7 @@ import io.github.raftsman.Access;
 import io.github.raftsman.LogLevel;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Map;
 import org.springframework.boot.context.properties.ConfigurationProperties;
 import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
@@ -74,6 +75,7 @@ public record RaftsmanProperties(
      * @param bizLogLevel the minimum severity of lines that are written to the job log; default: debug
      * @param blockedMax how many jobs may stay blocked after their run timeout before the TaskTracker fails; default:
      *     the concurrency
+     * @param labels the labels that the TaskTracker offers to jobs that require them; default: none
      */
     public record Tasktracker(
             boolean enabled,
@@ -83,7 +85,8 @@ public record RaftsmanProperties(
             Path resultsDir,
             Duration drainTimeout,
             LogLevel bizLogLevel,
-            Integer blockedMax) {
+            Integer blockedMax,
+            Map<String, String> labels) {
         /** Binds the properties. {@code slots} is an alias that applies if {@code concurrency} is not set. */
         @ConstructorBinding
         Tasktracker(
@@ -95,6 +98,7 @@ public record RaftsmanProperties(
                 @DefaultValue("25s") Duration drainTimeout,
                 @DefaultValue("debug") LogLevel bizLogLevel,
                 Integer blockedMax,
+                Map<String, String> labels,
                 @DefaultValue("4") int slots) {
             this(
                     enabled,
@@ -104,7 +108,30 @@ public record RaftsmanProperties(
                     resultsDir,
                     drainTimeout,
                     bizLogLevel,
-                    blockedMax);
+                    blockedMax,
+                    labels != null ? labels : Map.of());
+        }
+
+        /** Creates settings without labels. */
+        public Tasktracker(
+                boolean enabled,
+                String nodeGroup,
+                String identity,
+                int concurrency,
+                Path resultsDir,
+                Duration drainTimeout,
+                LogLevel bizLogLevel,
+                Integer blockedMax) {
+            this(
+                    enabled,
+                    nodeGroup,
+                    identity,
+                    concurrency,
+                    resultsDir,
+                    drainTimeout,
+                    bizLogLevel,
+                    blockedMax,
+                    Map.of());
         }
 
         /** Creates settings with the default {@code blockedMax}. */

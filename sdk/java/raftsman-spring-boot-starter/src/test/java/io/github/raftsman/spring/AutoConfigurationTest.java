@@ -57,6 +57,15 @@ class AutoConfigurationTest {
     }
 
     @Test
+    void labelsReachTheTaskTracker() {
+        application
+                .withBean(Runners.class)
+                .withPropertyValues("raftsman.tasktracker.labels.gpu=a100")
+                .run(context ->
+                        assertThat(context.getBean(TaskTracker.class).labels()).containsEntry("gpu", "a100"));
+    }
+
+    @Test
     void requestTimeoutAndConcurrencyHaveDefaults() {
         assertBound(30, 4);
     }
