@@ -14,9 +14,6 @@ from .options import JobOptions, Kind, SpawnTarget, check_option_names, encode_o
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-#: A step, its name, or the registered function after which it is named.
-StepRef = Union[str, "Step", Callable[..., Any]]
-
 _INHERITED: Any = object()
 
 
@@ -89,6 +86,10 @@ class Step:
 
     def __repr__(self) -> str:
         return f"Step({self.name})"
+
+
+#: A step, its name, or the registered function after which it is named.
+StepRef = Union[str, Step, Callable[..., Any]]
 
 
 class Steps:
