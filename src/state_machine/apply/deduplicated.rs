@@ -31,6 +31,7 @@ fn stored_response(reply: Reply) -> StoredReply {
         | Reply::Updated(_)
         | Reply::Applied(_)
         | Reply::Pruned(_)
+        | Reply::Emitted(_)
         | Reply::Online(_)
         | Reply::Dispatched(_)
         | Reply::Completed(_)
