@@ -51,8 +51,9 @@ fn the_model_tells_every_story_as_the_product_does() {
     for path in names.iter().filter(|path| path.extension().is_some_and(|end| end == "story")) {
         let name = path.file_name().unwrap().to_str().unwrap();
         let script = std::fs::read_to_string(path).unwrap();
-        // Scenarios at feature level 8 are about job sets, revisions and alarms, which the model does not have.
-        if BEYOND.contains(&name) || script.contains(" level 8") {
+        // Scenarios at feature levels 8 and 9 are about job sets, revisions, alarms, workflows and routes, which
+        // the model does not have.
+        if BEYOND.contains(&name) || script.contains(" level 8") || script.contains(" level 9") {
             continue;
         }
         let mut story = ScenarioRunner { name, ..ScenarioRunner::default() };
