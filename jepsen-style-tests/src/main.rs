@@ -9,6 +9,7 @@ pub(crate) mod history;
 pub(crate) mod host;
 mod nemesis;
 mod report;
+mod workflows;
 mod workload;
 
 use std::path::PathBuf;
@@ -38,6 +39,8 @@ struct Jst {
 enum Command {
     /// Run one workload on a cluster while injecting faults. Requires root and a `raftsman` binary.
     Run(RunArgs),
+    /// Run the workflow workloads on a cluster while injecting faults. Requires root and a `raftsman` binary.
+    Workflows(commands::workflows::WorkflowsArgs),
     /// Repeat test runs with consecutive seeds, and append a summary row to a table.
     Soak(commands::soak::SoakArgs),
     /// Enable each planted bug and verify that the tests detect it. Exits with 1 if a bug is missed.
@@ -115,6 +118,16 @@ fn main() -> ExitCode {
 fn act(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::Run(args) => run_one(&args.order()?),
+        Command::Workflows(workflows) => {
+            let product = binary(workflows.binary.clone())?;
+            let verdict = runtime()?.block_on(async {
+                tokio::select! {
+                    verdict = workflows.run(&product) => verdict,
+                    () = raftsman::shutdown_signal() => anyhow::bail!("interrupted"),
+                }
+            })?;
+            Ok(commands::check::exit_code(verdict))
+        }
         Command::Soak(soak) => {
             let product = binary(soak.binary.clone())?;
             let well = runtime()?.block_on(soak.run(&product))?;

@@ -11,8 +11,9 @@ use anyhow::Context as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::checker::{Analysis, CrashMarker, Evidence, RuleFinding, Verdict, check};
+use crate::checker::{Analysis, CrashMarker, Evidence, Finding, RuleFinding, Verdict, check};
 use crate::history::format::{Event, EventKind, RunInfo, Save, SaveEvent};
+use crate::workflows::evidence::EVIDENCE_FILE;
 
 /// Logical processes of submissions through a FailStore count from here.
 const FIRST_OF_SAVES: u64 = 1 << 40;
@@ -22,7 +23,7 @@ const FIRST_OF_SAVES: u64 = 1 << 40;
 pub(crate) struct CheckArgs {
     /// The directory of the test run.
     dir: PathBuf,
-    /// Also write `report.html` into that directory.
+    /// Also write `report.html` into that directory. Test runs of `jst workflows` have no report.
     #[arg(long)]
     report: bool,
 }
@@ -30,6 +31,9 @@ pub(crate) struct CheckArgs {
 impl CheckArgs {
     /// 0 is valid, 1 invalid, 2 unknown.
     pub(crate) fn run(&self) -> anyhow::Result<ExitCode> {
+        if self.dir.join(EVIDENCE_FILE).exists() {
+            return Ok(exit_code(super::workflows::judge(&self.dir)?));
+        }
         Ok(exit_code(judge(&self.dir, self.report)?))
     }
 }
@@ -112,19 +116,22 @@ pub(crate) fn word(verdict: Verdict) -> &'static str {
 
 /// One line a rule, then the worst example or doubt of those that are not valid.
 pub(crate) fn table(verdict: Verdict, judged: &[RuleFinding]) -> String {
-    let mut text = String::new();
-    for RuleFinding { rule, finding } in judged {
-        let counts: Vec<String> = finding.counts.iter().map(|(what, n)| format!("{n} {what}")).collect();
-        text += &format!("{:<3} {:<22} {:<13} ", rule.id, rule.name, word(finding.verdict()));
-        text += &format!("{:>7} checked  {}\n", finding.checked, counts.join(", "));
-        if finding.violations > 0 {
-            text += &format!("    {} violations, the first: {}\n", finding.violations, finding.examples[0]);
-        }
-        if let (false, Some(doubt)) = (finding.verdict() == Verdict::Valid, finding.doubts.first()) {
-            text += &format!("    unknown because: {doubt}\n");
-        }
+    let rows = judged.iter().map(|RuleFinding { rule, finding }| table_row(rule.id, rule.name, finding));
+    rows.collect::<String>() + &format!("verdict: {}\n", word(verdict))
+}
+
+/// Returns the lines of one rule in the table.
+pub(super) fn table_row(id: &str, name: &str, finding: &Finding) -> String {
+    let counts: Vec<String> = finding.counts.iter().map(|(what, n)| format!("{n} {what}")).collect();
+    let mut text = format!("{id:<3} {name:<22} {:<13} ", word(finding.verdict()));
+    text += &format!("{:>7} checked  {}\n", finding.checked, counts.join(", "));
+    if finding.violations > 0 {
+        text += &format!("    {} violations, the first: {}\n", finding.violations, finding.examples[0]);
     }
-    text + &format!("verdict: {}\n", word(verdict))
+    if let (false, Some(doubt)) = (finding.verdict() == Verdict::Valid, finding.doubts.first()) {
+        text += &format!("    unknown because: {doubt}\n");
+    }
+    text
 }
 
 /// # Errors

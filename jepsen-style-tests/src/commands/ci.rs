@@ -25,6 +25,9 @@ const RUN_TAKES: Duration = Duration::from_secs(80);
 const FAILPOINTS: usize = 10;
 const FAILPOINTS_TIME_S: u64 = 70;
 const BUGS: usize = 2;
+/// All workflow workloads share one short test run, in which the leader is killed twice and a TaskTracker once.
+const WORKFLOW_ARGUMENTS: &str = "workflows --time 12 --nemesis snapshot --fault kill:at=2500,hold=1000 \
+     --fault tracker-kill:at=6000,hold=500,measure=1 --fault kill:at=9000,hold=500";
 
 /// The arguments of `jst ci`.
 #[derive(clap::Args, Debug)]
@@ -104,6 +107,7 @@ impl CiArgs {
             Ok(_) => self.failpoints(count).await?,
             Err(error) => count.skip(format!("{FAILPOINTS} failpoints: {error:#}")),
         }
+        self.workflows(binary, count).await?;
         let mut workloads = Workload::ALL.to_vec();
         Rng::with_seed(self.seed).shuffle(&mut workloads);
         let mut deck = NemesisDeck::of(self.seed, allowed.to_vec());
@@ -142,6 +146,22 @@ impl CiArgs {
         outcome.unreached.iter().for_each(|name| count.skip(format!("failpoint {name}: not reached")));
         let well = outcome.invalid.is_empty() && outcome.unknown.is_empty();
         count.note(format!("{FAILPOINTS} failpoints"), well);
+        Ok(())
+    }
+
+    /// Runs the workflow workloads in a child process, and repeats them once if the verdict is unknown.
+    async fn workflows(&self, binary: &Path, count: &mut TestCounts) -> anyhow::Result<()> {
+        let mut exit_code = None;
+        for name in ["workflows", "workflows-again"] {
+            let mut command = tokio::process::Command::new(std::env::current_exe()?);
+            command.args(WORKFLOW_ARGUMENTS.split_whitespace()).args(["--seed", &self.seed.to_string()]);
+            command.arg("--binary").arg(binary).arg("--dir").arg(self.dir.join(name)).kill_on_drop(true);
+            exit_code = command.status().await?.code();
+            if exit_code != Some(i32::from(crate::UNKNOWN)) {
+                break;
+            }
+        }
+        count.note(format!("workflows-{}", self.seed), exit_code == Some(0));
         Ok(())
     }
 
@@ -199,5 +219,14 @@ impl TestCounts {
         }
         let [passed, failed, skipped] = [&self.passed, &self.failed, &self.skipped].map(Vec::len);
         println!("{passed} passed, {failed} failed, {skipped} skipped");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_arguments_of_the_workflow_run_are_valid() {
+        let words = ["jst"].into_iter().chain(super::WORKFLOW_ARGUMENTS.split_whitespace());
+        <crate::Jst as clap::Parser>::try_parse_from(words).unwrap();
     }
 }

@@ -13,3 +13,4 @@ pub(crate) mod run;
 pub(crate) mod soak;
 pub(crate) mod test_submitter;
 pub(crate) mod test_tracker;
+pub(crate) mod workflows;

@@ -71,7 +71,7 @@ pub(crate) struct RunConfig {
 }
 
 /// An empty directory: nodes append to their files, and an earlier run of the same seed must not be judged with this one.
-fn empty(directory: &Path) -> io::Result<()> {
+pub(super) fn empty(directory: &Path) -> io::Result<()> {
     match fs::remove_dir_all(directory) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => fs::create_dir_all(directory),
@@ -261,7 +261,7 @@ pub(crate) async fn run(order: &RunConfig) -> anyhow::Result<Summary> {
 }
 
 /// Which of the families the machine allows, and which not.
-async fn allowed(
+pub(super) async fn allowed(
     families: &[Nemesis],
     no_failpoints: Option<&anyhow::Error>,
 ) -> anyhow::Result<(Vec<Nemesis>, Vec<ProbeResult>)> {
@@ -274,18 +274,31 @@ async fn allowed(
     Ok((fine.into_iter().map(|finding| finding.family).collect(), skipped))
 }
 
-fn options(order: &RunConfig, families: &[Nemesis], failpoints: Vec<String>) -> anyhow::Result<Options> {
+/// Returns the settings that the JobTrackers need under these nemeses.
+pub(super) fn node_settings(families: &[Nemesis]) -> Vec<String> {
     let mut settings = vec!["telemetry.log_filter=info,openraft=warn".to_owned()];
     settings.extend(families.iter().flat_map(|family| family.settings()).map(|s| (*s).to_owned()));
-    let mut env = order.env.clone();
-    if let Some(control) = order.control {
-        env.extend(control.environment()?);
-    }
+    settings
+}
+
+/// Returns the environment variables that the JobTrackers need under these nemeses.
+pub(super) fn node_environment(families: &[Nemesis]) -> anyhow::Result<Vec<(String, String)>> {
+    let mut env = Vec::new();
     if families.contains(&Nemesis::Clock) {
         env.extend(
             crate::host::clock_skew::environment().context("libfaketime is not installed; see jst doctor")?,
         );
     }
+    Ok(env)
+}
+
+fn options(order: &RunConfig, families: &[Nemesis], failpoints: Vec<String>) -> anyhow::Result<Options> {
+    let settings = node_settings(families);
+    let mut env = order.env.clone();
+    if let Some(control) = order.control {
+        env.extend(control.environment()?);
+    }
+    env.extend(node_environment(families)?);
     let (tracker_env, filesystem) = (order.env.clone(), Filesystem::of_run(order.seed));
     let upgraded = order.released.clone().filter(|_| families.contains(&Nemesis::Upgrade));
     let releases = upgraded.map(|old| Releases { old, new: order.binary.clone() });
@@ -642,7 +655,7 @@ fn gather_one<T: serde::Serialize + serde::de::DeserializeOwned>(
 }
 
 /// A process may have died in the middle of its last line.
-fn lines<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<Vec<T>> {
+pub(super) fn lines<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<Vec<T>> {
     let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
     let whole = text.lines().filter(|line| line.ends_with('}'));
     whole.map(|line| serde_json::from_str(line).with_context(|| line.to_owned())).collect()

@@ -17,6 +17,9 @@ use crate::cluster::fenced_store::{FencedStoreClient, FencedWrite};
 use crate::generator::spec::{JobBehavior, Kind};
 use crate::history::format::{Exec, ExecEvent};
 use crate::host::timestamps::{monotonic_ns, wall_ns};
+use crate::workflows::evidence::OBSERVATIONS_FILE;
+use crate::workflows::plan::labels_of;
+use crate::workflows::runner::{STEP_KIND, StepRunner, WORKFLOWS_VARIABLE};
 
 /// Between two writes of a job that writes.
 const WRITE_EVERY: Duration = Duration::from_millis(250);
@@ -44,6 +47,9 @@ pub(crate) struct TestTracker {
     /// Socket of the fenced store.
     #[arg(long)]
     effects: PathBuf,
+    /// Offer labels and execute the steps of the workflow workloads.
+    #[arg(long, env = WORKFLOWS_VARIABLE)]
+    workflows: bool,
 }
 
 impl TestTracker {
@@ -58,6 +64,7 @@ impl TestTracker {
             let file = file.with_context(|| self.exec.display().to_string())?;
             let witness = Arc::new(ExecRecorder { tracker: self.identity.clone(), file: Mutex::new(file) });
             let store = FencedStoreClient::at(self.effects);
+            let labels = labels_of(&self.identity);
             let mut builder = TaskTracker::builder(self.group)
                 .addresses(self.addresses)
                 .identity(self.identity)
@@ -67,6 +74,13 @@ impl TestTracker {
             for kind in Kind::ALL {
                 let runner = Runner { kind, witness: Arc::clone(&witness), store: store.clone() };
                 builder = builder.register_raw(kind.name(), runner);
+            }
+            if self.workflows {
+                let runner = StepRunner::recording_to(&self.exec.with_file_name(OBSERVATIONS_FILE))?;
+                builder = builder.register_raw(STEP_KIND, runner);
+                for &(name, value) in labels {
+                    builder = builder.label(name, value);
+                }
             }
             Ok(builder.run_until(raftsman::shutdown_signal()).await?)
         })

@@ -1,0 +1,105 @@
+//! The contents of `workflows.json`, which holds everything that the workflow checker reads. States are named
+//! as in the protocol, without their prefix.
+
+use serde::{Deserialize, Serialize};
+
+use super::plan::{Action, Plan, WorkflowWorkload};
+
+pub(crate) const EVIDENCE_FILE: &str = "workflows.json";
+/// The file in which each TaskTracker records its observations.
+pub(crate) const OBSERVATIONS_FILE: &str = "steps.jsonl";
+/// The state of a run that retention removed before the client could read it.
+pub(super) const EXPIRED: &str = "EXPIRED";
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct WorkflowEvidence {
+    pub(crate) workloads: Vec<WorkflowWorkload>,
+    pub(crate) cases: Vec<Case>,
+    pub(crate) observations: Vec<Observation>,
+    /// Unexpected exits of JobTrackers, and digests that differ.
+    pub(crate) cluster_problems: Vec<String>,
+    /// True if the host stalled so much that a missed deadline proves nothing.
+    pub(crate) was_overloaded: bool,
+}
+
+/// One workflow, as its client saw it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Case {
+    pub(super) task: String,
+    pub(super) plan: Plan,
+    /// The acknowledged actions, in order.
+    pub(super) operations: Vec<Operation>,
+    /// The first run, and then its manual retry if there was one.
+    pub(super) runs: Vec<FinishedRun>,
+    /// Why the client could not follow the workflow to its end.
+    pub(super) error: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Operation {
+    pub(super) action: Action,
+    pub(super) log_index: u64,
+    /// True if an earlier attempt was applied. `log_index` is then only an upper bound of its position.
+    pub(super) was_replayed: bool,
+    /// False if the workflow had already finished.
+    pub(super) took_effect: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FinishedRun {
+    pub(super) id: String,
+    pub(super) state: String,
+    /// Empty if the run has expired.
+    pub(super) steps: Vec<FinishedStep>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct FinishedStep {
+    pub(super) state: String,
+    /// The number of children that succeeded.
+    pub(super) succeeded: u32,
+}
+
+/// An event in one execution of a child, as its TaskTracker saw it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Observation {
+    /// The time on the host's monotonic clock, in nanoseconds.
+    pub(super) t: u64,
+    pub(super) tasktracker: String,
+    /// The task id of the root.
+    pub(super) task: String,
+    pub(super) parent_run: String,
+    pub(super) step: String,
+    pub(super) index: u32,
+    pub(super) job: String,
+    /// The execution id, which is the log position of the dispatch.
+    pub(super) execution: u64,
+    pub(super) event: Event,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Event {
+    Began,
+    /// A mapper received this item.
+    Received(String),
+    /// A reducer read these inputs, each a step name and a result.
+    Read(Vec<(String, String)>),
+    /// A producer is about to die, after some of its items were committed.
+    Dying,
+    Succeeded,
+    /// The child failed permanently.
+    Failed,
+}
+
+impl Observation {
+    /// Identifies the child within its tree.
+    pub(super) fn child(&self) -> (&str, &str, u32) {
+        (&self.parent_run, &self.step, self.index)
+    }
+}
+
+/// Returns the text of an item. It names the execution, so that items of a dead producer are recognizable.
+pub(super) fn item_text(execution: u64, number: u32) -> String {
+    format!("{execution}:{number}")
+}
