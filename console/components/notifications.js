@@ -25,9 +25,13 @@ const dismiss = (id, text) => {
   toasts.value = toasts.value.filter((toast) => toast.id !== id || (text !== undefined && toast.text !== text))
 }
 
-/** Returns an error's text, followed by one line for each invalid field. @param {any} error */
-export const errorDetails = (error) =>
-  [error.reason === 'UNREACHABLE' ? t('no.response') : errorText(error), ...(error.violations ?? []).map((/** @type {any} */ violation) => `${violation.field}: ${violationText(violation)}`)].join('\n')
+/** Returns an error's text, followed by one line for each invalid field that the text does not describe. @param {any} error */
+export function errorDetails(error) {
+  const text = error.reason === 'UNREACHABLE' ? t('no.response') : errorText(error)
+  /** @type {import('../app/i18n.js').Violation[]} */
+  const violations = error.violations ?? []
+  return [text, ...violations.filter((violation) => !text.includes(violationText(violation))).map((violation) => `${violation.field}: ${violationText(violation)}`)].join('\n')
+}
 
 /**
  * Runs a request and reports its result in a toast. Returns `false` if the request failed.
