@@ -64,9 +64,9 @@ const test = (name) =>
   perform(`${t('test')} ${name}`, () => write(`${targetPath(name)}/test`), (result) => ({ tone: result.delivered ? 'good' : 'bad', text: result.delivered ? t('test.sent', { name, node: result.node }) : `${name}: ${result.error}` }))
 
 /** @param {any} target */
-function routeOf({ route = {} }) {
+function routeOf({ route = {}, configured }) {
   const lists = ROUTE_LISTS.filter((name) => route[name]?.length)
-  return lists.length ? lists.map((name) => html`<div><span class="muted">${t(`route.${name}`)}</span> ${route[name].join(', ')}</div>`) : t('route.all')
+  return lists.length ? lists.map((name) => html`<div><span class="muted">${t(`route.${name}`)}</span> ${route[name].join(', ')}</div>`) : t(configured ? 'route.all' : 'route.default')
 }
 
 /** @param {{targets: any[]}} props */
