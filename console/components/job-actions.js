@@ -37,12 +37,16 @@ export const rejectionText = (name, { outcome, message }) => {
   return t(key) === key ? message : t(key)
 }
 
+/** Whether a trigger would start a run beside one that is executing. A one-shot job never has two active runs. @param {any} job */
+export const wouldOverlap = (job) => Boolean(job.spec.cron || job.spec.repeat) && (job.state === 'EXECUTING' || job.run?.state === 'EXECUTING')
+
 /**
  * A button that applies an action to one job or run. It confirms destructive actions and reports the outcome.
- * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, onDone?: (response: any) => void}} props
- * With `inRow`, the button's accessible name includes the label, because every row has the same buttons.
+ * @param {{name: ActionName, id: string, label?: string, primary?: boolean, inRow?: boolean, overlaps?: boolean, onDone?: (response: any) => void}} props
+ * With `inRow`, the button's accessible name includes the label, because every row has the same buttons. With `overlaps`, a trigger is
+ * confirmed first.
  */
-export function ActionButton({ name, id, label = id, primary, inRow, onDone }) {
+export function ActionButton({ name, id, label = id, primary, inRow, overlaps, onDone }) {
   // Without a leader a request can take many seconds. Another click in that time must not send a second one.
   const inFlight = useRef(false)
   const click = async () => {
@@ -54,6 +58,7 @@ export function ActionButton({ name, id, label = id, primary, inRow, onDone }) {
       if (!confirmed) return
       reason = confirmed.reason
     }
+    if (name === 'trigger' && overlaps && !(await confirm({ title: t('overlap.title', { name: label }), text: t('overlap.text'), action: t('overlap.action') }))) return
     inFlight.current = true
     const response = await perform(`${action} ${label}`, () => sendAction(name, id, reason), (response) => {
       const { tone, text } = describeOutcome(name, response)
@@ -68,5 +73,5 @@ export function ActionButton({ name, id, label = id, primary, inRow, onDone }) {
 /** @param {any} job @returns {ActionName} */
 export const suspendOrResume = (job) => (job.state === 'SUSPENDED' || job.suspend_time ? 'resume' : 'suspend')
 
-/** The actions of one table row. @param {{names: ActionName[], id: string, label: string}} props */
-export const RowActions = ({ names, id, label }) => names.map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} />`)
+/** The actions of one table row. @param {{names: ActionName[], id: string, label: string, overlaps?: boolean}} props */
+export const RowActions = ({ names, id, label, overlaps }) => names.map((name) => html`<${ActionButton} key=${name} name=${name} id=${id} label=${label} inRow=${true} overlaps=${overlaps} />`)

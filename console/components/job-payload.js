@@ -6,7 +6,7 @@ import { usePolling } from '../app/live.js'
 import { bytes, prettyJson, rawField } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, Code, LoadError, Properties } from './common.js'
-import { describeOutcome } from './job-actions.js'
+import { describeOutcome, wouldOverlap } from './job-actions.js'
 import { confirm, notify, reasonField } from './notifications.js'
 import { Button } from './permissions.js'
 
@@ -78,6 +78,6 @@ export function OverrideButton({ job }) {
     { name: 'params', label: t('params'), type: 'textarea', hint: t('overrides.params.hint') },
     reasonField(),
   ]
-  const open = () => confirm({ title: t('overrides.title', { name }), text: t('overrides.text'), fields, action: t('job.action.trigger'), save })
+  const open = () => confirm({ title: t('overrides.title', { name }), text: t('overrides.text'), body: wouldOverlap(job) && html`<p class="banner warn">${t('overlap.text')}</p>`, fields, action: t('job.action.trigger'), save })
   return html`<${Button} needs="SUBMIT" onClick=${open}>${t('overrides.run')}<//>`
 }

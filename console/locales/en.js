@@ -300,6 +300,9 @@ export default {
   'rollback.done': 'Revision {number} was restored.',
 
   // Job actions: buttons, confirmations and outcomes
+  'overlap.title': '{name} is still executing',
+  'overlap.text': 'A run of this job has not finished. A second run would start now and execute at the same time.',
+  'overlap.action': 'Start a second run',
   'job.action.suspend': 'Suspend',
   'job.action.resume': 'Resume',
   'job.action.trigger': 'Run now',

@@ -302,6 +302,9 @@ export default {
   'rollback.done': '已恢复到修订版本 {number}。',
 
   // Job actions: buttons, confirmations and outcomes
+  'overlap.title': '{name} 仍在执行',
+  'overlap.text': '此任务有实例尚未结束。新实例将立即启动，并与其同时执行。',
+  'overlap.action': '再启动一个实例',
   'job.action.suspend': '暂停',
   'job.action.resume': '恢复',
   'job.action.trigger': '立即执行',

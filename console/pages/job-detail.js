@@ -5,7 +5,7 @@ import { usePolling } from '../app/live.js'
 import { navigate, path, queryParam, urlWith } from '../app/route.js'
 import { dateTime, duration, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import { ActionButton, suspendOrResume } from '../components/job-actions.js'
+import { ActionButton, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
 import { Card, Code, EmptyState, Heading, LoadError, Properties, StateBadge, Time } from '../components/common.js'
 import { INLINE_PAYLOAD_BYTES_MAX, OverrideButton, PayloadCard } from '../components/job-payload.js'
 import { LogDownload } from '../components/log-download.js'
@@ -69,7 +69,7 @@ export default function Job() {
   return html`
     <nav class="crumbs" aria-label=${t('breadcrumb')}><a href="/jobs">${t('menu.jobs')}</a> / <a href=${`/jobs?group=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a></nav>
     <${Heading} title=${taskId} about=${html`${failing && html`<${StateBadge} state="FAILING" /> `}${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">${job.job_id}</span> · ${enumLabel('type', job.job_type)} · ${spec.kind}`}>
-      <${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} />
+      <${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} overlaps=${wouldOverlap(job)} />
       <${OverrideButton} job=${job} />
       ${active && html`<${ActionButton} name=${suspendOrResume(job)} id=${job.job_id} label=${taskId} />`}
       ${executing && html`<${ActionButton} name="terminate" id=${job.run.run_id} label=${taskId} />`}

@@ -9,7 +9,7 @@ import { number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { Card, DisplayOption, EmptyState, Filter, GroupFilter, Heading, Icon, LoadError, MoreFilters, Pager, StateBadge, Table, Tabs, Time, useGroups } from '../components/common.js'
 import { SelectionBar, selectMatching } from '../components/bulk-actions.js'
-import { RowActions, suspendOrResume } from '../components/job-actions.js'
+import { RowActions, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
 import { countJobs, formatCount } from '../components/job-counts.js'
 import { download } from '../components/job-export.js'
 import { findNextMatch } from '../components/continue-search.js'
@@ -139,7 +139,7 @@ export default function Jobs() {
     queue !== 'WAITING' && queue !== 'READY' && { label: t('tasktracker'), class: 'secondary', cell: (/** @type {any} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '' },
     (ended || !queue) && { label: t('finished.at'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />` },
     ended && { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.run?.error && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>` },
-    { label: '', class: 'end row-actions', cell: (/** @type {any} */ row) => html`<${RowActions} names=${rowActionsOf(queue, row)} id=${keyOf(row)} label=${row.spec.task_id} />` },
+    { label: '', class: 'end row-actions', cell: (/** @type {any} */ row) => html`<${RowActions} names=${rowActionsOf(queue, row)} id=${keyOf(row)} label=${row.spec.task_id} overlaps=${wouldOverlap(row)} />` },
   ]
   return html`
     <${Heading} title=${t('menu.jobs')}>${rows.length > 0 && html`<button type="button" disabled=${found > 0} onClick=${exportRows}>${found ? t('found', { count: number(found) }) : t('export')}</button>`}<a class="button primary" href="/jobs/new"><${Icon} name="plus" />${t('menu.new')}</a><//>

@@ -8,7 +8,7 @@ import { lastNight, toTimestamp } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, EmptyState, Filter, GroupFilter, Heading, LoadError, Pager, StateBadge, Table, Time, useGroups } from '../components/common.js'
 import { findNextMatch } from '../components/continue-search.js'
-import { RowActions, suspendOrResume } from '../components/job-actions.js'
+import { RowActions, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
 import { errorDetails, notify } from '../components/notifications.js'
 import { DurationTrend, LastFailure, Ownership, RunStrip } from '../components/run-summary.js'
 import { Schedule, waitReason } from '../components/schedule.js'
@@ -63,7 +63,7 @@ export default function Schedules() {
     { label: t('last.result'), class: 'result-cell', cell: (/** @type {any} */ { job }) => html`${isInProgress(job.run) && html`<${CurrentRun} job=${job} />`}<${LastResult} job=${job} />` },
     { label: t('recent.runs'), class: 'time', cell: (/** @type {any} */ { job }) => html`<${RunStrip} summary=${job.summary} /><${DurationTrend} summary=${job.summary} />` },
     { label: t('next.run'), cell: (/** @type {any} */ { job }) => html`<${Time} at=${job.state === 'SUSPENDED' ? undefined : job.next_time} /><br /><${Schedule} spec=${job.spec} />` },
-    { label: '', class: 'end row-actions', cell: (/** @type {any} */ { job }) => html`<${RowActions} names=${['trigger', suspendOrResume(job)]} id=${job.job_id} label=${job.spec.task_id} />` },
+    { label: '', class: 'end row-actions', cell: (/** @type {any} */ { job }) => html`<${RowActions} names=${['trigger', suspendOrResume(job)]} id=${job.job_id} label=${job.spec.task_id} overlaps=${wouldOverlap(job)} />` },
   ]
   return html`<${Heading} title=${t('menu.schedules')} about=${t('schedules.about')} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
