@@ -228,6 +228,10 @@ export const OptionalGroupFilter = () => (isRestricted() || queryParam('group'))
 /** A usage meter, such as busy slots out of all slots. @param {{used: number, total: number}} props */
 export const UsageMeter = ({ used, total }) => html`<span class="usage"><meter min="0" max=${Math.max(total, 1)} value=${used} aria-hidden="true"></meter>${used}<span class="muted">/${total}</span></span>`
 
+/** The routing labels of a TaskTracker, a job or a step, or null if there are none. @param {{labels?: Record<string, string>}} props */
+export const Labels = ({ labels = {} }) =>
+  Object.keys(labels).length ? html`<span class="ownership">${Object.entries(labels).map(([name, value]) => html`<span class="tag">${name}=${value}</span>`)}</span>` : null
+
 /** A list of labels and values. Empty values are omitted. @param {{items: [string, any][]}} props */
 export const Properties = ({ items }) => html`<dl class="properties">${items
   .filter(([, value]) => value !== undefined && value !== '' && value !== null && value !== false)

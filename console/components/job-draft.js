@@ -15,9 +15,13 @@ import { parseParamLines } from './job-payload.js'
  *   priority: string, retries: string, backoff: 'fixed' | 'exponential', pause: string, run_timeout: string, start_deadline: string,
  *   relies: boolean, misfire: 'once' | 'skip' | 'catch_up', catch_up: string, on_conflict: string, feedback: string,
  *   description: string, owner: string, tags: string,
+ *   sharding: string, shards: string, parallel: string, tolerate: string, labels: string, sticky_key: string,
  *   on_failure: boolean, on_recovery: boolean, failures_in_a_row: string, running_longer_than: string, no_success_for: string,
  *   stored?: Stored}} Draft `stored` is the job that is being edited or cloned
  */
+
+/** The fields that split a job's runs. A job has at most one of them. */
+export const SHARDINGS = /** @type {const} */ (['shards', 'auto_shards', 'broadcast'])
 
 /** @returns {Draft} */
 export const emptyDraft = () => ({
@@ -27,6 +31,7 @@ export const emptyDraft = () => ({
   priority: '', retries: '', backoff: 'fixed', pause: '30s', run_timeout: '', start_deadline: '',
   relies: true, misfire: 'once', catch_up: '10', on_conflict: 'REJECT', feedback: '',
   description: '', owner: '', tags: '',
+  sharding: '', shards: '4', parallel: '', tolerate: '', labels: '', sticky_key: '',
   on_failure: true, on_recovery: true, failures_in_a_row: '', running_longer_than: '', no_success_for: '',
 })
 
@@ -68,6 +73,12 @@ export function draftOf(stored) {
     description: spec.description ?? '',
     owner: spec.owner ?? '',
     tags: (spec.tags ?? []).join('\n'),
+    sharding: SHARDINGS.find((name) => spec[name]) ?? '',
+    ...(spec.shards && { shards: String(spec.shards) }),
+    parallel: String(spec.parallel ?? ''),
+    tolerate: String(spec.tolerate || ''),
+    labels: formatParams({ params: spec.labels }),
+    sticky_key: spec.sticky_key ?? '',
     on_failure: notify.on_failure !== false,
     on_recovery: notify.on_recovery !== false,
     failures_in_a_row: notify.failures_in_a_row > 1 ? String(notify.failures_in_a_row) : '',
@@ -127,6 +138,11 @@ function formFields(draft) {
   if (draft.description) job.description = draft.description
   if (draft.owner.trim()) job.owner = draft.owner.trim()
   if (draft.tags.trim()) job.tags = draft.tags.split('\n').map((tag) => tag.trim()).filter(Boolean)
+  if (draft.sharding) job[draft.sharding] = draft.sharding === 'shards' ? Number(draft.shards) : true
+  if (draft.sharding && draft.parallel) job.parallel = Number(draft.parallel)
+  if (draft.sharding && Number(draft.tolerate)) job.tolerate = Number(draft.tolerate)
+  if (draft.labels.trim()) job.labels = parseParamLines(draft.labels, (value) => value.trim())
+  if (draft.sticky_key) job.sticky_key = draft.sticky_key
   const notify = notifyPolicy(draft, periodic)
   if (Object.keys(notify).length) job.notify = notify
   return job

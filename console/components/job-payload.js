@@ -14,7 +14,7 @@ import { Button } from './permissions.js'
 export const INLINE_PAYLOAD_BYTES_MAX = 16_384
 
 /** Decodes base64 as UTF-8 text. Returns undefined for binary data. @param {string} base64 */
-function textOf(base64) {
+export function textOf(base64) {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0)))
   } catch {
@@ -48,14 +48,15 @@ function LargePayload({ job }) {
 }
 
 /** @param {{job: any, text: string}} props `text` is the JSON text of the response that holds the job */
-export function PayloadCard({ job, text }) {
+export function JobInput({ job, text }) {
   const payload = displayedPayload(text, ['job', 'spec'])
   const params = [...Object.entries(job.spec.params ?? {}), ...(job.secret_param_names ?? []).map((/** @type {string} */ name) => [name, html`<span class="muted">${t('param.secret')}</span>`])]
-  return html`<${Card} title=${t('payload')}>
-    ${payload !== undefined ? html`<${Code} text=${payload} />` : job.payload_bytes ? html`<${LargePayload} job=${job} />` : html`<p class="none">${t('payload.none')}</p>`}
-    ${params.length > 0 && html`<h3>${t('params')}</h3><${Properties} items=${params} />`}
-  <//>`
+  return html`${payload !== undefined ? html`<${Code} text=${payload} />` : job.payload_bytes ? html`<${LargePayload} job=${job} />` : html`<p class="none">${t('payload.none')}</p>`}
+    ${params.length > 0 && html`<h3>${t('params')}</h3><${Properties} items=${params} />`}`
 }
+
+/** @param {{job: any, text: string}} props */
+export const PayloadCard = ({ job, text }) => html`<${Card} title=${t('payload')}><${JobInput} job=${job} text=${text} /><//>`
 
 /** Parses `name=value` lines. @param {string} text @param {(value: string) => string} [decode] */
 export const parseParamLines = (text, decode = String) =>

@@ -69,8 +69,9 @@ export const Toasts = () => html`<div class="toasts" role="status" aria-live="po
  * @typedef {{name: string, label: string, value?: string, type?: string, hint?: string, required?: boolean, pattern?: string, lengthMax?: number,
  *   options?: [string, string][]}} Field `type` is the type of an input, or `textarea`
  * @typedef {{title: string, text?: any, body?: any, fields?: Field[] | ((values: Record<string, string>) => Field[]), action: string,
- *   cancelLabel?: string, destructive?: boolean, save?: (values: Record<string, string>) => Promise<unknown>}} Dialog
- * `fields` can depend on the values entered so far. If `save` throws, the dialog shows the error and keeps the input.
+ *   cancelLabel?: string, destructive?: boolean, preview?: (values: Record<string, string>) => any,
+ *   save?: (values: Record<string, string>) => Promise<unknown>}} Dialog
+ * `fields` and `preview` can depend on the values entered so far. If `save` throws, the dialog shows the error and keeps the input.
  */
 
 /** @type {import('@preact/signals').Signal<(Dialog & {resolve: (values: Record<string, string> | null) => void}) | null>} */
@@ -154,6 +155,7 @@ function OpenDialog({ options }) {
       ${options.text && html`<p>${options.text}</p>`}
       ${options.body}
       ${fields?.map((field) => html`<${DialogField} key=${field.name} field=${field} />`)}
+      ${options.preview?.(entered)}
       <div class="dialog-actions">
         ${failure && html`<p class="error-text" role="alert">${failure}</p>`}
         <button type="button" onClick=${() => dialog.current?.close()}>${options.cancelLabel ?? t('cancel')}</button>

@@ -39,6 +39,9 @@ function timelineOf(run, currentTime) {
   return { start, end: Math.max(start, end), bars: (run.attempts ?? []).map((/** @type {any} */ attempt) => ({ attempt, from: timeOr(attempt.dispatch_time, start), to: timeOr(attempt.end_time, currentTime) })) }
 }
 
+/** @param {{state: string}} run a run or a child of a step */
+export const hasEnded = ({ state }) => !['READY', 'EXECUTING', 'WAITING', 'SUSPENDED'].includes(state)
+
 /** Whether a run is in the dead queue. @param {any} run */
 export const isUnresolved = (run) => run?.state === 'DEAD' && !run.retried_by && !run.dismissed
 
@@ -49,8 +52,8 @@ const RunLink = ({ id }) => html`<a href=${runUrl(id)}>${id}</a>`
 export const Resolution = ({ run }) =>
   run?.retried_by ? html`<span class="muted">${t('retried.by')} <${RunLink} id=${run.retried_by} /></span>` : run?.dismissed ? html`<span class="muted">${t('dismissed')}</span>` : null
 
-/** @param {{runs: any[], group: string}} props */
-export function RunTimeline({ runs, group }) {
+/** @param {{runs: any[], group: string, isChild: boolean}} props the run of a child is retried through its workflow */
+export function RunTimeline({ runs, group, isChild }) {
   const currentTime = now.value
   const timelines = new Map(runs.map((run) => [run.run_id, timelineOf(run, currentTime)]))
   const longest = Math.max(200, ...[...timelines.values()].map(({ start, end }) => end - start))
@@ -62,7 +65,7 @@ export function RunTimeline({ runs, group }) {
       const percentOf = (/** @type {number} */ time) => `${(Math.min(1, Math.max(0, (time - start) / longest)) * 100).toFixed(2)}%`
       const expanded = open === run.run_id
       return html`<div key=${run.run_id} role="listitem" class="run ${expanded ? 'open' : ''}">
-        <button type="button" aria-expanded=${expanded ? 'true' : 'false'} onClick=${() => setQuery({ open: expanded ? undefined : run.run_id }, true)}>
+        <button type="button" aria-expanded=${expanded ? 'true' : 'false'} onClick=${() => setQuery({ open: expanded ? undefined : run.run_id, step: undefined, children: undefined, after: undefined }, true)}>
           <${Icon} name="chevron" /><span class="visually-hidden">${t('run')}</span><span class="run-number">${run.run_id.split('/')[1] ?? run.run_id}</span><${StateBadge} state=${run.state} />
           <span class="when"><${Time} at=${run.planned_time} /></span>
           <span class="line">
@@ -75,14 +78,20 @@ export function RunTimeline({ runs, group }) {
           </span>
           <span class="duration">${run.attempts?.length ? duration(bars.reduce((/** @type {number} */ sum, /** @type {any} */ bar) => sum + bar.to - bar.from, 0)) : ''}</span>
         </button>
-        ${expanded && html`<${RunDetails} run=${run} group=${group} />`}
+        ${expanded && html`<${RunDetails} run=${run} group=${group} isChild=${isChild} />`}
       </div>`
     })}
   </div>`
 }
 
-/** @param {{run: any, group: string}} props */
-function RunDetails({ run, group }) {
+function showSteps() {
+  document.querySelector('.workflow')?.scrollIntoView()
+  const first = /** @type {HTMLElement | null} */ (document.querySelector('.workflow a.row'))
+  first?.focus({ preventScroll: true })
+}
+
+/** @param {{run: any, group: string, isChild: boolean}} props */
+function RunDetails({ run, group, isChild }) {
   const { data } = usePolling(
     async (signal) => {
       const text = await readText(`${jobPath(run.run_id)}/result`, { timeout: '1ms' }, signal)
@@ -92,8 +101,9 @@ function RunDetails({ run, group }) {
     0,
   )
   const details = useRef(/** @type {HTMLElement | null} */ (null))
-  // A link can open a run that is far down the list. The log arrives later and makes the details taller.
-  const reveal = () => void details.current?.scrollIntoView({ block: 'nearest' })
+  // A link can open a run that is far down the list. The log arrives later and makes the details taller. A workflow's steps are above
+  // the list, and stay in view instead.
+  const reveal = () => void (run.has_steps || details.current?.scrollIntoView({ block: 'nearest' }))
   useEffect(reveal, [])
   const { start, bars } = timelineOf(run, now.value)
   const columns = [
@@ -104,11 +114,12 @@ function RunDetails({ run, group }) {
     { label: t('outcome'), cell: (/** @type {any} */ row) => outcome(row) },
     { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => plainText(row.error) },
   ]
-  const final = !['READY', 'EXECUTING', 'WAITING', 'SUSPENDED'].includes(run.state)
+  const final = hasEnded(run)
   return html`<div class="run-details" ref=${details}>
     <div class="actions">
       ${run.state === 'EXECUTING' && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
-      ${final && html`<${ActionButton} name="retry" id=${run.run_id} />`}
+      ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}
+      ${final && !isChild && html`<${ActionButton} name="retry" id=${run.run_id} />`}
       ${isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
       <a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('run.log')}</a>
       <${LogDownload} filter=${{ 'filter.run_id': run.run_id }} name=${run.run_id} />
@@ -137,15 +148,15 @@ function RunDetails({ run, group }) {
 
 /**
  * The end of a run's log. It is polled, because a stream would hold one of the browser's few connections.
- * @param {{run: any, final: boolean, onLoad: () => void}} props `onLoad` is called once, when the log is first shown
+ * @param {{run: any, final: boolean, onLoad?: () => void}} props `onLoad` is called once, when the log is first shown
  */
-function RunLog({ run, final, onLoad }) {
+export function RunLog({ run, final, onLoad }) {
   const query = { 'filter.run_id': run.run_id, newest_first: true, page_size: RUN_LOG_LINES }
   const { data, error } = usePolling(async (signal) => {
     const page = await read('/v1/logs', query, signal)
     return { lines: page.entries.reverse(), more: Boolean(page.next_page_token) }
   }, [run.run_id, final], final ? 0 : 2000)
-  useEffect(() => void (data && onLoad()), [Boolean(data)])
+  useEffect(() => void (data && onLoad?.()), [Boolean(data)])
   const label = t('log.of.run', { id: run.run_id })
   return html`<h3>${label}</h3><${LoadError} error=${error} />
     ${data?.more && html`<p><a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('log.from.start')}</a></p>`}

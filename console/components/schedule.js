@@ -30,10 +30,13 @@ export const Occurrences = ({ preview }) => html`<div class="occurrences">
 
 const UTC_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z/g
 
+/** Converts the UTC times in a server's message to the browser's time zone. @param {string} text */
+export const localTimes = (text) => text.replace(UTC_TIME, (at) => dateTime(at))
+
 /** Returns why a job is waiting, in the user's language and time zone. @param {any} job */
 export function waitReason({ why_waiting = '', waiting = {}, spec }) {
   const [since, until] = [waiting.since_time, waiting.until_time].map((at) => at && dateTime(at))
   const pause = [since, waiting.by, waiting.comment].filter(Boolean).join('，')
   const values = { group: spec.node_group, kind: spec.kind, since, until, pause, slots: waiting.slots ?? 0, busy: waiting.busy_slots ?? 0, ready: waiting.ready_runs || '–' }
-  return serverText(`wait.${waiting.reason}`, displayMessage(why_waiting).replace(UTC_TIME, (at) => dateTime(at)), values)
+  return serverText(`wait.${waiting.reason}`, localTimes(displayMessage(why_waiting)), values)
 }

@@ -3,17 +3,22 @@ import { encodeSegment, jobPath, PREFIX, queryString, read, readText } from '../
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { navigate, path, queryParam, urlWith } from '../app/route.js'
+import { isWorkflow } from '../app/steps.js'
 import { dateTime, duration, parseDuration } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
 import { ActionButton, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
-import { Card, Code, EmptyState, Heading, LoadError, Properties, StateBadge, Time } from '../components/common.js'
+import { BackfillButton } from '../components/backfill.js'
+import { Card, Code, EmptyState, Heading, Labels, LoadError, Properties, StateBadge, Time } from '../components/common.js'
+import { Explanation } from '../components/explanation.js'
 import { INLINE_PAYLOAD_BYTES_MAX, OverrideButton, PayloadCard } from '../components/job-payload.js'
 import { LogDownload } from '../components/log-download.js'
 import { LogTail } from '../components/log-tail.js'
 import { RevisionHistory } from '../components/revisions.js'
 import { DurationTrend, LastFailure, RunStrip } from '../components/run-summary.js'
-import { isUnresolved, RunTimeline } from '../components/run-timeline.js'
+import { hasEnded, isUnresolved, RunTimeline } from '../components/run-timeline.js'
 import { Occurrences, previewCron, Schedule, waitReason } from '../components/schedule.js'
+import { describeFanOut } from '../components/step-details.js'
+import { ParentLinks, Workflow } from '../components/workflow.js'
 
 const ACTIVE_STATES = new Set(['WAITING', 'READY', 'EXECUTING', 'SUSPENDED'])
 
@@ -63,32 +68,40 @@ export default function Job() {
   const periodic = spec.cron || spec.repeat
   const failing = active && job.summary?.failures_in_a_row > 0
   const logFilter = { 'filter.job_id': job.job_id }
-  const taskId = spec.task_id
+  const taskId = job.parent ? `${spec.task_id} · ${job.parent.step}` : spec.task_id
   const executing = job.run?.state === 'EXECUTING'
-  const command = `curl -f '${location.origin}${PREFIX}/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}'`
+  const isChild = Boolean(job.parent)
+  const isBackfill = Boolean(spec.steps?.[0]?.planned_times)
+  const openRun = runs.runs.find((/** @type {any} */ run) => run.run_id === open)
+  const shownId = openRun?.run_id ?? job.job_id
+  // A child shows the task ID of its root, so only its job ID finds it.
+  const command = `curl -f '${location.origin}${PREFIX}${isChild ? apiPath : `/v1/groups/${encodeSegment(spec.node_group)}/tasks/${encodeSegment(spec.task_id)}`}'`
   return html`
     <nav class="crumbs" aria-label=${t('breadcrumb')}><a href="/jobs">${t('menu.jobs')}</a> / <a href=${`/jobs?group=${encodeURIComponent(spec.node_group)}`}>${spec.node_group}</a></nav>
     <${Heading} title=${taskId} about=${html`${failing && html`<${StateBadge} state="FAILING" /> `}${!(failing && job.state === 'WAITING') && html`<${StateBadge} state=${job.state} />`} <span class="id">${job.job_id}</span> · ${enumLabel('type', job.job_type)} · ${spec.kind}`}>
-      <${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} overlaps=${wouldOverlap(job)} />
-      <${OverrideButton} job=${job} />
+      ${(!isChild || job.state === 'WAITING') && html`<${ActionButton} name="trigger" id=${job.job_id} label=${taskId} primary=${true} overlaps=${wouldOverlap(job)} />`}
+      ${!isChild && html`<${OverrideButton} job=${job} />`}
+      ${periodic && html`<${BackfillButton} job=${job} />`}
       ${active && html`<${ActionButton} name=${suspendOrResume(job)} id=${job.job_id} label=${taskId} />`}
       ${executing && html`<${ActionButton} name="terminate" id=${job.run.run_id} label=${taskId} />`}
       ${isUnresolved(job.run) && html`<${ActionButton} name="retry" id=${job.job_id} label=${taskId} />`}
       ${active && html`<a class="button" href=${`/jobs/new?edit=${job.job_id}`}>${t('edit')}</a>`}
-      <a class="button" href=${`/jobs/new?copy=${job.job_id}`}>${t('clone')}</a>
+      ${!isChild && !isBackfill && html`<a class="button" href=${`/jobs/new?copy=${job.job_id}`}>${t('clone')}</a>`}
       ${active && html`<${ActionButton} name="cancel" id=${job.job_id} label=${taskId} />`}
       ${!active && html`<${ActionButton} name="delete" id=${job.job_id} label=${taskId} onDone=${(/** @type {any} */ response) => response.outcome === 'DELETED' && navigate('/jobs')} />`}
     <//>
     <${LoadError} error=${error} stale=${true} />
+    ${isChild && html`<${ParentLinks} parent=${job.parent} />`}
     ${spec.description && html`<p class="description">${spec.description}</p>`}
     ${failing && job.summary.last_failure && html`<p class="banner bad"><${LastFailure} summary=${job.summary} /></p>`}
     ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}
     ${job.why_waiting && html`<p class="banner ${job.state === 'READY' ? 'warn' : ''}"><b>${t('wait.reason')}</b> ${waitReason(job)}</p>`}
     ${job.cancel_requested && html`<p class="banner warn">${t('cancel.requested')}</p>`}
+    ${(isWorkflow(spec) || (openRun ?? job.run)?.has_steps) && html`<${Workflow} key=${shownId} id=${shownId} />`}
     <div class="columns job">
       <div>
         <${Card} title=${t('runs')} note=${html`<${Counts} counts=${job.counts} />`}>
-          ${runs.runs.length ? html`<${RunTimeline} runs=${runs.runs} group=${spec.node_group} />` : html`<p class="none">${t('runs.none')}</p>`}
+          ${runs.runs.length ? html`<${RunTimeline} runs=${runs.runs} group=${spec.node_group} isChild=${isChild} />` : html`<p class="none">${t('runs.none')}</p>`}
           <nav class="pager" aria-label=${t('pagination')}>${queryParam('page') && html`<a href=${urlWith({ page: undefined })}>${t('page.first')}</a>`}${runs.next_page_token && html`<a href=${urlWith({ page: runs.next_page_token })}>${t('page.older')}</a>`}</nav>
         <//>
         <${Card} title=${t('menu.logs')} note=${html`<div class="actions"><a href=${`/logs?job=${job.job_id}`}>${t('search.log')}</a><${LogDownload} filter=${logFilter} name=${job.job_id} /></div>`}>
@@ -96,6 +109,7 @@ export default function Job() {
         <${RevisionHistory} job=${job} active=${active} />
       </div>
       <div>
+        <${Explanation} id=${shownId} state=${openRun?.state ?? `${job.state} ${job.run?.run_id}`} isActive=${openRun ? !hasEnded(openRun) : active} />
         <${Card} title=${t('schedule')}>
           <p class="schedule"><${Schedule} spec=${spec} /></p>
           ${job.next_time && job.state !== 'SUSPENDED' && html`<p>${t('next.run')}: <b><${Time} at=${job.next_time} /></b> <span class="muted">${dateTime(job.next_time)}</span></p>`}
@@ -115,6 +129,9 @@ export default function Job() {
             [t('kind'), spec.kind],
             [t('owner'), spec.owner && html`<a href=${`/jobs${queryString({ owner: spec.owner })}`}>${spec.owner}</a>`],
             [t('tags'), spec.tags?.length > 0 && html`<span class="ownership">${spec.tags.map((/** @type {string} */ tag) => html`<a class="tag" href=${`/jobs${queryString({ tag })}`}>${tag}</a>`)}</span>`],
+            [t('sharding'), describeFanOut(spec)],
+            [t('labels'), Labels(spec)],
+            [t('sticky.key'), spec.sticky_key],
             [t('job.set'), job.job_set],
             [t('notify'), notifyConditions(spec.notify)],
             [t('priority'), spec.priority ?? 100],

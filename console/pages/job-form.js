@@ -8,7 +8,7 @@ import { enumLabel, errorText, t, violationText } from '../app/i18n.js'
 import { Card, Code, Heading, LoadError } from '../components/common.js'
 import { CronBuilder } from '../components/cron-builder.js'
 import { Button } from '../components/permissions.js'
-import { changesOf, draftOf, editedFields, emptyDraft, hasBinaryPayload, isTooLargeForUrl, jobOf, loadDraft, newIdentity, rebase, saveDraft } from '../components/job-draft.js'
+import { changesOf, draftOf, editedFields, emptyDraft, hasBinaryPayload, isTooLargeForUrl, jobOf, loadDraft, newIdentity, rebase, saveDraft, SHARDINGS } from '../components/job-draft.js'
 import { payloadOf } from '../components/job-payload.js'
 import { errorDetails, notify, perform } from '../components/notifications.js'
 import { readRevisions, RevisionList } from '../components/revisions.js'
@@ -85,7 +85,9 @@ function Form({ view }) {
   const trackers = known?.nodes.filter((/** @type {any} */ node) => node.node_group === draft.node_group) ?? []
   const kinds = [...new Set(/** @type {string[]} */ (trackers.flatMap((/** @type {any} */ node) => node.kinds ?? [])))]
   const acceptsAnyKind = trackers.some((/** @type {any} */ node) => !node.kinds?.length)
-  const noTrackerWarning = known && draft.node_group && !trackers.length ? t('no.tasktracker.online', { group: draft.node_group }) : known && draft.kind && !acceptsAnyKind && !kinds.includes(draft.kind) ? t('no.tasktracker.for.kind', { kind: draft.kind }) : ''
+  /** The form does not edit steps. They stay as they are stored. @type {any[]} */
+  const steps = draft.stored?.spec.steps ?? []
+  const noTrackerWarning = steps.length ? '' : known && draft.node_group && !trackers.length ? t('no.tasktracker.online', { group: draft.node_group }) : known && draft.kind && !acceptsAnyKind && !kinds.includes(draft.kind) ? t('no.tasktracker.for.kind', { kind: draft.kind }) : ''
 
   const cron = draft.when === 'cron' && { expression: draft.expression, time_zone: draft.time_zone, dst: draft.dst }
   const next = usePolling(async (signal) => {
@@ -183,6 +185,7 @@ function Form({ view }) {
         ${isSaved && leadership.value.state === 'unreachable' && isTooLargeForUrl(view) && html`<p class="banner warn" role="alert">${t('draft.not.transferable', { address: location.host })}</p>`}
         ${sourceId && !editing && html`<p class="banner">${t('clone.secrets')} ${original.secrets.join(', ')}</p>`}
         ${editing && original.set && html`<p class="banner warn">${t('job.set.warning', { name: original.set })}</p>`}
+        ${steps.length > 0 && html`<p class="banner">${t('form.steps', { names: steps.map((step) => step.name).join(', ') })}</p>`}
         ${conflict && html`<${Conflict} revisions=${conflict} />`}
         <${Card} title=${t('form.job')}>
           <div class="fields">
@@ -213,6 +216,20 @@ function Form({ view }) {
             ${field('repeat.count', t('run.count'), html`<input type="number" min="1" ...${bind('count')} placeholder=${t('unlimited')} />`)}
             ${field('repeat.first_time', t('first.run'), html`<input type="datetime-local" step="1" ...${bind('first')} />`)}</div>`}
         <//>
+        <${Card} title=${t('form.routing')}>
+          ${!steps.length && html`<div class="fields">
+            ${field('sharding', t('sharding'), html`<select ...${bind('sharding')}><option value="" selected=${!draft.sharding}>${t('none')}</option>${SHARDINGS.map((item) => html`<option value=${item} selected=${draft.sharding === item}>${t(`sharding.${item}`)}</option>`)}</select>`, t('sharding.hint'))}
+            ${draft.sharding === 'shards' && field('shards', t('shards'), html`<input type="number" required min="1" max="1000000" ...${bind('shards')} />`)}
+          </div>`}
+          ${draft.sharding && html`<div class="fields">
+            ${field('parallel', t('parallel'), html`<input type="number" min="1" max="4096" ...${bind('parallel')} placeholder="1024" />`)}
+            ${field('tolerate', t('tolerate'), html`<input type="number" min="-1" ...${bind('tolerate')} placeholder="0" />`, t('tolerate.hint'))}
+          </div>`}
+          <div class="fields">
+            ${field('labels', t('labels'), html`<textarea ...${bind('labels')} rows="2" spellcheck=${false} placeholder="gpu=a100"></textarea>`, t('labels.hint'))}
+            ${field('sticky_key', t('sticky.key'), html`<input ...${bind('sticky_key')} maxlength="256" autocomplete="off" spellcheck=${false} />`, t('sticky.key.hint'))}
+          </div>
+        <//>
         <${Card} title=${t('form.about')}>
           ${field('description', t('description'), html`<textarea ...${bind('description')} class="prose" rows="2" maxlength="1024"></textarea>`)}
           <div class="fields">
@@ -233,11 +250,11 @@ function Form({ view }) {
             ${field('priority', t('priority'), html`<input type="number" ...${bind('priority')} placeholder="100" />`, t('priority.hint'))}
             ${field('run_timeout', t('timeout'), html`<input pattern=${DURATION_PATTERN} ...${bind('run_timeout')} placeholder=${t('none')} />`, t('timeout.hint'))}
             ${field('start_deadline', t('deadline'), html`<input pattern=${DURATION_PATTERN} ...${bind('start_deadline')} placeholder=${t('none')} />`, t('deadline.hint'))}
-          </div><div class="fields">
+          </div>${!steps.length && html`<div class="fields">
             ${field('retry.retries_max', t('retries'), html`<input type="number" min="0" max="10000" ...${bind('retries')} placeholder="0" />`)}
             ${field('retry', t('retry.delay'), html`<input pattern=${DURATION_PATTERN} ...${bind('pause')} />`)}
             ${field('retry.backoff', t('backoff'), html`<select ...${bind('backoff')}><option value="fixed" selected=${draft.backoff === 'fixed'}>${t('backoff.fixed')}</option><option value="exponential" selected=${draft.backoff === 'exponential'}>${t('backoff.exponential')}</option></select>`)}
-          </div>
+          </div>`}
           ${periodic && html`<div class="fields">
             ${field('misfire', t('misfire'), html`<select ...${bind('misfire')}>${/** @type {const} */ (['once', 'skip', 'catch_up']).map((item) => html`<option value=${item} selected=${draft.misfire === item}>${t(`misfire.${item}`, { count: draft.catch_up })}</option>`)}</select>`, t('misfire.hint'))}
             ${draft.misfire === 'catch_up' && field('misfire.catch_up', t('run.count'), html`<input type="number" min="1" max="1000" ...${bind('catch_up')} />`)}

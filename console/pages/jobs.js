@@ -47,6 +47,8 @@ function actionsOf(queue) {
 
 /** The actions of one row. @param {string} queue @param {any} row @returns {import('../components/job-actions.js').ActionName[]} */
 function rowActionsOf(queue, row) {
+  // A finished child runs again only through its workflow.
+  if (row.parent && row.end_time) return []
   if (queue === 'DEAD' || queue === 'FINISHED') return isUnresolved(row.run) ? ['retry', 'dismiss'] : ['trigger']
   if (queue === 'EXECUTING') return ['terminate']
   if (row.end_time) return ['trigger']
@@ -129,7 +131,7 @@ export default function Jobs() {
   const ended = queue === 'FINISHED' || queue === 'DEAD'
 
   const columns = [
-    { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> <span class="muted id">${keyOf(row)}</span><${Ownership} spec=${row.spec} />` },
+    { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> ${row.parent && html`<span class="tag">${row.parent.step}[${row.parent.index ?? 0}]</span> `}<span class="muted id">${keyOf(row)}</span><${Ownership} spec=${row.spec} />` },
     { label: t('state'), cell: (/** @type {any} */ row) => html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />${ended && html` <${Resolution} run=${row.run} />`}` },
     { label: t('group'), cell: (/** @type {any} */ row) => html`<a href=${urlWith({ group: row.spec.node_group, page: undefined })}>${row.spec.node_group}</a>` },
     { label: t('kind'), class: 'secondary', cell: (/** @type {any} */ row) => row.spec.kind },

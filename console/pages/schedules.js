@@ -24,7 +24,7 @@ const isInProgress = (run) => run?.state === 'EXECUTING' || run?.state === 'READ
 function CurrentRun({ job }) {
   const { run_id, state, attempts, due_time } = job.run
   const executing = state === 'EXECUTING'
-  return html`<a href=${runUrl(run_id)}><${StateBadge} state=${state} /> <${Time} at=${executing ? attempts.at(-1)?.dispatch_time : due_time} /></a>
+  return html`<a href=${runUrl(run_id)}><${StateBadge} state=${state} /> <${Time} at=${(executing && attempts?.at(-1)?.dispatch_time) || due_time} /></a>
     ${!executing && job.why_waiting && html`<p class="muted">${waitReason(job)}</p>`}`
 }
 
@@ -75,7 +75,7 @@ export default function Schedules() {
       ${filtered && html`<a href=${urlWith({ ...Object.fromEntries(FILTERS.map((name) => [name, undefined])), page: undefined })}>${t('clear')}</a>`}
     </form>
     <${LoadError} error=${error} stale=${Boolean(data)} />
-    ${data && html`<${Card}>${
+    ${data && html`<${Card} class="schedules">${
       data.schedules.length
         ? html`<${Table} label=${t('menu.schedules')} columns=${columns} rows=${data.schedules} keyOf=${(/** @type {any} */ { job }) => job.job_id} />`
         : html`<${EmptyState} title=${t(data.next_page_token ? 'no.results.yet' : filtered ? 'no.results' : 'schedules.none')}>

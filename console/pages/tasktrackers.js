@@ -5,7 +5,7 @@ import { usePolling } from '../app/live.js'
 import { queryParam } from '../app/route.js'
 import { bytes, duration, parseDuration, toTimestamp } from '../app/format.js'
 import { enumLabel, t } from '../app/i18n.js'
-import { Card, Code, EmptyState, Filter, GroupFilter, Heading, LoadError, Pager, Properties, StateBadge, Table, Tabs, Time, UsageMeter, useGroups } from '../components/common.js'
+import { Card, Code, EmptyState, Filter, GroupFilter, Heading, Labels, LoadError, Pager, Properties, StateBadge, Table, Tabs, Time, UsageMeter, useGroups } from '../components/common.js'
 import { Button } from '../components/permissions.js'
 import { confirm, nameField, perform, reasonField } from '../components/notifications.js'
 import { TimePresets, TimeRange } from '../components/time-filter.js'
@@ -30,7 +30,7 @@ function Current() {
   const query = { type: 'TASKTRACKER', node_group: queryParam('group'), identity: queryParam('identity'), online_only: queryParam('online') === 'true', page_token: queryParam('page'), page_size: 100 }
   const { data, error } = usePolling((signal) => read('/v1/nodes', query, signal), [JSON.stringify(query)])
   const columns = [
-    { label: t('identity'), class: 'main-cell', by: (/** @type {any} */ node) => node.identity, cell: (/** @type {any} */ node) => html`<b>${node.identity}</b> <span class="muted">${node.host}</span>` },
+    { label: t('identity'), class: 'main-cell', by: (/** @type {any} */ node) => node.identity, cell: (/** @type {any} */ node) => html`<b>${node.identity}</b> <span class="muted">${node.host}</span><${Labels} labels=${node.labels} />` },
     { label: t('group'), cell: (/** @type {any} */ node) => html`<a href=${`/groups?open=${encodeURIComponent(node.node_group)}`}>${node.node_group}</a>` },
     { label: t('state'), cell: (/** @type {any} */ node) => html`<${StateBadge} state=${!node.online ? 'OFFLINE' : node.drained || node.draining ? 'DRAINED' : 'ONLINE'} note=${node.drained?.reason} />` },
     { label: t('slots'), by: (/** @type {any} */ node) => node.executing / (node.capacity || 1), cell: (/** @type {any} */ node) => html`<a href=${`/jobs?queue=EXECUTING&tasktracker=${encodeURIComponent(node.identity)}`}><${UsageMeter} used=${node.executing} total=${node.capacity} /></a>` },

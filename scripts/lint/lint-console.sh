@@ -28,7 +28,7 @@ cat > "$TOOLS/tsconfig.json" << END
     "allowJs": true, "checkJs": true, "noEmit": true, "strict": true, "noUnusedLocals": true, "noUnusedParameters": true,
     "target": "esnext", "module": "esnext", "moduleResolution": "bundler", "lib": ["esnext", "dom", "dom.iterable"],
     "types": [], "skipLibCheck": true,
-    "paths": { $(types preact), $(types preact/hooks), $(types @preact/signals), $(types htm) }
+    "paths": { $(types preact), $(types preact/hooks), $(types @preact/signals), $(types htm), $(types @dagrejs/dagre) }
   },
   "include": ["$PWD/console/app", "$PWD/console/pages", "$PWD/console/components", "$PWD/console/locales"]
 }

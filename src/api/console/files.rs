@@ -34,7 +34,7 @@ macro_rules! files {
 pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "icon.svg" "index.html" "style.css"
     "app/ansi.js" "app/api.js" "app/format.js" "app/html.js" "app/i18n.js" "app/live.js" "app/main.js"
-    "app/route.js" "app/units.js"
+    "app/route.js" "app/steps.js" "app/units.js"
     "components/alarm-targets.js" "components/bulk-actions.js" "components/bulk-targets.js"
     "components/chart.js" "components/common.js" "components/continue-search.js" "components/cron-builder.js"
     "components/job-actions.js" "components/job-counts.js" "components/job-draft.js" "components/job-export.js"
@@ -42,12 +42,15 @@ pub(super) const BUILT_IN: &[(&str, &[u8])] = files! {
     "components/notifications.js" "components/permissions.js" "components/revisions.js"
     "components/run-summary.js" "components/run-timeline.js" "components/save-file.js" "components/schedule.js"
     "components/time-filter.js"
+    "components/backfill.js" "components/explanation.js" "components/step-actions.js"
+    "components/step-details.js" "components/step-graph.js" "components/step-progress.js"
+    "components/workflow.js"
     "locales/en.js" "locales/zh-server-messages.js" "locales/zh.js"
     "pages/access.js" "pages/alarms.js" "pages/audit.js" "pages/cluster.js" "pages/feedback.js"
     "pages/job-detail.js" "pages/job-form.js" "pages/jobs.js" "pages/logs.js" "pages/monitoring.js"
     "pages/node-groups.js" "pages/overview.js" "pages/schedules.js" "pages/tasktrackers.js"
-    "vendor/README.md" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js" "vendor/signals-core.js"
-    "vendor/signals.js"
+    "vendor/README.md" "vendor/dagre.js" "vendor/hooks.js" "vendor/htm.js" "vendor/preact.js"
+    "vendor/signals-core.js" "vendor/signals.js"
 };
 
 /// One file, ready to be served.

@@ -1,0 +1,83 @@
+// The steps of a workflow's run: their graph, a table with their timeline, and the details of the selected step.
+import { jobPath, queryString, read } from '../app/api.js'
+import { html } from '../app/html.js'
+import { now, usePolling } from '../app/live.js'
+import { queryParam, runUrl } from '../app/route.js'
+import { criticalPath, isFanOut, spansOf, stepState } from '../app/steps.js'
+import { duration } from '../app/format.js'
+import { t } from '../app/i18n.js'
+import { Card, LoadError, StateBadge, Table } from './common.js'
+import { localTimes } from './schedule.js'
+import { hasEnded } from './run-timeline.js'
+import { ApprovalButtons, RetryButton } from './step-actions.js'
+import { StepDetails } from './step-details.js'
+import { StepGraph } from './step-graph.js'
+import { StepProgress, stepUrl } from './step-progress.js'
+
+/** Links from a child to its step in the parent and, in a nested workflow, to the root. @param {{parent: any}} props */
+export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 } }) {
+  const stepLink = `/jobs/${run_id.split('/')[0]}${queryString({ open: run_id, step })}`
+  return html`<nav class="banner parents" aria-label=${t('workflow')}>
+    <a href=${runUrl(root_run_id)}>${t('workflow.root', { id: root_run_id })}</a>
+    ${run_id !== root_run_id && html`<a href=${runUrl(run_id)}>${t('workflow.parent', { id: run_id })}</a>`}
+    <a href=${stepLink}>${t('step.named', { name: step })}</a>
+    <span>${t('step.child.number', { index })}</span>
+  </nav>`
+}
+
+/** @param {{id: string}} props the ID of a run, or of a job for its newest run that was not skipped */
+export function Workflow({ id }) {
+  const { data, error } = usePolling((signal) => read(`${jobPath(id)}/steps`, {}, signal), [id], 1000)
+  if (!data?.steps?.length) return html`<${LoadError} error=${error} />`
+  const { run, steps, continued_by, parent } = data
+  const start = Date.parse(data.start_time)
+  const spans = spansOf(steps, start, now.value)
+  const critical = criticalPath(steps, spans)
+  // Only the newest run of the root can be retried.
+  const canRetry = Boolean(run?.has_steps) && hasEnded(run) && !continued_by && !parent
+  const selected = steps.find((/** @type {any} */ status) => status.step.name === queryParam('step'))
+  const note = run && html`<div class="actions">${t('run')} ${run.run_id} <${StateBadge} state=${run.state} />
+    ${canRetry && run.state !== 'SUCCEEDED' && html`<${RetryButton} name="retry" runId=${run.run_id} />`}</div>`
+  return html`<${Card} title=${t('steps')} class="workflow" note=${note}>
+    <${LoadError} error=${error} stale=${true} />
+    ${continued_by && html`<p class="banner"><a href=${runUrl(continued_by)}>${t('workflow.continued', { id: continued_by })}</a></p>`}
+    <${StepGraph} steps=${steps} critical=${critical} />
+    <${StepTable} steps=${steps} start=${start} spans=${spans} critical=${critical} />
+    ${selected && html`<${StepDetails} key=${selected.step.name} runId=${run?.run_id ?? id} status=${selected} canRetry=${canRetry} />`}
+  <//>`
+}
+
+/**
+ * Everything that the graph shows, as text, and a timeline that starts when the run started its steps.
+ * @param {{steps: any[], start: number, spans: ReturnType<typeof spansOf>, critical: Set<string>}} props
+ */
+function StepTable({ steps, start, spans, critical }) {
+  const length = Math.max(1, ...[...spans.values()].map(({ to }) => to - start))
+  /** @param {any} status */
+  const timeline = (status) => {
+    const span = spans.get(status.step.name)
+    if (!span) return status.start_time && html`<span class="muted">${t('step.kept')}</span>`
+    const width = Math.max(1, ((span.to - span.from) / length) * 100)
+    const left = Math.min(100 - width, ((span.from - start) / length) * 100)
+    const label = t('step.span', { offset: duration(span.from - start), duration: duration(span.to - span.from) })
+    return html`<svg width="100%" height="16" role="img" aria-label=${label}><title>${label}</title>
+      <rect class="${stepState(status).toLowerCase()} ${critical.has(status.step.name) ? 'on-path' : ''}" x=${`${left.toFixed(2)}%`} y="2" width=${`${width.toFixed(2)}%`} height="12" rx="3" /></svg>`
+  }
+  /** @param {any} status */
+  const elapsed = ({ step, start_time, end_time }) => start_time && duration((spans.get(step.name)?.to ?? Date.parse(end_time ?? start_time)) - Date.parse(start_time))
+  /** @param {any} status */
+  const after = ({ step, predecessors = [] }) => html`${predecessors.join(', ')} ${['FAILURE', 'ALWAYS'].includes(step.when) && html`<span class="tag">${t(step.when === 'FAILURE' ? 'step.when.FAILURE' : 'step.when.ALWAYS')}</span>`}`
+  /** @param {any} status */
+  const state = (status) => html`<${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}
+    ${status.awaiting_approval && status.child
+      ? html`<div class="actions"><${ApprovalButtons} child=${status.child} label=${status.step.name} /></div>`
+      : status.state !== 'PENDING' && status.why && html`<p class="muted">${localTimes(status.why)}</p>`}`
+  const columns = [
+    { label: t('step'), class: 'main-cell', cell: (/** @type {any} */ { step, child }) => html`<a class="row" href=${stepUrl(step.name)}>${step.name}</a> ${(step.steps?.length > 0 || child?.has_steps) && html`<span class="tag">${t('workflow')}</span>`} ${critical.has(step.name) && html`<span class="tag on-path">${t('critical.path')}</span>`}` },
+    { label: t('step.after'), cell: after },
+    { label: t('state'), class: 'step-state', cell: state },
+    { label: spans.size ? t('step.timeline.of', { duration: duration(length) }) : t('step.timeline'), class: 'step-timeline', cell: timeline },
+    { label: t('duration'), class: 'number', cell: elapsed },
+  ]
+  return html`<${Table} label=${t('steps')} columns=${columns} rows=${steps} keyOf=${(/** @type {any} */ { step }) => step.name} />`
+}
