@@ -1,0 +1,166 @@
+// Tests workflows: the graph, the timeline, steps and their children, the actions on them, explanations, backfills and the job form.
+import assert from 'node:assert/strict'
+import { faultsOf, scenario, submit, visit } from './browser.mjs'
+import { closed } from './cluster.mjs'
+import { until } from './until.mjs'
+
+/** A schedule that never fires during a test, whatever the date. */
+const DISTANT = { cron: { expression: '0 0 2 1 1 ? 2099' } }
+
+const shell = (name, payload, step = {}) => ({ name, kind: 'sh', payload, ...step })
+const submitWorkflow = (call, name, steps, job = {}) => submit(call, name, { kind: 'workflow', steps, ...job })
+const jobOf = async (call, id) => (await call('GET', `/v1/jobs/${id}`)).job
+const stepsOf = async (call, id) => Object.fromEntries((await call('GET', `/v1/jobs/${id}/steps`)).steps.map((status) => [status.step.name, status]))
+const rowOf = (page, name) => page.getByRole('table', { name: 'Steps' }).getByRole('row').filter({ has: page.getByRole('link', { name, exact: true }) })
+const nodeOf = (page, name) => page.locator(`.step-node[title="${name}"]`)
+const detailsOf = (page, name) => page.getByRole('region', { name: `Step ${name}`, exact: true })
+
+scenario('a workflow shows its graph, its critical path and each step, and continues when approved', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submitWorkflow(call, 'release', [
+    shell('build', 'echo "<b>built $((6 * 7))</b>"'),
+    { name: 'sign-off', approval: true, after: ['build'] },
+    { name: 'constructor', after: ['build'], steps: [shell('inner', 'echo inside')] },
+    shell('ship', 'echo shipped', { after: ['sign-off', 'constructor'] }),
+  ])
+  const isLayoutLoaded = () => page.evaluate(() => performance.getEntriesByType('resource').some(({ name }) => name.endsWith('/dagre.js')))
+  assert.equal(await isLayoutLoaded(), false)
+  await page.goto(`/jobs/${id}`)
+  await sees('Awaiting approval', nodeOf(page, 'sign-off'))
+  await sees('Succeeded', nodeOf(page, 'constructor'))
+  assert.equal(await isLayoutLoaded(), true)
+  assert.equal(await page.locator('.step-graph .edge').count(), 4)
+  for (const name of ['sign-off', 'constructor']) await sees(name, rowOf(page, 'ship'))
+  await sees('raftsman job approve', page.getByRole('region', { name: 'Explanation' }))
+
+  await nodeOf(page, 'build').press('Enter')
+  for (const text of ['<b>built $((6 * 7))</b>', '<b>built 42</b>']) await sees(text, detailsOf(page, 'build'))
+  for (const colorScheme of ['light', 'dark']) {
+    await page.emulateMedia({ colorScheme })
+    assert.deepEqual(await faultsOf(page), [], colorScheme)
+  }
+
+  await click('Approve sign-off')
+  await agree('Approve')
+  await sees('Succeeded', nodeOf(page, 'ship'))
+  assert.deepEqual(await page.locator('td:has(> .tag.on-path) > a').allInnerTexts(), ['build', 'sign-off', 'ship'])
+
+  await click(nodeOf(page, 'constructor'))
+  await click('Open nested workflow')
+  await click(nodeOf(page, 'inner'))
+  await click('Open job')
+  await page.getByRole('link', { name: /^Nested workflow/ }).waitFor()
+  await click(`Workflow run ${id}/0`)
+  await nodeOf(page, 'ship').waitFor()
+})
+
+scenario('the children of a failed fan-out are paged and filtered, and the step is retried, skipped and rerun', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submitWorkflow(call, 'settle', [
+    shell('list', 'true'),
+    shell('each', 'test "$RAFTSMAN_SHARD_INDEX" != 26', { after: ['list'], shards: 27 }),
+    shell('total', 'true', { after: ['each'] }),
+  ])
+  await page.goto(`/jobs/${id}?step=each`)
+  await sees('Blocked', nodeOf(page, 'total'))
+  await rowOf(page, 'each').getByRole('img', { name: 'Of 27: 26 succeeded, 1 failed, 0 active' }).waitFor()
+  const lists = (names) => until(`${names} are listed`, async () => (await page.getByRole('table', { name: 'Children' }).getByRole('link').allInnerTexts()).join() === names.join())
+  await lists(Array.from({ length: 25 }, (_, index) => `each[${index}]`))
+  await click('Next page', detailsOf(page, 'each'))
+  await lists(['each[25]', 'each[26]'])
+  await click(detailsOf(page, 'each').getByRole('button', { name: /^Failed/ }))
+  await lists(['each[26]'])
+
+  const first = await stepsOf(call, id)
+  const endsAs = (number, state) => page.locator('.workflow > .card-head', { hasText: `${id}/${number}` }).locator(`.state.${state}`).waitFor()
+  await click(`Retry failed steps ${id}/0`)
+  await agree('Retry failed steps')
+  await endsAs(1, 'dead')
+  await sees('Kept from an earlier run', rowOf(page, 'list'))
+  await click('Skip each')
+  await agree('Skip')
+  await endsAs(2, 'succeeded')
+  const skipped = await stepsOf(call, id)
+  assert.deepEqual([skipped.each.state, skipped.list.child.job_id], ['SKIPPED', first.list.child.job_id])
+  await click(nodeOf(page, 'total'))
+  await click('Rerun from here total')
+  await agree('Rerun from here')
+  await endsAs(3, 'succeeded')
+  assert.notEqual((await stepsOf(call, id)).total.child.job_id, skipped.total.child.job_id)
+})
+
+visit('a viewer cannot decide an approval, and an admin rejects it', closed, async ({ page, click, agree, sees, login, reloads }, { call, token }) => {
+  const { id } = await until('the cluster accepts workflows', () => submitWorkflow(call, 'guarded', [{ name: 'sign-off', approval: true }]))
+  await page.goto(`/jobs/${id}`)
+  await login((await call('POST', '/v1/access/tokens', { name: 'guest', role: 'VIEWER' })).secret)
+  for (const name of ['Approve sign-off', 'Reject sign-off']) assert.equal(await page.getByRole('button', { name }).getAttribute('aria-disabled'), 'true')
+  await reloads('Log out guest')
+  await login(token)
+  await page.goto(`/jobs/${id}`)
+  await click('Reject sign-off')
+  await agree('Reject')
+  await sees('Failed', nodeOf(page, 'sign-off'))
+})
+
+scenario('a backfill is previewed without submitting anything, and then runs', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submit(call, 'yearly', { cron: { expression: '0 0 2 1 1 ? 2020-2022,2099' } })
+  await page.goto(`/jobs/${id}`)
+  await click('Backfill')
+  const dialog = page.getByRole('dialog')
+  await sees('The range has no scheduled time to run.', dialog)
+  await dialog.getByLabel('From', { exact: true }).fill('2020-06-01T00:00')
+  await sees('Runs to start: 2,', dialog)
+  await agree('Start backfill')
+  await sees('was started')
+  await page.getByRole('table', { name: 'Steps' }).getByRole('img', { name: 'Of 2: 2 succeeded' }).waitFor()
+})
+
+scenario('the form sets shards and routes, the page explains the wait, and an edit keeps the steps', async ({ page, click, sees }, call) => {
+  await page.getByLabel('Kind').fill('sh')
+  await page.getByLabel('Sharding').selectOption('shards')
+  await page.getByLabel('Shard count').fill('2')
+  await page.getByLabel('Required labels').fill('gpu=none')
+  await page.getByLabel('Sticky key').fill('acme')
+  await click('Submit')
+  await sees('gpu=none', page.getByRole('region', { name: 'Explanation' }))
+  const sharded = new URL(page.url()).pathname.split('/').at(-1)
+  const { spec } = await jobOf(call, sharded)
+  assert.deepEqual([spec.shards, spec.labels, spec.sticky_key], [2, { gpu: 'none' }, 'acme'])
+  await call('POST', `/v1/jobs/${sharded}/cancel`, {})
+
+  const { id } = await submitWorkflow(call, 'edited', [shell('one', 'echo 1'), shell('two', 'echo 2', { after: ['one'] })], DISTANT)
+  const before = (await jobOf(call, id)).spec
+  await page.goto(`/jobs/new?edit=${id}`)
+  await sees('This workflow keeps its steps: one, two.')
+  await page.getByLabel('Description').fill('Two steps')
+  await click('Save')
+  await sees('Pending', nodeOf(page, 'two'))
+  assert.deepEqual((await jobOf(call, id)).spec, { ...before, description: 'Two steps' })
+}, { at: '/jobs/new' })
+
+scenario('the Schedules page fits 1024 px, and asks before it starts a second run', async ({ page, click, agree, sees }, call) => {
+  const { id, task } = await submit(call, 'still-busy', { ...DISTANT, payload: 'sleep 600' })
+  const runCount = async () => (await call('GET', `/v1/jobs/${id}/runs`)).runs.filter((run) => run.manual).length
+  try {
+    await call('POST', `/v1/jobs/${id}/trigger`, {})
+    await page.goto('/schedules')
+    await sees('Executing', page.getByRole('row').filter({ hasText: task }))
+    assert.equal(await page.locator('.scroll').evaluate((frame) => frame.scrollWidth - frame.clientWidth), 0)
+    await click(`Run now ${task}`)
+    await sees(`${task} is still executing`, page.getByRole('dialog'))
+    assert.equal(await runCount(), 1)
+    await agree('Start a second run')
+    await sees('was triggered')
+    assert.equal(await runCount(), 2)
+  } finally {
+    await call('POST', `/v1/jobs/${id}/cancel`, {})
+  }
+}, { viewport: { width: 1024, height: 768 } })
+
+scenario('a dialog states a validation error once', async ({ page, click, agree }) => {
+  const dialog = page.getByRole('dialog')
+  await click('New target')
+  await dialog.getByLabel('Name', { exact: true }).fill('misrouted')
+  await dialog.getByLabel('URL').fill('http://127.0.0.1:9/unused')
+  await dialog.getByLabel('Rules').fill('no_such_rule')
+  await agree('Save')
+  assert.equal((await dialog.getByRole('alert').innerText()).split('no_such_rule').length - 1, 1)
+}, { at: '/alarms' })
