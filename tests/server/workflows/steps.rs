@@ -1,0 +1,204 @@
+//! Stories about dependencies, failures, retries and operations on workflows.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use raftsman::client::{JobUpdate, RetrySteps, Step};
+use raftsman::domain::{Position, When};
+use raftsman::protocol::pb::audit_service_client::AuditServiceClient;
+use raftsman::protocol::pb::job_service_client::JobServiceClient;
+use raftsman::protocol::pb::{RunState, StepState};
+use raftsman::protocol::{Reason, pb, read_timestamp};
+
+use super::story::{Story, emit, held, join_after, work};
+
+pub(super) async fn retention_cannot_strand_a_parent(story: &Story<'_>) {
+    let _tracker = story.tracker("w1");
+    story.cluster.set_limit("finished_retention", 1_000).await;
+    let job = story.submit([work("early"), held("slow"), join_after("early").after("slow")]).await;
+    let early = story.until_step(&job, "early", |step| step.state() == StepState::Succeeded).await;
+    let early = early.child.expect("the step has one child").job_id;
+    let has_expired = async || {
+        story.client.get(early.as_str()).await.is_err_and(|error| error.reason() == Some(Reason::JobNotFound))
+    };
+    story.until("the early step to expire", has_expired).await;
+    story.partway().await;
+    // Otherwise the workflow itself could expire before its end is read.
+    story.cluster.set_limit("finished_retention", 3_600_000).await;
+    story.runner.release();
+    story.ends_as(&job, RunState::Succeeded).await;
+    story.assert_children("early", 1);
+    story.assert_children("join", 1);
+    story.assert_inputs(&[("early", 1), ("slow", 1)]);
+}
+
+pub(super) async fn every_ending_reaches_the_parent(story: &Story<'_>) {
+    let _tracker = story.tracker("w1");
+    let unserved = || Step::new("child", "unserved");
+    let fails = story.submit([held("child").param("fail", "0")]).await;
+    let dies = story.submit([Step::new("child", "throw").param("hold", "0")]).await;
+    let late = unserved().after("first").start_deadline(Duration::from_secs(1));
+    let misses_deadline = story.submit([held("first"), late]).await;
+    let is_cancelled = story.submit([unserved()]).await;
+    let is_deleted = story.submit([unserved()]).await;
+    let child_of = async |job: &str| {
+        let step = story.until_step(job, "child", |step| step.child.is_some()).await;
+        step.child.expect("the step has one child")
+    };
+    let (to_cancel, to_delete) = (child_of(&is_cancelled).await, child_of(&is_deleted).await);
+    story.until_held(3).await;
+    story.partway().await;
+    story.runner.release();
+    story.client.cancel(to_cancel.job_id).await.expect("the child is cancelled");
+    story.client.delete(to_delete.job_id).await.expect("the child is deleted");
+    for (job, cause) in [
+        (fails, "failed: the account is locked"),
+        (dies, "is dead: the database is unreachable"),
+        (misses_deadline, "was skipped"),
+        (is_cancelled, "was cancelled"),
+        (is_deleted, "deleted"),
+    ] {
+        let error = story.ends_as(&job, RunState::Dead).await.error;
+        let child = child_of(&job).await.job_id;
+        assert!(error.starts_with(&format!("step child failed: job {child} ")), "{error}");
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+pub(super) async fn failure_stops_only_its_branch(story: &Story<'_>) {
+    let _tracker = story.tracker("w1");
+    let steps = [
+        work("broken").param("fail", "0"),
+        work("dependent").after("broken"),
+        work("cleanup").after("broken").when(When::Failure),
+        held("slow"),
+        work("last").after("slow"),
+    ];
+    let job = story.submit(steps).await;
+    story.until_step(&job, "cleanup", |step| step.state() == StepState::Succeeded).await;
+    story.partway().await;
+    let run = story.client.steps(job.as_str()).await.expect("the steps are readable").run;
+    assert_eq!(run.expect("the job has a run").state(), RunState::Executing);
+    story.runner.release();
+    let error = story.ends_as(&job, RunState::Dead).await.error;
+    assert!(error.starts_with("step broken failed"), "{error}");
+    for (step, state, children) in [
+        ("broken", StepState::Failed, 1),
+        ("dependent", StepState::Blocked, 0),
+        ("cleanup", StepState::Succeeded, 1),
+        ("slow", StepState::Succeeded, 1),
+        ("last", StepState::Succeeded, 1),
+    ] {
+        assert_eq!(story.step(&job, step).await.state(), state, "{step}");
+        story.assert_children(step, children);
+    }
+}
+
+pub(super) async fn retry_resumes(story: &Story<'_>) {
+    let _tracker = story.tracker_with("w1", 128, &[]);
+    let settle = work("settle").items_from("list").param("fail", "3,500,999");
+    let job = story.submit([emit("list", 1_000), settle, join_after("settle").param("hold", "0")]).await;
+    let first = story.ends_as(&job, RunState::Dead).await;
+    assert!(first.error.contains("3 of 1000 children did not succeed"), "{}", first.error);
+    story.assert_children("settle", 1_000);
+    story.assert_children("join", 0);
+    story.runner.repair();
+    let second = story.client.retry(&first.run_id).await.expect("the run is retried").run_id;
+    story.partway().await;
+    story.runner.release();
+    story.ends_as(&second, RunState::Succeeded).await;
+
+    let mut expected: Vec<u32> = (0..1_000).chain([3, 500, 999]).collect();
+    expected.sort_unstable();
+    assert_eq!(story.executed("settle"), expected);
+    story.assert_children("list", 1);
+    story.assert_children("join", 1);
+    story.assert_inputs(&[("settle", 1_000)]);
+    let planned =
+        read_timestamp(first.planned_time.expect("the run has a planned time")).expect("it is valid");
+    let seen: BTreeSet<u64> =
+        story.runner.read(|record| record.starts.iter().map(|start| start.planned_ms).collect());
+    assert_eq!(seen, BTreeSet::from([planned.as_millis()]));
+}
+
+pub(super) async fn operator_can_get_past_a_step(story: &Story<'_>) {
+    let _tracker = story.tracker_with("w1", 1, &[]);
+    let steps = [
+        work("check").param("fail", "0"),
+        work("ship").after("check").approval(),
+        work("notify").after("ship"),
+    ];
+    let job = story.submit(steps).await;
+    let first = story.ends_as(&job, RunState::Dead).await.run_id;
+    let retry = story.client.retry_steps(&first, RetrySteps::new().skip("check"));
+    let second = retry.await.expect("the run is retried").run_id;
+    let ship = story.until_step(&second, "ship", |step| step.awaiting_approval).await;
+    story.partway().await;
+    // The only slot is free while the step waits.
+    story.run_plain_job().await;
+    story.assert_children("ship", 0);
+    story.client.resume(ship.child.expect("the step has one child").job_id).await.expect("it is approved");
+    story.ends_as(&second, RunState::Succeeded).await;
+    assert_eq!(story.step(&second, "check").await.state(), StepState::Skipped);
+    for step in ["check", "ship", "notify"] {
+        story.assert_children(step, 1);
+    }
+
+    let request = pb::ListAuditRequest { node_group: story.group.into(), ..Default::default() };
+    let list = async |via, request| AuditServiceClient::new(via).list_audit(request).await;
+    let records = story.client.read(request, list).await.expect("the audit is readable").records;
+    let skips = records.iter().filter(|record| record.outcome.contains("skips check"));
+    assert_eq!(skips.count(), 1, "{records:?}");
+}
+
+pub(super) async fn edits_are_safe(story: &Story<'_>) {
+    let _tracker = story.tracker("w1");
+    let submit = story.client.submit_workflow([held("load"), work("old").after("load")]);
+    let submit = submit.cron("*/2 * * * * ?", "UTC").rely_on_previous_cycle(true);
+    let job = submit.await.expect("the workflow is accepted");
+    story.until_held(1).await;
+    let first = story.starts("load").remove(0).parent.run_id;
+    let steps = [work("load"), work("new").after("load")].map(pb::Step::from).to_vec();
+    let update = JobUpdate::new().field("steps", |job| job.steps = steps);
+    story.client.update(&job, update).await.expect("the workflow is updated");
+    story.partway().await;
+    story.runner.release();
+    story.ends_as(&first, RunState::Succeeded).await;
+    story.until("a run of the new graph", async || !story.starts("new").is_empty()).await;
+    story.ends_as(&story.starts("new")[0].parent.run_id, RunState::Succeeded).await;
+    job.cancel().await.expect("the workflow is cancelled");
+    story.assert_children("old", 1);
+    assert_eq!(story.starts("old")[0].parent.run_id, first);
+    assert!(story.starts("new").iter().all(|start| start.parent.run_id != first));
+}
+
+pub(super) async fn cancel_reaches_everything(story: &Story<'_>) {
+    let _tracker = story.tracker("w1");
+    // The tree has a million leaves, so it is still spawning when it is cancelled.
+    let leaves = work("leaf").shards(5).parallel(2);
+    let middle = Step::nested("middle", [leaves]).shards(200).parallel(2);
+    let top = Step::nested("top", [middle]).shards(1_000).parallel(2);
+    let job = story.submit([top, work("cleanup").after("top").when(When::Always)]).await;
+    story.until_recorded("the tree to spawn", |record| record.starts.len() >= 30).await;
+    let request = pb::CancelRequest {
+        target: Some(pb::cancel_request::Target::JobId(job.clone())),
+        ..Default::default()
+    };
+    let cancel = async |via, request| JobServiceClient::new(via).cancel(request).await;
+    let answer = story.client.call(request, cancel).await.expect("the tree is cancelled");
+    let cancelled_at = answer.committed.expect("the cancel is committed").log_index;
+    story.partway().await;
+    story.ends_as(&job, RunState::Cancelled).await;
+
+    // A fencing token contains the index of the log entry that dispatched the execution.
+    for start in story.starts("leaf") {
+        assert!(Position::from_u64(start.fencing_token).index() <= cancelled_at, "{start:?}");
+    }
+    story.assert_children("cleanup", 0);
+    let active =
+        [pb::JobState::Waiting, pb::JobState::Ready, pb::JobState::Executing, pb::JobState::Suspended];
+    let states = active.map(i32::from).to_vec();
+    let request = pb::ListJobsRequest { node_group: story.group.into(), states, ..Default::default() };
+    let jobs = story.client.list_jobs(request).await.expect("the jobs are listed").jobs;
+    assert!(jobs.is_empty(), "{jobs:?}");
+}
