@@ -70,6 +70,8 @@ pub(crate) struct NodeLocation {
     pub(crate) client: String,
     peer: String,
     pub(crate) dir: PathBuf,
+    /// The `raftsman` binary that it runs, or empty for the benchmark's own code.
+    build: String,
 }
 
 #[derive(Debug)]
@@ -98,17 +100,22 @@ impl BenchCluster {
     /// Three JobTrackers that are one cluster, and a client that reaches its leader.
     pub(crate) async fn set() -> anyhow::Result<BenchCluster> {
         println!("settings: the shipped defaults, {}", Config::default().hash());
+        BenchCluster::of_build(&option(BUILD, String::new())?).await
+    }
+
+    /// The same with the JobTrackers of a `raftsman` binary. An empty path selects the benchmark's own code.
+    pub(crate) async fn of_build(build: &str) -> anyhow::Result<BenchCluster> {
         let dir = tempfile::Builder::new().prefix("raftsman-bench").tempdir()?;
         let mut jobtrackers = Vec::new();
         for number in 1..=3 {
             let [client, peer] = [free_address()?, free_address()?];
             let name = format!("n{number}");
-            let place = NodeLocation { dir: dir.path().join(&name), name, client, peer };
+            let place = NodeLocation { dir: dir.path().join(&name), name, client, peer, build: build.into() };
             let process = place.start()?;
             jobtrackers.push(JobTracker { place, process });
         }
         let token = if std::env::args().any(|arg| arg == CLOSED) {
-            Some(init_closed(&option(BUILD, String::new())?, &jobtrackers)?)
+            Some(init_closed(build, &jobtrackers)?)
         } else {
             init(&jobtrackers).await?;
             None
@@ -171,9 +178,8 @@ impl BenchCluster {
 impl NodeLocation {
     /// Starts the JobTracker on what its directory holds, and waits until it listens. The client's tasks go on meanwhile.
     pub(crate) fn start(&self) -> anyhow::Result<Process> {
-        let build = option(BUILD, String::new())?;
-        if !build.is_empty() {
-            return self.start_build(&build);
+        if !self.build.is_empty() {
+            return self.start_build(&self.build);
         }
         let args = ["jobtracker", &self.name, path(&self.dir)?, &self.client, &self.peer];
         let mut process = Process::start(&self.name, &args)?;
