@@ -14,6 +14,7 @@ mod quartz;
 mod read;
 mod reason;
 mod shell;
+mod workflow;
 pub mod xxl_job;
 
 use std::fmt;
@@ -30,6 +31,8 @@ pub use read::{
 };
 pub use reason::{NON_LTS_REASONS, Note, Reason};
 pub use shell::{heredoc_script, quoted};
+pub use workflow::WorkflowPlan;
+pub(crate) use workflow::{ChildJob, Features, LinkedRow, link};
 
 /// The tables of a scheduler that hold jobs.
 pub trait SourceTable: Clone + fmt::Display {

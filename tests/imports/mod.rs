@@ -3,6 +3,7 @@
 
 mod crontab;
 mod file_formats;
+mod workflows;
 
 use serde_json::{Value, json};
 
@@ -174,7 +175,8 @@ fn numbers_and_keywords_in_another_spelling_keep_their_meaning_or_are_rejected()
         [&first["task_id"], &first["node_group"], &first["outcome"]],
         ["xxl-1", "shop", "WOULD_IMPORT"]
     );
-    for (at, cause) in [(1, "SHARDING_BROADCAST"), (2, "3.000"), (3, "looks like seconds")] {
+    assert!(report["rows"][1]["notes"][0]["message"].to_string().contains("is a broadcast"), "{report}");
+    for (at, cause) in [(2, "3.000"), (3, "looks like seconds")] {
         assert!(report["rows"][at]["reason"]["message"].to_string().contains(cause), "{report}");
     }
 }

@@ -1,26 +1,45 @@
-//! Compares an imported cron job with the job that the cluster already has under its task id.
+//! Compares an imported cron job or workflow with the job that the cluster already has under its task id.
 //!
 //! An import never changes an active job, so the report must say when a corrected file or option had no effect.
 
 use crate::client::{JobClient, JobRef};
 use crate::import::{Note, Reason};
 use crate::protocol::pb;
+use crate::protocol::workflow::uses_workflow_fields;
 
-/// Reads the job `job_id` and compares it with `wanted`. The note is only advice, so a failed read gives none.
-pub(super) async fn read_difference(client: &JobClient, job_id: &str, wanted: &pb::Job) -> Option<Note> {
-    cron(wanted)?;
-    difference(&client.get(JobRef::Id(job_id.to_owned())).await.ok()?, wanted)
+const LACKS_STEPS: &str = "the existing job lacks steps for some or all of its children and is not changed; to add \
+                           them, use --to-file and `raftsman apply`";
+
+/// Reads the job `existing` and compares it with `wanted`. The note is only advice, so a failed read gives none.
+pub(super) async fn read_difference(client: &JobClient, existing: JobRef, wanted: &pb::Job) -> Option<Note> {
+    if !is_compared(wanted) {
+        return None;
+    }
+    difference(&client.get(existing).await.ok()?, wanted)
 }
 
 /// Names the main fields in which `stored` differs from `wanted`. It shows no values, because they may be credentials.
 pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Note> {
-    let (spec, schedule) = (stored.spec.as_ref()?, cron(wanted)?);
+    let spec = stored.spec.as_ref().filter(|_| is_compared(wanted))?;
+    if wanted.steps.iter().any(|step| !spec.steps.iter().any(|other| other.name == step.name)) {
+        return Some(Note::new(Reason::ImportedOtherwise, LACKS_STEPS));
+    }
+    let (stored_cron, wanted_cron) = (cron(spec), cron(wanted));
+    let step_fields =
+        |step: &pb::Step| (step.name.clone(), step.kind.clone(), step.payload.clone(), step.after.clone());
     let fields = [
-        ("cron.expression", cron(spec).is_none_or(|other| other.expression != schedule.expression)),
-        ("cron.time_zone", cron(spec).is_some_and(|other| other.time_zone != schedule.time_zone)),
+        ("cron.expression", stored_cron.map(|it| &it.expression) != wanted_cron.map(|it| &it.expression)),
+        (
+            "cron.time_zone",
+            stored_cron.zip(wanted_cron).is_some_and(|(stored, wanted)| stored.time_zone != wanted.time_zone),
+        ),
         ("kind", spec.kind != wanted.kind),
         ("payload", spec.payload != wanted.payload),
         ("params", spec.params != wanted.params),
+        ("steps", spec.steps.iter().map(step_fields).ne(wanted.steps.iter().map(step_fields))),
+        ("sharding", spec.sharding != wanted.sharding),
+        ("labels", spec.labels != wanted.labels),
+        ("sticky_key", spec.sticky_key != wanted.sticky_key),
     ];
     let names: Vec<&str> = fields.into_iter().filter_map(|(name, differs)| differs.then_some(name)).collect();
     (!names.is_empty()).then(|| {
@@ -30,6 +49,15 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         );
         Note::new(Reason::ImportedOtherwise, message)
     })
+}
+
+/// Returns whether `note` says that the existing job does not start all children.
+pub(super) fn lacks_steps(note: &Note) -> bool {
+    note.message == LACKS_STEPS
+}
+
+fn is_compared(wanted: &pb::Job) -> bool {
+    cron(wanted).is_some() || uses_workflow_fields(wanted)
 }
 
 fn cron(job: &pb::Job) -> Option<&pb::CronSchedule> {

@@ -13,7 +13,7 @@ use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
 use crate::calendar::normalize_zone;
 use crate::domain::{Clock, FieldError, Millis, SystemClock};
-use crate::import::dkron::{FileJobs, Options, needs_zone, plan, read};
+use crate::import::dkron::{FileJobs, Options, needs_zone, plan, plan_workflows, read};
 use crate::import::{CronZone, read_to_string};
 
 const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
@@ -27,7 +27,8 @@ const DKRON: Origin = Origin { name: "Dkron", id_key: "dkron_job" };
 /// settings become the payload.
 ///
 /// Dkron runs a job on all nodes that match its tags, unless a tag has a count, as in "role": "web:1".
-/// Raftsman runs each run on one TaskTracker, so such jobs are skipped unless you pass --one-node.
+/// Such a job becomes a broadcast that requires its tags as labels, unless you pass --one-node. A job
+/// with dependent jobs becomes a workflow.
 ///
 /// Each job is reported as imported, already there, or skipped (LEFT) with a reason. Settings without
 /// an equivalent are listed with their values. Repeating the import with the same files is safe:
@@ -62,9 +63,12 @@ pub(super) struct Import {
     /// Job kind for scripts
     #[arg(long, value_name = "KIND", default_value = "sh")]
     kind: String,
-    /// Also import jobs that ran on several nodes at once; each run then executes on one TaskTracker
+    /// Execute each run on one TaskTracker, even if the job ran on several nodes at once
     #[arg(long)]
     one_node: bool,
+    /// Import only plain jobs, as for a cluster below feature level 9: no steps, broadcasts, labels or sticky keys
+    #[arg(long)]
+    without_workflows: bool,
     /// Delay before a retry
     #[arg(long, value_name = "DURATION", default_value = "1s")]
     retry_delay: Millis,
@@ -95,12 +99,15 @@ impl Import {
             zone,
             retry_delay: self.retry_delay,
         };
-        let plan = plan(&files, &options, SystemClock.wall());
+        let now = SystemClock.wall();
+        let plan = plan(&files, &options, now);
+        let workflows = (!self.without_workflows).then(|| plan_workflows(&files, &options, now));
         let file = |(name, jobs): &FileJobs| -> Value {
             json!({ "file": name.as_ref(), "table": "jobs", "rows": jobs.len(), "assumed": [] })
         };
         let report = Report::new(DKRON, plan, files.iter().map(file).collect(), self.dry_run);
-        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
+        execute(global, report.with_workflows(workflows), &self.files, self.report.as_deref(), &self.job_file)
+            .await
     }
 }
 

@@ -11,7 +11,8 @@ use super::super::common::connect::jobs;
 use super::super::common::failure::{CommandResult, Failure};
 use super::super::common::output::{counted, print_stderr, warn};
 use super::deleted::{Attempt, EarlierJob, check_earlier};
-use super::difference::read_difference;
+use super::difference::{lacks_steps, read_difference};
+use super::feature_level::fit_to_cluster;
 use super::job_file::JobFileFlags;
 use super::preview::preview;
 use super::report::{JobOutcome, Report};
@@ -104,6 +105,7 @@ fn write(path: &Path, report: &Report) -> CommandResult {
 /// are awaited so that the report includes them.
 async fn submit(global: &GlobalOptions, report: &mut Report) -> CommandResult {
     let client = &global.connect.client().await?;
+    fit_to_cluster(client, report).await?;
     let mut planned = report.planned_jobs();
     drop_unsupported_descriptions(client, &mut planned).await?;
     let bar = progress_bar(planned.len());
@@ -197,15 +199,15 @@ async fn import_job(
             SubmitResult::Missing => JobOutcome::Missing,
             SubmitResult::Accepted { job_id, replayed: false } => JobOutcome::Imported { job_id },
             SubmitResult::Accepted { job_id, replayed: true } | SubmitResult::Exists { job_id } => {
-                let note = read_difference(client, &job_id, &job).await;
+                let note = read_difference(client, JobRef::Id(job_id.clone()), &job).await;
                 JobOutcome::AlreadyExists { job_id, note }
             }
             SubmitResult::ContentMismatch => {
                 let message = "an earlier import used the same request id with different content";
-                JobOutcome::AlreadyExists {
-                    job_id: String::new(),
-                    note: Some(Note::new(Reason::ImportedOtherwise, message)),
-                }
+                let task = JobRef::task(&job.node_group, job.task_id.clone());
+                let note = read_difference(client, task, &job).await.filter(lacks_steps);
+                let note = note.unwrap_or_else(|| Note::new(Reason::ImportedOtherwise, message));
+                JobOutcome::AlreadyExists { job_id: String::new(), note: Some(note) }
             }
             SubmitResult::Rejected(note) => JobOutcome::Rejected(note),
         });

@@ -1,14 +1,16 @@
 //! The import report: the outcome of every row as JSON, a table of the rows that need attention, and a line
 //! of totals.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use serde_json::{Value, json};
 
 use super::super::GlobalOptions;
 use super::super::common::output::{Column, Format, Row, Shape, column, counted, print_stderr, warn, wide};
-use crate::import::{Disposition, Entry, ImportedJob, Note, Plan, Reason};
+use super::difference::lacks_steps;
+use crate::import::{Disposition, Entry, ImportedJob, Note, Plan, Reason, WorkflowPlan};
+use crate::protocol::workflow::uses_workflow_fields;
 
 /// The result of submitting one job.
 #[derive(Clone, Debug)]
@@ -43,6 +45,10 @@ pub(super) struct Origin {
 pub(super) struct Report {
     origin: Origin,
     plan: Plan,
+    /// The plan for a cluster without workflows, if `plan` may use them.
+    plain_plan: Option<Plan>,
+    /// For each row that runs as a step, the rows of its workflows.
+    workflows_by_step: BTreeMap<usize, BTreeSet<usize>>,
     /// The files, and how they were read.
     files: Vec<Value>,
     /// Problems of the import as a whole.
@@ -63,6 +69,9 @@ const LEFT: &str = "LEFT";
 
 const MISSING_WARNING: &str = "some jobs of an earlier import no longer exist and were not imported again; to import deleted jobs \
                                again, use a token that may read the audit log";
+
+const PLAIN_JOBS_WARNING: &str = "the cluster's feature level is below 9, so child jobs, broadcasts and sticky routing are not \
+                                  converted; run `raftsman cluster finish-upgrade` first to keep them";
 
 /// The outcome of one row, as the report shows it.
 struct RowOutcome<'a> {
@@ -91,6 +100,8 @@ impl Report {
         Report {
             origin,
             plan,
+            plain_plan: None,
+            workflows_by_step: BTreeMap::new(),
             files,
             warnings: Vec::new(),
             dry_run,
@@ -101,6 +112,30 @@ impl Report {
 
     pub(super) fn with_warnings(self, warnings: Vec<String>) -> Report {
         Report { warnings, ..self }
+    }
+
+    /// Prefers `workflows`, a plan for the same rows, to the plan with plain jobs.
+    pub(super) fn with_workflows(mut self, workflows: Option<WorkflowPlan>) -> Report {
+        if let Some(WorkflowPlan { plan, workflows_by_step }) = workflows {
+            self.plain_plan = Some(std::mem::replace(&mut self.plan, plan));
+            self.workflows_by_step = workflows_by_step;
+        }
+        self
+    }
+
+    pub(super) fn needs_workflows(&self) -> bool {
+        self.plan.entries.iter().any(
+            |entry| matches!(&entry.disposition, Disposition::Import(planned) if uses_workflow_fields(&planned.job)),
+        )
+    }
+
+    /// Returns to the plan with plain jobs, and warns about it.
+    pub(super) fn use_plain_jobs(&mut self) {
+        if let Some(plan) = self.plain_plan.take() {
+            self.plan = plan;
+            self.workflows_by_step.clear();
+            self.warnings.push(PLAIN_JOBS_WARNING.into());
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -149,7 +184,10 @@ impl Report {
 
     fn row_outcome<'a>(&'a self, index: usize, entry: &'a Entry, not_tried: &'a Note) -> RowOutcome<'a> {
         let (outcome, reason, job_id, suspended) = match (&entry.disposition, self.outcomes.get(&index)) {
-            (Disposition::Merged, _) => (FOLDED, None, "", false),
+            (Disposition::Merged, _) => match self.missing_step(index, not_tried) {
+                Some(note) => (LEFT, Some(note), "", false),
+                None => (FOLDED, None, "", false),
+            },
             (Disposition::Skipped(note), _) | (Disposition::Import(_), Some(JobOutcome::Rejected(note))) => {
                 (LEFT, Some(note), "", false)
             }
@@ -169,6 +207,14 @@ impl Report {
             (Disposition::Import(_), None) => (LEFT, Some(not_tried), "", false),
         };
         RowOutcome { outcome, reason, job_id, suspended }
+    }
+
+    /// Returns why a row that was planned as a step is missing from one of its workflows.
+    fn missing_step<'a>(&'a self, index: usize, not_tried: &'a Note) -> Option<&'a Note> {
+        self.workflows_by_step.get(&index)?.iter().find_map(|root| match self.outcomes.get(root) {
+            Some(JobOutcome::AlreadyExists { note: Some(note), .. }) if lacks_steps(note) => Some(note),
+            _ => self.row_outcome(*root, &self.plan.entries[*root], not_tried).reason,
+        })
     }
 
     fn map_rows<T>(&self, mut show: impl FnMut(&Entry, RowOutcome<'_>) -> T) -> Vec<T> {
@@ -306,6 +352,32 @@ mod tests {
         rows.iter()
             .map(|row| format!("{} {} {}", text(row, "/task_id"), text(row, "/outcome"), note(row)))
             .collect()
+    }
+
+    #[test]
+    fn step_shares_the_fate_of_its_workflow_and_is_left_below_the_feature_level() {
+        use crate::import::dkron;
+        let text = r#"{"name":"a","schedule":"@every 1h","executor":"x","tags":{"role":"web:1"}}
+                      {"name":"b","parent_job":"a","executor":"x","tags":{"role":"web:1"}}"#;
+        let files: [dkron::FileJobs; 1] = [("jobs.json".into(), dkron::read(text).unwrap())];
+        let (options, now) =
+            (dkron::Options::default(), crate::domain::Timestamp::from_millis(1_800_000_000_000));
+        let origin = Origin { name: "Dkron", id_key: "dkron_job" };
+        let new_report = || {
+            Report::new(origin, dkron::plan(&files, &options, now), Vec::new(), true)
+                .with_workflows(Some(dkron::plan_workflows(&files, &options, now)))
+        };
+        let mut refused = new_report();
+        assert_eq!(summary(&refused)[1], "b FOLDED NOT_CARRIED");
+        refused.outcomes(0, JobOutcome::Rejected(Note::new(Reason::ClusterRefused, "no")));
+        assert_eq!(summary(&refused)[1], "b LEFT CLUSTER_REFUSEDNOT_CARRIED");
+
+        let mut behind = new_report();
+        assert!(behind.needs_workflows());
+        behind.use_plain_jobs();
+        assert!(!behind.needs_workflows());
+        assert_eq!(summary(&behind)[1], "b LEFT NO_COUNTERPART");
+        assert_eq!(behind.json()["warnings"], json!([PLAIN_JOBS_WARNING]));
     }
 
     #[test]

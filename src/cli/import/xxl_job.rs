@@ -11,7 +11,7 @@ use super::job_file::JobFileFlags;
 use super::report::{Origin, Report};
 use crate::calendar::normalize_zone;
 use crate::domain::{Clock, Millis, SystemClock};
-use crate::import::xxl_job::{Options, Table, plan};
+use crate::import::xxl_job::{Options, Table, plan, plan_workflows};
 use crate::import::{CronZone, Encoding, QuoteStyle, ReadOptions};
 
 const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
@@ -23,6 +23,8 @@ const XXL_JOB: Origin = Origin { name: "XXL-JOB", id_key: "xxl_job_id" };
 /// with gzip. Each job gets the task id xxl-ID in a node group named after its executor. Its handler
 /// becomes the job kind and its parameter becomes the payload. GLUE scripts need TaskTrackers that run
 /// with --script-from-payload.
+///
+/// A job with child jobs becomes a workflow, and a SHARDING_BROADCAST job becomes a broadcast.
 ///
 /// Each job is reported as imported, already there, or skipped (LEFT) with a reason. Settings without
 /// an equivalent are listed with their values. Repeating the import with the same files is safe:
@@ -54,9 +56,12 @@ pub(super) struct Import {
     /// Job kind for scripts
     #[arg(long, value_name = "KIND", default_value = "sh")]
     kind: String,
-    /// Also import broadcast jobs (SHARDING_BROADCAST); each run then executes on one TaskTracker
+    /// Execute each run of a broadcast job (SHARDING_BROADCAST) on one TaskTracker instead of all
     #[arg(long)]
     one_node: bool,
+    /// Import only plain jobs, as for a cluster below feature level 9: no steps, broadcasts, labels or sticky keys
+    #[arg(long)]
+    without_workflows: bool,
     /// Delay before a retry; XXL-JOB checks for failed jobs every 10s
     #[arg(long, value_name = "DURATION", default_value = "10s")]
     retry_delay: Millis,
@@ -85,14 +90,17 @@ impl Import {
                            one node group for all jobs";
             return Err(Failure::usage("--node-group", problem));
         }
-        let plan = plan(&files.tables, &options, SystemClock.wall());
-        if options.zone.name.is_none() && plan.has_cron() {
+        let now = SystemClock.wall();
+        let plan = plan(&files.tables, &options, now);
+        let workflows = (!self.without_workflows).then(|| plan_workflows(&files.tables, &options, now));
+        if options.zone.name.is_none() && workflows.as_ref().map_or(&plan, |with| &with.plan).has_cron() {
             let problem = "is required because there are cron jobs; use the time zone of xxl-job-admin's JVM \
                            (-Duser.timezone, or its host's zone), such as Asia/Shanghai";
             return Err(Failure::usage("--time-zone", problem));
         }
         let report = Report::new(XXL_JOB, plan, files.read_as, self.dry_run).with_warnings(files.warnings);
-        execute(global, report, &self.files, self.report.as_deref(), &self.job_file).await
+        execute(global, report.with_workflows(workflows), &self.files, self.report.as_deref(), &self.job_file)
+            .await
     }
 
     fn options(&self) -> Result<Options, Failure> {

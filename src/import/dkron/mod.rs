@@ -12,4 +12,4 @@ mod script;
 mod tests;
 
 pub use job::{FileJobs, Job, read};
-pub use plan::{Options, needs_zone, plan};
+pub use plan::{Options, needs_zone, plan, plan_workflows};

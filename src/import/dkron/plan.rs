@@ -1,8 +1,9 @@
 //! Plans a Dkron import: converts each job, or records why it is skipped.
 //!
-//! A job is skipped if it depends on an unsupported feature, such as running on all nodes at once. A
+//! A job is skipped if it depends on an unsupported feature, such as input on stdin. A
 //! nonessential setting, such as email notification, is dropped and reported with its name and value.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::job::{FileJobs, Job};
@@ -10,7 +11,8 @@ use super::schedule::{self, DkronSchedule};
 use super::script::{self, Script};
 use crate::domain::{Backoff, DstRule, Millis, RepeatSchedule, RetryPolicy, Schedule, Timestamp, limits};
 use crate::import::{
-    CronZone, Details, Disposition, Entry, ImportedJob, Note, Plan, Reason, RepeatGrid, cron,
+    ChildJob, CronZone, Details, Disposition, Entry, Features, ImportedJob, LinkedRow, Note, Plan, Reason,
+    RepeatGrid, WorkflowPlan, cron, link,
 };
 use crate::protocol::{JSON, duration, pb};
 
@@ -22,7 +24,7 @@ pub struct Options {
     pub group_tag: Option<String>,
     /// The job kind for generated scripts.
     pub kind: String,
-    /// Whether to import jobs that ran on several nodes at once. Each run then uses one TaskTracker.
+    /// Whether jobs that ran on several nodes at once use one TaskTracker for each run.
     pub check_single_node: bool,
     /// The time zone of the Dkron servers, for schedules that specify none, and the DST rule.
     pub zone: CronZone,
@@ -60,19 +62,49 @@ fn explicit_zone(job: &Job, schedule_zone: Option<String>, is_descriptor: bool) 
     schedule_zone.or(job_zone).filter(|zone| !zone.eq_ignore_ascii_case("Local"))
 }
 
-/// Plans the import of all jobs as of `now`.
+/// Plans the import of all jobs as of `now`, for a cluster without workflows.
 pub fn plan(files: &[FileJobs], options: &Options, now: Timestamp) -> Plan {
-    let file_entries = |(file, jobs): &FileJobs| {
-        let entries = jobs.iter().zip(1..).map(|(job, row)| entry(file, row, job, options, now));
-        entries.collect::<Vec<_>>()
-    };
-    Plan::deduplicated(files.iter().flat_map(file_entries).collect())
+    let rows = linked_rows(files, Context { options, features: Features::PlainJobs, now });
+    Plan::deduplicated(rows.into_iter().map(|row| row.entry).collect())
 }
 
-fn entry(file: &Arc<str>, row: usize, job: &Job, options: &Options, now: Timestamp) -> Entry {
+/// Like [`plan`], but converts dependent jobs to steps, and tags that select several nodes to broadcasts or shards
+/// with labels.
+pub fn plan_workflows(files: &[FileJobs], options: &Options, now: Timestamp) -> WorkflowPlan {
+    link(&linked_rows(files, Context { options, features: Features::Workflows, now }), now)
+}
+
+/// The context for converting jobs.
+#[derive(Clone, Copy)]
+struct Context<'a> {
+    options: &'a Options,
+    features: Features,
+    now: Timestamp,
+}
+
+fn linked_rows(files: &[FileJobs], context: Context<'_>) -> Vec<LinkedRow> {
+    let mut rows = Vec::new();
+    for (file, jobs) in files {
+        for (job, row) in jobs.iter().zip(1..) {
+            let has_parent = !job.parent_job.is_empty();
+            let is_manual = matches!(schedule::read(&job.schedule, &job.name), Ok(DkronSchedule::Manually));
+            rows.push(LinkedRow {
+                entry: entry(file, row, job, context),
+                child: child(job, context),
+                // Dkron ignores the schedule of a job that has a parent.
+                is_unscheduled: has_parent || is_manual,
+                children: job.dependent_jobs.clone(),
+                parents: if has_parent { vec![job.parent_job.clone()] } else { Vec::new() },
+            });
+        }
+    }
+    rows
+}
+
+fn entry(file: &Arc<str>, row: usize, job: &Job, context: Context<'_>) -> Entry {
     let mut notes = Vec::new();
-    let node_group = node_group(job, options);
-    let disposition = match convert(job, &node_group, options, now, &mut notes) {
+    let node_group = node_group(job, context.options);
+    let disposition = match convert(job, context, &mut notes) {
         Ok(imported) => Disposition::Import(Box::new(imported)),
         Err(note) => {
             notes.clear();
@@ -97,42 +129,77 @@ fn node_group(job: &Job, options: &Options) -> String {
     value.unwrap_or(&options.node_group).to_owned()
 }
 
-fn convert(
-    job: &Job,
-    node_group: &str,
-    options: &Options,
-    now: Timestamp,
-    notes: &mut Vec<Note>,
-) -> Result<ImportedJob, Note> {
-    if !job.errors.is_empty() {
-        return Err(Note::new(Reason::RowUnreadable, job.errors.join("; ")));
+fn convert(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> Result<ImportedJob, Note> {
+    check_fields(job)?;
+    let (schedule, grid) = schedule(job, context.options, context.now, notes)?;
+    let imported = pb::Job {
+        schedule: Some(schedule.into()),
+        start_deadline: grace_period(job).map(duration),
+        rely_on_previous_cycle: Some(job.concurrency == "forbid"),
+        ..unscheduled_job(job, context, notes)?
+    };
+    let starts_later = note_differences(job, context, notes)?;
+    let content =
+        format!("{:?}", (&job.name, &job.schedule, &job.timezone, &job.executor, &job.executor_config));
+    let imported = ImportedJob::validated(imported, "dkron", &content, context.now)?;
+    Ok(ImportedJob { suspended: job.disabled || starts_later, grid, details: details(job), ..imported })
+}
+
+/// Converts a job for use as a step. Dkron does not start a dependent job that is disabled, and a step cannot be
+/// suspended, so such a job is left out.
+fn child(job: &Job, context: Context<'_>) -> Result<ChildJob, Note> {
+    check_fields(job)?;
+    let mut notes = Vec::new();
+    let step = unscheduled_job(job, context, &mut notes)?;
+    let starts_later = note_differences(job, context, &mut notes)?;
+    if job.disabled || starts_later {
+        let state =
+            if job.disabled { "disabled".into() } else { format!("inactive until {}", job.starts_at) };
+        let message = format!("the job is {state}; add it to its parent's workflow when it should run");
+        return Err(Note::new(Reason::NoCounterpart, message));
     }
-    let (schedule, grid) = schedule(job, options, now, notes)?;
-    check_single_node(job, options, notes)?;
+    if job.concurrency == "forbid" {
+        let message = "concurrency forbid: the step overlaps with itself if runs of its workflow overlap";
+        notes.push(Note::new(Reason::NotCarried, message));
+    }
+    Ok(ChildJob { job: ImportedJob::validated(step, "dkron", "", context.now)?.job, notes })
+}
+
+fn check_fields(job: &Job) -> Result<(), Note> {
+    match job.errors.is_empty() {
+        true => Ok(()),
+        false => Err(Note::new(Reason::RowUnreadable, job.errors.join("; "))),
+    }
+}
+
+/// Converts the settings that say what runs and where.
+fn unscheduled_job(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> Result<pb::Job, Note> {
+    let options = context.options;
+    let sharding = sharding(job, context, notes)?;
     let work = workload(job, options, notes)?;
-    let starts_later = note_differences(job, now, notes)?;
     let texts = [("displayname", &job.displayname), ("owner", &job.owner)];
     let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
     let params = texts.map(|(name, text)| (name.to_owned(), text.clone())).chain(job.metadata.clone());
     let backoff = Backoff::Fixed(options.retry_delay);
-    let imported = pb::Job {
+    Ok(pb::Job {
         task_id: job.name.clone(),
-        node_group: node_group.to_owned(),
+        node_group: node_group(job, options),
         kind: work.kind,
         content_type: work.content_type.into(),
         payload: work.payload.into(),
         params: params.collect(),
-        schedule: Some(schedule.into()),
         retry: Some(RetryPolicy { retries_max: job.retries, backoff }.into()),
         run_timeout: work.timeout.map(duration),
-        start_deadline: grace_period(job).map(duration),
-        rely_on_previous_cycle: Some(job.concurrency == "forbid"),
+        labels: if sharding.is_some() { labels(job, options) } else { BTreeMap::new() },
+        sharding,
         ..pb::Job::default()
-    };
-    let content =
-        format!("{:?}", (&job.name, &job.schedule, &job.timezone, &job.executor, &job.executor_config));
-    let imported = ImportedJob::validated(imported, "dkron", &content, now)?;
-    Ok(ImportedJob { suspended: job.disabled || starts_later, grid, details: details(job), ..imported })
+    })
+}
+
+/// Returns the tags without their node counts, except for the tag that names the node group.
+fn labels(job: &Job, options: &Options) -> BTreeMap<String, String> {
+    let tags = job.tags.iter().filter(|(name, _)| Some(*name) != options.group_tag.as_ref());
+    tags.map(|(name, value)| (name.clone(), value.split(':').next().unwrap_or_default().to_owned())).collect()
 }
 
 fn details(job: &Job) -> Details {
@@ -221,10 +288,16 @@ fn schedule(
     }
 }
 
-/// Checks that the job can run on a single TaskTracker. Unless a tag has a node count, Dkron runs a job on
-/// all matching nodes.
-fn check_single_node(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<(), Note> {
-    let counts = job.tags.values().filter_map(|value| Some(value.split_once(':')?.1.parse().unwrap_or(0)));
+/// Decides how each run is split among TaskTrackers. Unless a tag has a node count, Dkron runs a job on all matching
+/// nodes.
+fn sharding(
+    job: &Job,
+    context: Context<'_>,
+    notes: &mut Vec<Note>,
+) -> Result<Option<pb::job::Sharding>, Note> {
+    let options = context.options;
+    let counts =
+        job.tags.values().filter_map(|value| Some(value.split_once(':')?.1.parse::<i32>().unwrap_or(0)));
     let tags: Vec<String> = job.tags.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let tags = if tags.is_empty() { "no tags".to_owned() } else { format!("tags {}", tags.join(" ")) };
     match (counts.min(), options.check_single_node) {
@@ -236,7 +309,21 @@ fn check_single_node(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Res
             let message =
                 format!("{tags}: the job ran on several nodes at once; each run now uses one TaskTracker");
             notes.push(Note::new(Reason::NotCarried, message));
-            return Ok(());
+            return Ok(None);
+        }
+        (count, false) if context.features == Features::Workflows => {
+            let flags: String =
+                labels(job, options).iter().map(|(name, value)| format!(" --label {name}={value}")).collect();
+            let with_labels = if flags.is_empty() { "" } else { " that have" };
+            let trackers = format!("the node group's TaskTrackers{with_labels}{flags}");
+            let message = match count {
+                Some(count) => format!(
+                    "{tags}: each run has {count} shards on {trackers}; one TaskTracker can execute several of them"
+                ),
+                None => format!("{tags}: each run is a broadcast to {trackers}, and fails if there is none"),
+            };
+            notes.push(Note::new(Reason::NotCarried, message));
+            return Ok(Some(count.map_or(pb::job::Sharding::Broadcast(true), pb::job::Sharding::Shards)));
         }
         (_, false) => {
             let message = format!(
@@ -251,7 +338,7 @@ fn check_single_node(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Res
         let message = format!("{tags}: any TaskTracker in the node group can run the job");
         notes.push(Note::new(Reason::NotCarried, message));
     }
-    Ok(())
+    Ok(None)
 }
 
 /// The kind, payload and timeout that replace a Dkron executor.
@@ -287,7 +374,8 @@ fn workload(job: &Job, options: &Options, notes: &mut Vec<Note>) -> Result<Workl
 
 /// Adds a note for each setting that is not imported. Returns whether the job's start time is in the future,
 /// in which case it must be suspended.
-fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<bool, Note> {
+fn note_differences(job: &Job, context: Context<'_>, notes: &mut Vec<Note>) -> Result<bool, Note> {
+    let now = context.now;
     let time = |name: &str, text: &str| match text {
         "" => Ok(None),
         text => text
@@ -310,7 +398,7 @@ fn note_differences(job: &Job, now: Timestamp, notes: &mut Vec<Note>) -> Result<
     if job.ephemeral && !["@at", "@after"].iter().any(|once| job.schedule.starts_with(once)) {
         note("ephemeral: the job keeps running after its first success".into());
     }
-    if !job.dependent_jobs.is_empty() {
+    if context.features == Features::PlainJobs && !job.dependent_jobs.is_empty() {
         note(format!(
             "dependent_jobs {}: these jobs no longer start when this job succeeds",
             job.dependent_jobs.join(", ")

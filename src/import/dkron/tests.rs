@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{Job, Options, needs_zone, plan, read};
+use super::{Job, Options, needs_zone, plan, plan_workflows, read};
 use crate::domain::Timestamp;
 use crate::import::{Disposition, Entry, format_plan};
 use crate::protocol::pb;
@@ -99,4 +99,45 @@ fn single_jobs_are_accepted_and_other_documents_rejected() {
     for invalid in ["[1]", "{\"error\":\"not found\"}", "<html>"] {
         assert!(read(invalid).is_err(), "{invalid}");
     }
+}
+
+#[test]
+fn dependent_jobs_become_steps_unless_they_are_disabled() {
+    let text = r#"
+        {"name":"load","schedule":"@every 1h","executor":"x","dependent_jobs":["prüfen","off","gone"]}
+        {"name":"prüfen","parent_job":"load","schedule":"@every 1m","executor":"x","retries":2,"tags":{"my_role":"qa:1"}}
+        {"name":"off","parent_job":"load","executor":"x","disabled":true}
+        {"name":"after_off","parent_job":"off","executor":"x"}
+        {"name":"orphan","parent_job":"unknown","executor":"x"}"#;
+    let plan = plan_workflows(&files(text), &options(), NOW).plan;
+    let steps = job(&plan.entries, "load").steps;
+    let [load, check] = steps.as_slice() else { panic!("{steps:?}") };
+    assert_eq!(load.fan_out, Some(pb::step::FanOut::Broadcast(true)));
+    assert_eq!([&check.name, &check.after[0], &check.node_group], ["pr_fen", "load", "qa"]);
+    let report = format_plan(&plan);
+    for (row, text) in [
+        (0, "job gone no longer starts after job load, because it is not in the files"),
+        (0, "job prüfen starts once, after job load has succeeded on all its TaskTrackers"),
+        (1, "merged"),
+        (2, "SKIPPED NO_COUNTERPART: the job is disabled"),
+        (3, "SKIPPED NO_COUNTERPART: the job ran after job off"),
+        (4, "SKIPPED NO_COUNTERPART: the job ran after job unknown"),
+    ] {
+        assert!(report.lines().nth(row).is_some_and(|line| line.contains(text)), "{text}:\n{report}");
+    }
+}
+
+#[test]
+fn tags_that_select_several_nodes_become_labels_of_a_broadcast_or_shards() {
+    let converted = |tags: &str, options: &Options| {
+        let text = format!(r#"{{"name":"a","schedule":"@every 1h","executor":"x","tags":{tags}}}"#);
+        let job = job(&plan_workflows(&files(&text), options, NOW).plan.entries, "a");
+        (job.sharding, Vec::from_iter(job.labels))
+    };
+    let eu = vec![("dc".to_owned(), "eu".to_owned())];
+    let all = r#"{"my_role":"web","dc":"eu"}"#;
+    assert_eq!(converted(all, &options()), (Some(pb::job::Sharding::Broadcast(true)), eu.clone()));
+    assert_eq!(converted(r#"{"dc":"eu:3"}"#, &options()), (Some(pb::job::Sharding::Shards(3)), eu));
+    assert_eq!(converted(r#"{"dc":"eu:1"}"#, &options()), (None, Vec::new()));
+    assert_eq!(converted(all, &Options { check_single_node: true, ..options() }), (None, Vec::new()));
 }

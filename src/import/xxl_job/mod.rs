@@ -11,5 +11,5 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use plan::{Options, plan};
+pub use plan::{Options, plan, plan_workflows};
 pub use table::Table;

@@ -1,19 +1,20 @@
 //! Plans an XXL-JOB import: converts each row of `xxl_job_info`, or records why it is skipped.
 //!
-//! A job is skipped if it depends on an unsupported feature, such as running on all executors at once. A
+//! A job is skipped if it depends on an unsupported feature, such as Groovy source code. A
 //! nonessential setting, such as email notification, is dropped and reported with its name and value.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::row::{Row, XxlSchedule, plain_id};
-use super::script::script;
+use super::script::{CURRENT_SHARD, SINGLE_SHARD, script};
 use super::table::Table;
 use crate::domain::{
     Backoff, DstRule, Millis, MisfirePolicy, RepeatSchedule, RetryPolicy, Schedule, Timestamp,
 };
 use crate::import::{
-    CronZone, Details, Disposition, Entry, ImportedJob, Note, Plan, Reason, Record, RepeatGrid, quartz,
+    ChildJob, CronZone, Details, Disposition, Entry, Features, ImportedJob, LinkedRow, Note, Plan, Reason,
+    Record, RepeatGrid, WorkflowPlan, link, quartz,
 };
 use crate::protocol::{duration, pb};
 
@@ -26,7 +27,7 @@ pub struct Options {
     pub node_group: Option<String>,
     /// The job kind for GLUE scripts.
     pub kind: String,
-    /// Whether to import jobs that ran on all executors at once. Each run then uses one TaskTracker.
+    /// Whether jobs that ran on all executors at once use one TaskTracker for each run.
     pub one_node: bool,
     /// The time zone of the old scheduler's JVM, and its DST rule.
     pub zone: CronZone,
@@ -49,6 +50,7 @@ impl Default for Options {
 /// The context for converting rows.
 struct Planner<'a> {
     options: &'a Options,
+    features: Features,
     now: Timestamp,
     /// Node group names by executor id.
     groups: BTreeMap<String, String>,
@@ -56,13 +58,33 @@ struct Planner<'a> {
     parents: BTreeMap<String, Vec<String>>,
 }
 
-/// Plans the import of all rows of all files as of `now`.
+/// Plans the import of all rows of all files as of `now`, for a cluster without workflows.
 pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Timestamp) -> Plan {
+    let rows = linked_rows(files, options, Features::PlainJobs, now);
+    Plan::deduplicated(rows.into_iter().map(|row| row.entry).collect())
+}
+
+/// Like [`plan`], but converts child jobs to steps, and route strategies to broadcasts and sticky keys.
+pub fn plan_workflows(
+    files: &[(Arc<str>, Table, Vec<Record>)],
+    options: &Options,
+    now: Timestamp,
+) -> WorkflowPlan {
+    link(&linked_rows(files, options, Features::Workflows, now), now)
+}
+
+fn linked_rows(
+    files: &[(Arc<str>, Table, Vec<Record>)],
+    options: &Options,
+    features: Features,
+    now: Timestamp,
+) -> Vec<LinkedRow> {
     let records_of = |wanted: Table| {
         let matching = files.iter().filter(move |(_, table, _)| *table == wanted);
         matching.flat_map(|(file, _, records)| records.iter().map(move |record| (file, record)))
     };
-    let mut planner = Planner { options, now, groups: options.node_groups.clone(), parents: BTreeMap::new() };
+    let mut planner =
+        Planner { options, features, now, groups: options.node_groups.clone(), parents: BTreeMap::new() };
     for (_, group) in records_of(Table::Group) {
         let name = group.get("app_name").or_else(|| group.get("appname"));
         if let (Some(id), Some(name)) = (group.get("id").map(plain_id), name) {
@@ -76,10 +98,21 @@ pub fn plan(files: &[(Arc<str>, Table, Vec<Record>)], options: &Options, now: Ti
             planner.parents.entry(child.clone()).or_default().push(row.id.clone());
         }
     }
-    Plan::deduplicated(jobs.into_iter().map(|(file, record, row)| planner.entry(file, record, row)).collect())
+    jobs.into_iter().map(|(file, record, row)| planner.linked_row(file, record, row)).collect()
 }
 
 impl Planner<'_> {
+    fn linked_row(&self, file: &Arc<str>, record: &Record, row: Result<Row, Note>) -> LinkedRow {
+        let entry = self.entry(file, record, row.clone());
+        LinkedRow {
+            is_unscheduled: row.as_ref().is_ok_and(|row| row.schedule == XxlSchedule::Never),
+            children: row.as_ref().map(|row| row.children.clone()).unwrap_or_default(),
+            parents: Vec::new(),
+            child: row.and_then(|row| self.child(&row, &entry.node_group)),
+            entry,
+        }
+    }
+
     fn entry(&self, file: &Arc<str>, record: &Record, row: Result<Row, Note>) -> Entry {
         let id = record.get("id").map(plain_id).unwrap_or_default();
         let group = record.get("job_group").and_then(|group| self.group(plain_id(group))).unwrap_or_default();
@@ -108,37 +141,62 @@ impl Planner<'_> {
     }
 
     fn job(&self, row: &Row, group: &str, notes: &mut Vec<Note>) -> Result<ImportedJob, Note> {
-        if group.is_empty() {
-            let problem = format!(
-                "job_group is {}, but no file has that executor's name; specify it with --node-group",
-                row.group
-            );
-            return Err(Note::new(Reason::RowUnreadable, problem));
-        }
+        check_group(row, group)?;
         let (schedule, grid) = self.schedule(row, notes)?;
+        let misfire =
+            if row.misfire == "FIRE_ONCE_NOW" { MisfirePolicy::RunOnceLate } else { MisfirePolicy::Skip };
+        let job = pb::Job {
+            schedule: Some(schedule.into()),
+            misfire: Some(misfire.into()),
+            ..self.unscheduled_job(row, group, notes)?
+        };
+        if row.is_started.is_none() {
+            let message =
+                "trigger_status is missing from the export, so the job is suspended until you resume it";
+            notes.push(Note::new(Reason::NotCarried, message));
+        }
+        let imported = ImportedJob::validated(job, "xxl", &row.fingerprint(), self.now)?;
+        let details = Details { description: row.title.clone(), owner: row.author.clone(), tags: Vec::new() };
+        Ok(ImportedJob { suspended: row.is_started != Some(true), grid, details, ..imported })
+    }
+
+    /// Converts a row for use as a step. XXL-JOB starts a child even if it is stopped, so its status does not matter.
+    fn child(&self, row: &Row, group: &str) -> Result<ChildJob, Note> {
+        check_group(row, group)?;
+        let mut notes = Vec::new();
+        let job = self.unscheduled_job(row, group, &mut notes)?;
+        Ok(ChildJob { job: ImportedJob::validated(job, "xxl", "", self.now)?.job, notes })
+    }
+
+    /// Converts the settings that say what runs and where.
+    fn unscheduled_job(&self, row: &Row, group: &str, notes: &mut Vec<Note>) -> Result<pb::Job, Note> {
         let (kind, payload) = self.kind_and_payload(row)?;
         self.note_differences(row, notes)?;
         let params = [("job_desc", &row.title), ("author", &row.author)];
         let params = params.into_iter().filter(|(_, text)| !text.is_empty());
-        let misfire =
-            if row.misfire == "FIRE_ONCE_NOW" { MisfirePolicy::RunOnceLate } else { MisfirePolicy::Skip };
         let backoff = Backoff::Fixed(self.options.retry_delay);
-        let job = pb::Job {
+        Ok(pb::Job {
             task_id: task_id(&row.id),
             node_group: group.to_owned(),
             kind,
             content_type: if payload.is_empty() { String::new() } else { "text/plain".into() },
             payload: payload.into(),
             params: params.map(|(name, text)| (name.to_owned(), text.clone())).collect(),
-            schedule: Some(schedule.into()),
             retry: Some(RetryPolicy { retries_max: row.retries, backoff }.into()),
             run_timeout: (row.timeout_s > 0).then(|| duration(Millis::from_secs(row.timeout_s))),
-            misfire: Some(misfire.into()),
+            sharding: self.is_broadcast(row).then_some(pb::job::Sharding::Broadcast(true)),
+            sticky_key: if self.is_sticky(row) { task_id(&row.id) } else { String::new() },
             ..pb::Job::default()
-        };
-        let imported = ImportedJob::validated(job, "xxl", &row.fingerprint(), self.now)?;
-        let details = Details { description: row.title.clone(), owner: row.author.clone(), tags: Vec::new() };
-        Ok(ImportedJob { suspended: row.is_started != Some(true), grid, details, ..imported })
+        })
+    }
+
+    fn is_broadcast(&self, row: &Row) -> bool {
+        self.features == Features::Workflows && row.route == "SHARDING_BROADCAST" && !self.options.one_node
+    }
+
+    /// XXL-JOB hashes the job's id, so a sticky key for each job has the same effect.
+    fn is_sticky(&self, row: &Row) -> bool {
+        self.features == Features::Workflows && row.route == "CONSISTENT_HASH"
     }
 
     fn schedule(&self, row: &Row, notes: &mut Vec<Note>) -> Result<(Schedule, Option<RepeatGrid>), Note> {
@@ -176,7 +234,8 @@ impl Planner<'_> {
         if row.source.is_empty() {
             return Err(Note::new(Reason::RowUnreadable, "glue_source is missing; include it in the export"));
         }
-        let script = script(&row.glue_type, &row.source, &row.param).ok_or_else(|| {
+        let shard = if self.is_broadcast(row) { CURRENT_SHARD } else { SINGLE_SHARD };
+        let script = script(&row.glue_type, &row.source, &row.param, shard).ok_or_else(|| {
             let message = format!("glue_type {}: port its source code to a runner", row.glue_type);
             Note::new(Reason::NoCounterpart, message)
         })?;
@@ -187,6 +246,16 @@ impl Planner<'_> {
     fn note_differences(&self, row: &Row, notes: &mut Vec<Note>) -> Result<(), Note> {
         let mut note = |message: String| notes.push(Note::new(Reason::NotCarried, message));
         match row.route.as_str() {
+            _ if self.is_broadcast(row) => note(
+                "executor_route_strategy SHARDING_BROADCAST: each run is a broadcast that fails if any shard fails; \
+                 handlers read the params shard.index and shard.total"
+                    .into(),
+            ),
+            _ if self.is_sticky(row) => note(
+                "executor_route_strategy CONSISTENT_HASH: a sticky key keeps the job on one TaskTracker, which can \
+                 be on another host than before"
+                    .into(),
+            ),
             "SHARDING_BROADCAST" if !self.options.one_node => {
                 let message = "executor_route_strategy SHARDING_BROADCAST: the job ran on all executors at \
                  once; pass --one-node to run it on one TaskTracker";
@@ -220,20 +289,25 @@ impl Planner<'_> {
                 row.mail
             ));
         }
-        if !row.children.is_empty() {
+        if self.features == Features::PlainJobs && !row.children.is_empty() {
             note(format!(
                 "child_jobid {}: these jobs no longer start when this job succeeds",
                 row.children.join(", ")
             ));
         }
-        if row.is_started.is_none() {
-            note(
-                "trigger_status is missing from the export, so the job is suspended until you resume it"
-                    .into(),
-            );
-        }
         Ok(())
     }
+}
+
+fn check_group(row: &Row, group: &str) -> Result<(), Note> {
+    if group.is_empty() {
+        let problem = format!(
+            "job_group is {}, but no file has that executor's name; specify it with --node-group",
+            row.group
+        );
+        return Err(Note::new(Reason::RowUnreadable, problem));
+    }
+    Ok(())
 }
 
 fn task_id(id: &str) -> String {

@@ -7,12 +7,14 @@
 use crate::import::{heredoc_script, quoted};
 
 /// The shard index and shard count of a job that is not broadcast.
-const SINGLE_SHARD: &str = "0 1";
+pub(super) const SINGLE_SHARD: &str = "0 1";
+/// The shard index and shard count of a broadcast. The defaults apply if the job is later changed to run only once.
+pub(super) const CURRENT_SHARD: &str = r#""${RAFTSMAN_SHARD_INDEX:-0}" "${RAFTSMAN_SHARD_TOTAL:-1}""#;
 
 /// Builds the script for a GLUE job. Returns `None` if the GLUE type is unsupported.
-pub(super) fn script(glue_type: &str, source: &str, param: &str) -> Option<String> {
+pub(super) fn script(glue_type: &str, source: &str, param: &str, shard: &str) -> Option<String> {
     let source = source.replace('\r', "");
-    let arguments = format!("{} {SINGLE_SHARD}", quoted(param));
+    let arguments = format!("{} {shard}", quoted(param));
     let interpreter = match glue_type {
         // Inline shell source instead of passing it on stdin, so that a script that reads stdin does not
         // consume itself.

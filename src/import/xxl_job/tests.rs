@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use super::{Options, Table, plan};
+use super::{Options, Table, plan, plan_workflows};
 use crate::domain::Timestamp;
 use crate::import::{Disposition, Plan, ReadOptions, Record, read};
 use crate::protocol::pb;
@@ -89,4 +89,104 @@ fn console_json_yields_the_same_job_as_the_sql_dump() {
         heartbeat(&files).map(|entry| entry.disposition),
         heartbeat(&sample()).map(|entry| entry.disposition)
     );
+}
+
+/// Plans jobs that are given as `ID SCHEDULE CHILDREN`. The schedule is `runs`, `stopped` or `none`.
+fn linked(jobs: &[&str]) -> Plan {
+    let row = |job: &&str| {
+        let words: Vec<&str> = job.split(' ').collect();
+        serde_json::json!({
+            "id": words[0], "jobGroup": 1, "glueType": "BEAN", "executorHandler": "work", "executorParam": words[0],
+            "scheduleType": if words[1] == "none" { "NONE" } else { "FIX_RATE" }, "scheduleConf": "60",
+            "triggerStatus": u8::from(words[1] == "runs"), "childJobId": words.get(2).copied().unwrap_or(""),
+        })
+    };
+    let text = serde_json::Value::from_iter(jobs.iter().map(row)).to_string();
+    plan_workflows(&tables(text.as_bytes()), &Options { node_group: Some("shop".into()), ..options() }, NOW)
+        .plan
+}
+
+/// Returns the steps of a job as `NAME<PREDECESSOR`.
+fn steps(plan: &Plan, task: &str) -> Vec<String> {
+    imported_job(plan, task)
+        .steps
+        .iter()
+        .map(|step| format!("{}<{}", step.name, step.after.join(",")))
+        .collect()
+}
+
+fn assert_reported(plan: &Plan, row: usize, text: &str) {
+    let report = crate::import::format_plan(plan);
+    assert!(report.lines().nth(row).is_some_and(|line| line.contains(text)), "{text}:\n{report}");
+}
+
+#[test]
+fn children_become_steps_with_their_own_settings() {
+    let plan = plan_workflows(&sample(), &options(), NOW).plan;
+    assert_eq!(steps(&plan, "xxl-3"), ["xxl-3<", "xxl-4<xxl-3", "xxl-5<xxl-3"]);
+    let job = imported_job(&plan, "xxl-3");
+    assert!(job.run_timeout.is_none() && job.params.is_empty() && job.schedule.is_some());
+    assert_eq!(job.steps[0].run_timeout.map(|timeout| timeout.seconds), Some(3600));
+    assert_eq!([&job.steps[1].kind, &job.steps[1].node_group], ["mailSettlement", "report-executor"]);
+    assert_reported(&plan, 3, "merged");
+    assert_eq!(imported_job(&plan, "xxl-6").sticky_key, "xxl-6");
+    assert_eq!(imported_job(&plan, "xxl-7").sharding, Some(pb::job::Sharding::Broadcast(true)));
+}
+
+#[test]
+fn child_of_several_parents_runs_after_each_of_them() {
+    let plan = linked(&["1 runs 2,3", "2 none 4", "3 none 4", "4 none", "5 runs 4"]);
+    assert_eq!(
+        steps(&plan, "xxl-1"),
+        ["xxl-1<", "xxl-2<xxl-1", "xxl-3<xxl-1", "xxl-4<xxl-2", "xxl-4.2<xxl-3"]
+    );
+    assert_eq!(steps(&plan, "xxl-5"), ["xxl-5<", "xxl-4<xxl-5"]);
+    assert_reported(&plan, 0, "job 4 is copied into 2 steps");
+    assert_reported(&plan, 3, "only as a step of xxl-1, xxl-5");
+}
+
+#[test]
+fn child_with_a_schedule_is_both_a_job_and_a_step() {
+    let plan = linked(&["1 runs 2,3", "2 runs", "3 stopped"]);
+    assert_eq!(steps(&plan, "xxl-1"), ["xxl-1<", "xxl-2<xxl-1", "xxl-3<xxl-1"]);
+    assert_eq!(imported_job(&plan, "xxl-2").payload, "2");
+    assert_reported(&plan, 2, "runs although this job is suspended");
+}
+
+#[test]
+fn cycles_and_missing_children_are_left_out_and_reported() {
+    let plan = linked(&["1 runs 2,9", "2 none 1,2", "3 none 4", "4 none 3"]);
+    assert_eq!(steps(&plan, "xxl-1"), ["xxl-1<", "xxl-2<xxl-1"]);
+    assert_reported(&plan, 0, "job 9 no longer starts after job 1, because it is not in the files");
+    assert_reported(&plan, 0, "job 1 no longer starts after job 2, because that would form a cycle");
+    assert_reported(&plan, 2, "SKIPPED NO_COUNTERPART: the job ran after job 4");
+}
+
+#[test]
+fn chain_beyond_the_step_limit_is_imported_without_its_children() {
+    let chain = |length: usize| {
+        let job = |id: usize| format!("{id} {} {}", if id == 1 { "runs" } else { "none" }, id + 1);
+        let jobs: Vec<String> = (1..=length).map(job).collect();
+        linked(&jobs.iter().map(String::as_str).collect::<Vec<_>>())
+    };
+    assert_eq!(steps(&chain(256), "xxl-1").len(), 256);
+    let plan = chain(257);
+    assert!(steps(&plan, "xxl-1").is_empty());
+    assert_reported(&plan, 0, "at most 256 steps");
+    assert_reported(&plan, 1, "SKIPPED");
+}
+
+#[test]
+fn broadcast_script_gets_its_shard_and_its_literal_parameter() {
+    let json = r#"[{"id":1,"jobGroup":1,"scheduleType":"FIX_RATE","scheduleConf":"60","glueType":"GLUE_SHELL",
+        "executorRouteStrategy":"SHARDING_BROADCAST","executorHandler":"","executorParam":"$HOME `id`",
+        "glueSource":"echo \"$1 $2 of $3\""}]"#;
+    let options = Options { node_group: Some("shop".into()), ..options() };
+    let script = imported_job(&plan_workflows(&tables(json.as_bytes()), &options, NOW).plan, "xxl-1").payload;
+    let ran = Command::new("bash")
+        .args(["-c", std::str::from_utf8(&script).expect("it is text")])
+        .envs([("RAFTSMAN_SHARD_INDEX", "2"), ("RAFTSMAN_SHARD_TOTAL", "5")])
+        .output()
+        .expect("bash starts");
+    assert_eq!(String::from_utf8_lossy(&ran.stdout), "$HOME `id` 2 of 5\n");
 }
