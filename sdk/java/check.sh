@@ -70,5 +70,12 @@ command="$(block sh 1p)"
 said="$(cd "$project" && bash -ec "${command/mvn/mvn -B -Dstyle.color=never -Dmaven.repo.local=\"$CACHE/repository\"}" 9>&-)"
 [[ "$said" == *"hello Ann"* ]] || { echo "the first job said: $said"; exit 1; }
 
+# The program of the manual's workflow guide, in the same project.
+# shellcheck disable=SC2016 # The backticks are Markdown fences.
+sed -n '/^```java$/,/^```$/{/^```/d;p}' ../../docs/guides/workflows.md > "$project/src/main/java/NightlyClose.java"
+command="${command/FirstJob/NightlyClose}"
+said="$(cd "$project" && bash -ec "${command/mvn/mvn -B -Dstyle.color=never -Dmaven.repo.local=\"$CACHE/repository\"}" 9>&-)"
+[[ "$said" == *"total 600"* ]] || { echo "the workflow guide's program printed: $said"; exit 1; }
+
 remember checked
 echo "Java SDK: ok"

@@ -22,7 +22,42 @@ const SETUP: &[(&str, &str)] = &[
     ("raftsman doctor --data-dir", STOPPED_NODE),
     ("raftsman apply", JOB_FILE),
     ("raftsman diff", JOB_FILE),
+    ("raftsman job submit -f close.yaml", CLOSE),
+    ("raftsman job steps --task-id nightly-close", CLOSE),
+    ("raftsman job explain --task-id nightly-close", CLOSE),
+    ("raftsman job approve --task-id deploy", DEPLOY),
 ];
+
+/// Writes a workflow that needs no TaskTracker to a file, and runs it to its end.
+const CLOSE: &str = "echo '{task_id: nightly-close, node_group: finance, steps: [{name: settle, delay: 1ms}]}' > close.yaml && \
+                     raftsman job submit -f close.yaml --wait";
+/// Starts a workflow and waits until its nested step needs an approval.
+const DEPLOY: &str = "echo '{task_id: deploy, node_group: ops, steps: [{name: production, steps: [{name: confirm, approval: true}]}]}' \
+                      > deploy.yaml && raftsman job submit -f deploy.yaml && \
+                      until raftsman job steps --task-id deploy -g ops --step production/confirm | grep SUSPENDED; do sleep 0.05; done";
+
+/// The steps of a workflow, and the state that its step `release` reaches in every run.
+#[derive(Clone, Copy)]
+pub(super) struct Workflow {
+    pub(super) steps: &'static str,
+    pub(super) release_state: &'static str,
+}
+
+/// Commands in which a job id stands for a workflow.
+const WORKFLOWS: &[(&str, Workflow)] = &[
+    ("raftsman job steps", FINISHING),
+    ("raftsman job retry 42.0/3 --rerun", FINISHING),
+    (
+        "raftsman job approve",
+        Workflow { steps: "[{name: release, approval: true}]", release_state: "SUSPENDED" },
+    ),
+];
+
+const FINISHING: Workflow = Workflow {
+    steps: "[{name: split, kind: echo}, {name: settle, kind: echo, after: split}, \
+            {name: notify, kind: echo, after: settle, when: failure}, {name: release, kind: echo, after: settle}]",
+    release_state: "SUCCEEDED",
+};
 
 /// Writes a job file, unless an earlier example has written one.
 const JOB_FILE: &str = "[ -e jobs.yaml ] || \
@@ -95,6 +130,10 @@ fn find<T: Copy>(table: &[(&str, T)], line: &str) -> Option<T> {
 
 pub(super) fn setup(line: &str) -> Option<&'static str> {
     find(SETUP, line)
+}
+
+pub(super) fn workflow(line: &str) -> Option<Workflow> {
+    find(WORKFLOWS, line)
 }
 
 pub(super) fn skip_reason(line: &str) -> Option<&'static str> {

@@ -228,7 +228,11 @@ impl Sandbox {
         let mut jobs: Vec<(&str, String)> = Vec::new();
         for id in words.iter().filter_map(|word| job_id(word)) {
             if !jobs.iter().any(|(known, _)| *known == id) {
-                jobs.push((id, self.submit_job()));
+                let job = match rules::workflow(&line) {
+                    Some(workflow) => self.submit_workflow(workflow),
+                    None => self.submit_job(),
+                };
+                jobs.push((id, job));
             }
         }
         jobs.iter().fold(line.clone(), |line, (id, job)| line.replace(id, job))
@@ -241,6 +245,20 @@ impl Sandbox {
         let id = self.run_with_retries(&submit, JOB).expect("the job is accepted").trim().to_owned();
         let list = format!("raftsman job list --queue executing --id {id} -o id");
         self.wait_for_output(&list, &format!("{id}/3"));
+        id
+    }
+
+    /// Submits a workflow with four runs, waits until the last one has reached its step `release`, and returns the
+    /// job id.
+    fn submit_workflow(&self, workflow: rules::Workflow) -> String {
+        let rules::Workflow { steps, release_state } = workflow;
+        let schedule = "repeat: {interval: 100ms, count: 4}, rely_on_previous_cycle: false";
+        let file = format!("{{node_group: default, {schedule}, steps: {steps}}}");
+        fs::write(self.home.path().join("workflow.yaml"), file).expect("the sandbox is writable");
+        let submit = "raftsman job submit -f workflow.yaml -o id";
+        let id = self.run_with_retries(submit, submit).expect("the job is accepted").trim().to_owned();
+        // The command fails until the run exists.
+        self.wait_for_output(&format!("raftsman job steps {id}/3 --step release || true"), release_state);
         id
     }
 
