@@ -66,7 +66,7 @@ impl BatchSender {
             async move { JobServiceClient::new(via).submit(request).await }
         };
         let (response, _) =
-            mutate_unless_busy(&self.caller, &self.sequences, self.caller.deadline(), call).await;
+            mutate_unless_busy(&self.caller, &self.sequences, self.caller.deadline(), None, call).await;
         if response.as_ref().is_err_and(is_busy) {
             return self.submit_by_group(jobs).await;
         }

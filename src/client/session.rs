@@ -59,9 +59,26 @@ impl Sequences {
         caller: &RetryingCaller,
         deadline: Instant,
     ) -> Result<Ticket, ClientError> {
+        self.take_after_busy(caller, deadline, None).await
+    }
+
+    /// Reuses the sequence number that was `rejected` with BUSY, unless other calls have moved too far past it.
+    async fn take_after_busy(
+        &self,
+        caller: &RetryingCaller,
+        deadline: Instant,
+        rejected: Option<&pb::Idempotency>,
+    ) -> Result<Ticket, ClientError> {
         let session = self.session(caller, deadline).await?;
         let permits = Arc::clone(&session.window).acquire_owned().await.expect("the window is never closed");
-        let sequence = session.last.fetch_add(1, Ordering::Relaxed) + 1;
+        let is_recent = |key: &&pb::Idempotency| {
+            key.client_id == session.client_id
+                && session.last.load(Ordering::Relaxed) < key.sequence + u64::from(IN_FLIGHT_MAX)
+        };
+        let sequence = match rejected.filter(is_recent) {
+            Some(key) => key.sequence,
+            None => session.last.fetch_add(1, Ordering::Relaxed) + 1,
+        };
         Ok(Ticket { session, sequence, _permit: permits })
     }
 
@@ -113,9 +130,9 @@ impl Ticket {
 /// Makes a mutating call with its own sequence number, and opens a new client session if the current one has
 /// expired. Also returns the idempotency key, if one was assigned.
 ///
-/// A call that was rejected with BUSY and definitely not applied releases its ticket while it waits.
-/// Otherwise it would block other calls, and they could push its sequence number out of the cluster's
-/// deduplication window.
+/// A call that was rejected with BUSY and definitely not applied releases its ticket while it waits, so that it
+/// does not block other calls. It takes a new sequence number only if those calls could push its old one out of
+/// the cluster's deduplication window.
 pub(super) async fn mutate<T, Calling>(
     caller: &RetryingCaller,
     sequences: &Sequences,
@@ -127,8 +144,9 @@ where
 {
     let deadline = Instant::now() + timeout;
     let mut backoff = Backoff::seeded(fastrand::u64(..));
+    let mut rejected = None;
     loop {
-        let (result, key) = mutate_unless_busy(caller, sequences, deadline, &call).await;
+        let (result, key) = mutate_unless_busy(caller, sequences, deadline, rejected.as_ref(), &call).await;
         let pause = match &result {
             Err(ClientError::NotDone(rpc_error)) if rpc_error.reason == Reason::Busy => {
                 rpc_error.retry_after.unwrap_or_else(|| backoff.next_delay())
@@ -138,6 +156,7 @@ where
         if Instant::now() + pause >= deadline {
             return (result, key);
         }
+        rejected = key;
         caller.pause(pause).await;
     }
 }
@@ -147,11 +166,12 @@ pub(super) fn is_busy(error: &ClientError) -> bool {
     matches!(error, ClientError::NotDone(rpc_error) if rpc_error.reason == Reason::Busy)
 }
 
-/// Like [`mutate`], but returns at once if the error [`is_busy`].
+/// Like [`mutate`], but returns at once if the error [`is_busy`]. `rejected` is the key of an earlier try.
 pub(super) async fn mutate_unless_busy<T, Calling>(
     caller: &RetryingCaller,
     sequences: &Sequences,
     deadline: Instant,
+    rejected: Option<&pb::Idempotency>,
     call: impl Fn(CallChannel, Option<pb::Idempotency>) -> Calling,
 ) -> (Result<T, ClientError>, Option<pb::Idempotency>)
 where
@@ -159,7 +179,7 @@ where
 {
     let mut reopens = 0;
     loop {
-        let ticket = match sequences.take(caller, deadline).await {
+        let ticket = match sequences.take_after_busy(caller, deadline, rejected).await {
             Ok(ticket) => ticket,
             Err(error) => return (Err(error), None),
         };
