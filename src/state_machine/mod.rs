@@ -125,7 +125,12 @@ impl StateMachine {
     }
 
     /// Applies an entry whose advance pass has this budget.
-    fn apply_within(&mut self, index: u64, entry: &LogEntry, mut budget: Budget) -> Result<Applied, BaseError> {
+    fn apply_within(
+        &mut self,
+        index: u64,
+        entry: &LogEntry,
+        mut budget: Budget,
+    ) -> Result<Applied, BaseError> {
         self.advance(index);
         self.tables.rows.meta.now = self.tables.meta.now.max(entry.at.min(CLOCK_MAX));
         let mut ids = IdGenerator::of_entry(self.tables.meta.id_base, index);

@@ -61,3 +61,4 @@ mod token_scope;
 mod trace_export;
 mod traces;
 mod upgrade;
+mod workflows;

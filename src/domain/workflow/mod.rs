@@ -4,8 +4,8 @@
 
 mod check;
 mod child_spec;
-mod nesting;
 mod graph;
+mod nesting;
 #[cfg(test)]
 mod tests;
 

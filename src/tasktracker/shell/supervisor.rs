@@ -264,6 +264,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::tasktracker::shell::marker::RunMarker;
     use crate::tasktracker::shell::output::Streams;
     use crate::tasktracker::shell::script::Program;
     use crate::tasktracker::shell::spawn::{LaunchOptions, Processes};
@@ -296,7 +297,7 @@ mod tests {
             let orphan_grace = Duration::from_millis(100);
             let plan = LaunchOptions {
                 program,
-                tasktracker: "w1".into(),
+                marker: RunMarker::create("w1"),
                 environment: Vec::new(),
                 files,
                 orphan_grace,

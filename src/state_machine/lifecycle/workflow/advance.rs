@@ -94,7 +94,8 @@ pub(super) fn halt_on_failure(definition: &Workflow, row: &WorkflowRow) -> Optio
     let mut steps = definition.steps.iter().zip(&row.steps);
     // A step that succeeded in an earlier run stays successful, even if a newer revision tolerates fewer failures.
     let failed = steps.find(|(step, row)| {
-        row.state == StepState::Failed || row.state == StepState::Running && row.failed > step.fan_out.tolerate
+        row.state == StepState::Failed
+            || row.state == StepState::Running && row.failed > step.fan_out.tolerate
     });
     failed.map(|(step, _)| Halt::Failure(step.name.clone()))
 }
