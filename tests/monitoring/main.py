@@ -148,7 +148,7 @@ def queries(prometheus):
     for group in get(prometheus, "/api/v1/rules")["groups"]:
         for rule in group["rules"]:
             # An alert that does not fire gives nothing, so its comparisons give 0 or 1 here.
-            for part in rule["query"].split(" unless "):
+            for part in re.split(r" unless (?:on \([^)]*\) )?", rule["query"]):
                 yield rule["name"], COMPARISON.sub(r" \1 bool ", part), set()
     for panel in json.loads((MONITORING / "dashboard.json").read_text())["panels"]:
         for target in panel.get("targets", []):
