@@ -10,7 +10,8 @@ use crate::client::tests::{FakeJobs, FakeNode, InjectedFault};
 use crate::client::{ClientCounters, JobClient, JobHandle, SubmitOutcome};
 
 /// A short `save_after`, so that a stalled submit is saved quickly.
-const SAVE_AFTER: Duration = Duration::from_millis(20);
+/// Long enough for a healthy request on a busy host. Only the first submit of an outage waits this long.
+const SAVE_AFTER: Duration = Duration::from_millis(500);
 
 async fn leader() -> (FakeNode, FakeJobs) {
     let jobs = FakeJobs::default();
@@ -44,6 +45,12 @@ async fn reopened(node: &FakeNode, directory: &Path) -> JobClient {
 
 async fn submit(client: &JobClient, task_id: &str) -> JobHandle {
     client.submit_raw("k", "1").task_id(task_id).await.expect("the job is accepted or saved")
+}
+
+/// Also waits for the replay, because a busy host can take longer than [`SAVE_AFTER`] for a healthy request.
+async fn submit_and_send(client: &JobClient, task_id: &str) {
+    submit(client, task_id).await;
+    client.fail_store_drained().await;
 }
 
 fn task_ids(jobs: &FakeJobs) -> Vec<String> {
@@ -96,7 +103,7 @@ pub(super) async fn saved_submit_with_a_lost_response_is_applied_once() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
-    submit(&client, "first").await;
+    submit_and_send(&client, "first").await;
     jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let saved = submit(&client, "hung").await;
     assert_eq!(saved.outcome(), SubmitOutcome::SavedLocally);
@@ -110,12 +117,13 @@ pub(super) async fn restarted_client_keeps_its_identity_and_sends_saved_jobs() {
     let directory = tempfile::tempdir().unwrap();
     let (node, jobs) = leader().await;
     let client = client_of(&node, directory.path().into());
-    submit(&client, "before").await;
+    submit_and_send(&client, "before").await;
+    let earlier_submits = jobs.0.lock().submits;
     // The submit is applied but its response is lost, and then the cluster loses its leader.
     jobs.0.lock().faults.push_back(InjectedFault::Hang);
     let hung = client.submit_raw("k", "1").task_id("hung");
     let hung = tokio::spawn(hung.into_future());
-    while jobs.0.lock().submits < 2 {
+    while jobs.0.lock().submits == earlier_submits {
         tokio::task::yield_now().await;
     }
     jobs.0.lock().leaderless = true;
@@ -232,7 +240,10 @@ async fn second_client_on_a_directory_is_rejected() {
 async fn immediately_rejected_job_is_not_saved() {
     let directory = tempfile::tempdir().unwrap();
     let (node, _jobs) = leader().await;
-    let client = client_of(&node, directory.path().into());
+    // The rejection must arrive before the job would be saved, however busy the host is.
+    let options = FailStoreOptions::at(directory.path()).save_after(Duration::from_secs(30));
+    let client = JobClient::builder().addresses(node.server.address.to_string()).node_group("trade");
+    let client = client.fail_store(options).open().expect("the client opens");
     let rejected = client.submit_raw("bad", "1").await.expect_err("the job is rejected");
     assert_eq!(rejected.reason(), Some(Reason::InvalidArgument));
     assert_eq!(client.fail_store_stats().unwrap().waiting_jobs, 0);
