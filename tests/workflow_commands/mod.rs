@@ -1,6 +1,7 @@
 //! Tests the commands and flags for workflows, shards, labels and backfills. The cases share one cluster.
 
 use std::io::{BufRead, BufReader};
+use std::path::Path;
 use std::process::Stdio;
 
 use serde_json::{Value, json};
@@ -29,6 +30,7 @@ fn workflows_are_submitted_followed_and_repaired() {
 
     approved_workflow_succeeds(&dev, file);
     rejected_workflow_fails_until_its_step_is_skipped(&dev, file);
+    bulk_actions_grant_no_approval(&dev, directory.path());
     failed_shards_are_listed(&dev);
     sharding_and_labels_are_updated(&dev);
     backfill_covers_whole_days_in_the_zone_of_the_job(&dev);
@@ -82,6 +84,19 @@ fn decide_while_watching(dev: &DevCluster, job: &str, decision: &str) -> Option<
     let status = watch.wait().expect("it was started");
     assert!(is_decided, "the approval never appeared");
     status.code()
+}
+
+fn bulk_actions_grant_no_approval(dev: &DevCluster, directory: &Path) {
+    let file = directory.join("review.yaml");
+    std::fs::write(&file, "{task_id: review, node_group: reviews, steps: [{name: sign, approval: true}]}")
+        .expect("the directory is writable");
+    let job = ok(dev, &format!("job submit -f {} -o id", file.display()));
+    for action in ["resume", "trigger"] {
+        let (_, stdout, stderr) = run(dev, &format!("job bulk {action} -g reviews --yes"));
+        assert!(stdout.contains("AWAITING_APPROVAL"), "{action}: {stdout}{stderr}");
+    }
+    ok(dev, &format!("job approve {job} sign"));
+    ok(dev, &format!("job wait {job} --timeout 60s"));
 }
 
 fn failed_shards_are_listed(dev: &DevCluster) {

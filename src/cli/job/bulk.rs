@@ -17,7 +17,7 @@ use crate::protocol::{Reason, pb};
 /// The number of ids per request. Progress is printed after each request.
 const BATCH_SIZE: usize = 1_000;
 /// The outcomes of runs that a bulk action skips by design. They are listed but do not count as failures.
-const SKIPPED: [&str; 3] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "JOB_IS_LIVE"];
+const SKIPPED: [&str; 4] = ["ALREADY_RETRIED", "ALREADY_DISMISSED", "AWAITING_APPROVAL", "JOB_IS_LIVE"];
 
 /// Apply an action to all jobs that match a filter
 ///

@@ -1,5 +1,5 @@
-//! Keeps a bulk action from doing more than its caller selected: it neither repeats a retry nor deletes an
-//! active job through one of its runs. The guards are reads, so they hold at every feature level.
+//! Keeps a bulk action from doing more than its caller selected: it does not repeat a retry, grant an approval,
+//! or delete an active job through one of its runs. The guards are reads, so they hold at every feature level.
 
 use tonic::Status;
 
@@ -61,6 +61,23 @@ pub(crate) async fn delete_job_of(
         pb::DeleteOutcome::Deleted => None,
         outcome => Some(outcome.as_str_name().trim_start_matches("DELETE_OUTCOME_")),
     })
+}
+
+/// Skips a job that waits for an approval, because resuming or triggering it would grant the approval.
+pub(crate) async fn skip_approval(tracker: &JobTracker, id: &str) -> Result<Skipped, Status> {
+    let Ok(job) = id.parse::<JobId>() else { return Ok(None) };
+    // A job waits for an approval only from its creation, so a retried request that was applied passes again.
+    check(tracker, job, &RequestKey::None, |rows| skip_if_awaiting_approval(rows, job)).await
+}
+
+fn skip_if_awaiting_approval(rows: &Rows<'_>, job: JobId) -> Result<Skipped, BaseError> {
+    if rows.job_row(job)?.is_none_or(|row| row.suspended != Some(row.created)) {
+        return Ok(None);
+    }
+    let Some(active) = rows.active_run(RunId { job, number: 0 })? else { return Ok(None) };
+    let Some(link) = active.extension.child.as_deref() else { return Ok(None) };
+    let Some((steps, position)) = rows.step_of_child(link)? else { return Ok(None) };
+    Ok(steps.definition.steps[position].approval.then_some("AWAITING_APPROVAL"))
 }
 
 /// Checks whether the named run, or by default the job's last dead run, was already retried or dismissed.

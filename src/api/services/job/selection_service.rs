@@ -202,6 +202,11 @@ impl Operation {
 
     /// Makes the single-job call. Returns whether the operation was applied, and the name of its outcome.
     async fn call(&self, tracker: &JobTracker) -> Result<(bool, &'static str), Status> {
+        if matches!(self.action, pb::JobAct::Resume | pb::JobAct::Trigger)
+            && let Some(outcome) = bulk_guards::skip_approval(tracker, &self.id).await?
+        {
+            return Ok((false, outcome));
+        }
         let (id, reason, idempotency) = (self.id.clone(), self.reason.clone(), self.step.idempotency());
         macro_rules! on_job {
             ($request:ident, $target:ident, $call:expr, $prefix:literal, $done:pat) => {{
@@ -290,6 +295,7 @@ fn describe_outcome(outcome: &str) -> &'static str {
         "ALREADY_RETRIED" => "was already retried",
         "ALREADY_RUNNING" => "is already running",
         "ALREADY_SUSPENDED" => "was already suspended",
+        "AWAITING_APPROVAL" => "waits for an approval; decide it with `raftsman job approve`",
         "CANCEL_REQUESTED" => "was already cancelled",
         "ENDED" => "has ended because it has no further runs",
         "EXECUTING" => "is running; stop its run first",
