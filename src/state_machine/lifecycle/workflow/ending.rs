@@ -62,7 +62,10 @@ fn on_child_ended(
     } else {
         output::discard(change, links.output.as_deref())?;
         if step.failed == 0 {
-            step.error = describe_failure(&child, &end, link.index, step.total == Some(1));
+            // A child that waits for an approval has been suspended since its creation.
+            let is_unapproved = history.executions == 0
+                && change.job(child.job)?.is_some_and(|job| job.suspended == Some(job.created));
+            step.error = describe_failure(&child, &end, link.index, step.total == Some(1), is_unapproved);
         }
         step.failed += 1;
     }
@@ -75,13 +78,20 @@ fn on_child_ended(
     queue_parent(change, link.parent)
 }
 
-fn describe_failure(child: &ChildRow, end: &ChildEnd, index: u32, is_only_child: bool) -> String {
+fn describe_failure(
+    child: &ChildRow,
+    end: &ChildEnd,
+    index: u32,
+    is_only_child: bool,
+    is_unapproved: bool,
+) -> String {
     let name = match (is_only_child, child.key.as_str()) {
         (true, "") => format!("job {}", child.job),
         (false, "") => format!("child {index} (job {})", child.job),
         (_, key) => format!("child {key:?} (job {})", child.job),
     };
     let outcome = match end.final_state {
+        FinalState::Cancelled if is_unapproved => return format!("{name} was not approved"),
         FinalState::Cancelled => return format!("{name} was cancelled or deleted"),
         FinalState::Succeeded | FinalState::Failed => "failed",
         FinalState::Dead => "is dead",
