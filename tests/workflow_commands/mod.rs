@@ -59,6 +59,7 @@ fn rejected_workflow_fails_until_its_step_is_skipped(dev: &DevCluster, file: &st
     assert_eq!(ok(dev, &format!("job steps {job} --failed -o id")).lines().next(), Some("deploy"));
     assert!(ok(dev, &format!("job explain {job}")).contains("deploy"));
     assert!(ok(dev, &format!("job steps {job}")).contains("was not approved"));
+    assert!(ok(dev, &format!("job explain {job} --step deploy/confirm")).contains("Step confirm: it failed"));
 
     let retry = ok(dev, &format!("job retry {job}/0 --skip deploy -o id"));
     ok(dev, &format!("job wait {retry} --timeout 60s"));

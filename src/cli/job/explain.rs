@@ -7,6 +7,8 @@ use super::super::common::connect::workflows;
 use super::super::common::failure::CommandResult;
 use super::super::common::json::to_json;
 use super::super::common::output::{Format, Row, Shape, printable, write_raw};
+use super::step_tree::step_name;
+use super::steps::find_step;
 use super::target::RunTarget;
 use crate::protocol::{display_message, pb};
 
@@ -23,7 +25,7 @@ use crate::protocol::{display_message, pb};
 pub(super) struct Explain {
     #[command(flatten)]
     target: RunTarget,
-    /// Explain only this step of a workflow
+    /// Explain only this step of a workflow. Name a nested step as OUTER/INNER
     #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
     step: Option<String>,
 }
@@ -32,9 +34,14 @@ impl Explain {
     pub(super) async fn run(self, global: &GlobalOptions) -> CommandResult {
         use pb::explain_request::Target::{JobId, RunId};
         let client = global.connect.client().await?;
-        let id = self.target.id(&client).await?;
+        let (mut id, mut step) = (self.target.id(&client).await?, self.step.unwrap_or_default());
+        if step.contains('/') {
+            let nested = find_step(&client, &id, &step).await?;
+            step = step_name(&nested.status).to_owned();
+            id = nested.run_id;
+        }
         let target = Some(if id.contains('/') { RunId(id) } else { JobId(id) });
-        let request = pb::ExplainRequest { target, step: self.step.unwrap_or_default() };
+        let request = pb::ExplainRequest { target, step };
         let response =
             client.read(request, async |via, request| workflows(via).explain(request).await).await?;
         let output = global.output();

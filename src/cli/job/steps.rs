@@ -117,7 +117,7 @@ impl Steps {
 /// A step, and the run that it belongs to.
 pub(super) struct FoundStep {
     /// Empty if the job has no run yet.
-    run_id: String,
+    pub(super) run_id: String,
     pub(super) status: pb::StepStatus,
 }
 
