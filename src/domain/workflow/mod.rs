@@ -301,6 +301,9 @@ impl JobSpec {
             retry: self.retry,
             run_timeout: self.run_timeout,
             fan_out: FanOut::clone(sharding),
+            // The children of a broadcast are pinned, so a key would have no effect on them.
+            sticky: sharding.children != Children::Broadcast
+                && self.extension.route.as_ref().is_some_and(|route| route.sticky_key.is_some()),
             ..Step::new(StepName::new(SHARDS_STEP).expect("the constant is a valid name"))
         };
         Some(Arc::new(Workflow { steps: vec![step], on_failure: OnFailure::Continue }))

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use super::limits::{BACKFILL_TIMES_MAX, DEFINITION_BYTES_MAX, DEPTH_MAX, STEPS_MAX};
 use super::{Children, FanOut, SpawnTarget, Step, When, Workflow};
 use crate::domain::limits::PARAMS_MAX;
-use crate::domain::{FieldError, JobSpec, Kind, Millis, NodeGroup, RetryPolicy, StepName, TaskId, Timestamp};
+use crate::domain::{
+    FieldError, JobSpec, Kind, Millis, NodeGroup, RetryPolicy, Route, StepName, TaskId, Timestamp,
+};
 
 fn name(text: &str) -> StepName {
     StepName::new(text).unwrap()
@@ -179,4 +181,19 @@ fn returned_steps_stay_within_may_spawn() {
     ] {
         assert_eq!(fields(workflow(vec![outside]).check_returned(&job)), ["steps"]);
     }
+}
+
+#[test]
+fn shards_inherit_the_sticky_key_of_their_job() {
+    let key_of_child = |children: Children| {
+        let mut job = plain_job();
+        job.extension.sharding = Some(Box::new(FanOut::of(children)));
+        job.extension.route = Route { sticky_key: Some("acme".into()), ..Route::default() }.unless_empty();
+        let definition = job.definition().unwrap();
+        let child = definition.steps[0].child_spec(&job, Timestamp::from_millis(1));
+        child.extension.route.as_ref().and_then(|route| route.sticky_key.clone())
+    };
+    assert_eq!(key_of_child(Children::Shards(3)).as_deref(), Some("acme"));
+    assert_eq!(key_of_child(Children::AutoShards).as_deref(), Some("acme"));
+    assert_eq!(key_of_child(Children::Broadcast), None);
 }
