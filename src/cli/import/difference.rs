@@ -25,8 +25,8 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         return Some(Note::new(Reason::ImportedOtherwise, LACKS_STEPS));
     }
     let (stored_cron, wanted_cron) = (cron(spec), cron(wanted));
-    let step_fields =
-        |step: &pb::Step| (step.name.clone(), step.kind.clone(), step.payload.clone(), step.after.clone());
+    let has_same_steps = spec.steps.len() == wanted.steps.len()
+        && spec.steps.iter().zip(&wanted.steps).all(|(stored, wanted)| is_same_step(stored, wanted));
     let fields = [
         ("cron.expression", stored_cron.map(|it| &it.expression) != wanted_cron.map(|it| &it.expression)),
         (
@@ -36,7 +36,7 @@ pub(super) fn difference(stored: &pb::StoredJob, wanted: &pb::Job) -> Option<Not
         ("kind", spec.kind != wanted.kind),
         ("payload", spec.payload != wanted.payload),
         ("params", spec.params != wanted.params),
-        ("steps", spec.steps.iter().map(step_fields).ne(wanted.steps.iter().map(step_fields))),
+        ("steps", !has_same_steps),
         ("sharding", spec.sharding != wanted.sharding),
         ("labels", spec.labels != wanted.labels),
         ("sticky_key", spec.sticky_key != wanted.sticky_key),
@@ -56,6 +56,18 @@ pub(super) fn lacks_steps(note: &Note) -> bool {
     note.message == LACKS_STEPS
 }
 
+/// Compares the same main fields as for a job, including those that select TaskTrackers.
+fn is_same_step(stored: &pb::Step, wanted: &pb::Step) -> bool {
+    stored.name == wanted.name
+        && stored.kind == wanted.kind
+        && stored.payload == wanted.payload
+        && stored.params == wanted.params
+        && stored.after == wanted.after
+        && stored.fan_out == wanted.fan_out
+        && stored.labels == wanted.labels
+        && stored.sticky == wanted.sticky
+}
+
 fn is_compared(wanted: &pb::Job) -> bool {
     cron(wanted).is_some() || uses_workflow_fields(wanted)
 }
@@ -64,5 +76,27 @@ fn cron(job: &pb::Job) -> Option<&pb::CronSchedule> {
     match &job.schedule {
         Some(pb::job::Schedule::Cron(cron)) => Some(cron),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{difference, pb};
+
+    #[test]
+    fn changed_routing_of_a_child_is_reported() {
+        let workflow = |step: pb::Step| pb::Job { steps: vec![step], ..pb::Job::default() };
+        let step = pb::Step { name: "child".into(), ..pb::Step::default() };
+        let stored = pb::StoredJob { spec: Some(workflow(step.clone())), ..pb::StoredJob::default() };
+        assert!(difference(&stored, &workflow(step.clone())).is_none());
+        for changed in [
+            pb::Step { fan_out: Some(pb::step::FanOut::Broadcast(true)), ..step.clone() },
+            pb::Step { labels: [("dc".to_owned(), "eu".to_owned())].into(), ..step.clone() },
+            pb::Step { params: [("day".to_owned(), "1".to_owned())].into(), ..step.clone() },
+            pb::Step { sticky: true, ..step },
+        ] {
+            let note = difference(&stored, &workflow(changed));
+            assert!(note.is_some_and(|note| note.message.contains("differs in steps and")));
+        }
     }
 }
