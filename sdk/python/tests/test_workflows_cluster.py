@@ -98,9 +98,39 @@ def test_shards_broadcast_and_labels(client: JobClient) -> None:
     assert unroutable.cancel() == "CANCELLED"
 
 
+def test_retry_of_a_broadcast_keeps_its_tasktrackers_unless_the_step_is_rerun(client: JobClient) -> None:
+    trackers = [TaskTracker("rerun", identity=identity) for identity in ("old", "new")]
+
+    def refuse() -> None:
+        raise Failed("not today")
+
+    for each in trackers:
+        each.job("refuse")(refuse)
+
+    def identities(job: raftsman.JobHandle) -> list[str]:
+        assert job.wait(TIMEOUT).state == "DEAD"
+        return [child.key for child in job.children()]
+
+    def await_session(identity: str) -> None:
+        wait_until(lambda: identity in identities(client.submit("refuse", node_group="rerun", broadcast=True)))
+
+    with trackers[0]:
+        await_session("old")
+        job = client.submit("refuse", node_group="rerun", broadcast=True)
+        assert identities(job) == ["old"]
+        with trackers[1]:
+            await_session("new")
+            assert job.retry() == "ACCEPTED"
+            assert identities(job) == ["old"]
+            assert job.retry(rerun=["shards"]) == "ACCEPTED"
+            assert identities(job) == ["new", "old"]
+
+
 def test_retry_skips_a_failed_step_and_an_approval_releases_the_rest(client: JobClient) -> None:
     job = client.submit(Steps().then(odd_fails, shards=2).then(None, name="ok", approval=True).then(echo), Account("1", 2))
     assert job.wait(TIMEOUT).state == "DEAD"
+    with pytest.raises(JobFailed, match="ended as DEAD: step odd_fails failed"):
+        job.result(TIMEOUT)
     with pytest.raises(Conflict, match="BLOCKED"):
         job.approve("ok")
     assert job.retry(skip=[odd_fails]) == "ACCEPTED"
@@ -112,6 +142,8 @@ def test_retry_skips_a_failed_step_and_an_approval_releases_the_rest(client: Job
 def test_backfill_runs_each_scheduled_time(client: JobClient) -> None:
     nightly = client.cron(odd_fails, "0 0 2 * * ?")
     days = datetime(2024, 1, 1, tzinfo=timezone.utc), datetime(2024, 1, 4, tzinfo=timezone.utc)
+    with pytest.raises(TypeError, match="use a datetime"):
+        nightly.backfill(days[0].date(), days[1])  # type: ignore[arg-type]
     preview = nightly.backfill(*days, dry_run=True)
     assert (preview.job, preview.count) == (None, 3)
     backfill = nightly.backfill(*days, parallel=2).job

@@ -32,7 +32,11 @@ def parse_duration(text: str | None, default: float = 0.0) -> float:
 
 def format_timestamp(at: datetime) -> str:
     """Formats a timestamp for the API. A naive `datetime` is interpreted as local time."""
-    return at.astimezone(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    try:
+        in_utc = at.astimezone(timezone.utc)
+    except AttributeError:
+        raise TypeError(f"{at!r} is not a point in time; use a datetime") from None
+    return in_utc.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def parse_timestamp(text: str | None) -> datetime | None:

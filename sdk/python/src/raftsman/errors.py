@@ -87,7 +87,8 @@ class JobFailed(RaftsmanError):
 
     def __init__(self, job_id: str, state: str, error: str, attempts: int) -> None:
         count = "1 attempt" if attempts == 1 else f"{attempts} attempts"
-        super().__init__(f"job {job_id} ended as {state} after {count}: {error or 'no error message'}")
+        after = f" after {count}" if attempts else ""  # A workflow has no attempts of its own.
+        super().__init__(f"job {job_id} ended as {state}{after}: {error or 'no error message'}")
         self.job_id = job_id
         self.state = state
         self.error = error
