@@ -5,7 +5,7 @@ import { usePolling } from '../app/live.js'
 import { queryParam } from '../app/route.js'
 import { number } from '../app/format.js'
 import { t } from '../app/i18n.js'
-import { Copy } from './common.js'
+import { ChildTag, Copy } from './common.js'
 import { Schedule } from './schedule.js'
 
 /** The dialog lists this many targets, which keeps the lookup to one short URL. The ids of all can be copied. */
@@ -24,8 +24,9 @@ export function JobTargets({ ids }) {
   const { data } = usePolling((signal) => read('/v1/jobs', { job_ids, node_group: queryParam('group'), page_size: LISTED_MAX }, signal), [ids], 0)
   /** @param {string} id */
   const describe = (id) => {
-    const spec = data?.jobs.find((/** @type {any} */ job) => job.job_id === jobOf(id))?.spec
-    return spec && html`<b>${spec.task_id}</b> <span>${spec.node_group}</span> ${(spec.cron || spec.repeat) && html`<span><${Schedule} spec=${spec} /></span>`}`
+    const job = data?.jobs.find((/** @type {any} */ { job_id }) => job_id === jobOf(id))
+    const spec = job?.spec
+    return spec && html`<b>${spec.task_id}</b> <${ChildTag} job=${job} /><span>${spec.node_group}</span> ${(spec.cron || spec.repeat) && html`<span><${Schedule} spec=${spec} /></span>`}`
   }
   return html`<${Targets} ids=${ids} describe=${describe} />`
 }

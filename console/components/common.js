@@ -232,6 +232,9 @@ export const UsageMeter = ({ used, total }) => html`<span class="usage"><meter m
 export const Labels = ({ labels = {} }) =>
   Object.keys(labels).length ? html`<span class="ownership">${Object.entries(labels).map(([name, value]) => html`<span class="tag">${name}=${value}</span>`)}</span>` : null
 
+/** Names the step of a child, whose task ID is that of its workflow. Other jobs have no tag. @param {{job: any}} props */
+export const ChildTag = ({ job: { parent } }) => parent && html`<span class="tag">${parent.step}[${parent.index ?? 0}]</span> `
+
 /** A list of labels and values. Empty values are omitted. @param {{items: [string, any][]}} props */
 export const Properties = ({ items }) => html`<dl class="properties">${items
   .filter(([, value]) => value !== undefined && value !== '' && value !== null && value !== false)

@@ -7,7 +7,7 @@ import { usePolling } from '../app/live.js'
 import { isRestricted, queryParam, urlWith } from '../app/route.js'
 import { number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
-import { Card, DisplayOption, EmptyState, Filter, GroupFilter, Heading, Icon, LoadError, MoreFilters, Pager, StateBadge, Table, Tabs, Time, useGroups } from '../components/common.js'
+import { Card, ChildTag, DisplayOption, EmptyState, Filter, GroupFilter, Heading, Icon, LoadError, MoreFilters, Pager, StateBadge, Table, Tabs, Time, useGroups } from '../components/common.js'
 import { SelectionBar, selectMatching } from '../components/bulk-actions.js'
 import { RowActions, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
 import { countJobs, formatCount } from '../components/job-counts.js'
@@ -131,7 +131,7 @@ export default function Jobs() {
   const ended = queue === 'FINISHED' || queue === 'DEAD'
 
   const columns = [
-    { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> ${row.parent && html`<span class="tag">${row.parent.step}[${row.parent.index ?? 0}]</span> `}<span class="muted id">${keyOf(row)}</span><${Ownership} spec=${row.spec} />` },
+    { label: t('task.id'), class: 'main-cell', cell: (/** @type {any} */ row) => html`<a class="row" href=${`/jobs/${row.job_id}${RUN_QUEUES.has(queue) && row.run ? `?open=${encodeURIComponent(row.run.run_id)}` : ''}`}>${row.spec.task_id}</a> <${ChildTag} job=${row} /><span class="muted id">${keyOf(row)}</span><${Ownership} spec=${row.spec} />` },
     { label: t('state'), cell: (/** @type {any} */ row) => html`<${StateBadge} state=${!RUN_QUEUES.has(queue) && isFailing(row) ? 'FAILING' : row.state} note=${waitReason(row)} />${ended && html` <${Resolution} run=${row.run} />`}` },
     { label: t('group'), cell: (/** @type {any} */ row) => html`<a href=${urlWith({ group: row.spec.node_group, page: undefined })}>${row.spec.node_group}</a>` },
     { label: t('kind'), class: 'secondary', cell: (/** @type {any} */ row) => row.spec.kind },
@@ -141,7 +141,7 @@ export default function Jobs() {
     queue !== 'WAITING' && queue !== 'READY' && { label: t('tasktracker'), class: 'secondary', cell: (/** @type {any} */ row) => row.run?.attempts?.at(-1)?.tasktracker ?? '' },
     (ended || !queue) && { label: t('finished.at'), class: 'time', cell: (/** @type {any} */ row) => html`<${Time} at=${row.run?.end_time ?? row.end_time} />` },
     ended && { label: t('error'), class: 'error', cell: (/** @type {any} */ row) => row.run?.error && html`<span title=${errorOf(row)}>${errorOf(row).slice(0, 120)}</span>` },
-    { label: '', class: 'end row-actions', cell: (/** @type {any} */ row) => html`<${RowActions} names=${rowActionsOf(queue, row)} id=${keyOf(row)} label=${row.spec.task_id} overlaps=${wouldOverlap(row)} />` },
+    { label: '', class: 'end row-actions', cell: (/** @type {any} */ row) => html`<${RowActions} names=${rowActionsOf(queue, row)} id=${keyOf(row)} label=${row.parent ? `${row.spec.task_id} · ${row.parent.step}` : row.spec.task_id} overlaps=${wouldOverlap(row)} />` },
   ]
   return html`
     <${Heading} title=${t('menu.jobs')}>${rows.length > 0 && html`<button type="button" disabled=${found > 0} onClick=${exportRows}>${found ? t('found', { count: number(found) }) : t('export')}</button>`}<a class="button primary" href="/jobs/new"><${Icon} name="plus" />${t('menu.new')}</a><//>

@@ -6,7 +6,7 @@ import { leadership, now, usePolling } from '../app/live.js'
 import { isRestricted, queryParam, runUrl, setQuery } from '../app/route.js'
 import { compact, duration, lastNight, parseDuration, toLocalInput } from '../app/format.js'
 import { t } from '../app/i18n.js'
-import { alarmText, Card, EmptyState, Heading, LoadError, OptionalGroupFilter, StateBadge, Time, UsageMeter } from '../components/common.js'
+import { alarmText, Card, ChildTag, EmptyState, Heading, LoadError, OptionalGroupFilter, StateBadge, Time, UsageMeter } from '../components/common.js'
 import { Chart, linesOf } from '../components/chart.js'
 import { countJobs, formatCount } from '../components/job-counts.js'
 import { Schedule } from '../components/schedule.js'
@@ -110,7 +110,7 @@ const ShortList = ({ rows, emptyText, opensRun, cell }) =>
     ? null
     : rows.length === 0
       ? html`<p class="none">${emptyText}</p>`
-      : html`<ul class="short-list">${rows.map((row) => html`<li><a href=${opensRun && row.run ? runUrl(row.run.run_id) : `/jobs/${row.job_id}`}>${row.spec.task_id}</a><span class="muted"><${Schedule} spec=${row.spec} /></span>${cell(row)}</li>`)}</ul>`
+      : html`<ul class="short-list">${rows.map((row) => html`<li><a href=${opensRun && row.run ? runUrl(row.run.run_id) : `/jobs/${row.job_id}`}>${row.spec.task_id}</a><span class="muted">${row.parent ? html`<${ChildTag} job=${row} />` : html`<${Schedule} spec=${row.spec} />`}</span>${cell(row)}</li>`)}</ul>`
 
 /**
  * Charts finished runs and queue wait times from the per-minute statistics. The 5-minute range instead samples the counters every two
