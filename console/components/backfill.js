@@ -7,11 +7,19 @@ import { dateTime, number, toLocalInput, toTimestamp } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { confirm, errorDetails, notify } from './notifications.js'
 import { Button } from './permissions.js'
+import { localTimes } from './schedule.js'
 
 const DEFAULT_RANGE_MS = 7 * 86_400_000
 
 /** @param {Record<string, string>} values */
 const requestOf = ({ from, to, parallel, missing }) => ({ from_time: toTimestamp(from), to_time: toTimestamp(to), parallel: Number(parallel || 1), missing: Boolean(missing) })
+
+/** Describes a rejected request with the dialog's labels instead of the API's field names, and in local time. @param {any} error */
+function describeError(error) {
+  /** @type {Record<string, string>} */
+  const labels = { from_time: t('from'), to_time: t('to'), parallel: t('backfill.parallel') }
+  return localTimes(errorDetails(error)).replace(/\b(from_time|to_time|parallel(?=:))\b/g, (field) => labels[field])
+}
 
 /** @param {{path: string, request: ReturnType<typeof requestOf>}} props */
 function Preview({ path, request }) {
@@ -21,7 +29,7 @@ function Preview({ path, request }) {
     // Debounce: further typing aborts this request before it is sent.
     await new Promise((resolve) => setTimeout(resolve, 200))
     signal.throwIfAborted()
-    return { key, ...(await write(path, { ...request, dry_run: true }).then((response) => ({ text: describe(response) }), (error) => ({ text: errorDetails(error), failed: true }))) }
+    return { key, ...(await write(path, { ...request, dry_run: true }).then((response) => ({ text: describe(response) }), (error) => ({ text: describeError(error), failed: true }))) }
   }, [key], 0)
   const current = data?.key === key ? data : { text: t('backfill.counting') }
   return html`<p class="banner ${'failed' in current ? 'bad' : ''}" role="status">${current.text}</p>`
@@ -48,7 +56,7 @@ export function BackfillButton({ job }) {
     let started = ''
     /** @param {Record<string, string>} values */
     const save = async (values) => {
-      const { job_id, task_id, exists } = await write(path, requestOf(values))
+      const { job_id, task_id, exists } = await write(path, requestOf(values)).catch((error) => Promise.reject(new Error(describeError(error))))
       if (!job_id) throw new Error(t('backfill.nothing'))
       notify(exists ? 'warn' : 'good', html`<b>${task_id}</b> ${t(exists ? 'backfill.exists' : 'backfill.started')}`)
       started = job_id
