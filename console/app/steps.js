@@ -6,6 +6,13 @@ export const stepState = (status) => (status.awaiting_approval ? 'AWAITING_APPRO
 /** Whether a step has a variable number of children. @param {any} step a step's definition */
 export const isFanOut = (step) => Boolean(step.items_from || step.each_item || step.shards || step.auto_shards || step.broadcast || step.planned_times)
 
+/**
+ * Whether a step's child has steps, which the step defines or the child has returned. A step without a kind, such as an approval, ends
+ * as a workflow that has no steps.
+ * @param {any} step a step's definition @param {any} [child]
+ */
+export const isNested = (step, child) => Boolean(step.steps?.length || (step.kind && child?.has_steps))
+
 /** Whether a job's runs consist of steps. @param {any} spec */
 export const isWorkflow = (spec) => Boolean(spec.steps?.length || spec.shards || spec.auto_shards || spec.broadcast)
 
@@ -51,7 +58,7 @@ export function criticalPath(steps, spans) {
   /** @type {Set<string>} */
   const path = new Set()
   for (let name = lastOf([...spans.keys()]); name !== undefined; name = lastOf(byName.get(name)?.predecessors ?? [])) {
-    if (spans.has(name)) path.add(name)
+    if (spans.has(name) || ['BLOCKED', 'NOT_NEEDED'].includes(byName.get(name)?.state)) path.add(name)
   }
   return path
 }

@@ -23,7 +23,7 @@ export function useExplanation(id, { state, isActive, step }) {
 }
 
 /** Shows the commands between backticks as code. @param {string} text */
-const withCommands = (text) => text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : localTimes(part)))
+export const withCommands = (text) => text.split('`').map((part, at) => (at % 2 ? html`<code>${part}</code>` : localTimes(part)))
 
 /** The server's sentences are English. Other languages add a translation of the cause's code. @param {{causes: any[]}} props */
 export const Causes = ({ causes }) => html`<ul class="causes">${causes.map(({ code, step, description, remedy, related_run_id }) => {

@@ -120,7 +120,7 @@ function RunDetails({ run, group, isChild }) {
       ${run.state === 'EXECUTING' && html`<${ActionButton} name="terminate" id=${run.run_id} />`}
       ${run.has_steps && html`<button type="button" onClick=${showSteps}>${t('steps.show')}</button>`}
       ${final && !isChild && html`<${ActionButton} name="retry" id=${run.run_id} />`}
-      ${isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
+      ${!isChild && isUnresolved(run) && html`<${ActionButton} name="dismiss" id=${run.run_id} />`}
       <a href=${`/logs?run=${encodeURIComponent(run.run_id)}`}>${t('run.log')}</a>
       <${LogDownload} filter=${{ 'filter.run_id': run.run_id }} name=${run.run_id} />
     </div>

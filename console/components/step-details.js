@@ -5,7 +5,7 @@ import { jobPath, read, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { queryParam, runUrl, setQuery, urlWith } from '../app/route.js'
-import { isFanOut, stepState } from '../app/steps.js'
+import { isFanOut, isNested, stepState } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration, prettyJson, rawField } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { Code, Icon, Labels, LoadError, Properties, StateBadge, Table } from './common.js'
@@ -13,7 +13,7 @@ import { Causes, useExplanation } from './explanation.js'
 import { INLINE_PAYLOAD_BYTES_MAX, JobInput, textOf } from './job-payload.js'
 import { hasEnded, RunLog } from './run-timeline.js'
 import { ApprovalButtons, RetryButton } from './step-actions.js'
-import { StepProgress, stepUrl } from './step-progress.js'
+import { hasChildren, StepProgress, stepUrl } from './step-progress.js'
 
 const CHILDREN_PER_PAGE = 25
 const CHILD_FILTERS = /** @type {const} */ (['', 'ACTIVE', 'SUCCEEDED', 'FAILED'])
@@ -49,7 +49,7 @@ export function StepDetails({ runId, status, canRetry }) {
       <div class="actions">
         ${canRetry && html`<${RetryButton} name="rerun" runId=${runId} step=${step.name} />`}
         ${canRetry && SKIPPABLE_STATES.has(status.state) && html`<${RetryButton} name="skip" runId=${runId} step=${step.name} />`}
-        ${child && html`<a class="button" href=${childUrl(child)}>${t(child.has_steps ? 'step.open.nested' : 'step.open.job')}</a>`}
+        ${child && html`<a class="button" href=${childUrl(child)}>${t(isNested(step, child) ? 'step.open.nested' : 'step.open.job')}</a>`}
         <a class="button ghost" href=${stepUrl()} aria-label=${t('close')}><${Icon} name="close" /></a>
       </div>
     </div>
@@ -69,7 +69,7 @@ export function StepDetails({ runId, status, canRetry }) {
       [t('step.items'), status.items ? number(status.items) : ''],
     ]} />
     ${status.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(status.error))} />`}
-    ${child ? html`<${OnlyChild} key=${child.job_id} child=${child} />` : status.total > 0 && html`<${Children} runId=${runId} status=${status} />`}
+    ${child ? html`<${OnlyChild} key=${child.job_id} child=${child} />` : hasChildren(status) && html`<${Children} runId=${runId} status=${status} />`}
   </section>`
 }
 
@@ -101,7 +101,7 @@ function Children({ runId, status }) {
   const counts = { '': status.total, ACTIVE: status.active, SUCCEEDED: status.succeeded, FAILED: status.failed }
   const labelOf = (/** @type {any} */ child) => `${status.step.name}[${child.index ?? 0}]`
   const columns = [
-    { label: t('step.child'), class: 'main-cell', cell: (/** @type {any} */ child) => html`<a href=${childUrl(child)}>${labelOf(child)}</a> ${child.has_steps && html`<span class="tag">${t('workflow')}</span>`}` },
+    { label: t('step.child'), class: 'main-cell', cell: (/** @type {any} */ child) => html`<a href=${childUrl(child)}>${labelOf(child)}</a> ${isNested(status.step, child) && html`<span class="tag">${t('workflow')}</span>`}` },
     { label: t('step.key'), cell: (/** @type {any} */ child) => (status.step.planned_times && child.key ? dateTime(child.key) : child.key) },
     { label: t('state'), cell: (/** @type {any} */ child) => html`<${StateBadge} state=${child.state} />` },
     { label: t('duration'), class: 'number', cell: (/** @type {any} */ child) => duration((child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)) },

@@ -3,7 +3,7 @@ import { useEffect, useRef } from 'preact/hooks'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
 import { queryParam } from '../app/route.js'
-import { depthsOf, isFanOut, stepState } from '../app/steps.js'
+import { depthsOf, isFanOut, isNested, stepState } from '../app/steps.js'
 import { t } from '../app/i18n.js'
 import { StateBadge } from './common.js'
 import { StepProgress, stepUrl } from './step-progress.js'
@@ -91,8 +91,7 @@ function Drawing({ steps, critical }) {
     </svg>
     ${steps.map((status, at) => {
       const { name } = status.step
-      const isNested = status.step.steps?.length > 0 || status.child?.has_steps
-      return html`<a key=${name} class="step-node ${stepState(status).toLowerCase()} ${isNested ? 'nested' : ''}" style=${data.boxes[at]} href=${stepUrl(name)} title=${name} aria-current=${queryParam('step') === name ? 'true' : undefined}>
+      return html`<a key=${name} class="step-node ${stepState(status).toLowerCase()} ${isNested(status.step, status.child) ? 'nested' : ''}" style=${data.boxes[at]} href=${stepUrl(name)} title=${name} aria-current=${queryParam('step') === name ? 'true' : undefined}>
         <b>${name}</b><${StateBadge} state=${stepState(status)} />${isFanOut(status.step) && html`<${StepProgress} status=${status} />`}</a>`
     })}
   </div></div>`

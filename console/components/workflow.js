@@ -3,7 +3,7 @@ import { jobPath, queryString, read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
 import { queryParam, runUrl } from '../app/route.js'
-import { criticalPath, isFanOut, spansOf, stepState } from '../app/steps.js'
+import { criticalPath, isFanOut, isNested, spansOf, stepState } from '../app/steps.js'
 import { duration } from '../app/format.js'
 import { t } from '../app/i18n.js'
 import { Card, LoadError, StateBadge, Table } from './common.js'
@@ -73,7 +73,7 @@ function StepTable({ steps, start, spans, critical }) {
       ? html`<div class="actions"><${ApprovalButtons} child=${status.child} label=${status.step.name} /></div>`
       : status.state !== 'PENDING' && status.why && html`<p class="muted">${localTimes(status.why)}</p>`}`
   const columns = [
-    { label: t('step'), class: 'main-cell', cell: (/** @type {any} */ { step, child }) => html`<a class="row" href=${stepUrl(step.name)}>${step.name}</a> ${(step.steps?.length > 0 || child?.has_steps) && html`<span class="tag">${t('workflow')}</span>`} ${critical.has(step.name) && html`<span class="tag on-path">${t('critical.path')}</span>`}` },
+    { label: t('step'), class: 'main-cell', cell: (/** @type {any} */ { step, child }) => html`<a class="row" href=${stepUrl(step.name)}>${step.name}</a> ${isNested(step, child) && html`<span class="tag">${t('workflow')}</span>`} ${critical.has(step.name) && html`<span class="tag on-path">${t('critical.path')}</span>`}` },
     { label: t('step.after'), cell: after },
     { label: t('state'), class: 'step-state', cell: state },
     { label: spans.size ? t('step.timeline.of', { duration: duration(length) }) : t('step.timeline'), class: 'step-timeline', cell: timeline },

@@ -9,7 +9,7 @@ import { enumLabel, t } from '../app/i18n.js'
 import { ActionButton, suspendOrResume, wouldOverlap } from '../components/job-actions.js'
 import { BackfillButton } from '../components/backfill.js'
 import { Card, Code, EmptyState, Heading, Labels, LoadError, Properties, StateBadge, Time } from '../components/common.js'
-import { Explanation } from '../components/explanation.js'
+import { Explanation, withCommands } from '../components/explanation.js'
 import { INLINE_PAYLOAD_BYTES_MAX, OverrideButton, PayloadCard } from '../components/job-payload.js'
 import { LogDownload } from '../components/log-download.js'
 import { LogTail } from '../components/log-tail.js'
@@ -84,7 +84,7 @@ export default function Job() {
       ${periodic && html`<${BackfillButton} job=${job} />`}
       ${active && html`<${ActionButton} name=${suspendOrResume(job)} id=${job.job_id} label=${taskId} />`}
       ${executing && html`<${ActionButton} name="terminate" id=${job.run.run_id} label=${taskId} />`}
-      ${isUnresolved(job.run) && html`<${ActionButton} name="retry" id=${job.job_id} label=${taskId} />`}
+      ${!isChild && isUnresolved(job.run) && html`<${ActionButton} name="retry" id=${job.job_id} label=${taskId} />`}
       ${active && html`<a class="button" href=${`/jobs/new?edit=${job.job_id}`}>${t('edit')}</a>`}
       ${!isChild && !isBackfill && html`<a class="button" href=${`/jobs/new?copy=${job.job_id}`}>${t('clone')}</a>`}
       ${active && html`<${ActionButton} name="cancel" id=${job.job_id} label=${taskId} />`}
@@ -95,7 +95,7 @@ export default function Job() {
     ${spec.description && html`<p class="description">${spec.description}</p>`}
     ${failing && job.summary.last_failure && html`<p class="banner bad"><${LastFailure} summary=${job.summary} /></p>`}
     ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}
-    ${job.why_waiting && html`<p class="banner ${job.state === 'READY' ? 'warn' : ''}"><b>${t('wait.reason')}</b> ${waitReason(job)}</p>`}
+    ${job.why_waiting && html`<p class="banner ${job.state === 'READY' ? 'warn' : ''}"><b>${t('wait.reason')}</b> ${withCommands(waitReason(job))}</p>`}
     ${job.cancel_requested && html`<p class="banner warn">${t('cancel.requested')}</p>`}
     ${(isWorkflow(spec) || (openRun ?? job.run)?.has_steps) && html`<${Workflow} key=${shownId} id=${shownId} />`}
     <div class="columns job">

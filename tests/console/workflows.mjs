@@ -43,6 +43,7 @@ scenario('a workflow shows its graph, its critical path and each step, and conti
   await agree('Approve')
   await sees('Succeeded', nodeOf(page, 'ship'))
   assert.deepEqual(await page.locator('td:has(> .tag.on-path) > a').allInnerTexts(), ['build', 'sign-off', 'ship'])
+  assert.deepEqual(await page.locator('.step-node.nested > b').allInnerTexts(), ['constructor'])
 
   await click(nodeOf(page, 'constructor'))
   await click('Open nested workflow')
@@ -87,6 +88,29 @@ scenario('the children of a failed fan-out are paged and filtered, and the step 
   assert.notEqual((await stepsOf(call, id)).total.child.job_id, skipped.total.child.job_id)
 })
 
+scenario('a failed child is named by its step, and is retried only through its workflow', async ({ page, click, agree, sees }, call) => {
+  const { id } = await submitWorkflow(call, 'paging', [
+    shell('broken', 'false', { shards: 1 }),
+    shell('total', 'true', { after: ['broken'] }),
+    shell('page', 'true', { after: ['total'], when: 'FAILURE' }),
+  ])
+  await page.goto(`/jobs/${id}?step=broken`)
+  await sees('Succeeded', nodeOf(page, 'page'))
+  // The critical path passes through the blocked step.
+  assert.equal(await page.locator('.step-graph .edge.on-path').count(), 2)
+  await click('broken[0]')
+  await page.locator('.run-details').waitFor()
+  assert.equal(await page.getByRole('button', { name: /^(Retry|Dismiss)/ }).count(), 0)
+  await click('Overview')
+  await sees('broken[0]', page.getByRole('region', { name: 'Recent failures' }))
+
+  await page.goto(`/jobs/${id}?step=broken`)
+  await click('Skip broken')
+  await agree('Skip')
+  await sees('Skipped', nodeOf(page, 'broken'))
+  assert.equal(await page.locator('.step-progress').count(), 0)
+})
+
 visit('a viewer cannot decide an approval, and an admin rejects it', closed, async ({ page, click, agree, sees, login, reloads }, { call, token }) => {
   const { id } = await until('the cluster accepts workflows', () => submitWorkflow(call, 'guarded', [{ name: 'sign-off', approval: true }]))
   await page.goto(`/jobs/${id}`)
@@ -106,6 +130,8 @@ scenario('a backfill is previewed without submitting anything, and then runs', a
   await click('Backfill')
   const dialog = page.getByRole('dialog')
   await sees('The range has no scheduled time to run.', dialog)
+  await dialog.getByLabel('From', { exact: true }).fill('2098-06-01T00:00')
+  await sees(/^To: .* must be after From, which is Jun 1, 2098/, dialog)
   await dialog.getByLabel('From', { exact: true }).fill('2020-06-01T00:00')
   await sees('Runs to start: 2,', dialog)
   await agree('Start backfill')
