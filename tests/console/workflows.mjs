@@ -90,7 +90,7 @@ scenario('the children of a failed fan-out are paged and filtered, and the step 
 
 scenario('a failed child is named by its step, and is retried only through its workflow', async ({ page, click, agree, sees }, call) => {
   const { id } = await submitWorkflow(call, 'paging', [
-    shell('broken', 'false', { shards: 1 }),
+    shell('broken', 'false', { shards: 2 }),
     shell('total', 'true', { after: ['broken'] }),
     shell('page', 'true', { after: ['total'], when: 'FAILURE' }),
   ])
