@@ -54,6 +54,10 @@ pub(in crate::tasktracker) enum Event {
 
 /// An action that the event loop must perform. Effects are performed in order.
 #[derive(Debug, PartialEq)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "most effects are messages, so boxing them would only add allocations"
+)]
 pub(in crate::tasktracker) enum Effect {
     Send(ToCluster),
     /// Start an execution. The payload has been moved out of the push, so the runner is its only owner.
