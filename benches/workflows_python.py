@@ -26,8 +26,10 @@ from typing import Any
 
 sys.dont_write_bytecode = True
 
-from sdk_python import cluster, end, free_port  # This also puts the checkout's SDK on the path.
+# This import also puts the checkout's SDK on the path.
+from sdk_python import cluster, end, free_port
 
+# isort: split
 from raftsman import JobClient, JobContext, Steps, TaskTracker
 
 SLOTS = 16
