@@ -28,6 +28,7 @@ use super::{EAGER, append, apply, entry, index, options, rocks, runtime, seed};
 use crate::state_machine::{BaseStore, StateMachine};
 
 const CYCLES: u64 = 30;
+const EXTRA_CYCLES_MAX: u64 = 200;
 const DIR: &str = "RAFTSMAN_CRASH_DIR";
 const CHILD_SEED: &str = "RAFTSMAN_CRASH_SEED";
 /// Every fourth log sync is delayed. The state could then run ahead if nothing prevented it, and power cuts
@@ -45,24 +46,22 @@ fn after_sigkill_nothing_acknowledged_is_lost_and_state_is_whole_and_behind_its_
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path().join("node");
     let mut expected = Expected::default();
-    for cycle in 0..cycles {
+    // Timing decides whether a kill hits a rare case, so the test continues until it has seen each one.
+    let mut cycle = 0;
+    while cycle < cycles || !expected.has_reached_every_case() {
+        let Expected { reported, coverage, .. } = &expected;
+        assert!(
+            cycle < cycles + EXTRA_CYCLES_MAX,
+            "a rare case was never reached: {reported:?}, {coverage:?}"
+        );
         run_and_kill(&dir, seed ^ cycle, random.u64(0..LINES_MAX), &mut expected.reported);
         if cycle % 2 == 1 {
             expected.cut_power(&dir);
         }
         expected.check(&dir);
+        cycle += 1;
     }
-    let Expected { reported, coverage, .. } = expected;
-    println!("{cycles} cycles: {reported:?}, {coverage:?}");
-    let reached = [
-        reported.acked,
-        reported.vote,
-        reported.snapshots,
-        coverage.replayed,
-        coverage.purged,
-        coverage.power_cuts,
-    ];
-    assert!(reached.iter().all(|count| *count > 0), "the run must reach every rare case");
+    println!("{cycle} cycles: {:?}, {:?}", expected.reported, expected.coverage);
 }
 
 /// The progress that the children reported before they were killed, over all cycles.
@@ -182,6 +181,13 @@ fn synced_file(dir: &Path) -> PathBuf {
 }
 
 impl Expected {
+    fn has_reached_every_case(&self) -> bool {
+        let (Reported { acked, vote, snapshots }, coverage) = (&self.reported, &self.coverage);
+        [*acked, *vote, *snapshots, coverage.replayed, coverage.purged, coverage.power_cuts]
+            .iter()
+            .all(|count| *count > 0)
+    }
+
     /// Simulates a power cut by discarding the unsynced end of the WAL.
     fn cut_power(&mut self, dir: &Path) {
         let Ok(synced) = std::fs::read_to_string(synced_file(dir)) else { return };
