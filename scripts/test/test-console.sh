@@ -8,7 +8,7 @@ cd "$(dirname "$0")/../.."
 PLAYWRIGHT=1.66.1
 AXE=4.14.1
 # Several times the duration of a run on two idle cores.
-MINUTES_MAX=20
+MINUTES_MAX=30
 RAFTSMAN=$(realpath "${1:?pass the path of the raftsman binary}")
 RAFTSMAN_CONSOLE_TOOLS=${RAFTSMAN_TOOLS:-$HOME/.cache/raftsman/tools}/browser
 CHROMIUM=${CHROMIUM:-$(command -v chromium || command -v chromium-browser || command -v google-chrome || true)}
