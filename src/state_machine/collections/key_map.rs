@@ -15,6 +15,7 @@ use foldhash::fast::RandomState;
 use indexmap::{IndexMap, map as index_map};
 
 use super::id_map::{self, IdMap, Range, replace_in_tree};
+use super::tree_map::TreeMap;
 use crate::domain::{JobId, NodeGroup, RunId, TaskId, Timestamp};
 use crate::state_machine::schema::key::{Key, tag};
 
@@ -29,6 +30,8 @@ pub(crate) struct KeyMap<V> {
     /// The other tables, in four maps by key order: before the jobs, before the active runs, before the run
     /// history, and after it.
     others: [BTreeMap<Key, V>; 4],
+    /// The last table.
+    trees: TreeMap<V>,
 }
 
 type FinishedKey = (Timestamp, RunId);
@@ -230,17 +233,18 @@ impl<V> Default for KeyMap<V> {
             history: IdMap::default(),
             finished: BTreeMap::new(),
             others: Default::default(),
+            trees: TreeMap::default(),
         }
     }
 }
 
 impl<V> KeyMap<V> {
     pub(crate) fn len(&self) -> usize {
-        let KeyMap { jobs, task_keys, active, history, finished, others } = self;
+        let KeyMap { jobs, task_keys, active, history, finished, others, trees } = self;
         let task_keys: usize = task_keys.values().map(TaskKeys::len).sum();
         let finished: usize = finished.values().map(BTreeMap::len).sum();
         let others: usize = others.iter().map(BTreeMap::len).sum();
-        jobs.len() + task_keys + active.len() + history.len() + finished + others
+        jobs.len() + task_keys + active.len() + history.len() + finished + others + trees.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -255,6 +259,7 @@ impl<V> KeyMap<V> {
             tag::ACTIVE => self.active.len(),
             tag::HISTORY => self.history.len(),
             tag::FINISHED => self.finished.values().map(BTreeMap::len).sum(),
+            tag::TREE => self.trees.len(),
             _ => self.others.iter().flat_map(BTreeMap::keys).filter(|key| key.tag() == table).count(),
         }
     }
@@ -266,6 +271,7 @@ impl<V> KeyMap<V> {
             Key::Active(run) => self.active.get(run),
             Key::History(run) => self.history.get(run),
             Key::Finished(group, at, run) => self.finished.get(group)?.get(&(*at, *run)),
+            Key::Tree(tree, part) => self.trees.get(*tree, part),
             key => self.others[other_map_index(key)].get(key),
         }
     }
@@ -280,6 +286,7 @@ impl<V> KeyMap<V> {
             Key::Finished(group, at, run) => {
                 replace_in_tree(self.finished.entry(group).or_default().entry((at, run)), new);
             }
+            Key::Tree(tree, part) => self.trees.replace(tree, part, new),
             key => replace_in_tree(self.others[other_map_index(&key)].entry(key), new),
         }
     }
@@ -297,6 +304,8 @@ impl<V> KeyMap<V> {
     ) -> impl DoubleEndedIterator<Item = (Key, &'a V)> + use<'a, V> {
         let job = |key: &Key| if let Key::Job(job) = key { Some(*job) } else { None };
         let run = |key: &Key| if let Key::Active(run) | Key::History(run) = key { Some(*run) } else { None };
+        let of_tree = |key: &Key| if let Key::Tree(tree, part) = key { Some((*tree, *part)) } else { None };
+        let trees = self.trees.range(within(from, to, tag::TREE, of_tree));
         let [first, second, third, last] = self.others.each_ref().map(|others| {
             let range = (from.cloned(), Bound::Excluded(to.clone()));
             tree_range(others, Some(range).filter(is_valid_range)).map(|(key, value)| (key.clone(), value))
@@ -316,6 +325,7 @@ impl<V> KeyMap<V> {
             )
             .chain(self.finished_within(from, to))
             .chain(last)
+            .chain(trees.map(|(tree, part, v)| (Key::Tree(tree, part), v)))
     }
 
     /// Whether `predicate` is true for any value in the range `from..to`.
@@ -379,20 +389,20 @@ fn whole_task_key(key: &Key) -> Option<(NodeGroup, TaskId)> {
     if let Key::TaskKey(group, task) = key { Some((group.clone(), task.clone())) } else { None }
 }
 
-/// For a table that is keyed by node group first, returns each group in the range together with its part of
-/// the range.
-fn groups_within<'a, K: Clone, T>(
-    table: &'a BTreeMap<NodeGroup, T>,
-    range: Option<Range<(NodeGroup, K)>>,
-) -> impl DoubleEndedIterator<Item = (&'a NodeGroup, Range<K>, &'a T)> + use<'a, K, T> {
-    let group = |end: &Bound<(NodeGroup, K)>| match end {
+/// For a table that is keyed by node group or tree first, returns each of those in the range together with its
+/// part of the range.
+pub(super) fn groups_within<'a, G: Clone + Ord, K: Clone, T>(
+    table: &'a BTreeMap<G, T>,
+    range: Option<Range<(G, K)>>,
+) -> impl DoubleEndedIterator<Item = (&'a G, Range<K>, &'a T)> + use<'a, G, K, T> {
+    let group = |end: &Bound<(G, K)>| match end {
         Bound::Included((group, _)) | Bound::Excluded((group, _)) => Bound::Included(group.clone()),
         Bound::Unbounded => Bound::Unbounded,
     };
     let groups = range.as_ref().map(|(from, to)| (group(from), group(to)));
     let (from, to) = range.unwrap_or((Bound::Unbounded, Bound::Unbounded));
     tree_range(table, groups).map(move |(group, rows)| {
-        let of_group = |end: &Bound<(NodeGroup, K)>| match end {
+        let of_group = |end: &Bound<(G, K)>| match end {
             Bound::Included((of, key)) if of == group => Bound::Included(key.clone()),
             Bound::Excluded((of, key)) if of == group => Bound::Excluded(key.clone()),
             _ => Bound::Unbounded,
@@ -450,7 +460,7 @@ fn within<K: Ord>(
 }
 
 /// Whether the range is not inverted or empty. `BTreeMap::range` panics on an inverted range.
-fn is_valid_range<K: Ord>((from, to): &Range<K>) -> bool {
+pub(super) fn is_valid_range<K: Ord>((from, to): &Range<K>) -> bool {
     match (from, to) {
         (Bound::Included(from), Bound::Included(to)) => from <= to,
         (Bound::Included(from) | Bound::Excluded(from), Bound::Included(to) | Bound::Excluded(to)) => {
@@ -466,7 +476,7 @@ fn tree_range<K: Ord, V>(tree: &BTreeMap<K, V>, range: Option<Range<K>>) -> Tree
     range.filter(|_| !tree.is_empty()).map(|range| tree.range(range)).into_iter().flatten()
 }
 
-fn id_range<K: Copy + Ord, V>(
+pub(super) fn id_range<K: Copy + Ord, V>(
     ids: &IdMap<K, V>,
     range: Option<Range<K>>,
 ) -> iter::Flatten<std::option::IntoIter<id_map::RangeIter<'_, K, V>>> {

@@ -4,3 +4,4 @@ pub(crate) mod dense_set;
 pub(crate) mod id_map;
 pub(crate) mod id_set;
 pub(crate) mod key_map;
+mod tree_map;
