@@ -5,6 +5,7 @@ pub mod job_set;
 pub(crate) mod job_view;
 pub(crate) mod listing;
 pub(crate) mod lookup;
+pub(crate) mod next_children;
 pub(crate) mod overdue;
 pub(crate) mod queue_depth;
 pub(crate) mod resolution;

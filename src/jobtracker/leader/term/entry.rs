@@ -6,10 +6,11 @@ use std::time::Instant;
 
 use super::LeaderState;
 use super::proposal::{BuiltEntry, InFlightEntry, Origin};
-use crate::domain::{JobSpec, Kind, NodeGroup, SessionId, Timestamp};
+use crate::domain::{Action, JobSpec, Kind, NodeGroup, SessionId, Timestamp};
 use crate::jobtracker::dispatch::{Event, Intent, ReadyCounts, RoutedDemand};
 use crate::jobtracker::leader::admission::controller::AdmissionQueue;
-use crate::state_machine::schema::command::{Dispatch, DispatchOnly, RunClass};
+use crate::state_machine::query::next_children::NextChildren;
+use crate::state_machine::schema::command::{Complete, Dispatch, DispatchOnly, RunClass};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::row::JobRow;
 use crate::state_machine::{BaseError, Command, LogEntry, StateMachine};
@@ -17,6 +18,9 @@ use crate::state_machine::{BaseError, Command, LogEntry, StateMachine};
 /// When many runs become due together, only this many are dispatched in the same entry as the tick, and the
 /// rest in the next entry. Each one may need a disk read, which blocks the leader's loop.
 const PREDICTED_DUE_MAX: usize = 32;
+/// The children that follow are predicted only for commands with at most this many results. Larger batches mean that
+/// the next entry follows at once anyway.
+const PREDICTED_RESULTS_MAX: usize = 8;
 
 impl LeaderState {
     /// Builds the next entry with the timestamp `at`, or returns `None` if there is nothing to propose.
@@ -71,8 +75,8 @@ impl LeaderState {
     }
 
     /// Predicts which runs the entry's commands make ready and which slots they free, so that the same entry
-    /// can dispatch them. A workflow is never dispatched, and a routed run waits for the next entry, when the tables
-    /// show who may take it.
+    /// can dispatch them. A workflow is never dispatched, but its children are. A routed run waits for the next entry,
+    /// when the tables show who may take it.
     fn predict_ready(
         &mut self,
         now: Instant,
@@ -80,8 +84,11 @@ impl LeaderState {
         taken: &[(Command, Origin)],
     ) -> Vec<(NodeGroup, Kind, usize)> {
         let mut expected: BTreeMap<(NodeGroup, Kind), usize> = BTreeMap::new();
+        let (mut first_children, mut released) = (Vec::new(), Vec::new());
         let mut expect = |spec: &JobSpec| {
-            if !spec.is_workflow() && spec.extension.route.is_none() {
+            if spec.is_workflow() {
+                first_children.extend(NextChildren::at_start_of(spec));
+            } else if spec.extension.route.is_none() {
                 *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
             }
         };
@@ -95,11 +102,17 @@ impl LeaderState {
                 // A disk failure here also fails the entry, which stops the node.
                 self.due_jobs(at).unwrap_or_default().iter().for_each(|job| expect(&job.spec));
             }
+            if let Command::Complete(complete) = command {
+                released.extend(self.children_released_by(complete));
+            }
             if let Origin::Completed { session, executions, .. } = origin {
                 let (session, executions) = (*session, executions.clone());
                 self.dispatcher.step(now, Event::Freed { session, executions });
                 self.mark_dirty_group_of(session);
             }
+        }
+        for NextChildren { node_group, kind, count } in first_children.into_iter().chain(released) {
+            *expected.entry((node_group, kind)).or_default() += count;
         }
         let expected: Vec<_> =
             expected.into_iter().map(|((group, kind), count)| (group, kind, count)).collect();
@@ -108,6 +121,21 @@ impl LeaderState {
             self.dirty.insert(group.clone());
         }
         expected
+    }
+
+    fn children_released_by(&self, complete: &Complete) -> Vec<NextChildren> {
+        let machine = self.machine.read();
+        let tables = machine.tables();
+        if complete.results.len() > PREDICTED_RESULTS_MAX || tables.indexes().workflows().parents().is_empty()
+        {
+            return Vec::new();
+        }
+        let successes =
+            complete.results.iter().filter(|result| result.outcome.action == Action::ExecuteSuccess);
+        // A disk failure here also fails the entry, which stops the node.
+        successes
+            .flat_map(|result| tables.children_released_by(result.execution).unwrap_or_default())
+            .collect()
     }
 
     /// Returns the first jobs that have a run due by `at`.

@@ -1,10 +1,14 @@
 //! Tests how the leader dispatches routed runs and workflows, and how it registers labels.
 
+use std::sync::Arc;
+
 use tokio::sync::mpsc::Receiver;
 use tokio::sync::oneshot;
 
 use super::{Term, job, pushed, success};
-use crate::domain::{Children, FanOut, Identity, JobSpec, Labels, NodeGroup, Route};
+use crate::domain::{
+    Children, FanOut, Identity, JobSpec, Labels, NodeGroup, Route, Step, StepName, Workflow,
+};
 use crate::jobtracker::leader::{AdmissionQueue, ToLeader};
 use crate::jobtracker::session_messages::{FromTracker, SessionRejection, ToTracker};
 use crate::state_machine::Command;
@@ -95,18 +99,42 @@ fn sticky_runs_wait_for_their_busy_owner_and_move_when_it_is_drained_or_leaves()
 }
 
 #[test]
-fn workflow_is_not_dispatched_and_its_children_are_in_the_next_entry() {
+fn shards_are_dispatched_in_the_entry_that_releases_them() {
     let mut term = begin();
     let (stream, mut inbox) = connect(&mut term, "w", Labels::new());
     let mut spec = job("sharded");
     spec.extension.sharding = Some(Box::new(FanOut { parallel: 1, ..FanOut::of(Children::Shards(2)) }));
-    assert_eq!(entries_of_submit(&mut term, spec), [["other"], ["dispatch"]]);
+    assert_eq!(entries_of_submit(&mut term, spec), [["other", "dispatch"]]);
     let first = pushed(&mut inbox);
     assert_eq!(first.len(), 1);
     term.receive(stream, success(first[0]));
     term.commit_entry();
-    term.commit_entry();
     assert_eq!(pushed(&mut inbox).len(), 1);
+}
+
+#[test]
+fn step_is_dispatched_in_the_entry_with_the_result_of_its_last_predecessor() {
+    let mut term = begin();
+    let (stream, mut inbox) = connect(&mut term, "w", Labels::new());
+    let mut spec = job("join");
+    let name = |name: &str| StepName::new(name).unwrap();
+    let step = |own: &str, after: &[&str]| Step {
+        kind: Some(spec.kind.clone()),
+        after: after.iter().copied().map(name).collect(),
+        ..Step::new(name(own))
+    };
+    let steps = vec![step("a", &[]), step("b", &[]), step("c", &["a", "b"])];
+    spec.extension.workflow = Some(Arc::new(Workflow { steps, ..Workflow::default() }));
+    assert_eq!(entries_of_submit(&mut term, spec), [["other", "dispatch"]]);
+    let mut executions = pushed(&mut inbox);
+    assert_eq!(executions.len(), 2);
+    for (position, dispatched) in [0, 1, 0].into_iter().enumerate() {
+        term.receive(stream, success(executions[position]));
+        assert_eq!(term.commit_entry().unwrap().len(), 1 + dispatched, "result {position}");
+        assert!(term.commit_entry().is_none(), "one entry is enough for result {position}");
+        executions.extend(pushed(&mut inbox));
+    }
+    assert_eq!(executions.len(), 3);
 }
 
 #[test]
