@@ -119,7 +119,8 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
         .layer(from_fn(common::require_grpc::require_grpc));
     let hosts = allowed_hosts(&tracker);
     let call_metrics = CallMetrics::new();
-    let over_http = transcoding::routes(call_metrics.instrument(calls.clone(), Transport::Http));
+    let over_http = transcoding::routes(call_metrics.instrument(calls.clone(), Transport::Http))
+        .route_layer(axum::middleware::map_response_with_state(tracker.clone(), rest::leader_hint::add));
     let all = call_metrics
         .instrument(calls, Transport::Grpc)
         .merge(over_http)

@@ -65,6 +65,12 @@ async fn a_job_goes_its_way_over_http_from_any_node() {
     let at = |node: usize| cluster.nodes[(leader + node) % 3].client_addr();
     let mut tracker = RawTracker::attach(cluster.channel(leader).await, "trade", 4).await;
 
+    let hint = format!("x-raftsman-leader: {}\r\n", at(0));
+    assert!(format!("{}\r\n", get(at(1), "/v1/jobs").await.head).contains(&hint));
+    for (node, path) in [(0, "/v1/jobs"), (1, "/v1/unknown")] {
+        assert!(!get(at(node), path).await.head.contains("x-raftsman-leader"), "{path}");
+    }
+
     let text = r#"{"task_id": "a/b 订单", "node_group": "trade", "kind": "echo", "payload": {"order": 4200001234202312251234567890}}"#;
     let key = format!("{JSON}idempotency-key: k1\r\n");
     let submitted = ask(at(1), "POST /v1/jobs", &key, text.as_bytes()).await;

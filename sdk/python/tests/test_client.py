@@ -33,6 +33,26 @@ from raftsman import _access as access
 ACCEPTED = {"job_id": "42.0", "outcome": "ACCEPTED", "revision": 1}
 
 
+def test_requests_go_to_the_named_leader_unless_it_is_unknown_or_unreachable() -> None:
+    served: list[str] = []
+    hint = {"x-raftsman-leader": "elsewhere.invalid:5870"}
+
+    def following(_: Request) -> Any:
+        served.append("follower")
+        return 200, ACCEPTED, hint
+
+    def leading(_: Request) -> Any:
+        served.append("leader")
+        return ACCEPTED if served.count("leader") == 1 else HANG_UP
+
+    with jobtracker(following) as follower, jobtracker(leading) as leader:
+        client = JobClient(f"{follower.address},{leader.address}")
+        for _ in range(5):
+            client.submit("k")
+            hint["x-raftsman-leader"] = leader.address
+    assert served == ["follower", "follower", "leader", "leader", "follower", "follower"]
+
+
 def test_submit_is_retried_on_the_next_jobtracker_with_the_same_key() -> None:
     requests: list[Request] = []
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod console_login;
 pub(crate) mod fallback;
+pub(crate) mod leader_hint;
 pub(crate) mod lts_commands;
 pub(crate) mod probes;
 pub(crate) mod transcoding;

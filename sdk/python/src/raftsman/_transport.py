@@ -26,6 +26,8 @@ LONG_POLL_TIMEOUT = 2.5
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
 #: The upper limit, in seconds, for a delay that a `Retry-After` header requests.
 _RETRY_AFTER_MAX = 5.0
+#: How long, in seconds, a JobTracker that gave no response is not chosen for being the leader. It may be reachable only for its peers.
+_UNREACHABLE_FOR = 300.0
 #: The maximum number of idle connections in the pool.
 _IDLE_MAX = 16
 #: A JobTracker never returns 502, but a proxy in front of it can.
@@ -90,6 +92,7 @@ class Transport:
         self._lock = threading.Lock()
         self._pid = os.getpid()
         self._current = 0
+        self._unreachable_until: dict[str, float] = {}
 
     @property
     def addresses(self) -> list[str]:
@@ -161,6 +164,7 @@ class Transport:
             response = connection.send_request(request, timeout)
         except (OSError, http.client.HTTPException) as error:
             was_sent = connection.was_sent
+            self._unreachable_until[address] = time.monotonic() + _UNREACHABLE_FOR
             connection.close()
             if isinstance(error, ConnectionSetupError):
                 raise
@@ -178,8 +182,14 @@ class Transport:
         self._release(connection)
         value = response.value()
         if response.status < 300 and isinstance(value, dict):
+            self._prefer_leader(response.headers.get("x-raftsman-leader"))
             return Response(value, sent_at)
         raise _response_error(response, value)
+
+    def _prefer_leader(self, address: str | None) -> None:
+        """Sends later requests straight to the leader that a follower has named, if it has a configured address."""
+        if address and address in self.addresses and time.monotonic() >= self._unreachable_until.get(address, 0.0):
+            self._current = self.addresses.index(address)
 
     def _connection(self, address: str) -> _Connection:
         if self._pid != os.getpid():
