@@ -1,0 +1,242 @@
+//! The flags of `raftsman job submit` and the parsers of their values, some of which other commands share.
+
+use std::path::PathBuf;
+
+use clap::ValueEnum;
+
+use crate::cli::common::time_args::TypedTime;
+use crate::cli::cron::Dst;
+use crate::cli::job::NODE_GROUP_DEFAULT;
+use crate::cli::job::metadata_flags::MetadataFlags;
+use crate::cli::job::workflow_flags::WorkflowFlags;
+use crate::domain::Millis;
+
+/// The arguments and groups of arguments that cannot be combined with `--file`.
+const SET_BY_FILE: [&str; 19] = [
+    "kind",
+    "node_group",
+    "priority",
+    "schedule",
+    "tz",
+    "dst",
+    "count",
+    "first",
+    "allow_overlap",
+    "misfire",
+    "misfire_after",
+    "retries",
+    "backoff",
+    "jitter",
+    "timeout",
+    "start_deadline",
+    "feedback",
+    "MetadataFlags",
+    "WorkflowFlags",
+];
+
+/// Submit a job
+///
+/// Without a schedule, the job runs as soon as a TaskTracker in its node group has a free slot.
+/// Automatic retries of the request are idempotent. To rerun the command safely yourself, pass
+/// --request-id.
+///
+/// With --file, the job is read from a YAML or JSON file, which can define steps; see `raftsman
+/// help workflows`. The flags for the task id, payload, params and --on-conflict override the file.
+///
+/// Examples:
+///   raftsman job submit echo --payload '{"hi":1}' --wait
+///   raftsman job submit order.ship -g trade --payload-file order.json --retries 5 --backoff 1s..1h
+///   raftsman job submit report --cron '0 0 2 * * ?' --tz Asia/Shanghai --misfire skip
+///   raftsman job submit -f close.yaml --param month=2031-04 --wait
+///   raftsman job submit reindex --shards 16 --parallel 4 --label disk=ssd
+///   raftsman job submit ping --every 30s --count 10
+///   raftsman job submit cleanup --in 5m --timeout 90s
+///   raftsman job submit order.ship --feedback shop
+///   raftsman job submit report --secret-param db-password=@/etc/reports/db-password
+///   echo 'df -h' | raftsman job submit sh --payload-file - --wait
+///   raftsman job submit report --task-id daily --fail-store /var/lib/report/failstore
+#[derive(Debug, clap::Args)]
+#[command(verbatim_doc_comment)]
+pub(in crate::cli::job) struct Submit {
+    /// Job kind, which selects the runner on the TaskTracker
+    #[arg(required_unless_present = "file")]
+    pub(super) kind: Option<String>,
+    /// Read the job from this YAML or JSON file
+    #[arg(short, long, value_name = "FILE", conflicts_with_all = SET_BY_FILE)]
+    pub(super) file: Option<PathBuf>,
+    /// Node group whose TaskTrackers may run the job
+    #[arg(short = 'g', long, value_name = "GROUP", default_value = NODE_GROUP_DEFAULT)]
+    pub(super) node_group: String,
+    /// Your own id for the job, unique among the node group's active jobs. Default: generated
+    #[arg(long, value_name = "TASK_ID", allow_negative_numbers = true)]
+    pub(super) task_id: Option<String>,
+
+    /// Payload as text
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true, conflicts_with = "payload_file")]
+    pub(super) payload: Option<String>,
+    /// Read the payload from a file, or from stdin with `-`
+    #[arg(long, value_name = "FILE")]
+    pub(super) payload_file: Option<PathBuf>,
+    /// Media type of the payload. Default: application/json if the payload is valid JSON
+    #[arg(long, value_name = "TYPE")]
+    pub(super) content_type: Option<String>,
+    /// String parameter; repeatable
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = name_and_value)]
+    pub(super) params: Vec<(String, String)>,
+    /// Secret parameter, revealed only to the TaskTracker that runs the job. The value is read from FILE, or
+    /// from the environment variable NAME; repeatable
+    #[arg(long = "secret-param", value_name = "NAME[=@FILE]", value_parser = secret_param)]
+    pub(super) secret_params: Vec<(String, String)>,
+    /// Priority; lower numbers run first
+    #[arg(long, allow_negative_numbers = true, default_value_t = crate::domain::PRIORITY_DEFAULT)]
+    pub(super) priority: i32,
+
+    /// Run on this cron schedule; see `raftsman cron preview`
+    #[arg(long, value_name = "EXPR", group = "schedule")]
+    pub(super) cron: Option<String>,
+    /// Time zone for --cron (default: UTC), or for --at and --first (default: local): an IANA name, or an
+    /// offset such as GMT+8
+    #[arg(long, value_name = "ZONE", requires = "schedule")]
+    pub(super) tz: Option<String>,
+    /// How --cron handles daylight saving changes
+    #[arg(long, value_enum, ignore_case = true, default_value_t, requires = "cron")]
+    pub(super) dst: Dst,
+    /// Run repeatedly at this interval, such as 30s
+    #[arg(long, value_name = "DURATION", group = "schedule")]
+    pub(super) every: Option<Millis>,
+    /// Total number of runs with --every. Default: unlimited
+    #[arg(long, value_name = "COUNT", requires = "every", allow_negative_numbers = true)]
+    pub(super) count: Option<i64>,
+    /// Time of the first run with --every. Default: now
+    #[arg(long, value_name = "TIME", requires = "every")]
+    pub(super) first: Option<TypedTime>,
+    /// Run once at this time or later, such as 2031-04-05T06:07:08Z
+    #[arg(long, value_name = "TIME", group = "schedule")]
+    pub(super) at: Option<TypedTime>,
+    /// Run once after this delay, such as 5m
+    #[arg(long = "in", value_name = "DURATION", group = "schedule")]
+    pub(super) delay: Option<Millis>,
+    /// Start a run even if an earlier run of the job is executing or waiting for a retry
+    #[arg(long)]
+    pub(super) allow_overlap: bool,
+    /// Policy for missed occurrences: run-once-late, skip or catch-up=N. catch-up=N starts N runs at once, so
+    /// it requires --allow-overlap
+    #[arg(long, value_name = "POLICY", value_parser = misfire, default_value = "run-once-late")]
+    pub(super) misfire: Misfire,
+    /// How late an occurrence may be before it counts as missed
+    #[arg(long, value_name = "DURATION", default_value = "60s")]
+    pub(super) misfire_after: Millis,
+
+    /// Maximum number of retries after EXECUTE_LATER or EXECUTE_EXCEPTION
+    #[arg(long, value_name = "COUNT", default_value_t = 0, allow_negative_numbers = true)]
+    pub(super) retries: i32,
+    /// Delay before a retry: fixed (30s), or exponential between two bounds (1s..1h)
+    #[arg(long, value_name = "DURATION[..DURATION]", value_parser = backoff, default_value = "30s")]
+    pub(super) backoff: Backoff,
+    /// Maximum random reduction of an exponential backoff delay, from 0 to 100 percent
+    #[arg(long, value_name = "PERCENT", default_value_t = 20, allow_negative_numbers = true)]
+    pub(super) jitter: i32,
+    /// Stop an execution that runs longer than this
+    #[arg(long, value_name = "DURATION")]
+    pub(super) timeout: Option<Millis>,
+    /// Skip a run that has not started this long after it was due
+    #[arg(long, value_name = "DURATION")]
+    pub(super) start_deadline: Option<Millis>,
+    /// Action to take if an active job in the node group has the same task id
+    #[arg(long, value_enum, ignore_case = true, default_value_t)]
+    pub(super) on_conflict: OnConflict,
+    /// Deliver each run's result to a JobClient in this node group; see `raftsman feedback`
+    #[arg(long, value_name = "GROUP")]
+    pub(super) feedback: Option<String>,
+    /// W3C trace context to pass to the runner
+    #[arg(long, value_name = "HEADER", env = "TRACEPARENT", hide_env_values = true)]
+    pub(super) traceparent: Option<String>,
+
+    #[command(flatten)]
+    pub(super) metadata: MetadataFlags,
+    #[command(flatten)]
+    pub(super) workflow: WorkflowFlags,
+
+    /// Idempotency key: for 24 hours, a request with the same key returns the original response
+    #[arg(long, value_name = "NAME")]
+    pub(super) request_id: Option<String>,
+    /// Use this directory as a FailStore: send previously saved jobs first, and save this job if no
+    /// JobTracker responds within --request-timeout. Exits 9 if the job was saved; see `raftsman fail-store`
+    #[arg(long, value_name = "DIRECTORY", conflicts_with = "request_id")]
+    pub(super) fail_store: Option<PathBuf>,
+    /// Wait for the job to finish; exits 7 if it does not succeed
+    #[arg(long)]
+    pub(super) wait: bool,
+    /// Time limit for --wait. Default: no limit
+    #[arg(long, value_name = "DURATION", requires = "wait")]
+    pub(super) wait_timeout: Option<Millis>,
+    /// With --wait, write only the result to stdout, as raw bytes
+    #[arg(long, requires = "wait")]
+    pub(super) raw: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+pub(super) enum OnConflict {
+    /// Keep the existing job and report EXISTS
+    #[default]
+    Ignore,
+    /// Replace the existing job with a new revision
+    Replace,
+    /// Reject the submission
+    Reject,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::cli::job) enum Misfire {
+    RunOnceLate,
+    Skip,
+    CatchUp(i32),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::cli::job) enum Backoff {
+    Fixed(Millis),
+    Exponential(Millis, Millis),
+}
+
+/// Parses `NAME=@FILE`, or `NAME` to read an environment variable. A literal value is rejected because it
+/// would be visible in the process list.
+pub(in crate::cli::job) fn secret_param(text: &str) -> Result<(String, String), String> {
+    let Some((name, from)) = text.split_once('=') else {
+        let value = std::env::var(text).map_err(|_| {
+            "no environment variable has this name; use NAME=@FILE to read the value from a file".to_owned()
+        })?;
+        return Ok((text.into(), value));
+    };
+    let path = from
+        .strip_prefix('@')
+        .ok_or("a literal value would be visible to other users; put it in a file and use NAME=@FILE")?;
+    let value = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    // Remove the trailing newline that editors add.
+    let value = value.strip_suffix('\n').unwrap_or(&value);
+    Ok((name.into(), value.strip_suffix('\r').unwrap_or(value).into()))
+}
+
+pub(in crate::cli::job) fn name_and_value(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((name.into(), value.into()))
+}
+
+pub(in crate::cli::job) fn misfire(text: &str) -> Result<Misfire, String> {
+    let text = text.to_ascii_lowercase().replace('_', "-");
+    match text.split_once('=') {
+        None if text == "run-once-late" => Ok(Misfire::RunOnceLate),
+        None if text == "skip" => Ok(Misfire::Skip),
+        Some(("catch-up", count)) => {
+            count.parse().map(Misfire::CatchUp).map_err(|_| "catch-up=N needs a number".into())
+        }
+        None | Some(_) => Err("expected run-once-late, skip or catch-up=N".into()),
+    }
+}
+
+pub(in crate::cli::job) fn backoff(text: &str) -> Result<Backoff, String> {
+    match text.split_once("..") {
+        Some((initial, max)) => Ok(Backoff::Exponential(initial.parse()?, max.parse()?)),
+        None => text.parse().map(Backoff::Fixed),
+    }
+}

@@ -1,0 +1,122 @@
+//! `raftsman job submit`, which sends one job, directly or through a FailStore, and optionally waits for it.
+
+mod flags;
+mod output;
+mod request;
+#[cfg(test)]
+mod tests;
+
+use std::path::Path;
+
+pub(super) use flags::{Backoff, Misfire, Submit, backoff, misfire, name_and_value, secret_param};
+use output::{Submitted, explain_schedule};
+pub(super) use request::read_payload;
+
+use super::wait::Waiter;
+use super::workflow_flags::require_support;
+use crate::cli::GlobalOptions;
+use crate::cli::common::connect::{jobs, random_request_id};
+use crate::cli::common::failure::{CommandResult, Failure};
+use crate::cli::common::json::enum_name;
+use crate::cli::common::output::print_stderr;
+use crate::client::SubmitOutcome;
+use crate::protocol::pb;
+
+impl Submit {
+    pub(super) async fn run(mut self, global: &GlobalOptions) -> CommandResult {
+        let payload = self.take_payload()?;
+        let waiter = self.wait.then_some(Waiter { global, timeout: self.wait_timeout, raw: self.raw });
+        if let Some(directory) = self.fail_store.take() {
+            return submit_or_save(global, self.into_job(payload)?, &directory, waiter).await;
+        }
+        let request_id = self.request_id.clone().unwrap_or_else(random_request_id);
+        let job = self.into_job(payload)?;
+        let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
+
+        let client = global.connect.client().await?;
+        client.require_metadata_support(std::slice::from_ref(&job)).await?;
+        require_support(&client, &job).await?;
+        let idempotency = Some(pb::Idempotency { request_id, ..Default::default() });
+        let request = pb::SubmitRequest { jobs: vec![job], idempotency };
+        let response = client.call(request, async |via, request| jobs(via).submit(request).await).await?;
+        let committed = response.committed.unwrap_or_default();
+        let result = response.results.into_iter().next().unwrap_or_default();
+        if let Some(rejection) = result.refusal {
+            return Err(parse_error(rejection));
+        }
+        let outcome = enum_name(result.outcome().as_str_name(), "SUBMIT_OUTCOME_");
+        explain_schedule(schedule.as_ref(), outcome);
+        if let Some(waiter) = waiter {
+            print_stderr(format!("job {} {}, waiting", result.job_id, outcome.to_lowercase()));
+            return waiter.wait_for(&client, &result.job_id).await;
+        }
+        let submitted = Submitted {
+            job_id: &result.job_id,
+            task_id: &task_id,
+            outcome,
+            revision: result.revision,
+            unchanged: result.unchanged,
+            log_index: committed.log_index,
+            replayed: committed.replayed,
+        };
+        submitted.print(global)
+    }
+}
+
+/// Submits through a FailStore: the job is sent after any previously saved jobs, and is saved if no
+/// JobTracker responds.
+async fn submit_or_save(
+    global: &GlobalOptions,
+    job: pb::Job,
+    directory: &Path,
+    waiter: Option<Waiter<'_>>,
+) -> CommandResult {
+    let (task_id, schedule) = (job.task_id.clone(), job.schedule.clone());
+    let client = global.connect.client_with_fail_store(directory)?;
+    let job = client.submit_job(job).await?;
+    let outcome = match job.outcome() {
+        SubmitOutcome::Accepted => "ACCEPTED",
+        SubmitOutcome::Exists => "EXISTS",
+        SubmitOutcome::Replaced => "REPLACED",
+        SubmitOutcome::SavedLocally => "SAVED_LOCALLY",
+    };
+    explain_schedule(schedule.as_ref(), outcome);
+    let saved = job.outcome() == SubmitOutcome::SavedLocally;
+    if let Some(waiter) = waiter.filter(|_| !saved) {
+        print_stderr(format!("job {} {}, waiting", job.id(), outcome.to_lowercase()));
+        return waiter.wait_for(&client, job.id()).await;
+    }
+    let (revision, log_index, replayed) = (job.revision(), job.log_index(), job.replayed());
+    Submitted {
+        job_id: job.id(),
+        task_id: &task_id,
+        outcome,
+        revision,
+        unchanged: job.unchanged(),
+        log_index,
+        replayed,
+    }
+    .print(global)?;
+    if !saved {
+        return Ok(());
+    }
+    let shown = directory.display();
+    print_stderr(format!(
+        "the cluster is unreachable or busy, so the job was saved in {shown}; the next submit \
+         with this FailStore, or `raftsman fail-store replay {shown}`, will send it"
+    ));
+    Err(Failure::SavedLocally)
+}
+
+/// Converts the rejection of the batch's only job into the command's failure.
+fn parse_error(rejection: pb::Refusal) -> Failure {
+    use crate::client::ClientError;
+    use crate::domain::FieldError;
+    use crate::protocol::{Reason, RpcError};
+    let reason = Reason::from_wire(&rejection.reason).unwrap_or(Reason::Internal);
+    let violations =
+        rejection.violations.into_iter().map(|violation| FieldError::new(violation.field, violation.problem));
+    let rpc_error =
+        RpcError { violations: violations.collect(), ..RpcError::not_applied(reason, rejection.message) };
+    ClientError::Refused(rpc_error).into()
+}

@@ -1,0 +1,48 @@
+//! Prints the outcome of a submission.
+
+use serde_json::json;
+
+use crate::cli::GlobalOptions;
+use crate::cli::common::failure::CommandResult;
+use crate::cli::common::output::{Row, Shape, column, print_stderr};
+use crate::cli::cron::explain;
+use crate::protocol::pb;
+
+/// Prints a cron schedule in words, unless an existing job kept its own.
+pub(super) fn explain_schedule(schedule: Option<&pb::job::Schedule>, outcome: &str) {
+    if let Some(pb::job::Schedule::Cron(cron)) = schedule
+        && outcome != "EXISTS"
+    {
+        explain(&cron.expression, &cron.time_zone);
+    }
+}
+
+/// The outcome of a submission, as it is printed.
+pub(super) struct Submitted<'a> {
+    pub(super) job_id: &'a str,
+    pub(super) task_id: &'a str,
+    pub(super) outcome: &'a str,
+    pub(super) revision: u64,
+    pub(super) unchanged: bool,
+    pub(super) log_index: u64,
+    pub(super) replayed: bool,
+}
+
+impl Submitted<'_> {
+    pub(super) fn print(&self, global: &GlobalOptions) -> CommandResult {
+        let Submitted { job_id, task_id, outcome, revision, unchanged, log_index, replayed } = *self;
+        if unchanged {
+            print_stderr(format_args!("job {job_id} already has this specification; nothing changed"));
+        }
+        let columns = [column("JOB"), column("TASK_ID"), column("OUTCOME"), column("REVISION")];
+        let row = Row {
+            id: job_id.into(),
+            cells: vec![job_id.into(), task_id.into(), outcome.into(), revision.to_string()],
+            json: json!({
+                "job_id": job_id, "task_id": task_id, "outcome": outcome, "revision": revision,
+                "unchanged": unchanged, "log_index": log_index, "replayed": replayed,
+            }),
+        };
+        Ok(global.output().print(Shape::One, &columns, &[row])?)
+    }
+}

@@ -1,0 +1,149 @@
+//! Builds the job to submit from the flags, the payload and the job file.
+
+use std::io::Read as _;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+
+use super::flags::{Backoff, Misfire, OnConflict, Submit};
+use crate::cli::common::connect::random_request_id;
+use crate::cli::common::failure::Failure;
+use crate::cli::common::time_args::TypedTime;
+use crate::cli::cron::ZONE_DEFAULT;
+use crate::cli::job_files::read_job_file;
+use crate::domain::{DstRule, limits};
+use crate::protocol::{duration, pb, timestamp};
+
+impl Submit {
+    pub(super) fn take_payload(&mut self) -> Result<Option<Bytes>, Failure> {
+        read_payload(self.payload.take(), self.payload_file.take())
+    }
+
+    /// Builds the job from the file or the flags, and then applies the flags that are allowed with both.
+    pub(super) fn into_job(self, payload: Option<Bytes>) -> Result<pb::Job, Failure> {
+        let mut job = match &self.file {
+            Some(path) => read_job_file(path).map_err(|problem| Failure::usage("--file", problem))?,
+            None => self.job_of_flags()?,
+        };
+        if let Some(task_id) = self.task_id {
+            job.task_id = task_id;
+        } else if job.task_id.is_empty() {
+            // A retry with the same request id must be identical, so the task id defaults to the request id
+            // instead of a random value.
+            job.task_id = self.request_id.unwrap_or_else(random_request_id);
+        }
+        if job.node_group.is_empty() {
+            job.node_group = self.node_group;
+        }
+        if let Some(payload) = payload {
+            let is_json = serde_json::from_slice::<serde_json::Value>(&payload).is_ok();
+            job.content_type = if is_json { "application/json" } else { "" }.into();
+            job.payload = payload;
+        }
+        if let Some(content_type) = self.content_type {
+            job.content_type = content_type;
+        }
+        job.params.extend(self.params);
+        job.secret_params.extend(self.secret_params);
+        if self.on_conflict != OnConflict::default() || job.on_conflict() == pb::OnConflict::Unspecified {
+            job.on_conflict = pb::OnConflict::from(self.on_conflict).into();
+        }
+        if let Some(traceparent) = self.traceparent {
+            job.trace = Some(pb::TraceContext { traceparent, tracestate: String::new() });
+        }
+        Ok(job)
+    }
+
+    fn job_of_flags(&self) -> Result<pb::Job, Failure> {
+        let job = pb::Job {
+            kind: self.kind.clone().unwrap_or_default(),
+            priority: Some(self.priority),
+            schedule: self.schedule()?,
+            retry: Some(self.retry()),
+            run_timeout: self.timeout.map(duration),
+            start_deadline: self.start_deadline.map(duration),
+            rely_on_previous_cycle: Some(!self.allow_overlap),
+            misfire: Some(pb::MisfirePolicy { policy: Some(self.misfire.into()) }),
+            misfire_after: Some(duration(self.misfire_after)),
+            need_feedback: self.feedback.is_some(),
+            submit_node_group: self.feedback.clone().unwrap_or_default(),
+            ..pb::Job::default()
+        };
+        Ok(self.workflow.applied_to(self.metadata.applied_to(job)))
+    }
+
+    fn schedule(&self) -> Result<Option<pb::job::Schedule>, Failure> {
+        let resolve = |time: Option<TypedTime>, flag| {
+            time.map(|time| time.resolve(flag, self.tz.as_deref()).map(timestamp)).transpose()
+        };
+        if let Some(expression) = self.cron.clone() {
+            let dst = pb::DstRule::from(DstRule::from(self.dst)).into();
+            let time_zone = self.tz.clone().unwrap_or_else(|| ZONE_DEFAULT.into());
+            return Ok(Some(pb::job::Schedule::Cron(pb::CronSchedule { expression, time_zone, dst })));
+        }
+        if let Some(every) = self.every {
+            let (interval, first_time) = (Some(duration(every)), resolve(self.first, "--first")?);
+            let repeat = pb::RepeatSchedule { interval, count: self.count, first_time };
+            return Ok(Some(pb::job::Schedule::Repeat(repeat)));
+        }
+        let at = resolve(self.at, "--at")?.map(pb::job::Schedule::TriggerTime);
+        Ok(at.or_else(|| self.delay.map(|delay| pb::job::Schedule::TriggerDelay(duration(delay)))))
+    }
+
+    fn retry(&self) -> pb::RetryPolicy {
+        let backoff = match self.backoff {
+            Backoff::Fixed(delay) => pb::retry_policy::Backoff::Fixed(duration(delay)),
+            Backoff::Exponential(initial, max) => {
+                pb::retry_policy::Backoff::Exponential(pb::ExponentialBackoff {
+                    initial: Some(duration(initial)),
+                    max: Some(duration(max)),
+                    jitter_percent: self.jitter,
+                })
+            }
+        };
+        pb::RetryPolicy { retries_max: self.retries, backoff: Some(backoff) }
+    }
+}
+
+/// Returns the payload of `--payload` or `--payload-file`, or `None` if neither was given.
+pub(in crate::cli::job) fn read_payload(
+    text: Option<String>,
+    file: Option<PathBuf>,
+) -> Result<Option<Bytes>, Failure> {
+    let Some(path) = file else { return Ok(text.map(Bytes::from)) };
+    // Reading one byte past the limit detects an oversized payload without reading all of it.
+    let at_most = u64::try_from(limits::PAYLOAD_BYTES_MAX + 1).expect("1 MiB fits in a u64");
+    let mut bytes = Vec::new();
+    let read = match path.as_os_str() == "-" {
+        true => std::io::stdin().lock().take(at_most).read_to_end(&mut bytes),
+        false => std::fs::File::open(&path).and_then(|file| file.take(at_most).read_to_end(&mut bytes)),
+    };
+    read.map_err(|error| Failure::usage("--payload-file", format!("{}: {error}", path.display())))?;
+    if bytes.len() > limits::PAYLOAD_BYTES_MAX {
+        return Err(Failure::usage(
+            "--payload-file",
+            format!("is larger than {} bytes", limits::PAYLOAD_BYTES_MAX),
+        ));
+    }
+    Ok(Some(bytes.into()))
+}
+
+impl From<OnConflict> for pb::OnConflict {
+    fn from(on_conflict: OnConflict) -> pb::OnConflict {
+        match on_conflict {
+            OnConflict::Ignore => pb::OnConflict::Ignore,
+            OnConflict::Replace => pb::OnConflict::Replace,
+            OnConflict::Reject => pb::OnConflict::Reject,
+        }
+    }
+}
+
+impl From<Misfire> for pb::misfire_policy::Policy {
+    fn from(misfire: Misfire) -> pb::misfire_policy::Policy {
+        match misfire {
+            Misfire::RunOnceLate => pb::misfire_policy::Policy::RunOnceLate(pb::RunOnceLate {}),
+            Misfire::Skip => pb::misfire_policy::Policy::Skip(pb::SkipMissed {}),
+            Misfire::CatchUp(count) => pb::misfire_policy::Policy::CatchUp(count),
+        }
+    }
+}
