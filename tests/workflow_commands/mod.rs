@@ -50,6 +50,8 @@ fn approved_workflow_succeeds(dev: &DevCluster, file: &str) {
     assert_eq!(json_of(dev, &format!("job steps {job}"))["nested"][0]["parent"]["step"], "deploy");
     assert_eq!(run(dev, &format!("job approve {job} deploy/confirm")).0, 6);
     assert!(ok(dev, "job list").contains("release/build[1]"));
+    assert_eq!(ok(dev, "job list --top-level -o id"), job);
+    assert_eq!(ok(dev, "job list --top-level --queue finished -o id"), format!("{job}/0"));
 }
 
 fn rejected_workflow_fails_until_its_step_is_skipped(dev: &DevCluster, file: &str) {

@@ -59,6 +59,9 @@ enum RawField {
 pub(super) struct List {
     #[command(flatten)]
     filter: Filter,
+    /// Leave out the children of workflows and sharded jobs
+    #[arg(long)]
+    top_level: bool,
     /// List newest first; the waiting and ready queues keep their order
     #[arg(long)]
     newest: bool,
@@ -324,6 +327,7 @@ impl List {
     fn request(self, limit: usize) -> Result<pb::ListJobsRequest, Failure> {
         let consistency = if self.stale { pb::Consistency::Stale } else { pb::Consistency::Linearizable };
         Ok(pb::ListJobsRequest {
+            top_level_only: self.top_level,
             newest_first: self.newest,
             page_size: page_size(limit, 0),
             consistency: consistency.into(),

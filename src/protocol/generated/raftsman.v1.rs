@@ -1729,6 +1729,10 @@ pub struct ListJobsRequest {
     /// Restricts the results to jobs that have all of these tags.
     #[prost(string, repeated, tag = "22")]
     pub tags: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// If true, omits the children of workflows, including nested workflows, and their runs. Children still count towards
+    /// the jobs that a page scans, so a large fan-out can produce empty pages.
+    #[prost(bool, tag = "23")]
+    pub top_level_only: bool,
 }
 /// A half-open time range.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -14217,9 +14221,9 @@ pub enum JobAct {
     Retry = 3,
     /// Suspends jobs, like JobService.Suspend.
     Suspend = 4,
-    /// Resumes jobs, like JobService.Resume.
+    /// Resumes jobs, like JobService.Resume. Skips a child that waits for an approval (outcome `AWAITING_APPROVAL`).
     Resume = 5,
-    /// Triggers jobs, like JobService.Trigger.
+    /// Triggers jobs, like JobService.Trigger. Skips a child that waits for an approval (outcome `AWAITING_APPROVAL`).
     Trigger = 6,
     /// Deletes jobs, like JobService.Delete. A run id selects its job only if the job has finished, or if it is the active
     /// run of a one-shot job. Any other run is skipped (outcome `JOB_IS_LIVE`).

@@ -113,6 +113,11 @@ impl WorkflowIndex {
         self.parents.get(group).map_or(0, BTreeSet::len)
     }
 
+    /// Whether any workflow has an active child.
+    pub(crate) fn has_children(&self) -> bool {
+        !self.children.is_empty()
+    }
+
     /// Returns the active children of a run that come after `after`, in the order of their creation.
     pub fn children_after(&self, parent: RunId, after: RunId) -> impl Iterator<Item = RunId> {
         let rest = self.children.range((Bound::Excluded((parent, after)), Bound::Unbounded));

@@ -258,6 +258,32 @@ fn parents_are_in_the_executing_queue_and_hold_their_task_id() {
 }
 
 #[test]
+fn top_level_listing_omits_children_and_never_counts_them() {
+    let mut fixture = Fixture::new();
+    let top_level = || JobFilter { top_level_only: true, ..JobFilter::default() };
+    let total = |fixture: &Fixture, queue| {
+        let request = JobListRequest { queue, filter: top_level(), limit: 1, ..JobListRequest::default() };
+        fixture.machine.tables().list_snapshot(&request).total
+    };
+    fixture.connect(8, "work");
+    let plain = fixture.submit(job("plain")).job;
+    assert_eq!(total(&fixture, Queue::Ready), Some(1));
+
+    let root = fixture.submit(workflow("flow", vec![step("a", 3, &[])])).job;
+    assert_eq!(fixture.list(Queue::Jobs, JobFilter::default(), Order::Oldest).len(), 5);
+    assert_eq!(fixture.list(Queue::Jobs, top_level(), Order::Oldest), [plain, root]);
+    assert_eq!(fixture.list(Queue::Jobs, top_level(), Order::Newest), [root, plain]);
+    assert_eq!(fixture.list(Queue::Ready, top_level(), Order::Oldest), [plain]);
+    assert_eq!(total(&fixture, Queue::Ready), None);
+
+    fixture.execute(Action::ExecuteSuccess);
+    let mut finished = fixture.list(Queue::Finished, top_level(), Order::Newest);
+    finished.sort();
+    assert_eq!(finished, [plain, root]);
+    assert_eq!(total(&fixture, Queue::Finished), None);
+}
+
+#[test]
 fn child_is_told_why_its_workflow_was_cancelled() {
     let mut fixture = Fixture::new();
     fixture.connect(8, "work");

@@ -53,6 +53,8 @@ pub struct JobFilter {
     pub updated: TimeRange,
     pub due: TimeRange,
     pub ended: TimeRange,
+    /// Whether the children of workflows are left out.
+    pub top_level_only: bool,
 }
 
 /// The filterable attributes of a list entry that are not in its job row.
@@ -75,9 +77,9 @@ impl JobFilter {
         !self.states.is_empty() && self.states.iter().all(is_active)
     }
 
-    /// Whether the filter has no condition other than the node group.
-    pub(super) fn filters_only_by_group(&self) -> bool {
-        JobFilter { node_group: None, ..self.clone() }.matches_all()
+    /// Whether the filter has no condition other than the node group and `top_level_only`.
+    pub(super) fn filters_only_by_group_and_level(&self) -> bool {
+        JobFilter { node_group: None, top_level_only: false, ..self.clone() }.matches_all()
     }
 
     /// Checks the conditions that depend only on the job row.
@@ -85,7 +87,8 @@ impl JobFilter {
         let spec = &row.spec;
         // A child shows the task id of its root, but only the root holds it.
         let is_by_task_id = self.task_id.is_some() || !self.task_id_prefix.is_empty();
-        (!is_by_task_id || spec.extension.parent.is_none())
+        let omits_children = self.top_level_only || is_by_task_id;
+        (!omits_children || spec.extension.parent.is_none())
             && (self.ids.is_empty() || self.ids.contains(&id))
             && self.node_group.as_ref().is_none_or(|group| *group == spec.node_group)
             && self.task_id.as_ref().is_none_or(|task| *task == spec.task_id)

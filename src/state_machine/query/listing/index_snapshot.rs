@@ -85,10 +85,13 @@ impl Tables {
 
     fn total(&self, list: &JobListRequest) -> Option<u64> {
         let group = list.filter.node_group.as_ref();
-        if !list.filter.filters_only_by_group() {
+        let indexes = self.indexes();
+        // The counters include children, so they apply to top-level jobs only if the queue has no child.
+        let may_have_children = list.queue == Queue::Finished || indexes.workflows().has_children();
+        let hides_children = list.filter.top_level_only && may_have_children;
+        if hides_children || !list.filter.filters_only_by_group_and_level() {
             return None;
         }
-        let indexes = self.indexes();
         match (list.queue, group) {
             (Queue::Waiting, None) => Some(indexes.waiting() as u64),
             (Queue::Ready, None) => Some(indexes.ready_groups().map(|(_, ready)| ready.len() as u64).sum()),
