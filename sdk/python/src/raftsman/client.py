@@ -136,6 +136,7 @@ class JobClient:
         """Iterates over jobs, fetching pages as needed: `client.jobs(node_group="trade", states=["READY", "DEAD"])`.
 
         The filters are those of `GET /v1/jobs`, such as `kind`, `search`, `owner`, `tags`, `queue` and `newest_first`.
+        `top_level_only=True` leaves out the children of workflows.
         """
         parameters = {name: _query_value(value) for name, value in filters.items()}
         yield from map(JobInfo.of, self._pages(path("jobs"), "jobs", **{"page_size": 200, **parameters}))

@@ -63,6 +63,15 @@ public final class JobFilter {
         return with("tags", tag);
     }
 
+    /**
+     * Leaves out the children of workflows and sharded jobs.
+     *
+     * @return a modified copy
+     */
+    public JobFilter topLevelOnly() {
+        return without("top_level_only").with("top_level_only", "true");
+    }
+
     private JobFilter with(String name, String value) {
         List<String> copy = new ArrayList<>(parameters);
         copy.add(name + '=' + Ids.encodePathSegment(Objects.requireNonNull(value, name)));

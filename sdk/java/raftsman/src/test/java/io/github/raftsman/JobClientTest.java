@@ -228,4 +228,10 @@ class JobClientTest {
         assertEquals(1, jobs.size());
         assertEquals("billing", jobs.get(0).job().owner());
     }
+
+    @Test
+    void topLevelFilterIsSentOnce() {
+        respondWith("GET /v1/jobs?top_level_only=true&page_size=200", Response.ok("{\"jobs\":[{\"spec\":{}}]}"));
+        assertEquals(1, client.jobs(JobFilter.all().topLevelOnly().topLevelOnly()).size());
+    }
 }
