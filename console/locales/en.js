@@ -192,6 +192,7 @@ export default {
   'first.seen': 'First seen',
   'last.seen': 'Last seen',
   'newest': 'Based on the newest {count} runs',
+  'jobs.children': 'Show children of workflows',
   'jobs.none': 'No jobs',
   'no.results': 'No matching results',
   'no.results.yet': 'No matches in the rows searched so far',

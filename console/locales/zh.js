@@ -194,6 +194,7 @@ export default {
   'first.seen': '首次出现',
   'last.seen': '最近出现',
   'newest': '基于最近 {count} 个实例',
+  'jobs.children': '显示工作流的子任务',
   'jobs.none': '暂无任务',
   'no.results': '没有匹配的结果',
   'no.results.yet': '已搜索的范围内没有匹配的结果',

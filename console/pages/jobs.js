@@ -4,7 +4,7 @@ import { plainText } from '../app/ansi.js'
 import { read } from '../app/api.js'
 import { html } from '../app/html.js'
 import { usePolling } from '../app/live.js'
-import { isRestricted, queryParam, urlWith } from '../app/route.js'
+import { isRestricted, queryParam, setQuery, urlWith } from '../app/route.js'
 import { number, toTimestamp } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
 import { Card, ChildTag, DisplayOption, EmptyState, Filter, GroupFilter, Heading, Icon, LoadError, MoreFilters, Pager, StateBadge, Table, Tabs, Time, useGroups } from '../components/common.js'
@@ -36,6 +36,9 @@ const hasOrder = (queue) => !RUN_QUEUES.has(queue) || queue === 'EXECUTING'
 const hasFilter = (queue, name) => (name === 'state' ? !queue || queue === 'FINISHED' : name !== 'type' || (queue !== 'CRON' && queue !== 'REPEAT'))
 /** @param {string} queue @param {string} name */
 const filterValue = (queue, name) => (hasFilter(queue, name) ? queryParam(name) : '')
+
+/** Whether the lists include the children of workflows. */
+const showsChildren = () => Boolean(queryParam('children'))
 
 /** The bulk actions of a tab. Tabs of runs have no Delete, which would remove the whole job. @param {string} queue @returns {import('../components/job-actions.js').ActionName[]} */
 function actionsOf(queue) {
@@ -85,6 +88,7 @@ function filter(queue = queryParam('queue')) {
     states: suspended ? [queue] : filterValue(queue, 'state') ? [queryParam('state')] : [],
     job_type: filterValue(queue, 'type'),
     tasktracker: queryParam('tasktracker'),
+    top_level_only: showsChildren() ? undefined : true,
     [`${timeField}.from_time`]: toTimestamp(queryParam('from')),
     [`${timeField}.to_time`]: toTimestamp(queryParam('to')),
     newest_first: hasOrder(queue) && queryParam('order') !== 'oldest' ? true : undefined,
@@ -115,6 +119,8 @@ export default function Jobs() {
   const filtered = FILTERS.some((name) => filterValue(queue, name) && !(name === 'group' && isRestricted()))
   // The node groups' counters apply only if no other filter is set.
   const countedGroups = FILTERS.some((name) => name !== 'group' && queryParam(name)) ? [] : groups.filter((group) => !queryParam('group') || group.name === queryParam('group'))
+  /** The counter of waiting runs includes children. @param {string} tab */
+  const countedGroupsOf = (tab) => (tab === 'WAITING' && !showsChildren() ? [] : countedGroups)
 
   /** @param {() => Promise<void>} task */
   const withProgress = async (task) => {
@@ -147,7 +153,7 @@ export default function Jobs() {
     <${Heading} title=${t('menu.jobs')}>${rows.length > 0 && html`<button type="button" disabled=${found > 0} onClick=${exportRows}>${found ? t('found', { count: number(found) }) : t('export')}</button>`}<a class="button primary" href="/jobs/new"><${Icon} name="plus" />${t('menu.new')}</a><//>
     <${Tabs} label=${t('queues')} name="queue" items=${[
       { value: '', text: t('all') },
-      ...QUEUES.map((value) => ({ value, text: enumLabel('queue', value), count: counts?.[value].rows ? formatCount(counts[value], countedGroups, value) : undefined })),
+      ...QUEUES.map((value) => ({ value, text: enumLabel('queue', value), count: counts?.[value].rows ? formatCount(counts[value], countedGroupsOf(value), value) : undefined })),
     ]} />
     <form class="filters" onSubmit=${(/** @type {Event} */ e) => e.preventDefault()}>
       <${Filter} name="task" label=${t('search.jobs')} placeholder=${t('search.jobs.hint')} />
@@ -156,6 +162,7 @@ export default function Jobs() {
       ${hasFilter(queue, 'state') && html`<${Filter} name="state" label=${t('state')} options=${STATES.map((state) => [state, enumLabel('state', state)])} />`}
       ${hasFilter(queue, 'type') && html`<${Filter} name="type" label=${t('type')} options=${TYPES.map((type) => [type, enumLabel('type', type)])} />`}
       ${queue !== 'WAITING' && html`<${TimePresets} />`}
+      <label class="check"><input type="checkbox" checked=${showsChildren()} onChange=${(/** @type {any} */ event) => setQuery({ children: event.target.checked ? 1 : undefined, page: undefined })} /> ${t('jobs.children')}</label>
       <${MoreFilters} filters=${['owner', 'tag', 'tasktracker', 'from', 'to']} options=${['order', 'rows']}>
         <${Filter} name="owner" label=${t('owner')} />
         <${Filter} name="tag" label=${t('tag')} />

@@ -32,7 +32,7 @@ export default function NodeGroups() {
     return groups.node_groups.map((/** @type {any} */ group) => ({ ...group, stats: statsByGroup.get(group.name) ?? {} }))
   }, [node_group])
   /** @param {string} queue @param {(group: any) => number} count */
-  const countLink = (queue, count) => (/** @type {any} */ group) => html`<a href=${`/jobs?queue=${queue}&group=${encodeURIComponent(group.name)}`}>${number(count(group))}</a>`
+  const countLink = (queue, count) => (/** @type {any} */ group) => html`<a href=${`/jobs?queue=${queue}&children=1&group=${encodeURIComponent(group.name)}`}>${number(count(group))}</a>`
   const columns = [
     { label: t('group'), class: 'main-cell', by: (/** @type {any} */ group) => group.name, cell: (/** @type {any} */ group) => html`<a class="row" href=${`/jobs?group=${encodeURIComponent(group.name)}`}>${group.name}</a>${group.paused && html` <span class="state suspended" title=${group.paused.reason}>${t('paused')}</span>`}` },
     { label: t('tasktrackers'), cell: (/** @type {any} */ group) => html`<a href=${`/tasktrackers?group=${encodeURIComponent(group.name)}`}>${group.tasktrackers_online}</a>${group.tasktrackers_offline > 0 && html` <span class="muted">${t('offline.count', { count: group.tasktrackers_offline })}</span>`}` },

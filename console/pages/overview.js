@@ -49,7 +49,8 @@ export default function Overview() {
   const paused = data.groups.filter((/** @type {any} */ group) => group.paused)
   const oldest = Math.max(0, ...data.stats.map((/** @type {any} */ group) => parseDuration(group.oldest_ready)))
   const { leader } = leadership.value
-  const jobs = (/** @type {string} */ part) => `/jobs?${part}${node_group && `&group=${encodeURIComponent(node_group)}`}`
+  // The counts on this page include the children of workflows, so the lists that they link to do too.
+  const jobs = (/** @type {string} */ part) => `/jobs?${part}&children=1${node_group && `&group=${encodeURIComponent(node_group)}`}`
   const listed = (/** @type {string} */ queue) => (counts ? formatCount(counts[queue], data.groups, queue) : '–')
   const tiles = /** @type {[import('../app/i18n.js').MessageKey, string, string, string?][]} */ ([
     ['count.executing', compact(sum((c) => c.executing)), jobs('queue=EXECUTING')],

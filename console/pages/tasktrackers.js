@@ -33,7 +33,7 @@ function Current() {
     { label: t('identity'), class: 'main-cell', by: (/** @type {any} */ node) => node.identity, cell: (/** @type {any} */ node) => html`<b>${node.identity}</b> <span class="muted">${node.host}</span><${Labels} labels=${node.labels} />` },
     { label: t('group'), cell: (/** @type {any} */ node) => html`<a href=${`/groups?open=${encodeURIComponent(node.node_group)}`}>${node.node_group}</a>` },
     { label: t('state'), cell: (/** @type {any} */ node) => html`<${StateBadge} state=${!node.online ? 'OFFLINE' : node.drained || node.draining ? 'DRAINED' : 'ONLINE'} note=${node.drained?.reason} />` },
-    { label: t('slots'), by: (/** @type {any} */ node) => node.executing / (node.capacity || 1), cell: (/** @type {any} */ node) => html`<a href=${`/jobs?queue=EXECUTING&tasktracker=${encodeURIComponent(node.identity)}`}><${UsageMeter} used=${node.executing} total=${node.capacity} /></a>` },
+    { label: t('slots'), by: (/** @type {any} */ node) => node.executing / (node.capacity || 1), cell: (/** @type {any} */ node) => html`<a href=${`/jobs?queue=EXECUTING&children=1&tasktracker=${encodeURIComponent(node.identity)}`}><${UsageMeter} used=${node.executing} total=${node.capacity} /></a>` },
     { label: t('kinds'), class: 'secondary', cell: (/** @type {any} */ node) => (node.kinds?.length ? node.kinds.join(', ') : t('all')) },
     { label: t('version'), class: 'secondary', by: (/** @type {any} */ node) => node.version ?? '', cell: (/** @type {any} */ node) => node.version },
     { label: t('since'), class: 'time', by: (/** @type {any} */ node) => node.since_time ?? '', cell: (/** @type {any} */ node) => html`<${Time} at=${node.since_time} />` },

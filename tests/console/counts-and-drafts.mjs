@@ -57,7 +57,7 @@ scenario('of a long list a tab says how many rows it has at least', async ({ pag
   const jobs = Array.from({ length: 120 }, (_, i) => ({ task_id: `long-${i}`, node_group: 'long', kind: 'sh', trigger_delay: '1h' }))
   await call('POST', '/v1/jobs/batch', { jobs })
   const tab = page.getByRole('navigation', { name: 'Queues' }).getByRole('link', { name: 'Waiting' })
-  for (const [filter, least] of [['', '120+'], ['&task=long', '100+'], ['&task=long-11', '11']]) {
+  for (const [filter, least] of [['&children=1', '120+'], ['', '100+'], ['&task=long', '100+'], ['&task=long-11', '11']]) {
     await page.goto(`/jobs?group=long${filter}`)
     await tab.locator('.count').getByText(least, { exact: true }).waitFor()
   }

@@ -111,6 +111,20 @@ scenario('a failed child is named by its step, and is retried only through its w
   assert.equal(await page.locator('.step-progress').count(), 0)
 })
 
+scenario('the Jobs page hides children until they are asked for', async ({ page }, call) => {
+  const { task } = await submitWorkflow(call, 'hidden-children', [shell('each', 'true', { shards: 2 })])
+  await until('the children exist', async () => (await call('GET', `/v1/jobs?search=${task}`)).jobs.length === 3)
+  const lists = (count) => until(`${count} jobs are listed`, async () => (await page.locator('tbody a.row').count()) === count)
+  await page.goto(`/jobs?task=${task}`)
+  await lists(1)
+  await page.getByLabel('Show children of workflows').check()
+  await lists(3)
+  await page.reload()
+  await lists(3)
+  await page.getByLabel('Show children of workflows').uncheck()
+  await lists(1)
+})
+
 visit('a viewer cannot decide an approval, and an admin rejects it', closed, async ({ page, click, agree, sees, login, reloads }, { call, token }) => {
   const { id } = await until('the cluster accepts workflows', () => submitWorkflow(call, 'guarded', [{ name: 'sign-off', approval: true }]))
   await page.goto(`/jobs/${id}`)
