@@ -65,35 +65,43 @@ async fn status(address: SocketAddr, path: &str) -> (String, String) {
     (head.split(' ').nth(1).unwrap_or_default().to_owned(), head)
 }
 
+/// Submits a job and cancels it, so that no request waits for it.
+async fn sample(address: SocketAddr, job: &Value) -> SampleJob {
+    let submitted = post(address, "/v1/jobs", job).await.json();
+    let job = submitted["job_id"].as_str().expect("an id").to_owned();
+    ask(address, &format!("POST /v1/jobs/{job}/cancel"), JSON, b"{}").await;
+    let stored = get(address, &format!("/v1/jobs/{job}")).await.json();
+    SampleJob { job, time: stored["job"]["create_time"].as_str().expect("a time").to_owned() }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_value_that_a_parameter_offers_is_taken() {
     let api =
         OpenApiDocument(serde_json::from_str(include_str!("../../docs/openapi.json")).expect("it is JSON"));
     let cluster = Cluster::of(1).await;
     let address = cluster.nodes[0].client_addr();
-    // It ends at once, so that nobody waits for it.
-    let submitted =
-        post(address, "/v1/jobs", &json!({ "task_id": "t1", "node_group": "trade", "kind": "sh" }))
-            .await
-            .json();
-    let job = submitted["job_id"].as_str().expect("an id").to_owned();
-    ask(address, &format!("POST /v1/jobs/{job}/cancel"), JSON, b"{}").await;
-    let stored = get(address, &format!("/v1/jobs/{job}")).await.json();
-    let known = SampleJob { job, time: stored["job"]["create_time"].as_str().expect("a time").to_owned() };
+    let plain = sample(address, &json!({ "task_id": "t1", "node_group": "trade", "kind": "sh" })).await;
+    let steps = json!([{ "name": "t1", "kind": "sh" }]);
+    let workflow = json!({ "task_id": "w1", "node_group": "trade", "kind": "sh", "steps": steps });
+    let workflow = sample(address, &workflow).await;
     let (mut tried, mut refused) = (0, Vec::new());
     for (path, calls) in api.0["paths"].as_object().expect("there are paths") {
         let parameters = calls["get"]["parameters"].as_array().cloned().unwrap_or_default();
+        let is_about_steps = ["/children", "/explain", "/steps"].iter().any(|end| path.ends_with(end));
+        let known = if is_about_steps { &workflow } else { &plain };
         let (in_path, others): (Vec<_>, Vec<_>) =
             parameters.iter().partition(|parameter| parameter["in"] == "path");
         let path = in_path.iter().fold(path.clone(), |path, parameter| {
-            let value = &api.values(parameter, &known)[0];
+            let value = &api.values(parameter, known)[0];
             path.replace(&format!("{{{}}}", parameter["name"].as_str().expect("a name")), value)
         });
         for parameter in others.into_iter().filter(|parameter| parameter["in"] == "query") {
             let name = parameter["name"].as_str().expect("a name");
-            for value in api.values(parameter, &known) {
+            for value in api.values(parameter, known) {
                 let needed = if path.ends_with("/preview") && name != "cron.expression" {
                     "&cron.expression=@daily"
+                } else if path.ends_with("/children") && name != "step" {
+                    "&step=t1"
                 } else {
                     ""
                 };
