@@ -217,10 +217,16 @@ fn read_mark(requested: i32, read_index: u64, now: Timestamp) -> Option<pb::Read
 /// Checks that the cluster has reached the feature level that `feature` needs.
 ///
 /// # Errors
-/// If the level is lower, because some JobTracker may not support the feature yet.
+/// If the level is lower, because some JobTracker may not support the feature yet. Until the cluster is
+/// created, its level is unknown and the error is retryable.
 pub(crate) fn require_level(tracker: &JobTracker, needed: u32, feature: &str) -> Result<(), Status> {
+    // Read this first, because the level is final only after the creation.
+    let is_pending = tracker.creation().is_pending();
     if tracker.with_state(StateMachine::feature_level) >= needed {
         return Ok(());
+    }
+    if is_pending {
+        return Err(command_error(CommandError::NotInitialized).into());
     }
     let text = format!(
         "the cluster's feature level is too low for {feature}; upgrade all JobTrackers, then run \

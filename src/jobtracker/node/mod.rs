@@ -5,6 +5,8 @@ mod audit_events;
 #[cfg(feature = "server")]
 mod certificates;
 mod commands;
+#[cfg(feature = "server")]
+mod creation;
 mod deduplication;
 mod environment;
 mod guarded;
@@ -59,6 +61,8 @@ use crate::storage::{
 #[cfg(feature = "server")]
 pub(super) use certificates::{Certificates, peer_dialer};
 pub use commands::{CommandError, Committed, queue_of};
+#[cfg(feature = "server")]
+use creation::ClusterCreation;
 pub use environment::{ClientPort, ListenAddresses, NodeEnvironment, OpenStore, PeerPort};
 use leader_changes::LEADER_POLL;
 pub use options::{ConnectionLimits, NodeOptions, SessionTimes, TlsOptions};
@@ -125,6 +129,8 @@ struct Shared {
     /// Set once the ports exist.
     #[cfg(feature = "server")]
     certificates: std::sync::OnceLock<Certificates>,
+    #[cfg(feature = "server")]
+    creation: ClusterCreation,
     next_stream: AtomicU64,
     /// The results of commands that this node handled as the leader, by request id.
     command_results: ResponseCache<deduplication::ProposalResult>,
@@ -198,6 +204,8 @@ impl JobTracker {
         };
         let Store { log, state, data_dir } = open(&options.data_dir, state_options)?;
         let found_damage = !data_dir.damage_found().is_empty();
+        #[cfg(feature = "server")]
+        let creation = ClusterCreation::new(data_dir.cluster_id().is_some());
         let data_dir = Arc::new(Mutex::new(data_dir));
         let node = Node {
             name: options.name.clone(),
@@ -268,6 +276,8 @@ impl JobTracker {
             auth,
             #[cfg(feature = "server")]
             certificates: std::sync::OnceLock::new(),
+            #[cfg(feature = "server")]
+            creation,
             next_stream: AtomicU64::new(1),
             command_results: ResponseCache::default(),
             #[cfg(feature = "server")]
@@ -422,6 +432,12 @@ impl JobTracker {
     #[cfg(feature = "server")]
     pub(crate) fn dialer(&self) -> &Dialer {
         &self.shared.dialer
+    }
+
+    /// Returns what this node knows about the creation of its cluster.
+    #[cfg(feature = "server")]
+    pub(crate) fn creation(&self) -> &ClusterCreation {
+        &self.shared.creation
     }
 
     pub(super) fn alarms(&self) -> &Alarms {

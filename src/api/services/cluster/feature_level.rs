@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use crate::api::common::handler_support::propose_command;
-use crate::jobtracker::JobTracker;
+use crate::api::common::handler_support::{command_error, propose_command};
+use crate::jobtracker::{JobTracker, queue_of};
 use crate::protocol::{Reason, RpcError, pb};
-use crate::raft::HandshakeInfo;
+use crate::raft::{HandshakeInfo, Member, PeerStatus};
 use crate::state_machine::Command;
 use crate::state_machine::schema::audit::NoteKind;
 use crate::state_machine::schema::command::RaiseLevel;
@@ -17,23 +18,88 @@ use crate::state_machine::schema::level;
 
 /// How long each member may take to report its highest feature level.
 const PEER_STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a new cluster may take to elect a leader and commit its initial level.
+const INITIAL_LEVEL_TIMEOUT: Duration = Duration::from_secs(15);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long the members may take to apply a new level before the call returns without them.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Handles `cluster finish-upgrade`: raises the level as far as possible and records it in the audit log.
 pub(crate) async fn finish(tracker: &JobTracker) -> Result<pb::FinishUpgradeResponse, Status> {
-    let finished = raise(tracker, level::NEWEST).await?;
-    if !finished.already {
-        let to = format!("feature level {}", finished.feature_level);
-        tracker.record_audit_event(NoteKind::UpgradeFinished, "", to).await;
-    }
-    Ok(finished)
-}
-
-/// Raises the level to the highest that all members support, but not above `level_max`.
-pub(crate) async fn raise(tracker: &JobTracker, level_max: u32) -> Result<pb::FinishUpgradeResponse, Status> {
     let current = tracker.with_state(|machine| machine.feature_level());
-    if current >= level_max {
+    if current >= level::NEWEST {
         return Ok(pb::FinishUpgradeResponse { feature_level: current, already: true });
     }
+    let to = highest_supported(tracker, current).await?;
+    let raised = propose_command(tracker, Command::RaiseLevel(RaiseLevel { to })).await?;
+    tracing::info!(from = current, to, "raised the feature level; older releases are rejected from now on");
+    tracker.record_audit_event(NoteKind::UpgradeFinished, "", format!("feature level {to}")).await;
+    wait_for_members(tracker, raised.index).await;
+    Ok(pb::FinishUpgradeResponse { feature_level: to, already: false })
+}
+
+/// Raises a new cluster to level `to`, which all members must support. No older release has run on the
+/// cluster, so no downgrade has to remain possible.
+pub(super) async fn set_initial(tracker: &JobTracker, to: u32) -> Result<(), Status> {
+    if to <= level::FIRST {
+        return Ok(());
+    }
+    let deadline = Instant::now() + INITIAL_LEVEL_TIMEOUT;
+    let index = loop {
+        // The command is idempotent, so it is also repeated after an unknown outcome.
+        let command = Command::RaiseLevel(RaiseLevel { to });
+        let left = deadline.saturating_duration_since(Instant::now());
+        match tracker.command(queue_of(&command), command, left).await {
+            Ok(raised) => break raised.index,
+            Err(_) if Instant::now() < deadline => sleep(RETRY_INTERVAL).await,
+            Err(error) => {
+                let text = format!(
+                    "the cluster was created, but did not reach feature level {to}: {}; check `raftsman \
+                     cluster status`, then run `raftsman cluster finish-upgrade`",
+                    command_error(error).message
+                );
+                tracing::warn!("{text}");
+                return Err(RpcError::unknown(Reason::NodeBehind, text).into());
+            }
+        }
+    };
+    tracing::info!(
+        from = level::FIRST,
+        to,
+        "raised the feature level; older releases are rejected from now on"
+    );
+    wait_for_members(tracker, index).await;
+    Ok(())
+}
+
+/// Waits until the reachable members have applied the entry at `index`, because each of them checks requests
+/// against its own level. The entry is committed, so a member that takes too long is not an error.
+async fn wait_for_members(tracker: &JobTracker, index: u64) {
+    let metrics = tracker.raft().metrics();
+    let mut waits = Vec::new();
+    for member in metrics.voters.iter().chain(&metrics.learners) {
+        waits.push(wait_for_member(tracker, member, index));
+    }
+    if timeout(APPLY_TIMEOUT, join_all(waits)).await.is_err() {
+        tracing::warn!(index, "some members have not applied the new feature level yet");
+    }
+}
+
+async fn wait_for_member(tracker: &JobTracker, member: &Member, index: u64) {
+    let raft = tracker.raft();
+    if member.id == raft.id() {
+        let _timed_out = raft.wait_applied(index, APPLY_TIMEOUT).await;
+        return;
+    }
+    let is_applying = |status: PeerStatus| status.applied_index < index && status.damage.is_none();
+    while raft.peer_status(member, APPLY_TIMEOUT).await.is_ok_and(is_applying) {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns the highest level that all members support. Fails unless it is above `current`.
+async fn highest_supported(tracker: &JobTracker, current: u32) -> Result<u32, Status> {
     let metrics = tracker.raft().metrics();
     let others = metrics.voters.iter().chain(&metrics.learners).filter(|member| member.id != metrics.id);
     let queries =
@@ -53,10 +119,7 @@ pub(crate) async fn raise(tracker: &JobTracker, level_max: u32) -> Result<pb::Fi
         );
         return Err(RpcError::not_applied(Reason::NodeBehind, text).into());
     }
-    let to = supported.into_iter().filter_map(Result::ok).fold(level_max, u32::min);
-    propose_command(tracker, Command::RaiseLevel(RaiseLevel { to })).await?;
-    tracing::info!(from = current, to, "raised the feature level; older releases are rejected from now on");
-    Ok(pb::FinishUpgradeResponse { feature_level: to, already: false })
+    Ok(supported.into_iter().filter_map(Result::ok).fold(level::NEWEST, u32::min))
 }
 
 /// Checks that a joining node supports the cluster's feature level.

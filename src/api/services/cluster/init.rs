@@ -8,6 +8,7 @@
 //! because it might already belong to a cluster.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::State;
@@ -15,11 +16,10 @@ use axum::http::Extensions;
 use axum::middleware::Next;
 use axum::response::Response;
 use futures_util::future::try_join_all;
-use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Request, Status};
 
-use super::feature_level;
+use super::{creation_wait, feature_level};
 use crate::api::common::handler_support::invalid_argument;
 use crate::api::common::request_limits::DirectLoopback;
 use crate::api::forwarding::peer_calls;
@@ -48,25 +48,25 @@ enum InitError {
     Permanent(Status),
 }
 
-/// Rejects a caller that may not initialise the cluster, before the request body is read. Other calls pass.
+/// Rejects a caller that may not initialise the cluster, before the request body is read. Other calls pass,
+/// but wait while the cluster is being created.
 pub(crate) async fn guard(
     State(tracker): State<JobTracker>,
     request: axum::extract::Request,
     next: Next,
 ) -> Response {
-    if request.uri().path() == "/raftsman.v1.ClusterService/Init"
-        && let Err(status) = check_caller(&tracker, request.extensions())
-    {
+    if request.uri().path() != "/raftsman.v1.ClusterService/Init" {
+        creation_wait::wait(&tracker).await;
+    } else if let Err(status) = check_caller(&tracker, request.extensions()) {
         return status.into_http();
     }
     next.run(request).await
 }
 
-/// Serves a call that [`guard`] has admitted. The call that creates the cluster on this node holds
-/// `init_lock`.
+/// Serves a call that [`guard`] has admitted. It returns when the cluster has its initial feature level, even
+/// if another call creates the cluster.
 pub(crate) async fn init(
     tracker: &JobTracker,
-    init_lock: &Mutex<()>,
     request: Request<pb::InitRequest>,
 ) -> Result<pb::InitResponse, Status> {
     let is_forwarded = peer_calls::is_forwarded(&request);
@@ -78,9 +78,10 @@ pub(crate) async fn init(
     let deadline = Instant::now() + DISCOVERY_TIMEOUT;
     loop {
         if let Some(cluster_id) = current_cluster(tracker) {
+            creation_wait::wait(tracker).await;
             return Ok(pb::InitResponse { cluster_id, already: true, token: String::new() });
         }
-        match try_init(tracker, init_lock, &wanted, is_forwarded).await {
+        match try_init(tracker, &wanted, is_forwarded).await {
             Ok(created) => return Ok(created),
             Err(InitError::Permanent(status)) => return Err(status),
             Err(InitError::Transient(status)) if Instant::now() >= deadline => return Err(status),
@@ -119,21 +120,20 @@ fn check_level(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
     Err(invalid_argument(vec![FieldError::new("feature_level", problem)]))
 }
 
-/// Raises a new cluster to its initial feature level. No older release has run on it, so no downgrade has to
-/// remain possible.
-async fn set_initial_level(tracker: &JobTracker, wanted: u32) -> Result<(), Status> {
-    let to = if wanted == 0 { level::NEWEST } else { wanted };
-    feature_level::raise(tracker, to).await.map(|_| ())
+/// Returns the wanted level, or the highest that all members support if that is lower.
+fn initial_level(found: &[HandshakeInfo], wanted: u32) -> u32 {
+    let wanted = if wanted == 0 { level::NEWEST } else { wanted };
+    found.iter().map(|one| one.feature_level_max).fold(wanted, u32::min)
 }
 
 /// Derives the cluster id from the founder's id, so that a founder that was interrupted recognises the
 /// cluster as its own.
-fn cluster_id_for(founder: NodeId) -> String {
+pub(super) fn cluster_id_for(founder: NodeId) -> String {
     format!("{founder:016x}")
 }
 
 /// Returns the id of this node's cluster, unless the node has only started to create it.
-fn current_cluster(tracker: &JobTracker) -> Option<String> {
+pub(super) fn current_cluster(tracker: &JobTracker) -> Option<String> {
     let known = tracker.raft().identity().cluster()?;
     // The first log entry defines the membership.
     let is_created = known != cluster_id_for(tracker.raft().id())
@@ -144,7 +144,6 @@ fn current_cluster(tracker: &JobTracker) -> Option<String> {
 
 async fn try_init(
     tracker: &JobTracker,
-    init_lock: &Mutex<()>,
     wanted: &pb::InitRequest,
     is_forwarded: bool,
 ) -> Result<pb::InitResponse, InitError> {
@@ -158,8 +157,9 @@ async fn try_init(
     let rejected = |text| InitError::Permanent(RpcError::not_applied(Reason::InvalidArgument, text).into());
     let founder = founder(&found).map_err(rejected)?.clone();
     if founder.id == tracker.raft().id() {
+        let to = initial_level(&found, wanted.feature_level);
         let members = found.into_iter().map(|one| one.member).collect();
-        return create_cluster(tracker, init_lock, members, wanted.feature_level).await;
+        return create_cluster(tracker, members, to).await;
     }
     if is_forwarded {
         let text = format!("the cluster must be created by {founder}, not by this JobTracker; retry");
@@ -234,37 +234,48 @@ fn founder(found: &[HandshakeInfo]) -> Result<&Member, String> {
 
 async fn create_cluster(
     tracker: &JobTracker,
-    init_lock: &Mutex<()>,
     members: Vec<Member>,
     feature_level: u32,
 ) -> Result<pb::InitResponse, InitError> {
-    let _one_at_a_time = init_lock.lock().await;
+    let one_at_a_time = Arc::clone(&tracker.creation().lock).lock_owned().await;
     if let Some(cluster_id) = current_cluster(tracker) {
         return Ok(pb::InitResponse { cluster_id, already: true, token: String::new() });
     }
+    // A separate task finishes the work even if the caller disconnects, which would otherwise leave the
+    // cluster at the first level.
+    let founder = tracker.clone();
+    let creating = tokio::spawn(async move {
+        let started = start_cluster(&founder, members, feature_level).await;
+        drop(one_at_a_time);
+        started
+    });
+    let cluster_id = creating.await.map_err(|error| {
+        let text = format!("the creation of the cluster was interrupted: {error}; retry");
+        InitError::Permanent(RpcError::unknown(Reason::Internal, text).into())
+    })??;
+    creation_wait::wait(tracker).await;
+    let mut token = String::new();
+    if tracker.requires_authentication() {
+        token = access::create_first_token(tracker).await.map_err(InitError::Permanent)?;
+    }
+    Ok(pb::InitResponse { cluster_id, already: false, token })
+}
+
+/// Writes the membership, sets the feature level and returns the cluster id.
+async fn start_cluster(tracker: &JobTracker, members: Vec<Member>, level: u32) -> Result<String, InitError> {
     let cluster_id = cluster_id_for(tracker.raft().id());
     tracker.raft().initialize(&cluster_id, members).await.map_err(|error| match error {
         // Another founder has just initialized this node.
         MembershipError::AlreadyInitialized => InitError::Transient(rejection(&error)),
         _ => InitError::Permanent(rejection(&error)),
     })?;
+    feature_level::set_initial(tracker, level).await.map_err(InitError::Permanent)?;
     if !wait_for_leader(tracker).await {
         let text = "the cluster was created, but no leader was elected within 5s; check `raftsman cluster \
          status`";
         return Err(InitError::Permanent(RpcError::unknown(Reason::NoLeader, text).into()));
     }
-    let begun = set_initial_level(tracker, feature_level).await;
-    let mut token = String::new();
-    if tracker.requires_authentication() {
-        begun.map_err(InitError::Permanent)?;
-        token = access::create_first_token(tracker).await.map_err(InitError::Permanent)?;
-    } else if let Err(error) = begun {
-        tracing::warn!(
-            error = error.message(),
-            "could not raise the feature level; the cluster starts at the first level"
-        );
-    }
-    Ok(pb::InitResponse { cluster_id, already: false, token })
+    Ok(cluster_id)
 }
 
 fn rejection(error: &MembershipError) -> Status {
@@ -289,9 +300,13 @@ async fn forward_to_founder(
     })?;
     let mut client = ClusterServiceClient::new(channel);
     let response = client.init(peer_calls::forwarded_request(Request::new(wanted))).await;
-    // A rejection may be transient, because concurrent calls may be creating the same cluster.
-    let created =
-        response.map_err(|status| InitError::Transient(peer_calls::call_error(status)))?.into_inner();
+    let created = response.map_err(|status| match RpcError::from(status.clone()).reason {
+        // The cluster exists but lacks its level. A retry would report only that it exists.
+        Reason::NodeBehind => InitError::Permanent(status),
+        // A rejection may be transient, because concurrent calls may be creating the same cluster.
+        _ => InitError::Transient(peer_calls::call_error(status)),
+    });
+    let created = created?.into_inner();
     let status = client.status(pb::StatusRequest {}).await.map(tonic::Response::into_inner);
     let me = tracker.raft().id().to_string();
     let nodes = status.map(|status| status.nodes).unwrap_or_default();
@@ -336,6 +351,14 @@ mod tests {
     fn all_nodes_choose_the_same_founder() {
         assert_eq!(founder_of(&[node(7, None), node(3, None), node(5, None)]), Ok(3));
         assert_eq!(founder_of(&[node(5, None), node(7, None), node(3, None)]), Ok(3));
+    }
+
+    #[test]
+    fn initial_level_is_limited_by_the_request_and_by_the_oldest_member() {
+        let mixed = [node(3, None), HandshakeInfo { feature_level_max: 5, ..node(5, None) }];
+        assert_eq!(initial_level(&mixed[..1], 0), level::NEWEST);
+        assert_eq!(initial_level(&mixed, 0), 5);
+        assert_eq!(initial_level(&mixed, 2), 2);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! `ClusterService`: membership, limits, upgrades, snapshots and the log export.
 
+mod creation_wait;
 pub(crate) mod feature_level;
 pub(crate) mod init;
 pub(crate) mod limits;

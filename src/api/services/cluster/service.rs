@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::sync::Mutex;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -36,8 +35,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a node waits to learn of the new leader.
 const NEW_LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The service's state: the node, and the lock that serializes `Init` calls.
-pub(crate) struct ClusterHandler(pub(crate) JobTracker, pub(crate) Mutex<()>);
+pub(crate) struct ClusterHandler(pub(crate) JobTracker);
 
 #[tonic::async_trait]
 impl ClusterService for ClusterHandler {
@@ -71,7 +69,7 @@ impl ClusterService for ClusterHandler {
     }
 
     async fn init(&self, request: Request<pb::InitRequest>) -> Result<Response<pb::InitResponse>, Status> {
-        init::init(&self.0, &self.1, request).await.map(Response::new)
+        init::init(&self.0, request).await.map(Response::new)
     }
 
     async fn add_node(
@@ -193,7 +191,7 @@ impl ClusterService for ClusterHandler {
 
 impl ClusterHandler {
     pub(crate) fn of(tracker: &JobTracker) -> ClusterHandler {
-        ClusterHandler(tracker.clone(), Mutex::default())
+        ClusterHandler(tracker.clone())
     }
 
     async fn add(&self, peer_address: &str) -> Result<pb::AddNodeResponse, Status> {

@@ -1,0 +1,64 @@
+//! Delays calls that arrive while the cluster is being created, until it has its initial feature level.
+//!
+//! The founder knows when it has finished. Any other member that is still at the first level asks the founder
+//! once for its status, and the founder delays that call like any other.
+
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::init::{cluster_id_for, current_cluster};
+use crate::api::forwarding::peer_calls;
+use crate::jobtracker::JobTracker;
+use crate::protocol::pb;
+use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
+use crate::state_machine::StateMachine;
+use crate::state_machine::schema::level;
+
+/// How long a member waits for the founder before it serves calls at the level that it has.
+const FOUNDER_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Waits until the creation of this node's cluster has finished. Returns at once if it has not begun.
+pub(super) async fn wait(tracker: &JobTracker) {
+    let creation = tracker.creation();
+    if creation.finished.initialized() {
+        return;
+    }
+    let cluster = {
+        let _not_creating = creation.lock.lock().await;
+        current_cluster(tracker)
+    };
+    let Some(cluster) = cluster else { return };
+    let follow = || async {
+        if !creation.precedes_start && cluster != cluster_id_for(tracker.raft().id()) {
+            let _timed_out = timeout(FOUNDER_TIMEOUT, reach_initial_level(tracker, &cluster)).await;
+        }
+    };
+    creation.finished.get_or_init(follow).await;
+}
+
+async fn reach_initial_level(tracker: &JobTracker, cluster: &str) {
+    let is_first = || tracker.with_state(StateMachine::feature_level) <= level::FIRST;
+    // A cluster with authentication never starts at the first level.
+    if is_first() && (tracker.requires_authentication() || is_founder_raised(tracker, cluster).await) {
+        while is_first() {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Whether the founder is reachable and reports a level above the first.
+async fn is_founder_raised(tracker: &JobTracker, cluster: &str) -> bool {
+    // A node learns the cluster id from the first vote, and the members only from the first log entry.
+    while tracker.raft().metrics().voters.is_empty() {
+        sleep(POLL_INTERVAL).await;
+    }
+    let voters = tracker.raft().metrics().voters;
+    let Some(founder) = voters.into_iter().find(|member| cluster_id_for(member.id) == cluster) else {
+        return false;
+    };
+    let Ok(channel) = peer_calls::connect(tracker, &founder.node.client_addr).await else { return false };
+    let status = ClusterServiceClient::new(channel).status(pb::StatusRequest {}).await;
+    status.is_ok_and(|status| status.get_ref().feature_level > level::FIRST)
+}
