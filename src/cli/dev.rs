@@ -14,16 +14,16 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::common::connect::cluster;
 use super::common::failure::{CommandResult, Failure};
 use super::common::logging::{self, LogStyle};
 use super::common::output::print_stdout;
 use super::common::shutdown::register_shutdown_signal;
 use super::job::NODE_GROUP_DEFAULT;
 use super::jobtracker::RunningNode;
+use crate::api::services::cluster::init;
 use crate::client::JobClient;
 use crate::connection::Access;
-use crate::jobtracker::NodeOptions;
+use crate::jobtracker::{ClientPort, JobTracker, NodeOptions};
 use crate::net::tls::Mode;
 use crate::protocol::pb;
 use crate::tasktracker::{ShellRunner, TaskTracker, TaskTrackerError};
@@ -124,10 +124,14 @@ impl Dev {
                 TempDir::with_prefix("raftsman-dev-").context("cannot create a temporary directory")?,
             ),
         };
-        let mut nodes = Vec::new();
+        let mut bound = Vec::new();
         for number in 0..self.nodes {
-            nodes.push(RunningNode::start(self.options(number, data.path())?).await?);
+            bound.push(RunningNode::bind(self.options(number, data.path())?).await?);
         }
+        // Clients are served only afterwards, so that none of them sees the cluster below its feature level.
+        create_cluster(&bound).await?;
+        let nodes: Vec<RunningNode> =
+            bound.into_iter().map(|(tracker, port)| RunningNode::serve(tracker, port)).collect();
         let stop_tasktracker = CancellationToken::new();
         let tasktracker = TaskTracker::builder(NODE_GROUP_DEFAULT)
             .addresses(addresses(&nodes))
@@ -158,7 +162,7 @@ impl Dev {
         })
     }
 
-    /// Initializes the cluster, prints the banner and runs the requested sample jobs. It returns only with
+    /// Prints the banner and runs the requested sample jobs. It returns only with
     /// `--once` or on an error.
     async fn serve(&self, dev_cluster: &DevCluster) -> CommandResult {
         let client = JobClient::builder()
@@ -169,7 +173,6 @@ impl Dev {
             .request_timeout(REQUEST_TIMEOUT)
             .connect()
             .await?;
-        init(&client, &dev_cluster.nodes).await?;
         print_stdout(banner(dev_cluster))?;
         if self.once || self.demo {
             first_job(&client).await?;
@@ -203,11 +206,20 @@ fn addresses(nodes: &[RunningNode]) -> String {
 }
 
 /// Initializes the cluster. This has no effect on a data directory from an earlier run.
-async fn init(client: &JobClient, nodes: &[RunningNode]) -> CommandResult {
-    let addresses = nodes.iter().map(|node| node.tracker.peer_addr().to_string()).collect();
-    let call = async |via, request| cluster(via).init(request).await;
-    client.call(pb::InitRequest { addresses, ..Default::default() }, call).await?;
-    Ok(())
+async fn create_cluster(nodes: &[(JobTracker, ClientPort)]) -> CommandResult {
+    let addresses = nodes.iter().map(|(tracker, _)| tracker.peer_addr().to_string()).collect();
+    // Any other node would forward the call to the founder's client port, which is not served yet.
+    let (founder, _) = nodes
+        .iter()
+        .min_by_key(|(tracker, _)| (tracker.raft().identity().cluster().is_none(), tracker.raft().id()))
+        .expect("there is at least one node");
+    let request = tonic::Request::new(pb::InitRequest { addresses, ..Default::default() });
+    match init::init(founder, request).await {
+        Ok(_) => Ok(()),
+        Err(status) => {
+            Err(Failure::Failed(anyhow::anyhow!("cannot create the cluster: {}", status.message())))
+        }
+    }
 }
 
 async fn first_job(client: &JobClient) -> CommandResult {
@@ -264,4 +276,19 @@ fn usage_hint(nodes: &[RunningNode]) -> String {
         _ => format!(" --addr {}", nodes[0].tracker.client_addr()),
     };
     format!("\nTry:  raftsman{addr} job submit echo --payload '{{\"hi\":1}}' --wait\nPress Ctrl-C to stop.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn every_node_has_left_the_first_level_when_it_starts_to_serve_clients() {
+        let dev = Dev { nodes: 3, port: 0, data_dir: None, demo: false, once: false, log: String::new() };
+        let started = dev.start().await.unwrap_or_else(|failure| panic!("{}", failure.message()));
+        for node in &started.nodes {
+            assert!(node.tracker.with_state(|machine| machine.feature_level()) > 1);
+        }
+        started.stop().await;
+    }
 }

@@ -10,7 +10,7 @@ use super::common::logging::{self, LogStyle};
 use super::common::shutdown::register_shutdown_signal;
 use crate::api;
 use crate::jobtracker::config::{ConfigSources, Flag, LoadedConfig, LogFormat, load};
-use crate::jobtracker::{JobTracker, NodeError, NodeOptions};
+use crate::jobtracker::{ClientPort, JobTracker, NodeError, NodeOptions};
 use crate::platform::FileShares;
 use crate::tasktracker::shutdown_signal;
 
@@ -174,12 +174,23 @@ impl RunningNode {
     /// # Errors
     /// Fails if a port is in use or the data directory is unusable.
     pub(super) async fn start(options: NodeOptions) -> Result<RunningNode, Failure> {
+        let (tracker, port) = RunningNode::bind(options).await?;
+        Ok(RunningNode::serve(tracker, port))
+    }
+
+    /// Starts the JobTracker. Connections to its client port wait until [`RunningNode::serve`] is called.
+    ///
+    /// # Errors
+    /// Fails if a port is in use or the data directory is unusable.
+    pub(super) async fn bind(options: NodeOptions) -> Result<(JobTracker, ClientPort), Failure> {
         raise_open_files(options.connections.max as u64);
         let data_dir = options.data_dir.clone();
-        let (tracker, port) =
-            JobTracker::start(options).await.map_err(|error| with_hint(error, &data_dir))?;
+        JobTracker::start(options).await.map_err(|error| with_hint(error, &data_dir))
+    }
+
+    pub(super) fn serve(tracker: JobTracker, port: ClientPort) -> RunningNode {
         let client_port = tokio::spawn(api::serve(tracker.clone(), port));
-        Ok(RunningNode { tracker, client_port })
+        RunningNode { tracker, client_port }
     }
 
     /// Runs until `shutdown` completes, then stops gracefully. A second signal ends the process immediately.
