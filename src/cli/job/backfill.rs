@@ -45,8 +45,7 @@ pub(super) struct Backfill {
     /// Maximum number of simultaneous runs. Default: 1
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     parallel: Option<i32>,
-    /// Leave out the scheduled times for which the job itself has a retained successful run. The runs of earlier
-    /// backfills do not count; finish a failed backfill with `raftsman job retry`
+    /// Leave out the scheduled times that succeeded in a retained run of the job or in a retained backfill
     #[arg(long)]
     missing: bool,
     /// Priority of the runs. Default: the job's priority plus 100, so that scheduled runs go first

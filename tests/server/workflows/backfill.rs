@@ -29,7 +29,7 @@ pub(super) async fn backfill_is_ordinary_work(story: &Story<'_>) {
         parallel: Some(PARALLEL.cast_signed()),
         ..Default::default()
     };
-    let backfill = story.client.backfill(request).await.expect("the backfill is accepted").job_id;
+    let backfill = story.client.backfill(request.clone()).await.expect("the backfill is accepted").job_id;
     let backfilled = |step: &str| {
         let mut jobs: BTreeMap<u64, BTreeSet<String>> = BTreeMap::new();
         for start in story.starts(step).into_iter().filter(|start| start.planned_ms < date(days)) {
@@ -61,6 +61,17 @@ pub(super) async fn backfill_is_ordinary_work(story: &Story<'_>) {
     let closes = (0..days).map(|day| (date(day), 1 + usize::from(interrupted.contains(&day))));
     assert_eq!(counts("close"), Vec::from_iter(closes));
     assert_eq!(counts("report"), Vec::from_iter((0..days).map(|day| (date(day), 1))));
+
+    // The moved schedule has other times, so the original one is restored first.
+    story
+        .client
+        .update(&nightly, JobUpdate::new().cron("0 0 2 * * ?"))
+        .await
+        .expect("the schedule is updated");
+    let to_time = Some(timestamp(Timestamp::from_millis(date(days + 1))));
+    let missing = pb::BackfillRequest { to_time, missing: true, dry_run: true, ..request };
+    let missing = story.client.backfill(missing).await.expect("the dry run is accepted");
+    assert_eq!((missing.already_succeeded, missing.planned_times.map(|times| times.count)), (days, Some(1)));
 }
 
 /// Returns the scheduled time of a day of the backfill, in milliseconds.

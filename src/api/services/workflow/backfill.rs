@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use tonic::Status;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::backfill_times::scheduled_times;
 use crate::api::common::handler_support::{
@@ -22,17 +21,16 @@ use crate::domain::{
 };
 use crate::jobtracker::{CallerContext, JobTracker};
 use crate::protocol::{Reason, RpcError, pb, read_timestamp};
+use crate::state_machine::query::backfills;
 use crate::state_machine::schema::command::Submit;
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::reply::SubmitReply;
 use crate::state_machine::schema::row::JobRow;
-use crate::state_machine::{Command, Reply, Rows};
+use crate::state_machine::{BaseError, Command, Reply, Rows};
 
 const STEP: &str = "backfill";
 /// Added to the job's priority, so that its scheduled runs go first.
 const PRIORITY_OFFSET: i32 = 100;
-/// The part of the job's task id that fits into 64 characters together with the suffix.
-const TASK_PREFIX_CHARS: usize = 38;
 
 pub(super) async fn backfill(
     tracker: &JobTracker,
@@ -50,22 +48,23 @@ pub(super) async fn backfill(
     let read = |rows: &Rows<'_>, ()| {
         let Some(id) = resolve(rows, &target)? else { return Ok(None) };
         let Some(job) = rows.job_row(id)?.filter(|job| scope.has_job(&job.spec)) else { return Ok(None) };
-        let succeeded = if missing { rows.succeeded_times(id, &range)? } else { Some(BTreeSet::new()) };
-        Ok(Some((id, job, succeeded, rows.first_reply(&key)?.is_some())))
+        let succeeded =
+            if missing { completed_times(rows, (id, &*job.spec), &range)? } else { Some(BTreeSet::new()) };
+        let task_id = rows.backfill_task_id((id, &*job.spec), &range)?;
+        Ok(Some((id, job, succeeded, task_id, rows.first_reply(&key)?.is_some())))
     };
     let (found, _) = read_rows(tracker, pb::Consistency::Linearizable.into(), |_| (), read).await?;
-    let (id, job, succeeded, is_retry) = found.ok_or_else(|| not_found::job(tracker, &target))?;
+    let (id, job, succeeded, task_id, is_retry) = found.ok_or_else(|| not_found::job(tracker, &target))?;
     let succeeded = succeeded.ok_or_else(|| {
         let problem =
-            "cannot be used, because the job has too many runs since from_time; omit it, or start later";
+            "cannot be used, because the job has too many runs since from_time or too many backfills; omit it, or start later";
         invalid_argument(vec![FieldError::new("missing", problem)])
     })?;
     let past = range.start..range.end.min(tracker.now() + Millis::new(1));
     let mut times = past_times(Arc::clone(&job), past).await?;
     let all = times.len();
     times.retain(|time| !succeeded.contains(time));
-    let task_id = task_id(id, &job.spec.task_id, &range);
-    let response = pb::BackfillResponse {
+    let mut response = pb::BackfillResponse {
         task_id: task_id.to_string(),
         planned_times: Some(pb::PlannedTimes::from(times.as_slice())),
         already_succeeded: u32::try_from(all - times.len()).unwrap_or(u32::MAX),
@@ -81,7 +80,7 @@ pub(super) async fn backfill(
         let mut spec = backfill_job(&job.spec, task_id, fan_out);
         spec.priority = request.priority.unwrap_or(spec.priority);
         spec.submitted_by = submitter(tracker);
-        spec.extension.description = format!("Backfill of job {id} from {} to {}", range.start, range.end);
+        spec.extension.description = backfills::description(id, &range);
         spec.check().map_err(invalid_argument)?;
         jobs.push(Arc::new(spec));
     }
@@ -93,7 +92,23 @@ pub(super) async fn backfill(
         [SubmitReply::Exists(job)] => (job, true),
         _ => return Err(mismatch_status(&done)),
     };
+    // The original job may have ended since, in which case the next task id was computed above.
+    if is_retry && let Ok(Some(original)) = tracker.with_state(|machine| machine.tables().job_row(*job)) {
+        response.task_id = original.spec.task_id.to_string();
+    }
     Ok(pb::BackfillResponse { job_id: job.to_string(), exists, committed: commit_info(&done), ..response })
+}
+
+/// Returns the times in `range` that succeeded in a retained run or backfill, or `None` if there is too much to search.
+fn completed_times(
+    rows: &Rows<'_>,
+    job: (JobId, &JobSpec),
+    range: &Range<Timestamp>,
+) -> Result<Option<BTreeSet<Timestamp>>, BaseError> {
+    let Some(mut times) = rows.succeeded_times(job.0, range)? else { return Ok(None) };
+    let Some(mut backfilled) = rows.backfilled_times(job, range)? else { return Ok(None) };
+    times.append(&mut backfilled);
+    Ok(Some(times))
 }
 
 /// Returns the range and the parallelism. All violations are reported together.
@@ -134,13 +149,6 @@ async fn past_times(job: Arc<JobRow>, range: Range<Timestamp>) -> Result<Vec<Tim
         return Err(invalid_argument(vec![FieldError::new("to_time", problem)]));
     }
     Ok(times)
-}
-
-/// The same job and range give the same task id, so a second request finds a backfill that is still active.
-pub(super) fn task_id(job: JobId, task: &TaskId, range: &Range<Timestamp>) -> TaskId {
-    let prefix: String = task.as_str().chars().take(TASK_PREFIX_CHARS).collect();
-    let hash = xxh3_64(format!("{job} {} {}", range.start, range.end).as_bytes());
-    TaskId::new(format!("{prefix}-backfill-{hash:016x}")).expect("the id is short and its prefix is valid")
 }
 
 /// Returns the workflow whose children are copies of `job`. They inherit everything that the step does not set.

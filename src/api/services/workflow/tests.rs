@@ -12,6 +12,7 @@ use crate::domain::{
     Schedule, Scope, Step, StepName, TaskId, Timestamp, Workflow,
 };
 use crate::protocol::pb;
+use crate::state_machine::query::backfills;
 use crate::state_machine::query::steps::ChildOutcome;
 use crate::state_machine::schema::command::{
     Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
@@ -322,12 +323,14 @@ fn backfill_runs_copies_of_the_job_at_its_scheduled_times() {
     };
     original.extension.route = Route { sticky_key: Some("k".into()), ..Route::default() }.unless_empty();
     let times = [1_000, 2_000].map(Timestamp::from_millis);
-    let task_until = |end| backfill::task_id(JobId::default(), &original.task_id, &(times[0]..end));
+    let mut fixture = Fixture::new();
+    let task_until = |end| {
+        fixture.machine.tables().backfill_task_id((JobId::default(), &original), &(times[0]..end)).unwrap()
+    };
     assert_ne!(task_until(times[1]), task_until(Timestamp::MAX));
     let fan_out = FanOut::of(Children::PlannedTimes(Arc::new(times.to_vec())));
     let spec = backfill::backfill_job(&original, task_until(Timestamp::MAX), fan_out);
     assert_eq!(spec.check(), Ok(()));
-    let mut fixture = Fixture::new();
     let run = fixture.submit(spec);
     let tables = fixture.machine.tables();
     let children = oldest_children(tables, run);
@@ -341,6 +344,38 @@ fn backfill_runs_copies_of_the_job_at_its_scheduled_times() {
     );
     assert_eq!((copy.start_deadline, copy.priority), (None, original.priority + 100));
     assert_eq!(copy.extension.route, original.extension.route);
+}
+
+#[test]
+fn successful_times_of_all_earlier_backfills_of_a_range_are_found() {
+    let mut fixture = Fixture::new();
+    fixture.connect(8, "work");
+    let (id, original) = (JobId::from_u64(7), job("nightly"));
+    let times = [1_000, 2_000, 3_000].map(Timestamp::from_millis);
+    let range = times[0]..Timestamp::from_millis(4_000);
+    let task_id =
+        |fixture: &Fixture| fixture.machine.tables().backfill_task_id((id, &original), &range).unwrap();
+    let found = |fixture: &Fixture, id: JobId, from: Timestamp| {
+        let times = fixture.machine.tables().backfilled_times((id, &original), &(from..range.end));
+        Vec::from_iter(times.unwrap().unwrap())
+    };
+    // In each backfill, the first time succeeds and the others fail.
+    for first in 0..2 {
+        let children = Children::PlannedTimes(Arc::new(times[first..].to_vec()));
+        let task = task_id(&fixture);
+        let mut spec =
+            backfill::backfill_job(&original, task.clone(), FanOut { children, parallel: 1, tolerate: 0 });
+        spec.extension.description = backfills::description(id, &range);
+        fixture.submit(spec);
+        fixture.execute(Action::ExecuteSuccess);
+        assert_eq!(task_id(&fixture), task, "the backfill is still active");
+        fixture.execute(Action::ExecuteFailed);
+        fixture.execute(Action::ExecuteFailed);
+        assert_ne!(task_id(&fixture), task);
+        assert_eq!(found(&fixture, id, times[0]), times[..=first]);
+    }
+    assert_eq!(found(&fixture, id, times[1]), [times[1]]);
+    assert!(found(&fixture, JobId::from_u64(8), times[0]).is_empty());
 }
 
 #[test]
