@@ -43,7 +43,12 @@ pub(super) fn from_ready(
         (None, None) => Arc::default(),
     };
     // Only an update of a child can make its steps deeper than they were when they were validated.
-    if let Some(error) = depth_error(&live, &definition) {
+    let mut error = depth_error(&live, &definition);
+    // The retry command checks only the root, and an update can follow it.
+    if error.is_none() && !spec.is_workflow() && live.extension.workflow.is_some() {
+        error = retry::returned_steps_error(&definition, &spec);
+    }
+    if let Some(error) = error {
         return end::end_run(change, run, live, RunEnd::without_result(FinalState::Dead, error)).map(|()| 0);
     }
     let (id, row) = match live.extension.workflow {

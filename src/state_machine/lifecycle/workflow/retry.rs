@@ -43,13 +43,26 @@ pub(crate) fn plan(
     let row = change.workflow(id)?;
     let definition = match spec.definition() {
         Some(definition) => definition,
-        None if row.returned.is_some() => change.definition(id)?,
+        None if row.returned.is_some() => {
+            let returned = change.definition(id)?;
+            if let Some(problem) = returned_steps_error(&returned, spec) {
+                return rejected(format!("{problem}, or trigger the job to start from the beginning"));
+            }
+            returned
+        }
         None => return from_beginning(),
     };
     match choices_error(&definition, &row, steps) {
         Some(problem) => rejected(problem),
         None => Ok(Ok(Some(Arc::new(Resumption { from, steps: steps.clone() })))),
     }
+}
+
+/// Checks steps that an earlier execution returned against the revision that is to continue them, because an update
+/// may have narrowed `may_spawn`.
+pub(super) fn returned_steps_error(returned: &Workflow, spec: &JobSpec) -> Option<String> {
+    let errors: Vec<String> = returned.check_returned(spec).err()?.iter().map(ToString::to_string).collect();
+    Some(format!("the job no longer allows the steps that its execution returned: {}", errors.join("; ")))
 }
 
 fn choices_error(definition: &Workflow, row: &WorkflowRow, steps: &StepChoices) -> Option<String> {

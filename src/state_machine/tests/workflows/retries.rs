@@ -2,13 +2,19 @@
 
 use std::sync::Arc;
 
-use super::{Fixture, fails_if, fan_out, job, job_of, name, nested, place, step, steps_of};
-use crate::domain::{Children, JobSpec, Millis, OnFailure, RepeatSchedule, Schedule, Workflow};
-use crate::state_machine::Reply;
-use crate::state_machine::schema::reply::Rejection;
+use super::{
+    Fixture, fails_if, fan_out, job, job_of, name, nested, place, plain_job, step, steps_of, workflow,
+};
+use crate::domain::{
+    Action, Children, JobPatch, JobSpec, Kind, Millis, OnFailure, RepeatSchedule, RunId, Schedule,
+    SpawnTarget, Workflow,
+};
+use crate::state_machine::schema::command::{JobRef, RequestKey, Update};
+use crate::state_machine::schema::reply::{Rejection, UpdateReply};
 use crate::state_machine::schema::row::FinalState;
 use crate::state_machine::schema::workflow::StepChoices;
 use crate::state_machine::schema::workflow::StepState::{Skipped, Succeeded};
+use crate::state_machine::{Command, Reply};
 
 #[test]
 fn a_retry_runs_only_the_failed_children_and_later_steps() {
@@ -71,4 +77,64 @@ fn a_lower_tolerance_in_a_newer_revision_does_not_stop_the_retry() {
     let retry = it.retry(root, StepChoices::default());
     assert_eq!(steps_of(&it.finish(retry)), ["last"]);
     assert_eq!(it.final_state(retry), FinalState::Succeeded);
+}
+
+#[test]
+fn a_retry_of_returned_steps_is_rejected_once_may_spawn_is_narrowed() {
+    let mut it = Fixture::new();
+    let root = fail_in_returned_steps(&mut it, plain_job("album"));
+    set_may_spawn(&mut it, root, "other");
+    let reply = it.try_retry(root, StepChoices::default());
+    let Reply::Rejected(Rejection::Workflow(problem)) = &reply else { panic!("{reply:?}") };
+    assert!(
+        problem.contains("use kind resize in node group trade, which the job may not spawn"),
+        "{problem}"
+    );
+
+    set_may_spawn(&mut it, root, "resize");
+    let retry = it.retry(root, StepChoices::default());
+    assert_eq!(steps_of(&it.finish(retry)), ["resize"]);
+}
+
+#[test]
+fn a_child_does_not_continue_returned_steps_once_may_spawn_is_narrowed() {
+    let mut it = Fixture::new();
+    let root = fail_in_returned_steps(&mut it, job(vec![step("album", &[])]));
+    set_may_spawn(&mut it, root, "other");
+    let retry = it.retry(root, StepChoices::default());
+    assert!(it.finish(retry).is_empty());
+    let error = it.progress(retry).steps[0].error.clone();
+    assert!(error.contains("no longer allows the steps that its execution returned"), "{error}");
+}
+
+/// Submits the job with a schedule, so that it can be updated later. Its first execution returns a step that fails.
+fn fail_in_returned_steps(it: &mut Fixture, mut spec: JobSpec) -> RunId {
+    let first = Some(it.now + Millis::from_secs(1));
+    spec.schedule =
+        Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(3600), count: None, first });
+    spec.extension.may_spawn = may_spawn("resize");
+    let root = it.submit(spec);
+    it.wait(1);
+    let push = it.dispatch().remove(0);
+    assert_eq!(it.emit(&push, 0..0, Some(workflow(vec![step("resize", &[])]))), Reply::Emitted(0));
+    it.complete(&push, Action::ExecuteSuccess);
+    assert_eq!(steps_of(&it.finish_failing(root, "resize")), ["resize"]);
+    root
+}
+
+fn may_spawn(kind: &str) -> Vec<SpawnTarget> {
+    vec![SpawnTarget { kind: Kind::new(kind).unwrap(), node_group: None }]
+}
+
+fn set_may_spawn(it: &mut Fixture, run: RunId, kind: &str) {
+    let mut patch = JobPatch::default();
+    patch.extension.may_spawn = Some(may_spawn(kind));
+    let reply = it.run(Command::Update(Update {
+        request: RequestKey::None,
+        job: JobRef::Id(run.job),
+        expected_revision: 0,
+        patch: Some(Box::new(patch)),
+        reason: String::new(),
+    }));
+    assert!(matches!(reply, Reply::Updated(UpdateReply::Updated(..))), "{reply:?}");
 }
