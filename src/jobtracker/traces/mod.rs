@@ -97,6 +97,9 @@ impl SpanQueue {
             return Ok(());
         }
         let read = |rows: &Rows<'_>, ()| -> Result<Vec<otlp::Span>, _> {
+            // A workflow has no result of its own in the log.
+            let runs =
+                if applied.outcome.is_some() { runs } else { runs::with_ended_ancestors(rows, &runs)? };
             let per_run = runs.iter().map(|run| runs::spans(rows, *run)).collect::<Result<Vec<_>, _>>()?;
             Ok(per_run.into_iter().flatten().collect())
         };

@@ -1,7 +1,11 @@
 //! Converts a finished run to spans: one from its due time to its end, with a child span for each execution.
 //!
 //! The run of a one-off job is part of its submitter's trace. The runs of a periodic job would extend that
-//! trace for years, so each is a separate trace with a link to the submission.
+//! trace for years, so each is a separate trace with a link to the submission. The span of a child is below
+//! that of its workflow's run, in the trace of the root.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
@@ -51,18 +55,58 @@ pub(super) fn spans(rows: &Rows<'_>, run: RunId) -> Result<Vec<Span>, BaseError>
     let Some(job) = rows.job_row(run.job)? else { return Ok(Vec::new()) };
     let parent = job.spec.trace.as_ref().and_then(|trace| TraceParent::parse(&trace.traceparent));
     let Some(parent) = parent.filter(|parent| parent.sampled) else { return Ok(Vec::new()) };
-    match rows.run(run)?.map(|run| run.state) {
-        Some(RunState::Ended(row)) => Ok(of_run(run, &job.spec, &row, parent)),
-        Some(RunState::Active(_)) | None => Ok(Vec::new()),
-    }
+    let Some(row) = ended_row(rows, run)? else { return Ok(Vec::new()) };
+    let root = job.spec.extension.parent.as_ref().map_or(run, |parent| parent.root);
+    let root_job = if root == run { Some(Arc::clone(&job)) } else { rows.job_row(root.job)? };
+    let trace = if root_job.is_some_and(|job| is_periodic(&job.spec)) {
+        xxh3_128(&[&parent.trace[..], root.to_string().as_bytes()].concat()).to_be_bytes()
+    } else {
+        parent.trace
+    };
+    Ok(of_run(run, &job.spec, &row, (parent, trace)))
 }
 
-fn of_run(run: RunId, spec: &JobSpec, row: &HistoryRow, submit: TraceParent) -> Vec<Span> {
-    let is_periodic = matches!(spec.schedule, Schedule::Cron(_) | Schedule::Repeat(_));
-    let trace = if is_periodic {
-        xxh3_128(&[&submit.trace[..], run.to_string().as_bytes()].concat()).to_be_bytes()
-    } else {
-        submit.trace
+/// Returns these runs and the workflows that ended together with one of them, each once.
+pub(super) fn with_ended_ancestors(rows: &Rows<'_>, runs: &[RunId]) -> Result<Vec<RunId>, BaseError> {
+    let mut all: BTreeSet<RunId> = runs.iter().copied().collect();
+    let mut unvisited = runs.to_vec();
+    while let Some(run) = unvisited.pop() {
+        let job = rows.job_row(run.job)?;
+        let Some(parent) = job.and_then(|job| job.spec.extension.parent.as_ref().map(|parent| parent.run))
+        else {
+            continue;
+        };
+        if let Some((child, workflow)) = ended_row(rows, run)?.zip(ended_row(rows, parent)?)
+            && child.ended == workflow.ended
+            && all.insert(parent)
+        {
+            unvisited.push(parent);
+        }
+    }
+    Ok(all.into_iter().collect())
+}
+
+fn ended_row(rows: &Rows<'_>, run: RunId) -> Result<Option<Arc<HistoryRow>>, BaseError> {
+    Ok(match rows.run(run)?.map(|run| run.state) {
+        Some(RunState::Ended(row)) => Some(row),
+        Some(RunState::Active(_)) | None => None,
+    })
+}
+
+fn is_periodic(spec: &JobSpec) -> bool {
+    matches!(spec.schedule, Schedule::Cron(_) | Schedule::Repeat(_))
+}
+
+fn of_run(
+    run: RunId,
+    spec: &JobSpec,
+    row: &HistoryRow,
+    (submit, trace): (TraceParent, [u8; 16]),
+) -> Vec<Span> {
+    let (parent_span_id, links) = match &spec.extension.parent {
+        Some(parent) => (span_id(&parent.run.to_string()), Vec::new()),
+        None if is_periodic(spec) => (Vec::new(), vec![Link::to(&submit)]),
+        None => (submit.span.to_vec(), Vec::new()),
     };
     let common = [
         attribute("messaging.system", "raftsman"),
@@ -76,10 +120,10 @@ fn of_run(run: RunId, spec: &JobSpec, row: &HistoryRow, submit: TraceParent) -> 
     let run_span = Span {
         trace_id: trace.to_vec(),
         span_id: id.clone(),
-        parent_span_id: if is_periodic { Vec::new() } else { submit.span.to_vec() },
+        parent_span_id,
         name: format!("run {}", spec.kind),
         kind: SpanKind::Consumer.into(),
-        links: if is_periodic { vec![Link::to(&submit)] } else { Vec::new() },
+        links,
         attributes: [&common[..], &[attribute("raftsman.executions", i64::from(row.executions))]].concat(),
         ..Span::between(row.due, row.ended)
     };
@@ -127,6 +171,57 @@ impl Link {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::domain::{
+        Kind, Millis, NodeGroup, RepeatSchedule, Step, StepName, TaskId, TraceContext, Workflow,
+    };
+    use crate::state_machine::schema::command::{RaiseLevel, RequestKey, Submit};
+    use crate::state_machine::schema::level::WORKFLOWS;
+    use crate::state_machine::{Command, Effect, EmptyBaseStore, LogEntry, StateMachine};
+
+    /// Runs a traced workflow whose only step waits for a second. Returns the runs that ended: the child and the root.
+    fn run_workflow(schedule: Schedule) -> (StateMachine, [RunId; 2]) {
+        let (group, task) = (NodeGroup::new("trade").unwrap(), TaskId::new("flow").unwrap());
+        let mut spec = JobSpec { schedule, ..JobSpec::new(group, task, Kind::new("workflow").unwrap()) };
+        let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01".into();
+        spec.trace = Some(TraceContext { traceparent, tracestate: String::new() });
+        let wait = Step { delay: Some(Millis::from_secs(1)), ..Step::new(StepName::new("wait").unwrap()) };
+        spec.extension.workflow = Some(Arc::new(Workflow { steps: vec![wait], ..Workflow::default() }));
+        let submit = Submit { request: RequestKey::None, jobs: vec![Arc::new(spec)], rejected: Vec::new() };
+        let commands = [Command::RaiseLevel(RaiseLevel { to: WORKFLOWS }), Command::Submit(submit)];
+        let mut machine = StateMachine::open(Arc::new(EmptyBaseStore)).unwrap();
+        let mut ended = Vec::new();
+        for (second, command) in (1..).zip(commands.into_iter().chain(vec![Command::Tick; 4])) {
+            let entry = LogEntry { at: Timestamp::from_millis(second * 1000), commands: vec![command] };
+            for effect in machine.apply(machine.applied_index() + 1, &entry).unwrap().effects {
+                if let Effect::Finished(run) = effect
+                    && !run.is_whole()
+                {
+                    ended.push(run);
+                }
+            }
+        }
+        (machine, ended.try_into().unwrap())
+    }
+
+    #[test]
+    fn span_of_a_child_is_below_that_of_its_workflow() {
+        let first = Some(Timestamp::from_millis(3000));
+        let hourly =
+            Schedule::Repeat(RepeatSchedule { interval: Millis::from_secs(3600), count: None, first });
+        for (schedule, joins_submit) in [(Schedule::RealTime, true), (hourly, false)] {
+            let (machine, runs) = run_workflow(schedule);
+            let [child, root] = runs.map(|run| spans(machine.tables(), run).unwrap().remove(0));
+            assert_eq!((&child.trace_id, &child.parent_span_id), (&root.trace_id, &root.span_id));
+            assert_eq!(root.trace_id.starts_with(&[0x4b, 0xf9, 0x2f]), joins_submit);
+            assert_eq!(root.links.is_empty(), joins_submit);
+        }
+    }
+
+    #[test]
+    fn end_of_a_workflow_is_found_from_its_last_child() {
+        let (machine, [child, root]) = run_workflow(Schedule::RealTime);
+        assert_eq!(with_ended_ancestors(machine.tables(), &[child]).unwrap(), [root, child]);
+    }
 
     #[test]
     fn traceparent_is_parsed_per_w3c_spec() {
