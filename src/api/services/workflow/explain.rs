@@ -2,7 +2,7 @@
 
 use tonic::Status;
 
-use super::explainer::{Explainer, cause, related_to, with_detail};
+use super::explainer::{Explainer, cause, pin_of, related_to, with_detail};
 use super::step_causes::StepsContext;
 use super::subject::{Subject, Target, step_position};
 use crate::api::common::handler_support::invalid_argument;
@@ -165,7 +165,10 @@ impl Explainer<'_> {
             ),
             SkipReason::DeadlinePassed => (
                 "skipped_start_deadline",
-                "it could not start before its start deadline".to_owned(),
+                match pin_of(job) {
+                    Some(pin) => format!("it could not start on TaskTracker {pin} before its start deadline"),
+                    None => "it could not start before its start deadline".to_owned(),
+                },
                 format!(
                     "check the TaskTrackers with `raftsman tasktracker list -g {}`, then {rerun}",
                     spec.node_group

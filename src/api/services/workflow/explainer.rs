@@ -38,6 +38,11 @@ pub(super) fn with_detail(text: String, detail: &str) -> String {
     if detail.is_empty() { text } else { format!("{text}: {detail}") }
 }
 
+/// Returns the only TaskTracker that may execute a child of a broadcast.
+pub(super) fn pin_of(job: &JobView) -> Option<&Identity> {
+    job.row.spec.extension.route.as_ref()?.pin.as_ref()
+}
+
 impl<'a> Explainer<'a> {
     pub(super) fn new(
         rows: &'a Rows<'a>,
@@ -99,11 +104,18 @@ impl<'a> Explainer<'a> {
                 );
                 cause("kind_not_accepted", sentence, remedy)
             }
-            pb::WaitReason::Drained => cause(
-                "drained",
-                sentence,
-                format!("undrain one with `raftsman tasktracker undrain IDENTITY -g {group}`"),
-            ),
+            pb::WaitReason::Drained => match pin_of(job) {
+                Some(pin) => cause(
+                    "drained",
+                    format!("it can run only on TaskTracker {pin}, which is drained"),
+                    format!("undrain it with `raftsman tasktracker undrain {pin} -g {group}`"),
+                ),
+                None => cause(
+                    "drained",
+                    sentence,
+                    format!("undrain one with `raftsman tasktracker undrain IDENTITY -g {group}`"),
+                ),
+            },
             pb::WaitReason::SlotsBusy => {
                 let remedy =
                     "wait, start more TaskTrackers, or add slots with `raftsman tasktracker concurrency`";

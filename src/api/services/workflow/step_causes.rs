@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use super::explainer::{AWAITING_APPROVAL, Explainer, cause, related_to, with_detail};
+use super::explainer::{AWAITING_APPROVAL, Explainer, cause, pin_of, related_to, with_detail};
 use super::steps::distinct_predecessors;
 use super::subject::Subject;
-use crate::domain::{RunId, Step};
+use crate::domain::{Children, RunId, Step};
 use crate::protocol::pb;
 use crate::state_machine::BaseError;
-use crate::state_machine::query::steps::{ChildView, StepsView};
+use crate::state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
 use crate::state_machine::schema::workflow::{Halt, StepRow, StepState, WorkflowRow};
 
 /// The maximum number of steps that one sentence names.
 const NAMES_MAX: usize = 5;
+/// The maximum number of active children of a broadcast that are examined, and of those that are explained.
+const BROADCAST_EXAMINED_MAX: usize = 64;
+const BROADCAST_EXPLAINED_MAX: usize = 5;
 
 /// The steps of a run, with what their explanations have in common.
 pub(super) struct StepsContext {
@@ -101,9 +104,11 @@ impl Explainer<'_> {
     ) -> Result<Vec<pb::Cause>, BaseError> {
         let (name, total, parallel) = (&step.name, row.total.unwrap_or(0), step.fan_out.parallel);
         let mut causes = Vec::new();
-        if let Some(child) = context.first_active.get(&row.slot)
-            && let Some(mut cause) = self.child_cause(child)?
-        {
+        for child in &self.examined_children(context, (step, row))? {
+            if causes.len() == BROADCAST_EXPLAINED_MAX {
+                break;
+            }
+            let Some(mut cause) = self.child_cause(child)? else { continue };
             if total > 1 {
                 cause.description = format!("child {}: {}", child.index, cause.description);
             } else if cause.code == AWAITING_APPROVAL {
@@ -133,13 +138,34 @@ impl Explainer<'_> {
         Ok(causes)
     }
 
+    /// The first active child stands for the others, except in a broadcast, where each waits for its own TaskTracker.
+    fn examined_children(
+        &self,
+        context: &StepsContext,
+        (step, row): (&Step, &StepRow),
+    ) -> Result<Vec<ChildView>, BaseError> {
+        let Some(first) = context.first_active.get(&row.slot) else { return Ok(Vec::new()) };
+        Ok(match &context.steps.progress {
+            Some((id, _)) if step.fan_out.children == Children::Broadcast => {
+                let active = Some(ChildOutcome::Active);
+                self.rows.step_children((*id, row), active, first.index, BROADCAST_EXAMINED_MAX)?.rows
+            }
+            Some(_) | None => vec![first.clone()],
+        })
+    }
+
     fn child_cause(&self, child: &ChildView) -> Result<Option<pb::Cause>, BaseError> {
         let (Some(active), Some(job)) = (&child.active, self.rows.job_view(child.row.job)?) else {
             return Ok(None);
         };
         let run = child.run();
         let nested = || {
-            cause("nested_steps", "it waits for its own steps", format!("see `raftsman job explain {run}`"))
+            let place = pin_of(&job).map(|pin| format!(" on TaskTracker {pin}")).unwrap_or_default();
+            cause(
+                "nested_steps",
+                format!("it waits for its own steps{place}"),
+                format!("see `raftsman job explain {run}`"),
+            )
         };
         Ok(self.wait_cause(&job, (run, &**active))?.or_else(|| active.parent_state().map(|_| nested())))
     }

@@ -15,7 +15,7 @@ use crate::protocol::pb;
 use crate::state_machine::query::backfills;
 use crate::state_machine::query::steps::ChildOutcome;
 use crate::state_machine::schema::command::{
-    Cancel, Complete, Completion, Dispatch, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
+    Cancel, Complete, Completion, Dispatch, Drain, JobOperation, JobRef, RaiseLevel, RequestKey, Submit,
     TrackerOnline,
 };
 use crate::state_machine::schema::level::WORKFLOWS;
@@ -86,7 +86,11 @@ impl Fixture {
     }
 
     fn connect(&mut self, capacity: u32, kind: &str) {
-        let (identity, kinds) = (Identity::new("w1").unwrap(), vec![Kind::new(kind).unwrap()]);
+        self.connect_as("w1", capacity, kind);
+    }
+
+    fn connect_as(&mut self, identity: &str, capacity: u32, kind: &str) {
+        let (identity, kinds) = (Identity::new(identity).unwrap(), vec![Kind::new(kind).unwrap()]);
         self.apply(Command::TrackerOnline(TrackerOnline {
             node_group: group(),
             identity,
@@ -199,6 +203,27 @@ fn steps_name_what_they_wait_for() {
     assert_eq!(fixture.codes(run)[..2], ["suspended", "ancestor_suspended"]);
     let unknown = fixture.read(run, |explainer, subject| explainer.explain(subject, "nope").unwrap());
     assert!(unknown.unwrap_err().problem.ends_with("its steps are last, wide, ok"));
+}
+
+#[test]
+fn broadcast_names_the_tasktracker_that_a_child_waits_for() {
+    let mut fixture = Fixture::new();
+    fixture.connect(8, "work");
+    fixture.connect_as("w2", 8, "work");
+    let everywhere = Step { fan_out: FanOut::of(Children::Broadcast), ..step("flush", 1, &[]) };
+    let run = fixture.submit(workflow("flow", vec![everywhere]));
+    // The first child is executing on w1, so it has nothing to explain.
+    fixture.dispatch();
+    fixture.apply(Command::Drain(Drain {
+        node_group: group(),
+        identity: Identity::new("w2").unwrap(),
+        by: String::new(),
+        reason: String::new(),
+        leave: false,
+    }));
+    let causes = fixture.causes(run);
+    assert_eq!(causes[0].description, "child 1: it can run only on TaskTracker w2, which is drained");
+    assert!(causes[0].remedy.contains("undrain w2 -g trade"), "{causes:?}");
 }
 
 #[test]
