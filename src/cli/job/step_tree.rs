@@ -53,6 +53,10 @@ pub(super) struct Line {
     pub(super) progress: String,
     pub(super) duration: String,
     pub(super) run_id: String,
+    /// The run, or the path to the nested run, that the step belongs to.
+    pub(super) workflow: String,
+    /// The step's name, also on the line of a child.
+    pub(super) step: String,
     /// Why the step waits or did not run, or its error.
     pub(super) detail: String,
     pub(super) kind: String,
@@ -62,7 +66,7 @@ pub(super) struct Line {
 /// What is shown below a line.
 enum Below {
     Nothing,
-    /// The steps of this run.
+    /// The steps of the child at this path.
     Steps(String),
     Children(Box<pb::ListChildrenRequest>),
 }
@@ -79,7 +83,8 @@ impl StepTree {
     ) -> Result<StepTree, ClientError> {
         let mut tree =
             StepTree { root: selection.apply(get_steps(client, id).await?), ..StepTree::default() };
-        let mut stack = step_lines(&tree.root, None);
+        let root = tree.root.run.as_ref().map_or("", |run| run.run_id.as_str());
+        let mut stack = step_lines(&tree.root, root, None);
         stack.reverse();
         let mut reads = 0;
         while let Some((line, below)) = stack.pop() {
@@ -89,11 +94,11 @@ impl StepTree {
                     tree.is_truncated = true;
                     Vec::new()
                 }
-                Below::Steps(run_id) => {
+                Below::Steps(path) => {
                     reads += 1;
-                    let nested =
-                        unless_hidden(get_steps(client, &run_id).await)?.map(|it| selection.apply(it));
-                    let lines = nested.iter().flat_map(|nested| step_lines(nested, Some(&line))).collect();
+                    let nested = unless_hidden(get_steps(client, &path).await)?.map(|it| selection.apply(it));
+                    let lines =
+                        nested.iter().flat_map(|nested| step_lines(nested, &path, Some(&line))).collect();
                     tree.nested.extend(nested);
                     lines
                 }
@@ -181,8 +186,8 @@ pub(super) async fn list_children(
     client.read(request, async |via, request| workflows(via).list_children(request).await).await
 }
 
-/// Turns the exit codes "not found" and "permission denied" into `None`. A nested run can expire before its root does,
-/// and can belong to a node group that the caller may not read.
+/// Turns the exit codes "not found" and "permission denied" into `None`. Between two reads, a retry can replace a child,
+/// and the run can expire or leave the caller's scope.
 fn unless_hidden<T>(read: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match read {
         Err(error) if error.reason().is_some_and(|reason| matches!(reason.exit_code(), 3 | 5)) => Ok(None),
@@ -203,9 +208,13 @@ pub(super) fn child_run_id(child: &pb::Child) -> String {
     format!("{}/0", child.job_id)
 }
 
-fn step_lines(response: &pb::GetStepsResponse, parent: Option<&Line>) -> Vec<(Line, Below)> {
+/// Returns the path to a child below a run or another path. Unlike the child's run id, it works after the child has expired.
+pub(super) fn child_path(workflow: &str, step: &str, child: &pb::Child) -> String {
+    format!("{workflow}/{step}[{}]", child.index)
+}
+
+fn step_lines(response: &pb::GetStepsResponse, workflow: &str, parent: Option<&Line>) -> Vec<(Line, Below)> {
     let now = response.read.and_then(|read| read.time);
-    let run_id = response.run.as_ref().map_or("", |run| run.run_id.as_str());
     let line = |status: &pb::StepStatus| {
         let name = step_name(status);
         let detail = if status.why.is_empty() { &status.error } else { &status.why };
@@ -217,26 +226,28 @@ fn step_lines(response: &pb::GetStepsResponse, parent: Option<&Line>) -> Vec<(Li
             progress: progress(status),
             duration: elapsed(status.start_time, status.end_time.or(now)),
             run_id: status.child.as_ref().map(child_run_id).unwrap_or_default(),
+            workflow: workflow.into(),
+            step: name.into(),
             detail: display_message(detail),
             kind: status.step.as_ref().map(|step| step.kind.clone()).unwrap_or_default(),
             after: status.predecessors.join(","),
         };
-        (line, below_step(status, run_id))
+        (line, below_step(status, workflow))
     };
     response.steps.iter().map(line).collect()
 }
 
 /// Below a fan-out, the first failed children are shown or, if they are workflows, the first active ones.
-fn below_step(status: &pb::StepStatus, run_id: &str) -> Below {
+fn below_step(status: &pb::StepStatus, workflow: &str) -> Below {
     let is_nested = status.step.as_ref().is_some_and(|step| !step.steps.is_empty());
     let filter = match &status.child {
-        Some(child) => return below_child(child),
+        Some(child) => return below_child(workflow, step_name(status), child),
         None if status.failed > 0 => pb::ChildFilter::Failed,
         None if is_nested && status.active > 0 => pb::ChildFilter::Active,
         None => return Below::Nothing,
     };
     Below::Children(Box::new(pb::ListChildrenRequest {
-        run_id: run_id.into(),
+        run_id: workflow.into(),
         step: step_name(status).into(),
         filter: filter.into(),
         page_size: CHILDREN_SHOWN,
@@ -244,8 +255,8 @@ fn below_step(status: &pb::StepStatus, run_id: &str) -> Below {
     }))
 }
 
-fn below_child(child: &pb::Child) -> Below {
-    if child.has_steps { Below::Steps(child_run_id(child)) } else { Below::Nothing }
+fn below_child(workflow: &str, step: &str, child: &pb::Child) -> Below {
+    if child.has_steps { Below::Steps(child_path(workflow, step, child)) } else { Below::Nothing }
 }
 
 fn child_line(child: &pb::Child, step: &Line, now: Option<prost_types::Timestamp>) -> (Line, Below) {
@@ -259,7 +270,7 @@ fn child_line(child: &pb::Child, step: &Line, now: Option<prost_types::Timestamp
         detail: display_message(&child.error),
         ..Line::default()
     };
-    (line, below_child(child))
+    (line, below_child(&step.workflow, &step.step, child))
 }
 
 /// Formats the counts of a step, such as `37/200, 8 active, 1 failed`. The first number counts successful children.
@@ -320,7 +331,8 @@ mod tests {
 
     #[test]
     fn tree_shows_children_below_their_step_and_escapes_their_text() {
-        let mut lines: Vec<Line> = step_lines(&response(), None).into_iter().map(|(line, _)| line).collect();
+        let mut lines: Vec<Line> =
+            step_lines(&response(), "7.0/0", None).into_iter().map(|(line, _)| line).collect();
         let child = pb::Child {
             index: 4,
             job_id: "7.1".into(),
@@ -340,6 +352,14 @@ mod tests {
         "#]]
         .assert_eq(&tree.table(Output { format: Format::Table, headers: true }));
         assert_eq!(tree.table(Output { format: Format::Id, headers: true }), "settle\nsettle[4]\ntotal\n");
+    }
+
+    #[test]
+    fn nested_steps_are_read_by_their_path() {
+        let (settle, _) = step_lines(&response(), "7.0/0/eu[0]", None).remove(0);
+        let child = pb::Child { index: 4, has_steps: true, ..Default::default() };
+        let (_, below) = child_line(&child, &settle, None);
+        assert!(matches!(below, Below::Steps(path) if path == "7.0/0/eu[0]/settle[4]"));
     }
 
     #[test]

@@ -10,7 +10,9 @@ use super::super::common::output::{
 };
 use super::super::common::pagination::{Limit, page_size, wants_more};
 use super::shortened;
-use super::step_tree::{Selection, StepTree, child_run_id, elapsed, get_steps, list_children, step_name};
+use super::step_tree::{
+    Selection, StepTree, child_path, child_run_id, elapsed, get_steps, list_children, step_name,
+};
 use super::step_watch::watch;
 use super::target::RunTarget;
 use crate::client::JobClient;
@@ -118,6 +120,8 @@ impl Steps {
 pub(super) struct FoundStep {
     /// Empty if the job has no run yet.
     pub(super) run_id: String,
+    /// The same run, but as a path if it is nested.
+    workflow: String,
     pub(super) status: pb::StepStatus,
 }
 
@@ -125,7 +129,7 @@ impl FoundStep {
     /// Returns the request for the first page of the step's children.
     pub(super) fn children(&self, filter: pb::ChildFilter) -> pb::ListChildrenRequest {
         pb::ListChildrenRequest {
-            run_id: self.run_id.clone(),
+            run_id: self.workflow.clone(),
             step: step_name(&self.status).into(),
             filter: filter.into(),
             page_size: page_size(0, 0),
@@ -140,9 +144,12 @@ impl FoundStep {
 /// Fails if the step does not exist, and lists the steps that do.
 pub(super) async fn find_step(client: &JobClient, id: &str, path: &str) -> Result<FoundStep, Failure> {
     let (mut id, mut path) = (id.to_owned(), path);
+    let mut nested: Option<String> = None;
     loop {
         let (name, rest) = path.split_once('/').map_or((path, None), |(name, rest)| (name, Some(rest)));
-        let response = get_steps(client, &id).await?;
+        let response = get_steps(client, nested.as_deref().unwrap_or(&id)).await?;
+        let run_id = response.run.as_ref().map(|run| run.run_id.clone()).unwrap_or_default();
+        let workflow = nested.take().unwrap_or_else(|| run_id.clone());
         let Some(status) = response.steps.iter().find(|status| step_name(status) == name) else {
             let names: Vec<&str> = response.steps.iter().map(step_name).collect();
             return Err(Failure::NotFound(match names.is_empty() {
@@ -151,8 +158,7 @@ pub(super) async fn find_step(client: &JobClient, id: &str, path: &str) -> Resul
             }));
         };
         let Some(rest) = rest else {
-            let run_id = response.run.map(|run| run.run_id).unwrap_or_default();
-            return Ok(FoundStep { run_id, status: status.clone() });
+            return Ok(FoundStep { run_id, workflow, status: status.clone() });
         };
         let Some(child) = &status.child else {
             return Err(Failure::Conflict(format!(
@@ -160,6 +166,7 @@ pub(super) async fn find_step(client: &JobClient, id: &str, path: &str) -> Resul
                  `raftsman job steps {id} --step {name}` lists"
             )));
         };
+        nested = Some(child_path(&workflow, name, child));
         (id, path) = (child_run_id(child), rest);
     }
 }

@@ -7,6 +7,7 @@ use raftsman::client::{JobUpdate, RetrySteps, Step};
 use raftsman::domain::{Position, When};
 use raftsman::protocol::pb::audit_service_client::AuditServiceClient;
 use raftsman::protocol::pb::job_service_client::JobServiceClient;
+use raftsman::protocol::pb::workflow_service_client::WorkflowServiceClient;
 use raftsman::protocol::pb::{RunState, StepState};
 use raftsman::protocol::{Reason, pb, read_timestamp};
 
@@ -15,13 +16,23 @@ use super::story::{Story, emit, held, join_after, work};
 pub(super) async fn retention_cannot_strand_a_parent(story: &Story<'_>) {
     let _tracker = story.tracker("w1");
     story.cluster.set_limit("finished_retention", 1_000).await;
-    let job = story.submit([work("early"), held("slow"), join_after("early").after("slow")]).await;
+    let outer = Step::nested("outer", [Step::nested("middle", [work("inner")])]);
+    let job = story.submit([work("early"), outer, held("slow"), join_after("early").after("slow")]).await;
     let early = story.until_step(&job, "early", |step| step.state() == StepState::Succeeded).await;
     let early = early.child.expect("the step has one child").job_id;
-    let has_expired = async || {
-        story.client.get(early.as_str()).await.is_err_and(|error| error.reason() == Some(Reason::JobNotFound))
-    };
-    story.until("the early step to expire", has_expired).await;
+    let outer = story.until_step(&job, "outer", |step| step.state() == StepState::Succeeded).await;
+    let outer = outer.child.expect("the step has one child").job_id;
+    for child in [&early, &outer] {
+        let has_expired = async || {
+            story
+                .client
+                .get(child.as_str())
+                .await
+                .is_err_and(|error| error.reason() == Some(Reason::JobNotFound))
+        };
+        story.until("the early steps to expire", has_expired).await;
+    }
+    assert_nested_steps_remain(story, &job, &outer).await;
     story.partway().await;
     // Otherwise the workflow itself could expire before its end is read.
     story.cluster.set_limit("finished_retention", 3_600_000).await;
@@ -30,6 +41,23 @@ pub(super) async fn retention_cannot_strand_a_parent(story: &Story<'_>) {
     story.assert_children("early", 1);
     story.assert_children("join", 1);
     story.assert_inputs(&[("early", 1), ("slow", 1)]);
+}
+
+/// Reads the steps below the expired child `outer` by their paths.
+async fn assert_nested_steps_remain(story: &Story<'_>, job: &str, outer: &str) {
+    let target = Some(pb::get_steps_request::Target::RunId(format!("{job}/0/outer[0]")));
+    let request = pb::GetStepsRequest { target, ..Default::default() };
+    let get = async |via, request| WorkflowServiceClient::new(via).get_steps(request).await;
+    let nested = story.client.read(request, get).await.expect("the nested steps are readable");
+    assert_eq!(Vec::from_iter(nested.steps.iter().map(pb::StepStatus::state)), [StepState::Succeeded]);
+    let run = nested.run.expect("the tree knows the run");
+    assert_eq!((run.job_id.as_str(), run.state()), (outer, RunState::Succeeded));
+
+    let run_id = format!("{job}/0/outer[0]/middle[0]");
+    let request = pb::ListChildrenRequest { run_id, step: "inner".into(), ..Default::default() };
+    let list = async |via, request| WorkflowServiceClient::new(via).list_children(request).await;
+    let children = story.client.read(request, list).await.expect("the children are listed").children;
+    assert_eq!(Vec::from_iter(children.iter().map(pb::Child::state)), [RunState::Succeeded]);
 }
 
 pub(super) async fn every_ending_reaches_the_parent(story: &Story<'_>) {

@@ -7,6 +7,7 @@ pub(crate) mod execution;
 mod explain;
 mod explainer;
 mod late_start;
+mod nested_path;
 mod step_causes;
 mod steps;
 mod subject;

@@ -29,12 +29,12 @@ pub(super) struct StepsContext {
 impl Explainer<'_> {
     /// Returns `None` if the subject has no steps.
     pub(super) fn steps_context(&self, subject: &Subject) -> Result<Option<StepsContext>, BaseError> {
-        let Some(steps) = self.rows.steps_of(&subject.job, subject.run.as_ref())? else { return Ok(None) };
+        let Some(steps) = subject.steps(self.rows)? else { return Ok(None) };
         let first_active = match &steps.progress {
             Some((id, row)) => self.rows.first_active_children((*id, &**row), &subject.children)?,
             None => BTreeMap::new(),
         };
-        let root = subject.job.row.spec.extension.parent.as_ref().map(|parent| parent.root);
+        let root = subject.parent().map(|parent| parent.root);
         Ok(Some(StepsContext { steps, first_active, root }))
     }
 

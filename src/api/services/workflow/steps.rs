@@ -3,6 +3,7 @@
 use tonic::Status;
 
 use super::explainer::{AWAITING_APPROVAL, Explainer};
+use super::nested_path::NestedChild;
 use super::step_causes::StepsContext;
 use super::subject::{Subject, Target, step_position};
 use crate::api::common::handler_support::invalid_argument;
@@ -28,7 +29,7 @@ pub(super) async fn get_steps(
         Some(pb::get_steps_request::Target::Task(task)) => (None, None, Some(task)),
         None => (None, None, None),
     };
-    let target = Target::parse(named, Target::NewestUnskipped)?;
+    let target = Target::parse_with_path(named, Target::NewestUnskipped)?;
     let (response, read) = target.read(tracker, request.consistency, read_steps).await?;
     Ok(pb::GetStepsResponse { read, ..response })
 }
@@ -39,8 +40,12 @@ pub(super) fn read_steps(
 ) -> Result<pb::GetStepsResponse, BaseError> {
     let spec = &subject.job.row.spec;
     let mut response = pb::GetStepsResponse {
-        run: subject.run.as_ref().map(|run| views::run(spec, run)),
-        parent: spec.extension.parent.as_deref().map(pb::Parent::from),
+        run: subject
+            .run
+            .as_ref()
+            .map(|run| views::run(spec, run))
+            .or_else(|| subject.expired.as_ref().map(expired_run)),
+        parent: subject.parent().map(pb::Parent::from),
         ..pb::GetStepsResponse::default()
     };
     let Some(context) = explainer.steps_context(subject)? else { return Ok(response) };
@@ -54,6 +59,19 @@ pub(super) fn read_steps(
         response.steps.push(step_status(explainer, &context, position)?);
     }
     Ok(response)
+}
+
+/// Returns what the tree still knows about the run of an expired child.
+fn expired_run(child: &NestedChild) -> pb::Run {
+    let state = child.row.end.as_ref().map(|end| views::final_run_state(end.final_state));
+    pb::Run {
+        run_id: child.run().to_string(),
+        job_id: child.row.job.to_string(),
+        count: 1,
+        state: state.unwrap_or(pb::RunState::Unspecified).into(),
+        has_steps: child.workflow.is_some(),
+        ..pb::Run::default()
+    }
 }
 
 fn step_status(
@@ -129,7 +147,7 @@ pub(super) async fn list_children(
     tracker: &JobTracker,
     request: pb::ListChildrenRequest,
 ) -> Result<pb::ListChildrenResponse, Status> {
-    let target = Target::parse((Some(request.run_id.clone()), None, None), Target::Newest)?;
+    let target = Target::parse_with_path((Some(request.run_id.clone()), None, None), Target::Newest)?;
     let without_paging = pb::ListChildrenRequest {
         page_size: 0,
         page_token: String::new(),
@@ -146,7 +164,7 @@ pub(super) async fn list_children(
         pb::ChildFilter::Failed => Some(ChildOutcome::Failed),
     };
     let read_page = |explainer: &Explainer<'_>, subject: &Subject| {
-        let steps = explainer.rows.steps_of(&subject.job, subject.run.as_ref())?;
+        let steps = subject.steps(explainer.rows)?;
         let position = match step_position(steps.as_ref().map(|steps| &*steps.definition), &request.step) {
             Ok(position) => position,
             Err(error) => return Ok(Err(error)),

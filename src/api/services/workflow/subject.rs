@@ -3,12 +3,14 @@
 use tonic::Status;
 
 use super::explainer::Explainer;
+use super::nested_path::{NestedChild, NestedPath};
 use crate::api::common::handler_support::{invalid_argument, parse_job_ref, read_rows};
 use crate::api::services::job::not_found;
 use crate::api::services::job::service::resolve;
-use crate::domain::{FieldError, Principal, Right, RunId, Scope, Workflow};
+use crate::domain::{FieldError, Parent, Principal, Right, RunId, Scope, Workflow};
 use crate::jobtracker::{CallerContext, JobTracker};
-use crate::protocol::{parse_id, pb};
+use crate::protocol::{Reason, RpcError, parse_id, pb};
+use crate::state_machine::query::steps::StepsView;
 use crate::state_machine::schema::command::JobRef;
 use crate::state_machine::schema::row::ActiveRun;
 use crate::state_machine::{BaseError, JobView, Order, Rows, RunView, StateMachine, Tables};
@@ -22,6 +24,8 @@ pub(super) enum Target {
     Newest(JobRef),
     /// The job's newest run that was not skipped.
     NewestUnskipped(JobRef),
+    /// A descendant of a run.
+    Nested(NestedPath),
 }
 
 pub(super) struct Subject {
@@ -30,9 +34,48 @@ pub(super) struct Subject {
     pub(super) run: Option<RunView>,
     /// The oldest active children of the run. They are read a moment after the rows, so they are only a hint.
     pub(super) children: Vec<RunId>,
+    /// Set if a path names a child that has expired. `job` is then where the path starts, and `run` is `None`.
+    pub(super) expired: Option<NestedChild>,
+}
+
+impl Subject {
+    pub(super) fn steps(&self, rows: &Rows<'_>) -> Result<Option<StepsView>, BaseError> {
+        match &self.expired {
+            Some(child) => child.workflow.map_or(Ok(None), |id| rows.started_steps(id)),
+            None => rows.steps_of(&self.job, self.run.as_ref()),
+        }
+    }
+
+    /// Returns the subject's place in its tree, if it is a child.
+    pub(super) fn parent(&self) -> Option<&Parent> {
+        self.expired.as_ref().map(|child| &child.parent).or(self.job.row.spec.extension.parent.as_deref())
+    }
+
+    /// Returns the descendant that the path leads to from this run.
+    fn descend(self, rows: &Rows<'_>, path: &NestedPath) -> Result<Option<Subject>, BaseError> {
+        let Some(start) = &self.run else { return Ok(None) };
+        let root = self.parent().map_or(start.id, |parent| parent.root);
+        let Some(child) = path.follow(rows, start, root)? else { return Ok(None) };
+        Ok(Some(match rows.job_view(child.row.job)?.zip(rows.run(child.run())?) {
+            Some((job, run)) => Subject { job, run: Some(run), ..self },
+            None => Subject { run: None, expired: Some(child), ..self },
+        }))
+    }
 }
 
 impl Target {
+    /// Like [`Target::parse`], but the run may also be a path.
+    pub(super) fn parse_with_path(
+        named: (Option<String>, Option<String>, Option<pb::TaskKey>),
+        of_job: fn(JobRef) -> Target,
+    ) -> Result<Target, Status> {
+        let path = NestedPath::parse(named.0.as_deref().unwrap_or_default());
+        match path.map_err(|error| invalid_argument(vec![error]))? {
+            Some(path) => Ok(Target::Nested(path)),
+            None => Target::parse(named, of_job),
+        }
+    }
+
     /// `of_job` selects the run that a job stands for.
     pub(super) fn parse(
         (run, job, task): (Option<String>, Option<String>, Option<pb::TaskKey>),
@@ -53,7 +96,7 @@ impl Target {
     /// Reads the subject without its children, which only the indexes have.
     pub(super) fn find(&self, rows: &Rows<'_>, scope: &Scope) -> Result<Option<Subject>, BaseError> {
         let id = match self {
-            Target::Run(run) => Some(run.job),
+            Target::Run(run) | Target::Nested(NestedPath { run, .. }) => Some(run.job),
             Target::Newest(job) | Target::NewestUnskipped(job) => resolve(rows, job)?,
         };
         let Some(job) = id.map(|id| rows.job_view(id)).transpose()?.flatten() else { return Ok(None) };
@@ -63,14 +106,15 @@ impl Target {
             return Ok(None);
         }
         let run = match self {
-            Target::Run(run) => match rows.run(*run)? {
+            Target::Run(run) | Target::Nested(NestedPath { run, .. }) => match rows.run(*run)? {
                 None => return Ok(None),
                 found => found,
             },
             Target::Newest(_) => rows.runs(job.id, Order::Newest, None, 1)?.rows.pop(),
             Target::NewestUnskipped(_) => rows.newest_unskipped_run(job.id)?,
         };
-        Ok(Some(Subject { job, run, children: Vec::new() }))
+        let subject = Subject { job, run, children: Vec::new(), expired: None };
+        if let Target::Nested(path) = self { subject.descend(rows, path) } else { Ok(Some(subject)) }
     }
 
     /// Finds the subject, and then runs `read` on the rows of the same moment without blocking writers.
@@ -97,6 +141,10 @@ impl Target {
         .await?;
         let missing = || match self {
             Target::Run(run) => not_found::run(tracker, *run),
+            Target::Nested(path) => {
+                let text = format!("run {} is unknown or expired, or has no child at that path", path.run);
+                RpcError::not_applied(Reason::RunNotFound, text).into()
+            }
             Target::Newest(job) | Target::NewestUnskipped(job) => not_found::job(tracker, job),
         };
         Ok((found.ok_or_else(missing)?, mark))
