@@ -3,10 +3,13 @@
 
 use std::time::Duration;
 
+use raftsman::domain::ExecutionId;
+use raftsman::jobtracker::CommandError;
 use raftsman::protocol::{Reason, RpcError, pb};
 use raftsman::state_machine::Command;
 use raftsman::state_machine::schema::command::SetLimits;
 use raftsman::state_machine::schema::limits::Limits;
+use raftsman::state_machine::schema::workflow::Emit;
 
 use crate::jobs::job;
 use crate::support::cluster::Cluster;
@@ -54,7 +57,7 @@ async fn a_full_group_names_its_limit_and_still_recognises_a_retry() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn submits_are_rejected_when_no_majority_has_disk_space() {
+async fn submits_and_emits_are_rejected_when_no_majority_has_disk_space() {
     // Only the first node has space, whichever node leads.
     let cluster = Cluster::unmade_with(3, |node, mut options| {
         options.disk_free_min_percent = if node == 0 { 0 } else { 101 };
@@ -70,5 +73,11 @@ async fn submits_are_rejected_when_no_majority_has_disk_space() {
     }
     assert!(!cluster.nodes[0].is_disk_low());
     first_rejection(&cluster, 0, Reason::DiskLow).await;
+
+    // If it reached the state machine, this command would get a reply.
+    let emit =
+        Command::Emit(Emit { execution: ExecutionId::from_u64(1), first: 0, items: Vec::new(), steps: None });
+    let refused = cluster.nodes[0].command(emit.admission_queue(), emit, Duration::from_secs(30)).await.err();
+    assert!(matches!(refused, Some(CommandError::DiskLow { .. })), "{refused:?}");
     cluster.stop().await;
 }

@@ -152,13 +152,14 @@ pub(super) async fn retry_resumes(story: &Story<'_>) {
 pub(super) async fn operator_can_get_past_a_step(story: &Story<'_>) {
     let _tracker = story.tracker_with("w1", 1, &[]);
     let steps = [
+        work("pack"),
         work("check").param("fail", "0"),
         work("ship").after("check").approval(),
         work("notify").after("ship"),
     ];
     let job = story.submit(steps).await;
     let first = story.ends_as(&job, RunState::Dead).await.run_id;
-    let retry = story.client.retry_steps(&first, RetrySteps::new().skip("check"));
+    let retry = story.client.retry_steps(&first, RetrySteps::new().rerun("pack").skip("check"));
     let second = retry.await.expect("the run is retried").run_id;
     let ship = story.until_step(&second, "ship", |step| step.awaiting_approval).await;
     story.partway().await;
@@ -175,8 +176,9 @@ pub(super) async fn operator_can_get_past_a_step(story: &Story<'_>) {
     let request = pb::ListAuditRequest { node_group: story.group.into(), ..Default::default() };
     let list = async |via, request| AuditServiceClient::new(via).list_audit(request).await;
     let records = story.client.read(request, list).await.expect("the audit is readable").records;
-    let skips = records.iter().filter(|record| record.outcome.contains("skips check"));
-    assert_eq!(skips.count(), 1, "{records:?}");
+    let outcome = format!("runs as {second}; reruns pack; skips check");
+    let retries = records.iter().filter(|record| record.what == "job retry" && record.outcome == outcome);
+    assert_eq!(retries.count(), 1, "{records:?}");
 }
 
 pub(super) async fn edits_are_safe(story: &Story<'_>) {
