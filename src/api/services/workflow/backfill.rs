@@ -57,7 +57,8 @@ pub(super) async fn backfill(
     let (id, job, succeeded, task_id, is_retry) = found.ok_or_else(|| not_found::job(tracker, &target))?;
     let succeeded = succeeded.ok_or_else(|| {
         let problem =
-            "cannot be used, because the job has too many runs since from_time or too many backfills; omit it, or start later";
+            "cannot be used, because the job has too many runs since from_time or too many backfills; \
+             omit it, or start later";
         invalid_argument(vec![FieldError::new("missing", problem)])
     })?;
     let past = range.start..range.end.min(tracker.now() + Millis::new(1));
