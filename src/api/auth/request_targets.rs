@@ -137,8 +137,9 @@ fn job_of_task(tracker: &JobTracker, (group, task): &(String, String)) -> Option
     tracker.read(|machine| machine.tables().find_job(&group, &task)).ok().flatten()
 }
 
-/// Returns the job that a job id or a run id refers to.
+/// Returns the job that a job id or a run id refers to. The path to a nested run stands for the run at which it starts.
 fn job_of(text: &str) -> Option<JobId> {
+    let text = text.match_indices('/').nth(1).map_or(text, |(end, _)| &text[..end]);
     text.parse::<JobId>().ok().or_else(|| text.parse::<RunId>().ok().map(|run| run.job))
 }
 
@@ -151,6 +152,11 @@ mod tests {
         let body = Bytes::from([vec![0; FRAME_HEADER_BYTES], request.encode_to_vec()].concat());
         let scope = Scope { groups: vec![NodeGroup::new("own").unwrap()], kinds: Vec::new() };
         RequestTargets::read(service, method, &body).unwrap().first_outside_scope(&scope).is_none()
+    }
+
+    #[test]
+    fn path_to_a_nested_run_belongs_to_the_job_at_its_start() {
+        assert_eq!(job_of("42.0/3/regions[2]/deploy[0]"), Some("42.0".parse().unwrap()));
     }
 
     #[test]
