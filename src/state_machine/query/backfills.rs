@@ -30,14 +30,17 @@ const TIMES_PER_ROW: usize = 16;
 const RUNS_MAX: usize = 16;
 
 /// Returns the description of a backfill of `job`.
-pub(crate) fn description(job: JobId, range: &Range<Timestamp>) -> String {
+pub fn description(job: JobId, range: &Range<Timestamp>) -> String {
     format!("{}{} to {}", description_prefix(job), range.start, range.end)
 }
 
 impl Rows<'_> {
     /// Returns the task id for a backfill of this range. If the latest one is still active, it is that one's task id, so
     /// that the submit finds it.
-    pub(crate) fn backfill_task_id(
+    ///
+    /// # Errors
+    /// Fails if the disk fails, as do all other reads in this file.
+    pub fn backfill_task_id(
         &self,
         (job, spec): (JobId, &JobSpec),
         range: &Range<Timestamp>,
@@ -61,7 +64,7 @@ impl Rows<'_> {
 
     /// Returns the scheduled times in `range` that a retained backfill of the job has completed successfully, or `None`
     /// if there is too much to search.
-    pub(crate) fn backfilled_times(
+    pub fn backfilled_times(
         &self,
         (job, spec): (JobId, &JobSpec),
         range: &Range<Timestamp>,

@@ -1,6 +1,6 @@
 //! Read-only views of the tables: lookups, listings, queue depths and time series.
 
-pub(crate) mod backfills;
+pub mod backfills;
 pub(crate) mod job_log_feed;
 pub mod job_set;
 pub(crate) mod job_view;
