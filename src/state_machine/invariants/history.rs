@@ -1,0 +1,111 @@
+//! The invariants of retained history: finished runs, the job log, node events and the audit log.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{AllRows, Violation};
+use crate::domain::{Identity, JobId, NodeGroup};
+use crate::state_machine::schema::limits::JOB_LINES_MAX;
+use crate::state_machine::schema::row::{FinalState, NodeEvent, NodeEventRow, NodeType};
+use crate::state_machine::tables::state::Tables;
+
+/// The index of finished runs has one entry per history row, in the node group in which the run finished. An
+/// entry with the maximum run number stands for the end of the job itself.
+pub(super) fn finished_index_mirrors_history(rows: &AllRows, violations: &mut Vec<Violation>) {
+    let mut retained = BTreeMap::<NodeGroup, u64>::new();
+    let mut expected = BTreeSet::new();
+    for (run, row) in &rows.history {
+        if rows.jobs.contains_key(&run.job) || rows.deleted.contains_key(&run.job) {
+            expected.insert((row.ended, *run));
+        }
+    }
+    let mut actual = BTreeSet::new();
+    for (group, ended, run) in rows.ended().filter(|(_, _, run)| !run.is_whole()) {
+        *retained.entry(group.clone()).or_default() += 1;
+        if !actual.insert((*ended, *run)) {
+            violations.push(Violation::Run(*run, "it is in the index of finished runs twice".into()));
+        }
+    }
+    for (group, at, end) in rows.finished.iter().filter(|(_, _, run)| run.is_whole()) {
+        let marked = rows.jobs.get(&end.job).and_then(|job| job.end_marker.as_ref());
+        if marked != Some(&(group.clone(), *at)) {
+            violations.push(Violation::Job(end.job, format!("its job row lacks the end marker at {at}")));
+        }
+    }
+    for (_, run) in expected.symmetric_difference(&actual) {
+        violations.push(Violation::Run(*run, "the index of finished runs and the run history differ".into()));
+    }
+    for (group, row) in &rows.groups {
+        let is = retained.get(group).copied().unwrap_or_default();
+        if row.retained != is {
+            violations.push(Violation::RetainedCount(group.clone(), row.retained, is));
+        }
+    }
+}
+
+pub(super) fn protected_runs_are_dead(rows: &AllRows, violations: &mut Vec<Violation>) {
+    for (_, _, run) in &rows.dead_runs {
+        if rows
+            .history
+            .get(run)
+            .is_none_or(|row| row.final_state != FinalState::Dead || row.extension.dismissed)
+        {
+            violations.push(Violation::Run(
+                *run,
+                "it is in the dead-run table but is dismissed or not dead".into(),
+            ));
+        }
+    }
+}
+
+pub(super) fn job_log_refers_to_existing_runs(rows: &AllRows, violations: &mut Vec<Violation>) {
+    let (of_jobs, of_runs): (Vec<_>, Vec<_>) =
+        rows.job_log.keys().copied().partition(|(run, _)| run.is_whole());
+    let mut lines = BTreeMap::<JobId, usize>::new();
+    of_jobs.iter().for_each(|(run, _)| *lines.entry(run.job).or_default() += 1);
+    for (job, lines) in lines {
+        match rows.jobs.contains_key(&job) || rows.deleted.contains_key(&job) {
+            true if lines <= JOB_LINES_MAX => {}
+            true => violations.push(Violation::Job(job, format!("its log has {lines} lines about itself"))),
+            false => {
+                violations.push(Violation::Job(job, format!("it does not exist but has {lines} log lines")))
+            }
+        }
+    }
+    for (run, position) in of_runs.into_iter().filter(|(run, _)| !rows.is_known(*run)) {
+        violations.push(Violation::Run(run, format!("it does not exist but has the log line {position}")));
+    }
+}
+
+/// The audit log has no gaps. Every stored job log line has a retention record. The counters of job log bytes
+/// and node events are correct. The events of each node alternate between connected and disconnected.
+pub(super) fn histories_add_up(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
+    for (run, position) in rows.job_log.keys() {
+        let at_most = rows.log_ages.range(..=(*position, *run)).rev();
+        let age = at_most.into_iter().find(|((_, of), _)| of == run);
+        if age.is_none_or(|(_, age)| age.last < *position) {
+            violations.push(Violation::Run(*run, format!("its log line {position} has no retention record")));
+        }
+    }
+    let bytes: u64 = rows.job_log.values().sum();
+    if bytes != tables.meta().job_log_bytes {
+        violations.push(Violation::History("job log", tables.meta().job_log_bytes, bytes));
+    }
+    let events = rows.node_events.len() as u64;
+    if events != tables.meta().node_events {
+        violations.push(Violation::History("nodes", tables.meta().node_events, events));
+    }
+    let range = tables.meta().audit;
+    if !rows.audit.keys().copied().eq(range.first..range.next) {
+        violations.push(Violation::History("audit", range.count(), rows.audit.len() as u64));
+    }
+    let mut last = BTreeMap::<(NodeType, &Option<NodeGroup>, &Identity), &NodeEventRow>::new();
+    for event in rows.node_events.values() {
+        let node = (event.node_type, &event.node_group, &event.identity);
+        let before = last.insert(node, event);
+        if before
+            .is_some_and(|before| (before.event == NodeEvent::Online) == (event.event == NodeEvent::Online))
+        {
+            violations.push(Violation::NodeHistory(event.identity.clone(), event.at));
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! The invariant that the in-memory indexes equal a rebuild from the rows.
+
+use std::sync::Arc;
+
+use super::{AllRows, Violation};
+use crate::domain::{NodeGroup, RunId, Timestamp};
+use crate::state_machine::index::active::Indexes;
+use crate::state_machine::schema::key::Key;
+use crate::state_machine::schema::row::{GroupRow, Row};
+use crate::state_machine::tables::state::Tables;
+
+pub(super) fn indexes_mirror_rows(tables: &Tables, rows: &AllRows, violations: &mut Vec<Violation>) {
+    let mut rebuilt = Indexes::default();
+    for (run, row) in &rows.active {
+        rebuilt.update(&Key::Active(*run), None, Some(&Row::Active(Arc::clone(row))));
+    }
+    for (job, row) in &rows.periodic {
+        rebuilt.update(&Key::Periodic(*job), None, Some(&Row::Periodic(Arc::clone(row))));
+    }
+    for ((group, identity), row) in &rows.trackers {
+        let key = Key::Tracker(group.clone(), identity.clone());
+        rebuilt.update(&key, None, Some(&Row::Tracker(Arc::clone(row))));
+    }
+    for ((group, identity), labels) in &rows.labels {
+        let key = Key::TrackerLabels(group.clone(), identity.clone());
+        rebuilt.update(&key, None, Some(&Row::TrackerLabels(Arc::clone(labels))));
+    }
+    for ((group, run), row) in &rows.feedback {
+        let key = Key::Feedback(group.clone(), *run);
+        rebuilt.update(&key, None, Some(&Row::Feedback(Arc::clone(row))));
+    }
+    for (group, ended, run) in &rows.dead_runs {
+        rebuilt.update(&Key::DeadRun(group.clone(), *ended, *run), None, Some(&Row::DeadRun));
+    }
+    for (group, hold) in &rows.paused {
+        rebuilt.update(&Key::Paused(group.clone()), None, Some(&Row::Paused(Box::new(hold.clone()))));
+    }
+    for (id, row) in &rows.tokens {
+        rebuilt.update(&Key::Token(id.clone()), None, Some(&Row::Token(row.clone())));
+    }
+    violations.extend(tables.indexes().differences(&rebuilt).into_iter().map(Violation::IndexDiffers));
+    let mirrors = |(group, row): (&NodeGroup, &GroupRow)| {
+        let from = (group.clone(), Timestamp::ZERO, RunId::default());
+        let oldest = rows.finished.range(from..).next().filter(|(of, _, _)| of == group);
+        tables.retained_runs.mirrors(group, row, oldest.map(|(_, ended, _)| *ended))
+    };
+    let is_counted = |(group, _, _): &(NodeGroup, Timestamp, RunId)| rows.groups.contains_key(group);
+    if !(rows.groups.iter().all(mirrors) && rows.ended().all(is_counted)) {
+        violations.push(Violation::IndexDiffers("retained runs"));
+    }
+}
