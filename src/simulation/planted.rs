@@ -58,6 +58,8 @@ fn simulation_detects_every_planted_bug() {
             found.lock()[at] = outcome;
         }
     };
+    // `jst` finds a result by the first word of its line. On one core, the test's name would precede the first result.
+    println!();
     let cores = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| (0..cores).for_each(|_| drop(scope.spawn(work))));
     let found = found.into_inner();
