@@ -55,6 +55,8 @@ mod tracker;
 #[cfg(test)]
 mod tracker_events;
 #[cfg(test)]
+mod workflow_scripts;
+#[cfg(test)]
 mod workflows;
 #[cfg(test)]
 mod world;
