@@ -79,6 +79,7 @@ lint: setup ## check formatting, lints, generated code, dependencies, the protoc
 	scripts/lint/lint-scripts.sh
 	scripts/lint/lint-console.sh
 	scripts/lint/lint-sdk.sh
+	scripts/test/planted-patches.sh --check
 
 fix: setup proto ## format, apply clippy's fixes, and update generated code and snapshots
 	$(FOR_TESTS) clippy --fix --allow-dirty --allow-staged --features server --all-targets
@@ -173,6 +174,7 @@ planted: fault-binaries simulation-binary ## enable each planted bug and check t
 	scripts/test/setup-faults.sh
 	cp $(SIMULATION) $(FAULT_BINARIES)
 	cargo test --features planted-bugs --lib fail_store::planted
+	scripts/test/planted-patches.sh
 	$(FAULT_BINARIES)/jst planted --binary $(FAULT_BINARIES)/raftsman --simulation $(FAULT_BINARIES)/raftsman-simulation $(if $(SOUND),--sound)
 
 soak: build ## run real clusters under faults repeatedly and record the result in runs/soaks.md; needs root (HOURS=)
