@@ -86,6 +86,9 @@ rare! {
     ChildExecutions: 0 per mille, "executions of children";
     NestedChildren: 0 per mille, "executions of children of nested workflows";
     ChildrenOfLaterRuns: 0 per mille, "executions of children of retried or triggered workflows";
+    ItemChildren: 0 per mille, "executions of children for the items of an earlier step";
+    ReturnedChildren: 0 per mille, "executions of children of returned steps";
+    ResumedChildren: 0 per mille, "executions of children of retries that kept earlier successes";
     WorkflowsSucceeded: 0 per mille, "workflows that succeeded";
     WorkflowsDead: 0 per mille, "workflows that are dead";
     WorkflowsCancelled: 0 per mille, "workflows that were cancelled";

@@ -170,6 +170,9 @@ impl World {
             self.after(long.min(300), SimEvent::Crash { tracker, start });
             return Ok(());
         }
+        if self.has_workflows {
+            self.emit(push);
+        }
         if self.rng.percent(3) && !self.healing {
             self.ignores_stop.insert(execution);
         }

@@ -52,6 +52,7 @@ impl History {
             return Err(format!("run {run} was dispatched although it is a workflow"));
         }
         if let Some(place) = &push.spec.extension.parent {
+            self.check_origin(push, place).map_err(|failure| format!("child {run}: {failure}"))?;
             self.child_dispatched(*run, place)?;
         }
         if let Some(other) = self.overlaps(*run, &push.spec) {

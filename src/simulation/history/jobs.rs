@@ -151,6 +151,11 @@ impl History {
                 self.no_more_attempts.insert(run);
                 Ok(())
             }
+            // The run has returned steps since the request was sent.
+            Reply::Terminating(_) if self.published(run).has_steps => {
+                self.no_more_attempts.insert(run);
+                Ok(())
+            }
             Reply::Rejected(Rejection::NotExecuting(_) | Rejection::UnknownRun(_)) => {
                 match self.current.get(&run) {
                     Some(execution) => {

@@ -7,10 +7,13 @@
 mod executions;
 mod jobs;
 mod operations;
+mod outputs;
 mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::coverage::{EventCounts, RareEvent};
 use crate::domain::{
@@ -93,6 +96,11 @@ pub(super) struct History {
     pub(super) jobs: BTreeMap<JobId, Vec<Revision>>,
     /// The children of workflows that were dispatched.
     pub(super) children: BTreeMap<RunId, Parent>,
+    outputs: BTreeMap<ExecutionId, outputs::Output>,
+    /// The execution that emitted each item, by the item's payload.
+    producers: BTreeMap<Bytes, ExecutionId>,
+    /// The workflows in which a retry was asked to repeat steps.
+    reruns: BTreeSet<JobId>,
     /// The cancelled jobs, with the sequence number of the cancel.
     cancelled: BTreeMap<JobId, u64>,
     /// The runs that must have no further attempt.
@@ -158,6 +166,15 @@ impl History {
             (Command::Retry(retry), reply) if self.is_first(&retry.request, reply)? => {
                 self.retried(&retry.target, reply)
             }
+            (Command::RetrySteps(request), reply) if self.is_first(&request.retry.request, reply)? => {
+                if let Reply::Retried(run) = reply
+                    && !request.steps.rerun.is_empty()
+                {
+                    self.reruns.insert(run.job);
+                }
+                self.retried(&request.retry.target, reply)
+            }
+            (Command::Emit(emit), reply) => self.emitted(emit, reply),
             (
                 Command::Suspend(action)
                 | Command::Resume(action)

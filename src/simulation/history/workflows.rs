@@ -1,7 +1,7 @@
 //! Tracks the children of workflows, and checks that none starts early, twice, or against a cancel or suspension.
 
 use super::{CheckFailure, ExecutionEnd, History};
-use crate::domain::{Action, Children, JobId, JobSpec, OnFailure, Parent, RunId, Step, When};
+use crate::domain::{Action, Children, JobId, JobSpec, OnFailure, Parent, RunId, Step, StepName, When};
 use crate::simulation::coverage::RareEvent;
 
 impl History {
@@ -13,10 +13,12 @@ impl History {
     pub(super) fn child_dispatched(&mut self, run: RunId, place: &Parent) -> Result<(), CheckFailure> {
         self.count_event(RareEvent::ChildExecutions);
         self.counts.add(RareEvent::ChildrenOfLaterRuns, u64::from(place.root.number > 0));
-        self.counts.add(RareEvent::NestedChildren, u64::from(place.run != place.root));
+        let is_nested = place.run != place.root && !self.children.contains_key(&place.run);
+        self.counts.add(RareEvent::NestedChildren, u64::from(is_nested));
         self.check_not_cancelled(place.root)
             .and_then(|()| self.check_not_suspended(place.root))
             .and_then(|()| self.check_predecessors(place))
+            .and_then(|()| self.check_resumption(place))
             .map_err(|failure| format!("child {run}: {failure}"))?;
         if let Some((twin, _)) = self.children.iter().find(|(other, known)| **other != run && *known == place)
         {
@@ -46,10 +48,50 @@ impl History {
         Ok(())
     }
 
+    /// Checks that a retry does not repeat a successful child of the first run, if its step has no predecessors. Other
+    /// steps are evaluated afresh when a predecessor runs again.
+    fn check_resumption(&mut self, place: &Parent) -> Result<(), CheckFailure> {
+        let job = place.root.job;
+        let may_start_over = self.reruns.contains(&job) || self.triggered.keys().any(|run| run.job == job);
+        if may_start_over || !self.manual_retries.contains_key(&place.run) {
+            return Ok(());
+        }
+        let success = Some(ExecutionEnd::Completed(Action::ExecuteSuccess));
+        let succeeded: Vec<&Parent> = (self.children.iter())
+            .filter(|(_, other)| other.run == RunId { job, number: 0 })
+            .filter(|(run, _)| self.ends_of(**run).any(|end| end == success))
+            .filter(|(run, _)| !self.published(**run).has_steps)
+            .map(|(_, other)| other)
+            .collect();
+        let is_first_step = self.workflow_spec(job).and_then(JobSpec::definition).is_some_and(|workflow| {
+            workflow.steps.iter().any(|step| step.name == place.step && step.after.is_empty())
+        });
+        if is_first_step
+            && succeeded.iter().any(|other| other.step == place.step && other.index == place.index)
+        {
+            return Err(format!(
+                "the retry repeats child {} of step {}, which had succeeded",
+                place.index, place.step
+            ));
+        }
+        let has_resumed = !succeeded.is_empty();
+        self.counts.add(RareEvent::ResumedChildren, u64::from(has_resumed));
+        Ok(())
+    }
+
     /// Whether each child of a top-level step has succeeded in some run of the job. A step without a kind has no
-    /// executions of its own, so it counts as successful.
+    /// executions of its own, so it counts as successful. The items of a step differ between runs, so only those of the
+    /// first run count, and only while it is the only run.
     pub(in crate::simulation) fn has_succeeded(&self, job: JobId, step: &Step) -> bool {
-        let total = if let Children::Shards(count) = step.fan_out.children { count } else { 1 };
+        let total = match &step.fan_out.children {
+            Children::Shards(count) => *count,
+            Children::ItemsFrom(source) => {
+                let is_repeated =
+                    self.manual_retries.keys().chain(self.triggered.keys()).any(|run| run.job == job);
+                if is_repeated { 0 } else { self.items_of(RunId { job, number: 0 }, source) }
+            }
+            _ => 1,
+        };
         let success = Some(ExecutionEnd::Completed(Action::ExecuteSuccess));
         let has_succeeded = |index: u32| {
             self.children.iter().any(|(run, place)| {
@@ -60,7 +102,15 @@ impl History {
         step.kind.is_none() || (0..total).all(has_succeeded)
     }
 
-    /// Whether the run is a child whose root was cancelled, or can time out or stop on a failure.
+    /// The number of items that the children of a step have published for its successors.
+    pub(in crate::simulation) fn items_of(&self, parent: RunId, step: &StepName) -> u32 {
+        let children = self.children.iter().filter(|(_, place)| place.run == parent && place.step == *step);
+        let outputs = children.map(|(run, _)| self.published(*run)).filter(|output| !output.has_steps);
+        u32::try_from(outputs.map(|output| output.items).sum::<usize>()).expect("few items")
+    }
+
+    /// Whether the run is a child whose parent was terminated, or whose root was cancelled or can time out or stop on a
+    /// failure.
     pub(in crate::simulation) fn may_be_cancelled_by_root(&self, run: RunId) -> bool {
         let Some(place) = self.children.get(&run) else { return false };
         let may_halt = |spec: &JobSpec| {
@@ -68,6 +118,7 @@ impl History {
                 || spec.definition().is_some_and(|workflow| workflow.on_failure == OnFailure::Stop)
         };
         self.check_not_cancelled(place.root).is_err()
+            || self.no_more_attempts.contains(&place.run)
             || self.workflow_spec(place.root.job).is_some_and(may_halt)
     }
 }
