@@ -140,6 +140,15 @@ fn only_http_and_https_urls_are_accepted() {
 
 /// Runs `job` with a service that responds with `output` once the request ends with `last_bytes`.
 async fn call_step(job: TestJob, last_bytes: &str, output: &str) -> (String, TestOutcome, TestOutput) {
+    call_step_with_status(job, last_bytes, "200 OK", output).await
+}
+
+async fn call_step_with_status(
+    job: TestJob,
+    last_bytes: &str,
+    status: &str,
+    output: &str,
+) -> (String, TestOutcome, TestOutput) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let runner = HttpRunner::new(&format!("http://{}/jobs", listener.local_addr().unwrap())).unwrap();
     let tester = Tester::raw(runner.send_inputs());
@@ -151,7 +160,7 @@ async fn call_step(job: TestJob, last_bytes: &str, output: &str) -> (String, Tes
         }
         let media_type = "Content-Type: application/vnd.raftsman+json; charset=utf-8";
         let response =
-            format!("HTTP/1.1 200 OK\r\n{media_type}\r\nContent-Length: {}\r\n\r\n{output}", output.len());
+            format!("HTTP/1.1 {status}\r\n{media_type}\r\nContent-Length: {}\r\n\r\n{output}", output.len());
         socket.write_all(response.as_bytes()).await.unwrap();
         String::from_utf8(request).unwrap()
     };
@@ -175,8 +184,26 @@ async fn response_can_have_a_result_items_and_steps() {
 }
 
 #[tokio::test]
+async fn output_may_have_a_byte_order_mark_and_null_keys() {
+    let body = concat!("\u{feff}\n", r#"{"result": "done", "items": [{"key": null, "payload": "a"}]}"#);
+    let (_, outcome, output) = call_step(TestJob::raw("k", "the payload"), "the payload", body).await;
+    assert_eq!(outcome.result, "done", "{outcome:?}");
+    assert_eq!(output.items.len(), 1);
+    assert_eq!(output.items[0].key, "");
+}
+
+#[tokio::test]
+async fn no_content_succeeds_whatever_its_content_type() {
+    let job = TestJob::raw("k", "the payload");
+    let (_, outcome, _) = call_step_with_status(job, "the payload", "204 No Content", "").await;
+    assert!(outcome.action == Action::ExecuteSuccess, "{outcome:?}");
+}
+
+#[tokio::test]
 async fn invalid_output_fails_the_run() {
     for (body, expected) in [
+        ("", "must be a JSON object"),
+        (r#"["a", null, null]"#, "must be a JSON object"),
         (r#"{"item": []}"#, "unknown field `item`"),
         (r#"{"items": ["a", {"id": 3}]}"#, "items[1] of the response: an item that is an object"),
         (r#"{"steps": [{"name": "a", "shards": 2, "broadcast": true}]}"#, "may have only one of"),

@@ -2,8 +2,8 @@
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use reqwest::Response;
 use reqwest::header::CONTENT_TYPE;
+use reqwest::{Response, StatusCode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
@@ -34,8 +34,7 @@ struct Output<'a> {
 struct KeyedItem<'a> {
     #[serde(borrow)]
     payload: &'a RawValue,
-    #[serde(default)]
-    key: String,
+    key: Option<String>,
 }
 
 /// Returns the inputs of a step as JSON lines.
@@ -56,7 +55,8 @@ pub(super) async fn inputs_body(context: &JobContext) -> JobResult<Bytes> {
 pub(super) fn has_output(response: &Response) -> bool {
     let header = response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = header.and_then(|value| value.split(';').next()).unwrap_or_default();
-    response.status().is_success() && media_type.trim().eq_ignore_ascii_case(OUTPUT_TYPE)
+    let has_body = response.status().is_success() && response.status() != StatusCode::NO_CONTENT;
+    has_body && media_type.trim().eq_ignore_ascii_case(OUTPUT_TYPE)
 }
 
 /// Reads the whole body of a response for which [`has_output`] is true.
@@ -75,7 +75,7 @@ pub(super) async fn read_output(mut response: Response) -> JobResult<Bytes> {
 
 /// Passes the steps and items in `body` to the context, and returns the result.
 pub(super) async fn send_output(body: &[u8], context: &JobContext, parser: StepParser) -> JobResult<Bytes> {
-    let output: Output<'_> = serde_json::from_slice(body)
+    let output = parse_output(body)
         .map_err(|error| JobError::fail(format!("the response is not valid {OUTPUT_TYPE}: {error}")))?;
     if let Some(steps) = output.steps {
         return_step_text(context, parser, "the response", steps.get().as_bytes()).await?;
@@ -88,6 +88,15 @@ pub(super) async fn send_output(body: &[u8], context: &JobContext, parser: StepP
     Ok(output.result.map(value_bytes).unwrap_or_default())
 }
 
+fn parse_output(body: &[u8]) -> Result<Output<'_>, String> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    // Serde would also read an array as the fields in order, and so take a list of items for a result.
+    if !body.trim_ascii_start().starts_with(b"{") {
+        return Err("it must be a JSON object, which may have `result`, `items` and `steps`".to_owned());
+    }
+    serde_json::from_slice(body).map_err(|error| error.to_string())
+}
+
 fn parse_item(item: &RawValue) -> JobResult<Item> {
     if !item.get().starts_with('{') {
         return Ok(Item { payload: value_bytes(item), key: String::new() });
@@ -95,7 +104,7 @@ fn parse_item(item: &RawValue) -> JobResult<Item> {
     let item: KeyedItem<'_> = serde_json::from_str(item.get()).map_err(|error| {
         JobError::fail(format!("an item that is an object must have `payload` and may have `key`: {error}"))
     })?;
-    Ok(Item { payload: value_bytes(item.payload), key: item.key })
+    Ok(Item { payload: value_bytes(item.payload), key: item.key.unwrap_or_default() })
 }
 
 /// Returns the content of a JSON string, and the JSON text of any other value.
