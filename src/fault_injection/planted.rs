@@ -5,7 +5,7 @@
 //! `RAFTSMAN_PLANTED_BUG` names. Release builds contain none: without the feature, [`is`] is `false` at
 //! compile time. A bug that no checker detects is a gap in the tests.
 //!
-//! `cargo test --no-default-features --features machine,planted-bugs --lib sim::planted` searches for the
+//! `cargo test --no-default-features --features machine,planted-bugs --lib simulation::planted` searches for the
 //! bugs that the state machine simulation must detect, and `raftsman planted-bugs` lists all bugs. Search for
 //! `fault_injection::planted::is` to find their implementations.
 

@@ -16392,7 +16392,8 @@ pub mod get_steps_request {
     /// The run. Exactly one field must be set. A job stands for its newest run that was not skipped.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Target {
-        /// The run id, such as `42.0/3`.
+        /// The run id, such as `42.0/3`. Over gRPC, a path such as `42.0/3/regions\[2\]` selects the nested steps of a child,
+        /// even if the child's job has expired.
         #[prost(string, tag = "1")]
         RunId(::prost::alloc::string::String),
         /// The job id.
@@ -16505,7 +16506,7 @@ pub struct Child {
 /// Request message for WorkflowService.ListChildren.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListChildrenRequest {
-    /// The run of the workflow.
+    /// The run of the workflow. Over gRPC, it may be followed by a path to nested steps, as in GetStepsRequest.
     #[prost(string, tag = "1")]
     pub run_id: ::prost::alloc::string::String,
     /// The name of the step.
@@ -16613,7 +16614,7 @@ pub struct BackfillRequest {
     /// The maximum number of simultaneous runs, from 1 to 4,096. Defaults to 1.
     #[prost(int32, optional, tag = "5")]
     pub parallel: ::core::option::Option<i32>,
-    /// If true, scheduled times with a retained successful run of the job are left out.
+    /// If true, scheduled times are left out that succeeded in a retained run of the job or of one of its backfills.
     #[prost(bool, tag = "6")]
     pub missing: bool,
     /// The priority of the runs. Defaults to the job's priority plus 100, so that scheduled runs go first.
@@ -16648,7 +16649,7 @@ pub struct BackfillResponse {
     /// The id of the backfill's job. Empty after a dry run, or if there is no scheduled time to run.
     #[prost(string, tag = "1")]
     pub job_id: ::prost::alloc::string::String,
-    /// The task id of the backfill's job, which is derived from the job and the range.
+    /// The task id of the backfill's job, which is derived from the job, the range and a counter.
     #[prost(string, tag = "2")]
     pub task_id: ::prost::alloc::string::String,
     /// True if a backfill of the same range is still active. `job_id` is then its id, and nothing was submitted.

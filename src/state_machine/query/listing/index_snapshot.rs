@@ -86,8 +86,10 @@ impl Tables {
     fn total(&self, list: &JobListRequest) -> Option<u64> {
         let group = list.filter.node_group.as_ref();
         let indexes = self.indexes();
-        // The counters include children, so they apply to top-level jobs only if the queue has no child.
-        let may_have_children = list.queue == Queue::Finished || indexes.workflows().has_children();
+        // The counters include children, so they apply to top-level jobs only if the queue has no child. Children
+        // expire before their root, so only those of a deleted workflow can be counted by mistake.
+        let has_finished_workflows = list.queue == Queue::Finished && self.meta().extension.owned_trees > 0;
+        let may_have_children = has_finished_workflows || indexes.workflows().has_children();
         let hides_children = list.filter.top_level_only && may_have_children;
         if hides_children || !list.filter.filters_only_by_group_and_level() {
             return None;
