@@ -15,6 +15,7 @@ struct OpenApiDocument(Value);
 /// An existing job and its submission time, for use as parameter values.
 struct SampleJob {
     job: String,
+    task: String,
     time: String,
 }
 
@@ -44,6 +45,7 @@ impl OpenApiDocument {
             ("page_token" | "token", _) => "",
             ("job_id" | "job_ids", _) => &known.job,
             ("run_id", _) => return vec![format!("{}/0", known.job)],
+            ("task_id", _) => &known.task,
             ("number", _) => "0",
             ("expression", _) => "@daily",
             ("time_zone", _) => "UTC",
@@ -68,10 +70,11 @@ async fn status(address: SocketAddr, path: &str) -> (String, String) {
 /// Submits a job and cancels it, so that no request waits for it.
 async fn sample(address: SocketAddr, job: &Value) -> SampleJob {
     let submitted = post(address, "/v1/jobs", job).await.json();
+    let task = job["task_id"].as_str().expect("a task id").to_owned();
     let job = submitted["job_id"].as_str().expect("an id").to_owned();
     ask(address, &format!("POST /v1/jobs/{job}/cancel"), JSON, b"{}").await;
     let stored = get(address, &format!("/v1/jobs/{job}")).await.json();
-    SampleJob { job, time: stored["job"]["create_time"].as_str().expect("a time").to_owned() }
+    SampleJob { job, task, time: stored["job"]["create_time"].as_str().expect("a time").to_owned() }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
