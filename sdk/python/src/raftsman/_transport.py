@@ -26,7 +26,8 @@ LONG_POLL_TIMEOUT = 2.5
 _BACKOFF_MIN, _BACKOFF_MAX = 0.05, 1.0
 #: The upper limit, in seconds, for a delay that a `Retry-After` header requests.
 _RETRY_AFTER_MAX = 5.0
-#: How long, in seconds, a JobTracker that gave no response is not chosen for being the leader. It may be reachable only for its peers.
+#: How long, in seconds, a JobTracker that gave no response is not chosen for being the leader. It may be reachable only for
+#: its peers.
 _UNREACHABLE_FOR = 300.0
 #: The maximum number of idle connections in the pool.
 _IDLE_MAX = 16
