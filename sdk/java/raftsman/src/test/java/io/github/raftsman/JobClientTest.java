@@ -232,6 +232,7 @@ class JobClientTest {
     @Test
     void topLevelFilterIsSentOnce() {
         respondWith("GET /v1/jobs?top_level_only=true&page_size=200", Response.ok("{\"jobs\":[{\"spec\":{}}]}"));
-        assertEquals(1, client.jobs(JobFilter.all().topLevelOnly().topLevelOnly()).size());
+        assertEquals(
+                1, client.jobs(JobFilter.all().topLevelOnly().topLevelOnly()).size());
     }
 }
