@@ -12,14 +12,21 @@ use raftsman::client::JobClient;
 use raftsman::net::tls::Mode;
 use raftsman::tasktracker::TaskTracker;
 use raftsman::{Access, JobContext, JobResult};
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{AlertDescription, ClientConfig, RootCertStore};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 
 use crate::sdk::Double;
+
+/// Far longer than any exchange with a JobTracker takes on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Three JobTracker processes, each with a certificate for its own address.
 struct TlsCluster {
@@ -223,6 +230,42 @@ async fn plain(port: u16, bytes: &[u8]) {
     let _ = socket.read_to_end(&mut Vec::new()).await;
 }
 
+/// Connects to the first node's peer port and returns the TLS alert with which the node rejects the client. The
+/// client presents the certificate of `identity`, or none.
+///
+/// In TLS 1.3, the alert arrives after the client's handshake has finished. An HTTP client would be queueing its
+/// request at that moment, and hyper may then never complete the request. This client sends no application data,
+/// so the node closes a socket without unread input, which causes no TCP reset.
+async fn peer_port_alert(nodes: &TlsCluster, identity: Option<&TlsCluster>) -> AlertDescription {
+    let ca = CertificateDer::from_pem_file(nodes.home.path().join("ca.pem")).expect("the CA exists");
+    let mut roots = RootCertStore::empty();
+    roots.add(ca).expect("the CA is valid");
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = config.with_safe_default_protocol_versions().expect("ring supports the default versions");
+    let config = config.with_root_certificates(roots);
+    let config = match identity {
+        None => config.with_no_client_auth(),
+        Some(owner) => {
+            let home = owner.home.path();
+            let certificate = CertificateDer::from_pem_file(home.join("n1.example.pem")).expect("it exists");
+            let key = PrivateKeyDer::from_pem_file(home.join("n1.example-key.pem")).expect("it exists");
+            config.with_client_auth_cert(vec![certificate], key).expect("the key matches the certificate")
+        }
+    };
+    let exchange = async {
+        let socket = TcpStream::connect(("127.0.0.1", nodes.ports[0][1])).await?;
+        let name = ServerName::try_from("127.0.0.1").expect("the address is valid");
+        let mut stream = TlsConnector::from(Arc::new(config)).connect(name, socket).await?;
+        stream.read_u8().await
+    };
+    let result = tokio::time::timeout(TIMEOUT, exchange).await.expect("the peer port responds in time");
+    let error = result.expect_err("the peer port rejects the client");
+    match error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>()) {
+        Some(rustls::Error::AlertReceived(alert)) => *alert,
+        _ => panic!("the connection ended without a TLS alert: {error:?}"),
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_refused_changes_nothing_and_fills_no_log() {
     const ROUNDS: usize = 20;
@@ -239,13 +282,9 @@ async fn what_is_refused_changes_nothing_and_fills_no_log() {
     let _there_already = rustls::crypto::ring::default_provider().install_default();
     let ca = std::fs::read(nodes.home.path().join("ca.pem")).expect("it was made");
     let ca = reqwest::Certificate::from_pem(&ca).expect("it is one");
-    let client = reqwest::Client::builder().tls_certs_only([ca.clone()]).build().expect("it can be done");
+    let client = reqwest::Client::builder().tls_certs_only([ca]).build().expect("it can be done");
     // The same names, by another authority.
     let elsewhere = TlsCluster::new();
-    let pem = |name: &str| std::fs::read(elsewhere.home.path().join(name)).expect("it was made");
-    let identity = reqwest::Identity::from_pem(&[pem("n1.example.pem"), pem("n1.example-key.pem")].concat());
-    let foreign = reqwest::Client::builder().tls_certs_only([ca]).identity(identity.expect("it is one"));
-    let foreign = foreign.build().expect("it can be done");
     let url = format!("https://127.0.0.1:{}", nodes.ports[0][0]);
     let ask = async |token: &str, path: &str, body: String| {
         let request = client.post(format!("{url}{path}")).header("content-type", "application/json");
@@ -300,9 +339,11 @@ async fn what_is_refused_changes_nothing_and_fills_no_log() {
         // A client that knows another authority, and one without a certificate at the port of JobTrackers.
         let stranger = reqwest::Client::builder().tls_certs_only([]).build().expect("it can be done");
         stranger.get(&url).send().await.expect_err("it trusts nobody");
-        let peers = format!("https://127.0.0.1:{}", nodes.ports[0][1]);
-        client.get(&peers).send().await.expect_err("it shows no certificate");
-        foreign.get(&peers).send().await.expect_err("it shows that of another authority");
+        assert_eq!(peer_port_alert(&nodes, None).await, AlertDescription::CertificateRequired);
+        // All generated CAs have the same name, so rustls finds an issuer and reports a bad signature as
+        // `DecryptError`. A verifier that also compares key identifiers would report `UnknownCA`.
+        let alert = peer_port_alert(&nodes, Some(&elsewhere)).await;
+        assert!(matches!(alert, AlertDescription::DecryptError | AlertDescription::UnknownCA), "{alert:?}");
     }
     let (jobs_after, applied_after) = kept().await;
     assert_eq!(jobs_after, jobs);
