@@ -14,17 +14,26 @@ use raftsman::protocol::json::PROTOCOL;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::session_request::Message as Said;
 use raftsman::protocol::pb::task_tracker_service_client::TaskTrackerServiceClient;
-use reqwest::{Client, Method, Response, StatusCode};
+use reqwest::{Client, ClientBuilder, Method, Response, StatusCode};
 use serde_json::{Value, json};
 
 use crate::jobs::{hello, message};
 use crate::sdk::{Double, SdkTracker};
 use crate::support::cluster::Cluster;
 
+/// The limit for a whole request, including the response body. hyper may never complete a request that is being
+/// queued while its connection closes, and this turns such a hang into a failure.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
+
 /// Speaks to the ports as any program would.
 pub(crate) fn http() -> Client {
+    http_builder().build().expect("the client settings are valid")
+}
+
+/// Returns the settings that all HTTP clients of these tests start from.
+pub(crate) fn http_builder() -> ClientBuilder {
     let _there_already = rustls::crypto::ring::default_provider().install_default();
-    Client::new()
+    Client::builder().timeout(REQUEST_TIMEOUT)
 }
 
 /// A cluster that asks who calls, and its first token.

@@ -7,16 +7,15 @@ use raftsman::state_machine::schema::level;
 use reqwest::{Client, Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::access_control::{closed, http, token};
+use crate::access_control::{closed, http_builder, token};
 use crate::support::cluster::Cluster;
 
 /// From where these tests call; JobTrackers call each other from 127.0.0.1.
 const HERE: &str = "127.0.0.2";
 
 fn caller() -> Client {
-    let _provided = http();
     let here = HERE.parse::<std::net::IpAddr>().expect("an address");
-    Client::builder().local_address(here).build().expect("it can be done")
+    http_builder().local_address(here).build().expect("it can be done")
 }
 
 /// The answer's status and what it says.

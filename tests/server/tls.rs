@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tokio_rustls::TlsConnector;
 use tokio_util::sync::CancellationToken;
 
+use crate::access_control::http_builder;
 use crate::sdk::Double;
 
 /// Far longer than any exchange with a JobTracker takes on a busy machine.
@@ -224,10 +225,13 @@ async fn tls_and_tokens_are_turned_on_by_rolling_restarts_and_no_job_fails() {
 
 /// Bytes in plain text, as a stranger sends them.
 async fn plain(port: u16, bytes: &[u8]) {
-    let mut socket = TcpStream::connect(("127.0.0.1", port)).await.expect("it listens");
-    // It may hang up in the middle.
-    let _ = socket.write_all(bytes).await;
-    let _ = socket.read_to_end(&mut Vec::new()).await;
+    let exchange = async {
+        let mut socket = TcpStream::connect(("127.0.0.1", port)).await.expect("it listens");
+        // It may hang up in the middle.
+        let _ = socket.write_all(bytes).await;
+        let _ = socket.read_to_end(&mut Vec::new()).await;
+    };
+    tokio::time::timeout(TIMEOUT, exchange).await.expect("the port closes a plain-text connection");
 }
 
 /// Connects to the first node's peer port and returns the TLS alert with which the node rejects the client. The
@@ -279,10 +283,9 @@ async fn what_is_refused_changes_nothing_and_fills_no_log() {
     let made = made.expect("it says something").expect("it is JSON");
     let admin = made["token"].as_str().expect("it is the first");
 
-    let _there_already = rustls::crypto::ring::default_provider().install_default();
     let ca = std::fs::read(nodes.home.path().join("ca.pem")).expect("it was made");
     let ca = reqwest::Certificate::from_pem(&ca).expect("it is one");
-    let client = reqwest::Client::builder().tls_certs_only([ca]).build().expect("it can be done");
+    let client = http_builder().tls_certs_only([ca]).build().expect("it can be done");
     // The same names, by another authority.
     let elsewhere = TlsCluster::new();
     let url = format!("https://127.0.0.1:{}", nodes.ports[0][0]);
@@ -337,8 +340,9 @@ async fn what_is_refused_changes_nothing_and_fills_no_log() {
         plain(nodes.ports[0][0], b"POST /v1/jobs HTTP/1.1\r\nhost: x\r\n\r\n").await;
         plain(nodes.ports[0][1], b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
         // A client that knows another authority, and one without a certificate at the port of JobTrackers.
-        let stranger = reqwest::Client::builder().tls_certs_only([]).build().expect("it can be done");
-        stranger.get(&url).send().await.expect_err("it trusts nobody");
+        let stranger = http_builder().tls_certs_only([]).build().expect("it can be done");
+        let untrusted = stranger.get(&url).send().await.expect_err("it trusts no CA");
+        assert!(!untrusted.is_timeout(), "{untrusted:?}");
         assert_eq!(peer_port_alert(&nodes, None).await, AlertDescription::CertificateRequired);
         // All generated CAs have the same name, so rustls finds an issuer and reports a bad signature as
         // `DecryptError`. A verifier that also compares key identifiers would report `UnknownCA`.

@@ -13,7 +13,7 @@ use fastrand::Rng;
 use raftsman::protocol::pb;
 use raftsman::protocol::pb::job_client_service_client::JobClientServiceClient;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::clients::feedback_listener::{self, FeedbackListener};
 use crate::clients::flood;
@@ -48,6 +48,8 @@ const WARM_UP: Duration = Duration::from_secs(3);
 const AGREE_PATIENCE: Duration = Duration::from_secs(60);
 /// Three times the patience of the cluster with a TaskTracker, and what the longest job takes.
 const DRAIN_PATIENCE: Duration = Duration::from_secs(60);
+/// The time that one JobTracker has to list the feedback groups, before the next one is tried.
+const LIST_FEEDBACK_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(250);
 const PAGE_ROWS: i32 = 500;
 
@@ -466,7 +468,9 @@ impl FinalPhase<'_> {
             for node in &self.cluster.nodes {
                 let mut client = JobClientServiceClient::new(self.cluster.admin.channel(&node.name));
                 let asked = pb::ListFeedbackGroupsRequest { consistency: 0 };
-                if let Ok(answer) = client.list_feedback_groups(asked).await {
+                if let Ok(Ok(answer)) =
+                    timeout(LIST_FEEDBACK_TIMEOUT, client.list_feedback_groups(asked)).await
+                {
                     let groups = answer.into_inner().groups;
                     left = Some(
                         groups.iter().map(|group| group.pending + group.dead + group.dropped).sum::<u64>(),

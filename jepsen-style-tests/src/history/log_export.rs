@@ -26,6 +26,9 @@ use crate::host::timestamps::{monotonic_ns, text_of_ns};
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 const BETWEEN_TRIES: Duration = Duration::from_millis(100);
 const DIGEST_PATIENCE: Duration = Duration::from_secs(2);
+/// The time limit for opening an export, after which it is retried. hyper may never complete a request that is
+/// being queued while its JobTracker is killed.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The log exports of all JobTrackers.
 #[derive(Debug)]
@@ -119,8 +122,11 @@ impl LogExport {
         let mut cluster =
             ClusterServiceClient::new(self.channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let from_index = self.last.load(Ordering::SeqCst) + 1;
-        let mut records =
-            cluster.export_log(pb::ExportLogRequest { from_index, follow: true }).await?.into_inner();
+        let opening = cluster.export_log(pb::ExportLogRequest { from_index, follow: true });
+        let Ok(opened) = timeout(OPEN_TIMEOUT, opening).await else {
+            return Err(tonic::Status::deadline_exceeded("the export did not open in time"));
+        };
+        let mut records = opened?.into_inner();
         while let Some(record) = records.message().await? {
             let index = record.index;
             let applied = applied(record).map_err(|error| tonic::Status::internal(format!("{error:#}")))?;
