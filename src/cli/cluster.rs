@@ -1,6 +1,7 @@
 //! `raftsman cluster`: shows the status of the cluster and changes its membership, leader and feature level.
 
 use std::io::{self, BufRead as _, IsTerminal as _};
+use std::time::Duration;
 
 use clap::Subcommand;
 use serde_json::json;
@@ -15,6 +16,10 @@ use super::limits::LimitsCommand;
 use crate::client::ClientError;
 use crate::protocol::pb::cluster_service_client::ClusterServiceClient;
 use crate::protocol::{Reason, pb};
+
+/// The shortest time that `cluster init` without a token waits for its response. The response holds the only copy
+/// of the first admin token, so this is several times the sum of the JobTracker's own time limits.
+const INIT_TIMEOUT_MIN: Duration = Duration::from_secs(120);
 
 /// Inspect and manage the JobTracker cluster
 #[derive(Debug, clap::Args)]
@@ -180,9 +185,9 @@ async fn init(global: &GlobalOptions, request: pb::InitRequest) -> CommandResult
         }
         // Authentication is required, but no token exists before the cluster is initialized.
         Err(Failure::Cluster(error)) if error.reason() == Some(Reason::Unauthenticated) => {
-            let initialized =
-                ClusterServiceClient::new(global.connect.direct_channel().await?).init(request).await;
-            initialized.map_err(|status| ClientError::Refused(status.into()))?.into_inner()
+            let mut client = ClusterServiceClient::new(global.connect.direct_channel().await?);
+            let limit = INIT_TIMEOUT_MIN.max(global.connect.request_timeout.into());
+            await_init(limit, client.init(request)).await?
         }
         Err(failure) => return Err(failure),
     };
@@ -201,6 +206,22 @@ async fn init(global: &GlobalOptions, request: pb::InitRequest) -> CommandResult
     let columns = [column("CLUSTER"), column("RESULT"), column("TOKEN")];
     let shown = if response.token.is_empty() { &columns[..2] } else { &columns[..] };
     Ok(global.output().print(Shape::One, shown, &[row])?)
+}
+
+/// Waits up to `limit` for the response to an `Init` call. Keepalive pings do not bound this wait, because hyper
+/// may never complete a request that is being queued while its connection closes.
+async fn await_init(
+    limit: Duration,
+    call: impl Future<Output = Result<tonic::Response<pb::InitResponse>, tonic::Status>>,
+) -> Result<pb::InitResponse, Failure> {
+    let Ok(result) = tokio::time::timeout(limit, call).await else {
+        return Err(Failure::StillPending(format!(
+            "request outcome unknown: the JobTracker did not respond within {limit:?}, so the cluster may or \
+             may not have been created\n  Run this command again. If the cluster already exists, it prints no \
+             token; create one on a JobTracker's host with `raftsman auth recover --data-dir DIRECTORY`"
+        )));
+    };
+    Ok(result.map_err(|status| ClientError::Refused(status.into()))?.into_inner())
 }
 
 async fn status(global: &GlobalOptions) -> CommandResult {
@@ -379,6 +400,17 @@ fn print_voters(global: &GlobalOptions, voters: Vec<String>) -> CommandResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn init_without_a_response_reports_an_unknown_outcome_and_the_recovery() {
+        let waited = await_init(Duration::from_millis(1), std::future::pending()).await;
+        let failure = waited.expect_err("no response arrives");
+        assert_eq!(failure.exit_code(), 4);
+        let message = failure.message();
+        for part in ["outcome unknown", "within 1ms", "Run this command again", "raftsman auth recover"] {
+            assert!(message.contains(part), "{part} in {message}");
+        }
+    }
 
     #[test]
     fn confirmation_without_a_terminal_requires_yes() {
