@@ -9,6 +9,7 @@ mod documented_commands;
 mod imports;
 mod job_files;
 mod job_metadata;
+mod ports;
 mod secrets;
 mod workflow_commands;
 
@@ -91,8 +92,7 @@ fn told(output: Output) -> (i32, String, String) {
 
 /// An address where nobody listens.
 fn nobody() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
-    listener.local_addr().expect("it is bound").to_string()
+    ports::reserve("127.0.0.1").to_string()
 }
 
 fn interrupt(process: &Child) {

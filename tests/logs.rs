@@ -1,8 +1,9 @@
 //! Tests a JobTracker's JSON logs against the names in docs/operations/monitoring.md, and tests that its log
 //! level can be raised temporarily.
 
+mod ports;
+
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::process::{Child, ChildStderr, Command, Output, Stdio};
 
 use serde_json::Value;
@@ -166,9 +167,7 @@ fn a_check_tells_alive_from_ready_by_its_exit_code() {
     let node = Node::start();
     assert_eq!(node.run("node check").status.code(), Some(0));
     assert_eq!(node.run("node check --ready").status.code(), Some(4), "it is in no cluster yet");
-    let nobody = TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
-    let address = nobody.local_addr().expect("it is bound");
-    drop(nobody);
+    let address = ports::reserve("127.0.0.1");
     let checked = raftsman(&format!("node check --addr {address} --patience 1s")).status();
     assert_eq!(checked.expect("it runs").code(), Some(4));
 }

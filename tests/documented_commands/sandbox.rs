@@ -196,7 +196,11 @@ impl Sandbox {
 
     /// Replaces the ports, paths and ids in a command with those of the sandbox.
     fn localize(&mut self, line: &str) -> String {
-        let mut line = line.replace("UNUSED_ADDRESS", &nobody());
+        let mut line = line.to_owned();
+        // Each unused address keeps a socket open, and there are hundreds of commands.
+        if line.contains("UNUSED_ADDRESS") {
+            line = line.replace("UNUSED_ADDRESS", &nobody());
+        }
         // `/tmp/` must come first, because the sandbox itself may be below it.
         for directory in ["/tmp/", "/var/lib/", "/etc/"] {
             line = line.replace(directory, &format!("{}{directory}", self.home.path().display()));

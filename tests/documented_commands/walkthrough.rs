@@ -6,14 +6,13 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::pages::{self, DEV_IN_BACKGROUND, DocumentedCommand};
 use super::sandbox::{lock_host, read_log, wait_for_exit, without_raftsman_env};
-use crate::RAFTSMAN;
+use crate::{RAFTSMAN, ports};
 
 /// A walkthrough takes less than a minute on an idle host.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(300);
@@ -84,16 +83,13 @@ fn script(steps: &[DocumentedCommand]) -> String {
 
 /// Replaces the port of each loopback address with a free port. Equal addresses stay equal.
 fn with_free_ports(script: &str) -> String {
-    // The listeners stay open until all ports are chosen, so that no port is chosen twice.
-    let mut listeners: BTreeMap<&str, TcpListener> = BTreeMap::new();
+    let mut addresses: BTreeMap<&str, String> = BTreeMap::new();
     let mut parts = script.split("127.0.0.1:");
     let mut replaced = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let (port, rest) = part.split_at(part.bytes().take_while(u8::is_ascii_digit).count());
-        let listener = listeners
-            .entry(port)
-            .or_insert_with(|| TcpListener::bind("127.0.0.1:0").expect("loopback has a free port"));
-        replaced.push_str(&listener.local_addr().expect("the listener is bound").to_string());
+        let address = addresses.entry(port).or_insert_with(|| ports::reserve("127.0.0.1").to_string());
+        replaced.push_str(address);
         replaced.push_str(rest);
     }
     replaced

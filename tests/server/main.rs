@@ -41,6 +41,8 @@ mod monitor;
 mod network;
 mod notification_targets;
 mod operator_controls;
+#[path = "../ports/mod.rs"]
+mod ports;
 mod reconnects;
 mod retention;
 mod reverse_proxies;

@@ -1,7 +1,6 @@
 //! Tests enabling TLS and tokens on a running cluster with a rolling restart, without affecting any job.
 //! Requests that are rejected afterwards have no side effects.
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -48,10 +47,8 @@ fn raftsman() -> Command {
 impl TlsCluster {
     fn new() -> TlsCluster {
         let home = tempfile::tempdir().expect("it can be done");
-        let held: Vec<TcpListener> =
-            (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("it can be done")).collect();
-        let port = |n: usize| held[n].local_addr().expect("it can be done").port();
-        let ports = [0, 1, 2].map(|n| [port(2 * n), port(2 * n + 1)]);
+        let port = || crate::ports::reserve("127.0.0.1").port();
+        let ports = [(); 3].map(|()| [port(), port()]);
         for words in [vec!["ca", "create"], vec!["cert", "create", "n1.example", "127.0.0.1"]] {
             let made =
                 raftsman().arg("tls").args(words).current_dir(home.path()).output().expect("it can be done");

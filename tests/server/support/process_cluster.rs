@@ -1,7 +1,6 @@
 //! Starts JobTrackers as real processes, for tests that need the command line or a node that exits.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
@@ -31,8 +30,7 @@ pub(crate) struct Node {
 impl Node {
     /// On free ports of a loopback address.
     pub(crate) fn on(name: &str, ip: &str) -> Node {
-        let held = [(); 2].map(|()| TcpListener::bind((ip, 0)).expect("a free port"));
-        let [client, peer] = held.map(|port| port.local_addr().expect("it is bound").to_string());
+        let [client, peer] = [(); 2].map(|()| crate::ports::reserve(ip).to_string());
         Node { name: name.into(), client, peer, flags: String::new() }
     }
 
