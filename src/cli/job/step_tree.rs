@@ -273,13 +273,14 @@ fn child_line(child: &pb::Child, step: &Line, now: Option<prost_types::Timestamp
     (line, below_child(&step.workflow, &step.step, child))
 }
 
-/// Formats the counts of a step, such as `37/200, 8 active, 1 failed`. The first number counts successful children.
+/// Formats the counts of a step, such as `37/200, 8 active, 1 failed or cancelled`. The first number counts successful
+/// children. A step has one counter for all children that ended without success.
 fn progress(status: &pb::StepStatus) -> String {
     if status.total == 0 && status.state() != pb::StepState::Succeeded {
         return String::new();
     }
     let mut text = format!("{}/{}", status.succeeded, status.total);
-    for (count, label) in [(status.active, "active"), (status.failed, "failed")] {
+    for (count, label) in [(status.active, "active"), (status.failed, "failed or cancelled")] {
         if count > 0 && status.total > 1 {
             text += &format!(", {count} {label}");
         }
@@ -345,13 +346,24 @@ mod tests {
         lines.insert(1, child);
         let tree = StepTree { lines, ..StepTree::default() };
         expect_test::expect![[r#"
-            STEP       STATE    PROGRESS                 DURATION  RUN    DETAIL
-            settle     RUNNING  3/9, 2 active, 1 failed  1m05s
-            └─ [4] eu  DEAD                                        7.1/0  no\u{1b}[2J
-            total      PENDING                                            It waits for settle.
+            STEP       STATE    PROGRESS                              DURATION  RUN    DETAIL
+            settle     RUNNING  3/9, 2 active, 1 failed or cancelled  1m05s
+            └─ [4] eu  DEAD                                                     7.1/0  no\u{1b}[2J
+            total      PENDING                                                         It waits for settle.
         "#]]
         .assert_eq(&tree.table(Output { format: Format::Table, headers: true }));
         assert_eq!(tree.table(Output { format: Format::Id, headers: true }), "settle\nsettle[4]\ntotal\n");
+    }
+
+    #[test]
+    fn progress_does_not_report_cancelled_children_as_failed() {
+        let cancelled = pb::StepStatus {
+            total: 3,
+            succeeded: 1,
+            failed: 2,
+            ..status("settle", pb::StepState::Cancelled)
+        };
+        assert_eq!(progress(&cancelled), "1/3, 2 failed or cancelled");
     }
 
     #[test]

@@ -21,8 +21,8 @@ use crate::protocol::{display_message, pb};
 
 /// Show the steps of a workflow with their progress, and why each one waits
 ///
-/// A job id stands for the job's newest run. Nested workflows and the first failed children of
-/// a fan-out appear below their step. PROGRESS counts the children that succeeded.
+/// A job id stands for the job's newest run. Nested workflows and the first failed or cancelled
+/// children of a fan-out appear below their step. PROGRESS counts the children that succeeded.
 ///
 /// --watch redraws the tree on a terminal. Otherwise it prints one line for each change or,
 /// with -o json, one object per line. It exits 7 if the run does not succeed.
@@ -45,7 +45,7 @@ pub(super) struct Steps {
     /// List the children of this step. Name a nested step as OUTER/INNER
     #[arg(long, value_name = "STEP", value_parser = NonEmptyStringValueParser::new())]
     step: Option<String>,
-    /// Only the steps, or with --step the children, that have failures
+    /// Only the steps, or with --step the children, with failures or cancellations
     #[arg(long)]
     failed: bool,
     #[command(flatten)]
