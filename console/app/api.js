@@ -57,9 +57,10 @@ export function queryString(query) {
 /** Encodes one segment of a URL path. @param {string} text */
 export const encodeSegment = (text) => encodeURIComponent(text)
 
-/** Returns the API path of a job (`42.0`) or a run (`42.0/3`). @param {string} id */
+/** Returns the API path of a job (`42.0`), a run (`42.0/3`) or a child below a run (`42.0/3/deploy[0]`). @param {string} id */
 export function jobPath(id) {
-  const [job, run] = id.split('/')
+  const [job, ...rest] = id.split('/')
+  const run = rest.join('/')
   return `/v1/jobs/${encodeSegment(job)}${run ? `/runs/${encodeSegment(run)}` : ''}`
 }
 

@@ -1,10 +1,10 @@
 // The details of one step: its settings, and either the input, result and log of its only child or the list of its children.
 import { useEffect, useRef } from 'preact/hooks'
 import { plainText } from '../app/ansi.js'
-import { jobPath, read, readText } from '../app/api.js'
+import { jobPath, queryString, read, readText } from '../app/api.js'
 import { html } from '../app/html.js'
 import { now, usePolling } from '../app/live.js'
-import { queryParam, runUrl, setQuery, urlWith } from '../app/route.js'
+import { queryParam, setQuery, urlWith } from '../app/route.js'
 import { isFanOut, isNested, stepState } from '../app/steps.js'
 import { dateTime, duration, number, parseDuration, prettyJson, rawField } from '../app/format.js'
 import { displayMessage, enumLabel, t } from '../app/i18n.js'
@@ -19,8 +19,14 @@ const CHILDREN_PER_PAGE = 25
 const CHILD_FILTERS = /** @type {const} */ (['', 'ACTIVE', 'SUCCEEDED', 'FAILED'])
 const SKIPPABLE_STATES = new Set(['FAILED', 'BLOCKED', 'CANCELLED'])
 
-/** @param {any} child */
-const childUrl = (child) => runUrl(`${child.job_id}/0`)
+/**
+ * Returns the URL of a child's run. `via` is the child's path below its workflow, which finds its steps after its job has expired.
+ * @param {string} workflow the ID or path of the run that has the step @param {any} step @param {any} child
+ */
+function childUrl(workflow, step, child) {
+  const via = child.has_steps && isNested(step, child) ? `${workflow}/${step.name}[${child.index ?? 0}]` : ''
+  return `/jobs/${child.job_id}${queryString({ open: `${child.job_id}/0`, via })}`
+}
 
 /** Returns the beginning of a child's result, which its workflow keeps. @param {any} child */
 function keptResult({ result, result_base64 }) {
@@ -36,8 +42,8 @@ export function describeFanOut({ items_from, each_item, shards, auto_shards, bro
   return each_item ? t('fan.out.each') : auto_shards ? t('sharding.auto_shards') : broadcast ? t('sharding.broadcast') : ''
 }
 
-/** @param {{runId: string, status: any, canRetry: boolean}} props */
-export function StepDetails({ runId, status, canRetry }) {
+/** @param {{runId: string, via?: string, status: any, canRetry: boolean}} props `via` is the run's path if its job has expired */
+export function StepDetails({ runId, via, status, canRetry }) {
   const { step, child } = status
   const title = useRef(/** @type {HTMLElement | null} */ (null))
   // The details are below the graph and the table, so they may be out of view.
@@ -49,7 +55,7 @@ export function StepDetails({ runId, status, canRetry }) {
       <div class="actions">
         ${canRetry && html`<${RetryButton} name="rerun" runId=${runId} step=${step.name} />`}
         ${canRetry && SKIPPABLE_STATES.has(status.state) && html`<${RetryButton} name="skip" runId=${runId} step=${step.name} />`}
-        ${child && html`<a class="button" href=${childUrl(child)}>${t(isNested(step, child) ? 'step.open.nested' : 'step.open.job')}</a>`}
+        ${child && html`<a class="button" href=${childUrl(via ?? runId, step, child)}>${t(isNested(step, child) ? 'step.open.nested' : 'step.open.job')}</a>`}
         <a class="button ghost" href=${stepUrl()} aria-label=${t('close')}><${Icon} name="close" /></a>
       </div>
     </div>
@@ -69,7 +75,7 @@ export function StepDetails({ runId, status, canRetry }) {
       [t('step.items'), status.items ? number(status.items) : ''],
     ]} />
     ${status.error && html`<h3>${t('error')}</h3><${Code} text=${plainText(displayMessage(status.error))} />`}
-    ${child ? html`<${OnlyChild} key=${child.job_id} child=${child} />` : hasChildren(status) && html`<${Children} runId=${runId} status=${status} />`}
+    ${child ? html`<${OnlyChild} key=${child.job_id} child=${child} />` : hasChildren(status) && html`<${Children} runId=${runId} workflow=${via ?? runId} status=${status} />`}
   </section>`
 }
 
@@ -93,15 +99,15 @@ function OnlyChild({ child }) {
     ${(data || hasExpired) && html`<${RunLog} run=${{ run_id: runId }} final=${ended} />`}`
 }
 
-/** One page of a step's children. @param {{runId: string, status: any}} props */
-function Children({ runId, status }) {
+/** One page of a step's children. @param {{runId: string, workflow: string, status: any}} props */
+function Children({ runId, workflow, status }) {
   const filter = queryParam('children')
   const query = { step: status.step.name, filter, page_size: CHILDREN_PER_PAGE, page_token: queryParam('after') }
-  const { data, error } = usePolling((signal) => read(`${jobPath(runId)}/children`, query, signal), [JSON.stringify(query), status.state], status.state === 'RUNNING' ? 2000 : 0)
+  const { data, error } = usePolling((signal) => read(`${jobPath(workflow)}/children`, query, signal), [JSON.stringify(query), status.state], status.state === 'RUNNING' ? 2000 : 0)
   const counts = { '': status.total, ACTIVE: status.active, SUCCEEDED: status.succeeded, FAILED: status.failed }
   const labelOf = (/** @type {any} */ child) => `${status.step.name}[${child.index ?? 0}]`
   const columns = [
-    { label: t('step.child'), class: 'main-cell', cell: (/** @type {any} */ child) => html`<a href=${childUrl(child)}>${labelOf(child)}</a> ${isNested(status.step, child) && html`<span class="tag">${t('workflow')}</span>`}` },
+    { label: t('step.child'), class: 'main-cell', cell: (/** @type {any} */ child) => html`<a href=${childUrl(workflow, status.step, child)}>${labelOf(child)}</a> ${isNested(status.step, child) && html`<span class="tag">${t('workflow')}</span>`}` },
     { label: t('step.key'), cell: (/** @type {any} */ child) => (status.step.planned_times && child.key ? dateTime(child.key) : child.key) },
     { label: t('state'), cell: (/** @type {any} */ child) => html`<${StateBadge} state=${child.state} />` },
     { label: t('duration'), class: 'number', cell: (/** @type {any} */ child) => duration((child.end_time ? Date.parse(child.end_time) : now.value) - Date.parse(child.create_time)) },

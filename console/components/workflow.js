@@ -14,13 +14,18 @@ import { StepDetails } from './step-details.js'
 import { StepGraph } from './step-graph.js'
 import { StepProgress, stepUrl } from './step-progress.js'
 
-/** Links from a child to its step in the parent and, in a nested workflow, to the root. @param {{parent: any}} props */
-export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 } }) {
-  const stepLink = `/jobs/${run_id.split('/')[0]}${queryString({ open: run_id, step })}`
+/**
+ * Links from a child to its step in the parent and, in a nested workflow, to the root.
+ * @param {{parent: any, via?: string}} props `via` is the child's path, if known
+ */
+export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 }, via = '' }) {
+  // The parent may have expired too, so its links carry its own path.
+  const above = via.slice(0, via.lastIndexOf('/'))
+  const parentLink = (query = {}) => `/jobs/${run_id.split('/')[0]}${queryString({ open: run_id, via: above === run_id ? '' : above, ...query })}`
   return html`<nav class="banner parents" aria-label=${t('workflow')}>
     <a href=${runUrl(root_run_id)}>${t('workflow.root', { id: root_run_id })}</a>
-    ${run_id !== root_run_id && html`<a href=${runUrl(run_id)}>${t('workflow.parent', { id: run_id })}</a>`}
-    <a href=${stepLink}>${t('step.named', { name: step })}</a>
+    ${run_id !== root_run_id && html`<a href=${parentLink()}>${t('workflow.parent', { id: run_id })}</a>`}
+    <a href=${parentLink({ step })}>${t('step.named', { name: step })}</a>
     <span>${t('step.child.number', { index })}</span>
   </nav>`
 }
@@ -29,6 +34,22 @@ export function ParentLinks({ parent: { root_run_id, run_id, step, index = 0 } }
 export function Workflow({ id }) {
   const { data, error } = usePolling((signal) => read(`${jobPath(id)}/steps`, {}, signal), [id], 1000)
   if (!data?.steps?.length) return html`<${LoadError} error=${error} />`
+  return html`<${StepsCard} id=${id} data=${data} error=${error} />`
+}
+
+/** The steps of a child whose job has expired. Its root keeps them. @param {{jobId: string, via: string}} props */
+export function ExpiredWorkflow({ jobId, via }) {
+  const { data, error } = usePolling((signal) => read(`${jobPath(via)}/steps`, {}, signal), [via], 10_000)
+  if (!data && error?.status !== 404) return html`<${LoadError} error=${error} />`
+  // After a retry, the path can lead to the child that has replaced this one.
+  if (error?.status === 404 || data.run?.job_id !== jobId || !data.steps?.length) return html`<p class="banner warn">${t('workflow.expired.steps')}</p>`
+  return html`<${ParentLinks} parent=${data.parent} via=${via} />
+    <p class="banner">${t('workflow.expired')}</p>
+    <${StepsCard} id=${jobId} via=${via} data=${data} error=${error} />`
+}
+
+/** @param {{id: string, via?: string, data: any, error: any}} props `via` is the run's path if its job has expired */
+function StepsCard({ id, via, data, error }) {
   const { run, steps, continued_by, parent } = data
   const start = Date.parse(data.start_time)
   const spans = spansOf(steps, start, now.value)
@@ -43,7 +64,7 @@ export function Workflow({ id }) {
     ${continued_by && html`<p class="banner"><a href=${runUrl(continued_by)}>${t('workflow.continued', { id: continued_by })}</a></p>`}
     <${StepGraph} steps=${steps} critical=${critical} />
     <${StepTable} steps=${steps} start=${start} spans=${spans} critical=${critical} />
-    ${selected && html`<${StepDetails} key=${selected.step.name} runId=${run?.run_id ?? id} status=${selected} canRetry=${canRetry} />`}
+    ${selected && html`<${StepDetails} key=${selected.step.name} runId=${run?.run_id ?? id} via=${via} status=${selected} canRetry=${canRetry} />`}
   <//>`
 }
 

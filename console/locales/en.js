@@ -304,6 +304,8 @@ export default {
   'workflow': 'Workflow',
   'workflow.root': 'Workflow run {id}',
   'workflow.parent': 'Nested workflow {id}',
+  'workflow.expired': 'This job has expired. Its steps remain available for as long as the root run is retained.',
+  'workflow.expired.steps': 'This job has expired, and its steps are no longer available.',
   'workflow.continued': 'Run {id} has continued these steps. Its progress is shown here.',
   'graph': 'Graph of the steps',
   'graph.too.large': 'The graph has too many dependencies to draw. The table lists them all.',

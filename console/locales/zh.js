@@ -306,6 +306,8 @@ export default {
   'workflow': '工作流',
   'workflow.root': '工作流实例 {id}',
   'workflow.parent': '嵌套工作流 {id}',
+  'workflow.expired': '此任务已被清理。只要根实例仍被保留，就可以查看其步骤。',
+  'workflow.expired.steps': '此任务已被清理，其步骤也已无法查看。',
   'workflow.continued': '实例 {id} 已接续这些步骤，此处显示的是它的进度。',
   'graph': '步骤依赖图',
   'graph.too.large': '依赖过多，无法绘制依赖图。下表列出了全部依赖。',

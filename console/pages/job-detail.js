@@ -18,7 +18,7 @@ import { DurationTrend, LastFailure, RunStrip } from '../components/run-summary.
 import { hasEnded, isUnresolved, RunTimeline } from '../components/run-timeline.js'
 import { Occurrences, previewCron, Schedule, waitReason } from '../components/schedule.js'
 import { describeFanOut } from '../components/step-details.js'
-import { ParentLinks, Workflow } from '../components/workflow.js'
+import { ExpiredWorkflow, ParentLinks, Workflow } from '../components/workflow.js'
 
 const ACTIVE_STATES = new Set(['WAITING', 'READY', 'EXECUTING', 'SUSPENDED'])
 
@@ -43,6 +43,7 @@ export default function Job() {
   const id = decodeURIComponent(path.value.split('/')[2])
   const apiPath = jobPath(id)
   const open = queryParam('open')
+  const via = queryParam('via')
   const { data, error } = usePolling(
     async (signal) => {
       const [text, runs] = await Promise.all([readText(apiPath, { payload_bytes_max: INLINE_PAYLOAD_BYTES_MAX }, signal), read(`${apiPath}/runs`, { newest_first: true, page_size: 20, page_token: queryParam('page') }, signal)])
@@ -59,6 +60,7 @@ export default function Job() {
   const next = usePolling(async (signal) => (cron ? previewCron(cron, signal, 5) : null), [cron?.expression, cron?.time_zone], 30_000).data
   if (!data) {
     const notFound = error?.status === 404
+    if (notFound && via) return html`<${Heading} title=${id} /><${ExpiredWorkflow} jobId=${id} via=${via} />`
     return html`<${Heading} title=${notFound ? t('job.not.found') : id} /><${LoadError} error=${!notFound && error} />
       ${notFound && html`<${Card}><${EmptyState} title=${error.message}><a href="/jobs">${t('menu.jobs')}</a><//><//>`}`
   }
@@ -91,7 +93,7 @@ export default function Job() {
       ${!active && html`<${ActionButton} name="delete" id=${job.job_id} label=${taskId} onDone=${(/** @type {any} */ response) => response.outcome === 'DELETED' && navigate('/jobs')} />`}
     <//>
     <${LoadError} error=${error} stale=${true} />
-    ${isChild && html`<${ParentLinks} parent=${job.parent} />`}
+    ${isChild && html`<${ParentLinks} parent=${job.parent} via=${via} />`}
     ${spec.description && html`<p class="description">${spec.description}</p>`}
     ${failing && job.summary.last_failure && html`<p class="banner bad"><${LastFailure} summary=${job.summary} /></p>`}
     ${open && data.goneRun === open && html`<p class="banner warn">${t('run.gone', { id: open })}</p>`}

@@ -1,7 +1,7 @@
 // Tests workflows: the graph, the timeline, steps and their children, the actions on them, explanations, backfills and the job form.
 import assert from 'node:assert/strict'
 import { faultsOf, scenario, submit, visit } from './browser.mjs'
-import { closed } from './cluster.mjs'
+import { closed, worker } from './cluster.mjs'
 import { until } from './until.mjs'
 
 /** A schedule that never fires during a test, whatever the date. */
@@ -136,6 +136,34 @@ visit('a viewer cannot decide an approval, and an admin rejects it', closed, asy
   await click('Reject sign-off')
   await agree('Reject')
   await sees('Failed', nodeOf(page, 'sign-off'))
+})
+
+visit('the nested steps of an expired child are shown', closed, async ({ page, click, sees, login }, cluster) => {
+  const { call, token } = cluster
+  await worker(cluster, 'default')
+  await call('POST', '/v1/limits', { changes: [{ name: 'finished_kept', value: 1000 }] })
+  // The approval keeps the root active while its other children expire.
+  const steps = [{ name: 'outer', steps: [{ name: 'middle', steps: [shell('inner', 'true', { shards: 2 })] }] }, { name: 'hold', approval: true }]
+  const { id } = await until('the cluster accepts workflows', () => submitWorkflow(call, 'expiring', steps))
+  const outer = await until('the child exists', async () => (await stepsOf(call, id)).outer.child?.job_id)
+  await until('the child has expired', () => jobOf(call, outer).then(() => false, (error) => error.message.includes('JOB_NOT_FOUND')))
+  await page.goto(`/jobs/${id}`)
+  await login(token)
+  await page.goto(`/jobs/${id}?step=outer`)
+  await click('Open nested workflow')
+  await sees('This job has expired. Its steps remain available')
+  await click(nodeOf(page, 'middle'))
+  await click('Open nested workflow', detailsOf(page, 'middle'))
+  await click(nodeOf(page, 'inner'))
+  await sees('inner[1]', page.getByRole('table', { name: 'Children' }))
+  await click(`Nested workflow ${outer}/0`)
+  await sees('Succeeded', nodeOf(page, 'middle'))
+
+  // One path leads to no child, and the other to a different child.
+  for (const path of ['outer[1]', 'outer[0]/middle[0]']) {
+    await page.goto(`/jobs/${outer}?via=${encodeURIComponent(`${id}/0/${path}`)}`)
+    await sees('its steps are no longer available')
+  }
 })
 
 scenario('a backfill is previewed without submitting anything, and then runs', async ({ page, click, agree, sees }, call) => {
