@@ -1,0 +1,144 @@
+//! Generates the commands for TaskTrackers and their executions: sessions, flow control, dispatch,
+//! completion, reclaims and business logs.
+
+use super::{Simulation, group};
+use crate::domain::{
+    Action, Actor, BizLogLevel, BizLogLine, ExecutionId, Identity, Kind, Millis, NodeGroup, Outcome,
+    Principal, RequestId, RunId, SessionId, Timestamp,
+};
+use crate::state_machine::schema::command::{
+    Audited, BizLog, Command, Complete, Completion, Deduplicated, Dispatch, DispatchOnly, Drain,
+    ExecutionLines, Fingerprint, OfflineReason, PauseQueue, Reclaim, ReclaimReason, ResumeQueue, RunClass,
+    SetSlots, TrackerOffline, TrackerOnline, Undrain,
+};
+use crate::state_machine::schema::level::EXTENSIONS;
+use crate::state_machine::tests::model::State;
+
+impl Simulation {
+    /// Generates a pause, drain or concurrency command, sometimes with a request id that may be reused.
+    pub(super) fn flow_control_command(&mut self) -> Command {
+        let operation = self.unwrapped_flow_control_command();
+        if !self.dedup_rng.one_in(3) {
+            return operation;
+        }
+        let id = RequestId::new(format!("once{}", self.dedup_rng.below(40))).unwrap();
+        let fingerprint = Fingerprint::of("held", format!("{operation:?}").as_bytes());
+        let operation =
+            Box::new(Command::Deduplicated(Deduplicated { id, fingerprint, inner: Box::new(operation) }));
+        let actor = Actor { who: Principal::Owner, from: "::1".into() };
+        if self.dedup_rng.one_in(2) {
+            Command::Audited(Audited { actor, inner: operation })
+        } else {
+            *operation
+        }
+    }
+
+    fn unwrapped_flow_control_command(&mut self) -> Command {
+        let known: Vec<(NodeGroup, Identity)> = self.model.trackers.keys().cloned().collect();
+        let rng = &mut self.rng;
+        let unknown = (group(rng), Identity::new("w9").unwrap());
+        let (node_group, identity) = rng.pick(&known).unwrap_or(unknown);
+        let (by, reason) = ("ann".to_owned(), "why".to_owned());
+        match rng.below(48) {
+            0 => Command::PauseQueue(PauseQueue { node_group: group(rng), by, reason }),
+            1..=13 => Command::ResumeQueue(ResumeQueue { node_group: group(rng) }),
+            14 => Command::Drain(Drain { node_group, identity, by, reason, leave: rng.one_in(2) }),
+            15..=29 => Command::Undrain(Undrain { node_group, identity }),
+            30 => Command::Undrain(Undrain { node_group, identity: Identity::new("w9").unwrap() }),
+            _ => {
+                let slots = (!rng.one_in(3)).then(|| rng.below(7) as u32);
+                Command::SetSlots(SetSlots { node_group, identity, slots })
+            }
+        }
+    }
+
+    fn session(&mut self) -> SessionId {
+        let sessions: Vec<SessionId> = self.model.trackers.values().map(|it| it.session).collect();
+        self.rng.pick(&sessions).unwrap_or_default()
+    }
+
+    pub(super) fn dispatch(&mut self) -> Command {
+        let dispatch = Dispatch { session: self.session(), runs_max: self.rng.below(6) as u32 };
+        match dispatch.runs_max {
+            3 if self.level >= EXTENSIONS => {
+                Command::DispatchOnly(DispatchOnly { dispatch, class: RunClass::Ordinary })
+            }
+            5 if self.level >= EXTENSIONS => {
+                Command::DispatchOnly(DispatchOnly { dispatch, class: RunClass::SuspectedPoison })
+            }
+            _ => Command::Dispatch(dispatch),
+        }
+    }
+
+    fn executing(&self) -> Vec<(ExecutionId, RunId)> {
+        let mut executing = Vec::new();
+        for (job, it) in &self.model.jobs {
+            for (number, run) in &it.runs {
+                if let State::Executing(execution, _) = run.state {
+                    executing.push((execution, RunId { job: *job, number: *number }));
+                }
+            }
+        }
+        executing
+    }
+
+    /// Picks an execution: usually a current one, sometimes an old one, and rarely one that never existed.
+    pub(super) fn execution(&mut self) -> (ExecutionId, RunId) {
+        let from = if self.rng.one_in(4) { self.executions.clone() } else { self.executing() };
+        self.rng.pick(&from).unwrap_or_default()
+    }
+
+    pub(super) fn some_executions(&mut self) -> Vec<ExecutionId> {
+        (0..=self.rng.below(2)).map(|_| self.execution().0).collect()
+    }
+
+    pub(super) fn complete(&mut self) -> Command {
+        let results = (0..=self.rng.below(4)).map(|_| {
+            let (execution, run) = self.execution();
+            let rng = &mut self.rng;
+            use Action::{ExecuteException, ExecuteFailed, ExecuteLater, ExecuteSuccess};
+            let action =
+                rng.choose(&[ExecuteSuccess, ExecuteSuccess, ExecuteFailed, ExecuteLater, ExecuteException]);
+            let retry_after = rng.one_in(4).then(|| Millis::new(rng.below(900)));
+            let outcome = Outcome { action, result: bytes::Bytes::new(), error: String::new(), retry_after };
+            Completion { execution, run, outcome, resent: rng.one_in(4) }
+        });
+        Command::Complete(Complete { results: results.collect() })
+    }
+
+    pub(super) fn online(&mut self) -> Command {
+        let held_executions = self.some_executions();
+        let rng = &mut self.rng;
+        let idle = || NodeGroup::new("idle").unwrap();
+        Command::TrackerOnline(TrackerOnline {
+            node_group: if rng.one_in(15) { idle() } else { group(rng) },
+            identity: Identity::new(rng.choose(&["w1", "w2", "w3"])).unwrap(),
+            incarnation: rng.below(3),
+            capacity: rng.choose(&[0, 1, 3, 9, 9]),
+            kinds: if rng.one_in(3) { vec![Kind::new("a").unwrap()] } else { Vec::new() },
+            held_executions,
+        })
+    }
+
+    pub(super) fn offline(&mut self) -> Command {
+        Command::TrackerOffline(TrackerOffline { session: self.session(), reason: OfflineReason::Silent })
+    }
+
+    pub(super) fn reclaim(&mut self) -> Command {
+        use ReclaimReason::{TimedOut, TrackerSilent, Unknown};
+        let reason = self.rng.choose(&[Unknown, Unknown, TrackerSilent, TimedOut]);
+        Command::Reclaim(Reclaim { executions: self.some_executions(), reason })
+    }
+
+    pub(super) fn biz_log(&mut self) -> Command {
+        let (execution, _) = self.execution();
+        let line = |text: u64| BizLogLine {
+            at: Timestamp::ZERO,
+            level: BizLogLevel::Info,
+            text: "x".repeat(text as usize),
+        };
+        let lines = (0..self.rng.below(4)).map(|_| line(self.rng.below(40_000))).collect();
+        let first = self.rng.below(6);
+        Command::BizLog(BizLog { lines: vec![ExecutionLines { execution, first, lines }] })
+    }
+}
