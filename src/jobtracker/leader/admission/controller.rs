@@ -164,6 +164,11 @@ impl AdmissionControl {
 }
 
 impl AdmissionPermit {
+    /// Returns the reserved bytes. For a single command, they are its weight.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Returns a zero-byte permit for an earlier part of the message that this permit covers.
     pub(crate) fn for_part(&self) -> AdmissionPermit {
         AdmissionPermit {

@@ -69,11 +69,11 @@ pub fn weight(command: &Command) -> usize {
 /// The commands that wait for an entry. Each is paired with its origin, which receives the result.
 #[derive(Debug)]
 pub(crate) struct CommandQueues<O> {
-    /// The completion queue, which has the highest priority.
-    drain: VecDeque<(Command, O)>,
+    /// The completion queue, which has the highest priority. Like the log queue, it stores each command's weight.
+    drain: VecDeque<(usize, Command, O)>,
     requests: FairQueue<(Command, O)>,
     throttle: BacklogPacing,
-    log: VecDeque<(Command, O)>,
+    log: VecDeque<(usize, Command, O)>,
 }
 
 impl<O> CommandQueues<O> {
@@ -83,22 +83,26 @@ impl<O> CommandQueues<O> {
     }
 
     pub(crate) fn push(&mut self, queue: AdmissionQueue, command: Command, origin: O) {
+        self.push_weighed(queue, weight(&command), command, origin);
+    }
+
+    /// Like [`CommandQueues::push`], for a command whose [`weight`] is known. Weighing encodes the whole command.
+    pub(crate) fn push_weighed(&mut self, queue: AdmissionQueue, weight: usize, command: Command, origin: O) {
         match queue {
-            AdmissionQueue::Completion => self.drain.push_back((command, origin)),
+            AdmissionQueue::Completion => self.drain.push_back((weight, command, origin)),
             AdmissionQueue::Request => {
-                let (group, weight) = (group_of(&command).cloned(), weight(&command));
-                self.requests.push(group, weight, (command, origin));
+                self.requests.push(group_of(&command).cloned(), weight, (command, origin))
             }
-            AdmissionQueue::Log => self.log.push_back((command, origin)),
+            AdmissionQueue::Log => self.log.push_back((weight, command, origin)),
         }
     }
 
     /// Moves the log commands of the matching origins to the end of the completion queue, preserving their
     /// order.
     pub(crate) fn promote_logs(&mut self, which: impl Fn(&O) -> bool) {
-        for (command, origin) in std::mem::take(&mut self.log) {
+        for (weight, command, origin) in std::mem::take(&mut self.log) {
             let queue = if which(&origin) { &mut self.drain } else { &mut self.log };
-            queue.push_back((command, origin));
+            queue.push_back((weight, command, origin));
         }
     }
 
@@ -143,7 +147,12 @@ impl<O> CommandQueues<O> {
     /// Removes and returns all queued commands.
     pub(crate) fn drain(&mut self) -> impl Iterator<Item = (Command, O)> {
         let requests = std::mem::take(&mut self.requests);
-        self.drain.drain(..).chain(requests.into_all()).chain(self.log.drain(..))
+        let unweighed = |(_, command, origin)| (command, origin);
+        self.drain
+            .drain(..)
+            .map(unweighed)
+            .chain(requests.into_all())
+            .chain(self.log.drain(..).map(unweighed))
     }
 }
 
@@ -163,9 +172,9 @@ impl<O> EntryBuilder<O> {
     }
 
     /// Moves commands from `queue` into the entry. Returns false if not all of them fit.
-    fn take_all(&mut self, queue: &mut VecDeque<(Command, O)>) -> bool {
-        while queue.front().is_some_and(|(command, _)| self.try_reserve(weight(command))) {
-            self.taken.extend(queue.pop_front());
+    fn take_all(&mut self, queue: &mut VecDeque<(usize, Command, O)>) -> bool {
+        while queue.front().is_some_and(|(weight, ..)| self.try_reserve(*weight)) {
+            self.taken.extend(queue.pop_front().map(|(_, command, origin)| (command, origin)));
         }
         queue.is_empty()
     }

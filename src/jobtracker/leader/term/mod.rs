@@ -131,7 +131,8 @@ impl LeaderState {
     pub(super) fn handle(&mut self, now: Instant, message: ToLeader) -> Result<(), BaseError> {
         match message {
             ToLeader::Propose { queue, command, permit, reply } => {
-                self.queues.push(queue, command, Origin::Caller { reply, _permit: permit });
+                let weight = permit.bytes();
+                self.queues.push_weighed(queue, weight, command, Origin::Caller { reply, _permit: permit });
             }
             ToLeader::Hello { hello, outbox, stream } => self.handle_hello(hello, outbox, stream)?,
             ToLeader::FromTracker { stream, message: payload, permit } => {
