@@ -5,6 +5,9 @@
 //! default, so an unused field changes neither the bytes nor the digest that released versions compute.
 //! `state_machine::schema::codec` turns the fields into bytes.
 
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -13,7 +16,10 @@ use serde::de::DeserializeOwned;
 use super::{FanOut, Labels, NotifyPolicy, Owner, Parent, Route, SpawnTarget, Tag, Workflow};
 
 /// A set of tagged fields. Declare one with [`extension!`].
-pub trait Extension: Default {
+pub trait Extension: Default + 'static {
+    /// The value in which every field has its default.
+    const EMPTY: &'static Self;
+
     /// The lowest feature level that knows every field in use; 0 if all fields have their defaults.
     fn level(&self) -> u32;
 
@@ -23,8 +29,95 @@ pub trait Extension: Default {
     /// Reads the field with this tag. Returns `None` if there is no such field.
     fn read_field<R: FieldReader>(&mut self, tag: u8, reader: &mut R) -> Option<Result<(), R::Error>>;
 
+    #[inline]
     fn is_empty(&self) -> bool {
         self.level() == 0
+    }
+}
+
+/// An extension that takes the space of one pointer until a field is written.
+///
+/// Plain jobs use no extension field, and their specs and runs are copied, hashed and encoded several times on every
+/// replica. A mutable dereference allocates, so a path that plain jobs take uses [`Sparse::allocated_mut`] instead.
+/// Whether a value is allocated affects neither equality, nor its hash, nor its bytes.
+#[derive(Clone, Default)]
+pub struct Sparse<E>(Option<Box<E>>);
+
+impl<E: Extension> Sparse<E> {
+    /// Returns the fields, or `None` if they were never written and therefore have their defaults.
+    #[inline]
+    pub fn allocated(&self) -> Option<&E> {
+        self.0.as_deref()
+    }
+
+    /// Like [`Sparse::allocated`], for resetting a field.
+    #[inline]
+    pub fn allocated_mut(&mut self) -> Option<&mut E> {
+        self.0.as_deref_mut()
+    }
+}
+
+impl<E: Extension> From<E> for Sparse<E> {
+    #[inline]
+    fn from(fields: E) -> Sparse<E> {
+        Sparse((!fields.is_empty()).then(|| Box::new(fields)))
+    }
+}
+
+impl<E: Extension> Deref for Sparse<E> {
+    type Target = E;
+
+    #[inline]
+    fn deref(&self) -> &E {
+        self.allocated().unwrap_or(E::EMPTY)
+    }
+}
+
+impl<E: Extension> DerefMut for Sparse<E> {
+    fn deref_mut(&mut self) -> &mut E {
+        self.0.get_or_insert_default()
+    }
+}
+
+impl<E: Extension> Extension for Sparse<E> {
+    const EMPTY: &'static Sparse<E> = &Sparse(None);
+
+    #[inline]
+    fn level(&self) -> u32 {
+        self.allocated().map_or(0, E::level)
+    }
+
+    fn write_fields(&self, writer: &mut impl FieldWriter) {
+        if let Some(fields) = self.allocated() {
+            fields.write_fields(writer);
+        }
+    }
+
+    fn read_field<R: FieldReader>(&mut self, tag: u8, reader: &mut R) -> Option<Result<(), R::Error>> {
+        E::read_field(self, tag, reader)
+    }
+}
+
+impl<E: Extension + PartialEq> PartialEq for Sparse<E> {
+    fn eq(&self, other: &Sparse<E>) -> bool {
+        **self == **other
+    }
+}
+
+impl<E: Extension + Eq> Eq for Sparse<E> {}
+
+impl<E: Extension + Hash> Hash for Sparse<E> {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if let Some(fields) = self.allocated() {
+            fields.hash(state);
+        }
+    }
+}
+
+impl<E: Extension + fmt::Debug> fmt::Debug for Sparse<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        E::fmt(self, f)
     }
 }
 
@@ -40,7 +133,7 @@ pub trait FieldReader {
     fn read<T: DeserializeOwned>(&mut self) -> Result<T, Self::Error>;
 }
 
-/// Declares an [`Extension`]. Each field has a tag from 1 to 255, the feature level that introduced it, and a default:
+/// Declares an [`Extension`]. Each field has a tag from 1 to 255, the feature level that introduced it, and a constant default:
 ///
 /// ```text
 /// /// Whether an operator dismissed the run.
@@ -66,6 +159,7 @@ macro_rules! extension {
 
         #[allow(clippy::derivable_impls, reason = "only some extensions have defaults other than zero")]
         impl Default for $name {
+            #[inline]
             fn default() -> $name {
                 $name { $($field: $default,)* }
             }
@@ -73,14 +167,17 @@ macro_rules! extension {
 
         #[allow(unused, reason = "an extension may have no fields yet")]
         impl $crate::domain::extension::Extension for $name {
+            const EMPTY: &'static $name = &$name { $($field: $default,)* };
+
+            #[inline]
             fn level(&self) -> u32 {
-                let (default, mut level) = ($name::default(), 0);
+                let (default, mut level) = (Self::EMPTY, 0);
                 $(if self.$field != default.$field { level = u32::max(level, $level); })*
                 level
             }
 
             fn write_fields(&self, writer: &mut impl $crate::domain::extension::FieldWriter) {
-                let default = $name::default();
+                let default = Self::EMPTY;
                 $(if self.$field != default.$field { writer.write($tag, &self.$field); })*
             }
 
@@ -100,7 +197,7 @@ macro_rules! extension {
         #[allow(unused, reason = "an extension may have no fields yet")]
         impl std::hash::Hash for $name {
             fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-                let default = $name::default();
+                let default = <$name as $crate::domain::extension::Extension>::EMPTY;
                 $(if self.$field != default.$field {
                     state.write_u8($tag);
                     std::hash::Hash::hash(&self.$field, state);
@@ -112,7 +209,8 @@ macro_rules! extension {
         #[allow(unused, reason = "an extension may have no fields yet")]
         impl std::fmt::Debug for $name {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                let (default, mut fields) = ($name::default(), f.debug_map());
+                let default = <$name as $crate::domain::extension::Extension>::EMPTY;
+                let mut fields = f.debug_map();
                 $(if self.$field != default.$field {
                     fields.entry(&format_args!(stringify!($field)), &self.$field);
                 })*
@@ -137,7 +235,7 @@ extension! {
         /// Sorted and unique, at most [`TAGS_MAX`](super::limits::TAGS_MAX).
         [tag 4, level 8] tags: Vec<Tag> = Vec::new(),
         /// The conditions that raise an alarm for the job.
-        [tag 5, level 8] notify: NotifyPolicy = NotifyPolicy::default(),
+        [tag 5, level 8] notify: NotifyPolicy = NotifyPolicy::DEFAULT,
         /// The steps that each run executes. Only the child of a step that just waits has a workflow without steps.
         [tag 6, level 9] workflow: Option<Arc<Workflow>> = None,
         /// Splits each run into shards or a broadcast. It excludes `workflow`.

@@ -7,7 +7,7 @@ use std::hash::{Hash, Hasher};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::extension::JobExtension;
+use super::extension::{JobExtension, Sparse};
 use super::names::DEFAULT_CONTENT_TYPE;
 use super::{
     ContentType, FieldError, Kind, Millis, MisfirePolicy, NodeGroup, RetryPolicy, Schedule, SecretParams,
@@ -121,7 +121,7 @@ pub struct JobSpec {
     #[serde(skip)]
     pub submitted_by: String,
     #[serde(skip)]
-    pub extension: JobExtension,
+    pub extension: Sparse<JobExtension>,
 }
 
 /// Matches the originally derived hash and adds the fields of feature level 4 only when they are set, because
@@ -165,7 +165,7 @@ impl JobSpec {
             trace: None,
             secret_params: SecretParams::default(),
             submitted_by: String::new(),
-            extension: JobExtension::default(),
+            extension: Sparse::default(),
         }
     }
 

@@ -19,14 +19,18 @@ pub struct NotifyPolicy {
     pub no_success_for: Option<Millis>,
 }
 
+impl NotifyPolicy {
+    pub(crate) const DEFAULT: NotifyPolicy = NotifyPolicy {
+        on_failure: true,
+        failures_in_a_row: 1,
+        on_recovery: true,
+        running_longer_than: None,
+        no_success_for: None,
+    };
+}
+
 impl Default for NotifyPolicy {
     fn default() -> NotifyPolicy {
-        NotifyPolicy {
-            on_failure: true,
-            failures_in_a_row: 1,
-            on_recovery: true,
-            running_longer_than: None,
-            no_success_for: None,
-        }
+        NotifyPolicy::DEFAULT
     }
 }

@@ -11,7 +11,9 @@ impl JobSpec {
     /// The specification as it is stored: the caller travels only with the submit.
     pub fn without_actor(&self) -> JobSpec {
         let mut spec = self.clone();
-        spec.extension.actor = None;
+        if let Some(extension) = spec.extension.allocated_mut() {
+            extension.actor = None;
+        }
         spec
     }
 

@@ -63,7 +63,8 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
             tags: tags(&job.tags, &mut violations),
             notify: job.notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default(),
             ..extension
-        },
+        }
+        .into(),
         priority: job.priority.unwrap_or(PRIORITY_DEFAULT),
         schedule: schedule(job.schedule, received_at, &mut violations),
         retry: job.retry.map(|retry| retry_policy(retry, &mut violations)).unwrap_or_default(),
@@ -293,8 +294,8 @@ impl From<JobSpec> for pb::Job {
             need_feedback: spec.need_feedback,
             submit_node_group: spec.submit_node_group.map_or(String::new(), |group| group.as_str().into()),
             trace: spec.trace.map(pb::TraceContext::from),
-            description: spec.extension.description,
-            owner: spec.extension.owner.map_or(String::new(), |owner| owner.as_str().into()),
+            description: spec.extension.description.clone(),
+            owner: spec.extension.owner.as_ref().map_or(String::new(), |owner| owner.as_str().into()),
             tags: spec.extension.tags.iter().map(ToString::to_string).collect(),
             notify: (spec.extension.notify != NotifyPolicy::default()).then(|| spec.extension.notify.into()),
             ..workflow_fields

@@ -7,7 +7,7 @@ use super::{dead_queue, feedback, job_alarms, manual_retry, revision, start, wor
 use crate::domain::{Action, JobId, RunId};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::HistoryExtension;
+use crate::state_machine::schema::extension::{ActiveRunExtension, HistoryExtension};
 use crate::state_machine::schema::key::Key;
 use crate::state_machine::schema::level::{EXTENSIONS, JOB_SETS};
 use crate::state_machine::schema::row::{
@@ -62,14 +62,11 @@ pub(crate) fn end_run(
         attempts: live.attempts,
         result: end.result,
         error: end.error,
-        extension: HistoryExtension {
-            planned: live.extension.planned,
-            overrides: live.extension.overrides.clone(),
-            dismissed: is_child && final_state == FinalState::Dead,
-            workflow: live.extension.workflow,
-            resumes: live.extension.resumption.as_ref().map(|resumption| resumption.from),
-            ..HistoryExtension::default()
-        },
+        extension: live
+            .extension
+            .allocated()
+            .map(|fields| history_extension(fields, final_state).into())
+            .unwrap_or_default(),
     };
     if let Some(client_group) = &live.feedback_to {
         feedback::write(change, client_group, run, &history)?;
@@ -104,6 +101,17 @@ pub(crate) fn end_run(
         periodic_run_ended(change, run.job)
     } else {
         end_job(change, run.job, newest.as_deref())
+    }
+}
+
+fn history_extension(live: &ActiveRunExtension, final_state: FinalState) -> HistoryExtension {
+    HistoryExtension {
+        planned: live.planned,
+        overrides: live.overrides.clone(),
+        dismissed: live.child.is_some() && final_state == FinalState::Dead,
+        workflow: live.workflow,
+        resumes: live.resumption.as_ref().map(|resumption| resumption.from),
+        ..HistoryExtension::default()
     }
 }
 

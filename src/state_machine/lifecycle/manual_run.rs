@@ -51,8 +51,9 @@ pub(crate) fn create(
     let mut new_run = start::new_run(now, &job.spec, revisions, now, state);
     let ActiveRunExtension { planned, resolves, overrides, resumption, .. } = extension;
     let is_workflow = new_run.extension.is_workflow || resumption.is_some();
+    let fresh = ActiveRunExtension::clone(&new_run.extension);
     new_run.extension =
-        ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, ..new_run.extension };
+        ActiveRunExtension { planned, resolves, overrides, resumption, is_workflow, ..fresh }.into();
     new_run.periodic = periodic.is_some();
     (new_run.start_by, new_run.manual, new_run.despite_suspend) = (None, true, job.suspended.is_some());
     change.put_new_active(run, new_run);

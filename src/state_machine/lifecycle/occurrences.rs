@@ -9,11 +9,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::{end, start};
+use crate::domain::extension::Sparse;
 use crate::domain::{JobId, JobSpec, Millis, MisfirePolicy, RunId, Timestamp};
 use crate::fault_injection::planted::{self, Bug};
 use crate::state_machine::schema::command::SkippedRange;
 use crate::state_machine::schema::effect::Effect;
-use crate::state_machine::schema::extension::HistoryExtension;
 use crate::state_machine::schema::limits::ACTIVE_RUNS_MAX;
 use crate::state_machine::schema::row::{
     ActiveState, FinalState, HistoryRow, JobRow, PeriodicRow, Recurrence, SkipReason,
@@ -99,7 +99,7 @@ pub(crate) fn skip(
         attempts: Vec::new(),
         result: bytes::Bytes::new(),
         error: String::new(),
-        extension: HistoryExtension::default(),
+        extension: Sparse::default(),
     };
     change.count(&spec.node_group, |group| group.retained += 1)?;
     change.put_finished(&spec.node_group, run)?;

@@ -145,10 +145,13 @@ pub(crate) fn new_run(
         log_lines: 0,
         log_bytes: 0,
         log_dropped: None,
-        extension: ActiveRunExtension {
-            is_workflow: spec.is_workflow(),
-            route: spec.extension.route.clone(),
-            ..ActiveRunExtension::default()
-        },
+        extension: spec
+            .extension
+            .allocated()
+            .map(|fields| {
+                let (is_workflow, route) = (spec.is_workflow(), fields.route.clone());
+                ActiveRunExtension { is_workflow, route, ..ActiveRunExtension::default() }.into()
+            })
+            .unwrap_or_default(),
     }
 }

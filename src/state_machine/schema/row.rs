@@ -20,6 +20,7 @@ use super::stats::{GroupStats, JobTrackerStats, TrackerStats};
 use super::target::TargetRow;
 use super::token::TokenRow;
 use super::workflow::{ChildRow, ParentState, WorkflowId, WorkflowRow};
+use crate::domain::extension::Sparse;
 use crate::domain::{
     Action, BizLogLevel, ClientId, ExecutionId, Identity, Item, JobId, JobSpec, JobType, Kind, Labels,
     Millis, NodeGroup, Position, RunId, Schedule, SessionId, TaskId, Timestamp, Workflow,
@@ -210,7 +211,7 @@ pub struct ActiveRun {
     /// The position of the job log line that counts the current execution's dropped lines, and that count.
     pub log_dropped: Option<(Position, u64)>,
     #[serde(skip)]
-    pub extension: ActiveRunExtension,
+    pub extension: Sparse<ActiveRunExtension>,
 }
 
 impl ActiveRun {
@@ -360,7 +361,7 @@ pub struct HistoryRow {
     /// Why the run did not succeed.
     pub error: String,
     #[serde(skip)]
-    pub extension: HistoryExtension,
+    pub extension: Sparse<HistoryExtension>,
 }
 
 /// The final state of a run. Each occurrence gets exactly one.

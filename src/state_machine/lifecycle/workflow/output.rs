@@ -124,7 +124,8 @@ fn discard_unless_of(
     live: &mut ActiveRun,
     execution: ExecutionId,
 ) -> Result<(), BaseError> {
-    discard(change, live.extension.output.take_if(|staged| staged.execution != execution).as_deref())
+    let Some(fields) = live.extension.allocated_mut() else { return Ok(()) };
+    discard(change, fields.output.take_if(|staged| staged.execution != execution).as_deref())
 }
 
 pub(super) fn discard(change: &mut Change<'_>, staged: Option<&StagedOutput>) -> Result<(), BaseError> {

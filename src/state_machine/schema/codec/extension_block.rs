@@ -247,7 +247,7 @@ mod tests {
 
     use super::super::frame::{Frame, put_frame};
     use super::*;
-    use crate::domain::extension::extension;
+    use crate::domain::extension::{Sparse, extension};
     use crate::state_machine::Command;
     use crate::state_machine::schema::codec::{decode_command, encode_command};
 
@@ -314,6 +314,22 @@ mod tests {
         assert_eq!(extension.level(), 8);
         assert_eq!(decode(&bytes), Ok(Value(5, extension)));
         assert!((0..bytes.len()).all(|end| decode::<Newer>(&bytes[..end]).is_err()));
+    }
+
+    #[test]
+    fn sparse_extension_behaves_like_its_fields_whether_or_not_it_is_allocated() {
+        let used = Newer { count: 0, name: "a".into() };
+        let mut reset = Sparse::from(used.clone());
+        *reset = Newer::default();
+        assert!(reset.allocated().is_some() && Sparse::from(Newer::default()).allocated().is_none());
+        for (sparse, fields) in
+            [(Sparse::default(), Newer::default()), (reset, Newer::default()), (used.clone().into(), used)]
+        {
+            assert_eq!((&*sparse, sparse.level()), (&fields, fields.level()));
+            assert_eq!(hash((5, &sparse)), hash((5, &fields)));
+            assert_eq!(encode(sparse.clone()), encode(fields.clone()));
+            assert_eq!(decode(&encode(fields)), Ok(Value(5, sparse)));
+        }
     }
 
     #[test]

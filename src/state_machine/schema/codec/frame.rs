@@ -33,6 +33,7 @@ pub(super) trait Sink {
 }
 
 impl Sink for BytesMut {
+    #[inline]
     fn position(&self) -> usize {
         self.len()
     }
@@ -52,6 +53,7 @@ impl Sink for BytesMut {
 pub(super) struct ByteCount(pub(super) usize);
 
 impl Sink for ByteCount {
+    #[inline]
     fn position(&self) -> usize {
         self.0
     }
@@ -101,11 +103,13 @@ pub(super) fn put_frame_v2(out: &mut impl Sink, tag: u8, body: &impl Serialize) 
     out.overwrite(header + 1, &[VERSION_2]);
 }
 
+#[inline]
 pub(super) fn put_value(out: &mut impl Sink, value: &impl Serialize) {
     bincode::serde::encode_into_writer(value, SinkWriter(out), bincode::config::standard())
         .expect("bincode can encode every stored type, and writing to memory cannot fail");
 }
 
+#[inline]
 pub(super) fn length(bytes: usize) -> [u8; 4] {
     u32::try_from(bytes).expect("a request is at most a few MiB").to_le_bytes()
 }

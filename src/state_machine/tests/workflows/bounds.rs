@@ -1,4 +1,5 @@
-//! Tests that one entry does a bounded part of a large fan-out, and that later entries do the rest.
+//! Tests that one entry does a bounded part of a large fan-out, that later entries do the rest, and that a plain job does
+//! not pay for the fields of workflows.
 
 use super::{Fixture, cancel, completion, fan_out, job, plain_job, step, steps_of};
 use crate::domain::{Action, Children, JobSpec, Step, Timestamp};
@@ -58,4 +59,15 @@ fn a_large_fan_out_uses_all_trackers_and_leaves_room_for_other_jobs() {
     let rest = it.finish(root);
     assert_eq!(rest.len(), 300 - 64 + 2);
     assert_eq!(steps_of(&rest).last(), Some(&"reduce"));
+}
+
+#[test]
+fn plain_job_allocates_no_extension() {
+    let mut it = Fixture::new();
+    let run = it.submit(plain_job("plain"));
+    let push = it.dispatch().remove(0);
+    assert!(push.spec.extension.allocated().is_none());
+    assert!(it.active(run).unwrap().extension.allocated().is_none());
+    it.complete(&push, Action::ExecuteSuccess);
+    assert!(it.ended(run).extension.allocated().is_none());
 }

@@ -94,7 +94,7 @@ impl Fixture {
 fn submit_is_checked_against_every_step_and_spawn_target() {
     let mut spawner = job("own");
     spawner.extension.may_spawn = vec![SpawnTarget { kind: Kind::new("sh").unwrap(), node_group: None }];
-    let nested = Step { workflow: workflow(step("sh", "")).extension.workflow, ..step("", "") };
+    let nested = Step { workflow: workflow(step("sh", "")).extension.workflow.clone(), ..step("", "") };
     let feedback = JobSpec {
         submit_node_group: NodeGroup::new("other").ok(),
         ..workflow(Step { need_feedback: true, ..step("k", "") })
