@@ -2,6 +2,9 @@
 //!
 //! One scan of the alarm rows serves all targets, and runs outside the async runtime. A scan considers only targets
 //! whose last round ended before it began, so it sees every delivery that they have recorded.
+//!
+//! Reading the alarms takes a snapshot of the rows, which makes a busy node write its buffer to disk early. A scan
+//! therefore reads them only if a target is ready and this node has alarms to send.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -44,7 +47,7 @@ async fn run(tracker: JobTracker) {
         };
         let due = tokio::select! {
             () = tracker.stopping().cancelled() => return,
-            due = tracker.read_rows(|_| (), |rows, ()| targets.find_due(rows, &scan)) => due,
+            due = targets.find_due(&scan) => due,
         };
         match due {
             Ok(due) => targets.start_rounds(&tracker, due, &mut rounds),
@@ -81,11 +84,12 @@ struct Scan<'a> {
 
 impl Scan<'_> {
     /// Returns the alarms that this node sends: the cluster's if it is the leader, and its local ones.
-    fn alarms(&self, rows: &Rows<'_>) -> Result<Vec<Arc<AlarmView>>, BaseError> {
+    async fn alarms(&self) -> Result<Vec<Arc<AlarmView>>, BaseError> {
         if !self.is_leader && self.tracker.alarms().local.lock().is_empty() {
             return Ok(Vec::new());
         }
-        let (mut alarms, silences) = self.tracker.alarms_of(rows, self.time)?;
+        let read = |rows: &Rows<'_>, ()| self.tracker.alarms_of(rows, self.time);
+        let (mut alarms, silences) = self.tracker.read_rows(|_| (), read).await?;
         if !self.is_leader {
             alarms.clear();
         }
@@ -115,9 +119,11 @@ struct TargetState {
 type Due = Vec<(AlarmTarget, Vec<Notification>)>;
 
 impl Targets {
-    fn find_due(&mut self, rows: &Rows<'_>, scan: &Scan<'_>) -> Result<Due, BaseError> {
+    async fn find_due(&mut self, scan: &Scan<'_>) -> Result<Due, BaseError> {
         let options = &scan.tracker.options().alarms;
-        self.update(alarm_targets::all(options, rows.targets()?), rows.meta().now);
+        let (stored, time) =
+            scan.tracker.read(|machine| (machine.tables().targets(), machine.tables().meta().now));
+        self.update(alarm_targets::all(options, stored?), time);
         let statistics = &scan.tracker.alarms().statistics;
         statistics.lock().retain(|name, _| self.states.contains_key(name));
         let is_ready = |state: &TargetState| state.round.is_none() && state.schedule.is_ready(scan.now);
@@ -125,7 +131,7 @@ impl Targets {
         if !self.states.values().any(is_ready) {
             return Ok(all_due);
         }
-        let alarms = scan.alarms(rows)?;
+        let alarms = scan.alarms().await?;
         for (name, state) in self.states.iter_mut().filter(|(_, state)| is_ready(state)) {
             let pending = alarms.iter().filter_map(|alarm| {
                 let pending = route::pending(&state.target, state.since, alarm, options, scan.time)?;
