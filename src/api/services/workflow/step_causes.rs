@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::explainer::{AWAITING_APPROVAL, Explainer, cause, pin_of, related_to, with_detail};
 use super::steps::distinct_predecessors;
 use super::subject::Subject;
-use crate::domain::{Children, RunId, Step};
+use crate::domain::{Children, RunId, Step, When};
 use crate::protocol::pb;
 use crate::state_machine::BaseError;
 use crate::state_machine::query::steps::{ChildOutcome, ChildView, StepsView};
@@ -71,8 +71,8 @@ impl Explainer<'_> {
             }
             StepState::Blocked => {
                 let why = match predecessors_in(step, workflow, |state| !state.is_success()) {
-                    Some(names) => format!("{names} did not succeed"),
-                    None => why_stopped(workflow),
+                    Some(names) if step.when == When::Success => format!("{names} did not succeed"),
+                    Some(_) | None => why_stopped(workflow),
                 };
                 vec![cause("step_blocked", format!("it did not start, because {why}"), "")]
             }
@@ -85,11 +85,13 @@ impl Explainer<'_> {
             }
             StepState::Skipped => vec![cause("step_skipped", "an operator skipped it in a retry", "")],
             StepState::Cancelled => {
-                vec![cause(
-                    "step_cancelled",
-                    format!("it was cancelled, because {}", why_stopped(workflow)),
-                    retry(),
-                )]
+                let total = row.total.unwrap_or(0);
+                let not_created = match total.saturating_sub(row.created) {
+                    0 => String::new(),
+                    count => format!("; {count} of {total} children were never created"),
+                };
+                let description = format!("it was cancelled, because {}{not_created}", why_stopped(workflow));
+                vec![cause("step_cancelled", description, retry())]
             }
         };
         causes.iter_mut().for_each(|cause| cause.step = name.to_string());

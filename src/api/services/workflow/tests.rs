@@ -9,7 +9,7 @@ use super::subject::{Subject, Target, oldest_children};
 use super::{backfill, execution, steps};
 use crate::domain::{
     Action, Children, FanOut, Identity, JobId, JobSpec, Kind, Millis, NodeGroup, Outcome, Route, RunId,
-    Schedule, Scope, Step, StepName, TaskId, Timestamp, Workflow,
+    Schedule, Scope, Step, StepName, TaskId, Timestamp, When, Workflow,
 };
 use crate::protocol::pb;
 use crate::state_machine::query::backfills;
@@ -239,6 +239,30 @@ fn failed_step_is_explained_before_the_steps_that_it_blocks() {
     let (id, row) = steps.progress.unwrap();
     let count = |outcome| tables.step_children((id, &row.steps[1]), Some(outcome), 0, 10).unwrap().rows.len();
     assert_eq!([ChildOutcome::Active, ChildOutcome::Succeeded, ChildOutcome::Failed].map(count), [0, 0, 2]);
+}
+
+#[test]
+fn steps_of_a_cancelled_workflow_name_the_cancel() {
+    let mut fixture = Fixture::new();
+    let mut wide = step("wide", 5, &[]);
+    wide.fan_out.parallel = 2;
+    let after = |name, when| Step { when, ..step(name, 1, &["wide"]) };
+    let steps =
+        vec![wide, after("next", When::Success), after("page", When::Failure), after("tidy", When::Always)];
+    let run = fixture.submit(workflow("flow", steps));
+    let (request, job) = (RequestKey::None, JobRef::Id(run.job));
+    fixture.apply(Command::Cancel(Cancel { request, job, reason: String::new() }));
+    fixture.apply(Command::Tick);
+    let reasons: Vec<String> = fixture.steps(run).into_iter().map(|step| step.why).collect();
+    assert_eq!(
+        reasons,
+        [
+            "it was cancelled, because the workflow was cancelled or terminated; 3 of 5 children were never created",
+            "it did not start, because step wide did not succeed",
+            "it did not start, because the workflow was cancelled or terminated",
+            "it did not start, because the workflow was cancelled or terminated",
+        ]
+    );
 }
 
 #[test]
