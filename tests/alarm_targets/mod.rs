@@ -118,3 +118,29 @@ fn failed_job_is_reported_with_its_owner_log_and_link() {
     assert!(job["url"].as_str().is_some_and(|url| url.contains(&page)), "{body}");
     assert!(succeed(&dev, &["alarm", "list", "--raised"]).contains("ledger"));
 }
+
+#[test]
+fn failed_workflow_is_reported_with_the_log_of_the_step_that_failed() {
+    const WORKFLOW: &str = "
+task_id: closing
+node_group: default
+steps:
+  - {name: first, kind: sh, payload: echo fine}
+  - name: nested
+    after: [first]
+    steps:
+      - {name: second, kind: sh, payload: echo broken; exit 3, retry: {retries_max: 0}}
+";
+    let dev = DevCluster::start();
+    let (url, bodies) = webhook();
+    succeed(&dev, &["alarm", "set-target", "all", "--type", "webhook", "--url", &url]);
+    let directory = tempfile::tempdir().expect("a temporary directory can be created");
+    let file = directory.path().join("closing.yaml");
+    std::fs::write(&file, WORKFLOW).expect("the directory is writable");
+    succeed(&dev, &["job", "submit", "-f", file.to_str().expect("the path is UTF-8")]);
+
+    let mut received =
+        std::iter::repeat_with(|| bodies.recv_timeout(TIMEOUT).expect("the notification arrives"));
+    let body = received.find(|body| body["job"]["task_id"] == "closing").expect("the iterator is endless");
+    assert_eq!(body["job"]["log"], serde_json::json!(["broken"]), "{body}");
+}

@@ -125,6 +125,21 @@ impl Rows<'_> {
         Ok(None)
     }
 
+    /// Returns the child that made a finished workflow fail: the first unsuccessful child of the step that failed first
+    /// or, if that child has failed steps of its own, the child that made it fail.
+    pub fn failed_descendant(&self, run: RunId) -> Result<Option<RunId>, BaseError> {
+        let (mut next, mut found) = (self.tree_owned_by(run)?, None);
+        while let Some(id) = next
+            && let Some(workflow) = self.workflow(id)?
+            && let Some(step) = workflow.first_failed_step()
+            && let Some(child) = self.step_children((id, step), Some(ChildOutcome::Failed), 0, 1)?.rows.pop()
+        {
+            next = child.row.end.as_ref().and_then(|end| end.node).map(|node| WorkflowId { node, ..id });
+            found = Some(child.run());
+        }
+        Ok(found)
+    }
+
     /// Returns a page of a step's children, starting at the index `first`. The page's cursor is the index at which to
     /// continue. Children that a retry is going to replace are left out.
     pub fn step_children(

@@ -266,6 +266,10 @@ impl Workflow {
 }
 
 impl WorkflowRow {
+    pub fn first_failed_step(&self) -> Option<&StepRow> {
+        self.steps.iter().filter(|step| step.state == StepState::Failed).min_by_key(|step| step.ended)
+    }
+
     pub fn step(&self, name: &StepName) -> Option<&StepRow> {
         self.steps.iter().find(|step| step.name == *name)
     }

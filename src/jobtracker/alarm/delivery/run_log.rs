@@ -36,6 +36,8 @@ fn run_of(notification: &Notification) -> Option<RunId> {
 }
 
 fn last_lines(rows: &Rows<'_>, run: RunId) -> Result<Vec<String>, BaseError> {
+    // A workflow has no output of its own.
+    let run = rows.failed_descendant(run)?.unwrap_or(run);
     let (from, to) = (Key::JobLog(run, Position::MIN), Key::JobLog(run, Position::MAX));
     let mut lines = Vec::new();
     for row in rows.scan_back(&from, &to).take(ROWS_MAX) {

@@ -150,9 +150,8 @@ fn workflow_result(
 
 /// Names the step that failed first, and its cause.
 fn failure_text(row: &WorkflowRow) -> String {
-    let failed = || row.steps.iter().filter(|step| step.state == StepState::Failed);
-    let Some(first) = failed().min_by_key(|step| step.ended) else { return "a step did not run".to_owned() };
-    let others = match failed().count() - 1 {
+    let Some(first) = row.first_failed_step() else { return "a step did not run".to_owned() };
+    let others = match row.steps.iter().filter(|step| step.state == StepState::Failed).count() - 1 {
         0 => String::new(),
         1 => " (1 other step also failed)".to_owned(),
         count => format!(" ({count} other steps also failed)"),
