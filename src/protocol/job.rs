@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 
 use super::convert::{octet_stream, read_enum};
-use super::workflow::{extension_to_pb, take_extension};
+use super::workflow::{extension_to_pb, take_extension, uses_workflow_fields};
 use super::{duration, pb, read_duration, read_timestamp, timestamp};
-use crate::domain::extension::JobExtension;
+use crate::domain::extension::{JobExtension, Sparse};
 use crate::domain::workflow::WORKFLOW_KIND;
 use crate::domain::{
     Backoff, ContentType, CronSchedule, DstRule, FieldError, JobSpec, Kind, Millis, MisfirePolicy, NodeGroup,
@@ -30,7 +30,11 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     if job.kind.is_empty() && !job.steps.is_empty() {
         job.kind = WORKFLOW_KIND.to_owned();
     }
-    let extension = take_extension(&mut job, &mut violations);
+    let mut extension = Sparse::<JobExtension>::default();
+    if uses_workflow_fields(&job) {
+        extension = take_extension(&mut job, &mut violations).into();
+    }
+    let has_level_8_fields = uses_level_8_fields(&job);
     let content_type =
         if job.content_type.is_empty() { Ok(octet_stream()) } else { ContentType::new(job.content_type) };
     let placeholder = "placeholder for an invalid name";
@@ -57,14 +61,16 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
         params: job.params,
         secret_params: SecretParams::new(job.secret_params),
         submitted_by: String::new(),
-        extension: JobExtension {
-            description: job.description,
-            owner: owner(job.owner, &mut violations),
-            tags: tags(&job.tags, &mut violations),
-            notify: job.notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default(),
-            ..extension
-        }
-        .into(),
+        extension: {
+            if has_level_8_fields {
+                extension.description = job.description;
+                extension.owner = owner(job.owner, &mut violations);
+                extension.tags = tags(&job.tags, &mut violations);
+                extension.notify =
+                    job.notify.map(|notify| notify_policy(notify, &mut violations)).unwrap_or_default();
+            }
+            extension
+        },
         priority: job.priority.unwrap_or(PRIORITY_DEFAULT),
         schedule: schedule(job.schedule, received_at, &mut violations),
         retry: job.retry.map(|retry| retry_policy(retry, &mut violations)).unwrap_or_default(),
@@ -82,6 +88,11 @@ pub fn parse_job(mut job: pb::Job, received_at: Timestamp) -> Result<JobSpec, Ve
     };
     violations.0.extend(spec.check().err().unwrap_or_default().into_iter().map(with_protocol_path));
     if violations.0.is_empty() { Ok(spec) } else { Err(violations.0) }
+}
+
+/// Returns whether the job has a description, an owner, tags or a notify policy.
+pub fn uses_level_8_fields(job: &pb::Job) -> bool {
+    !job.description.is_empty() || !job.owner.is_empty() || !job.tags.is_empty() || job.notify.is_some()
 }
 
 /// The violations found so far. An invalid field is replaced by a valid placeholder, so that validation can

@@ -31,7 +31,7 @@ pub mod workflow;
 pub use convert::{line_to_wire, parse_id, parse_result, result_to_wire, truncate_utf8};
 #[cfg(feature = "cli")]
 pub(crate) use display_texts::{display_limit_meaning, display_message};
-pub use job::parse_job;
+pub use job::{parse_job, uses_level_8_fields};
 #[cfg(feature = "cli")]
 pub(crate) use limit_names::{is_limit_name, limit_display_name};
 pub use lts_command::{ANY_IDENTITY, LtsResponse, lts_parameters};

@@ -12,7 +12,7 @@ const PUSH_BYTES_MAX: usize = 2 << 20;
 
 /// Packs the executions, in order, into as few messages as possible.
 pub(crate) fn pack_messages(pushes: Vec<Push>, term: u64) -> Vec<pb::Push> {
-    let mut messages = vec![pb::Push::default()];
+    let mut messages = vec![pb::Push { jobs: Vec::with_capacity(pushes.len()) }];
     let mut bytes = 0;
     for job in pushes.into_iter().map(|push| job_push(push, term)) {
         let size = encoded_len(1, &job);
@@ -28,6 +28,11 @@ pub(crate) fn pack_messages(pushes: Vec<Push>, term: u64) -> Vec<pb::Push> {
 
 fn job_push(push: Push, term: u64) -> pb::JobPush {
     let spec = &push.spec;
+    // This is the only place where secret params are sent out.
+    let mut params = spec.params.clone();
+    for (name, value) in spec.secret_params.reveal() {
+        params.insert(name.clone(), value.clone());
+    }
     pb::JobPush {
         execution: push.execution.as_u64(),
         execution_id: push.execution.to_string(),
@@ -38,8 +43,7 @@ fn job_push(push: Push, term: u64) -> pb::JobPush {
         kind: spec.kind.to_string(),
         content_type: spec.content_type.to_string(),
         payload: spec.payload.clone(),
-        // This is the only place where secret params are sent out.
-        params: spec.params.clone().into_iter().chain(spec.secret_params.reveal().clone()).collect(),
+        params,
         attempt: push.attempt,
         retries: push.retries,
         reclaims: push.reclaims,

@@ -24,7 +24,7 @@ use crate::fault_injection::planted::{self, Bug};
 use crate::jobtracker::{CallerContext, Committed, JobTracker};
 use crate::protocol::pb::job_service_server::JobService;
 use crate::protocol::workflow::{step_payload_bytes, uses_workflow_fields};
-use crate::protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration};
+use crate::protocol::{Reason, RpcError, parse_id, parse_job, pb, read_duration, uses_level_8_fields};
 use crate::state_machine::schema::command::{Cancel, ClientOpen, JobRef, RequestKey, Submit};
 use crate::state_machine::schema::level;
 use crate::state_machine::schema::limits::{CLIENT_WINDOW, REASON_CHARS_MAX, SUBMIT_JOBS_MAX};
@@ -410,10 +410,6 @@ pub(crate) fn stored_cron(rows: &Rows<'_>, job: &pb::Job) -> Option<CronSchedule
         Schedule::Cron(cron) => Some(cron.clone()),
         Schedule::RealTime | Schedule::TriggerTime(_) | Schedule::Repeat(_) => None,
     }
-}
-
-fn uses_level_8_fields(job: &pb::Job) -> bool {
-    !job.description.is_empty() || !job.owner.is_empty() || !job.tags.is_empty() || job.notify.is_some()
 }
 
 /// Returns the token name to record as the job's submitter. It is empty while the cluster may include a
