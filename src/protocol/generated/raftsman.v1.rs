@@ -81,7 +81,7 @@ pub struct Job {
     pub notify: ::core::option::Option<NotifyPolicy>,
     /// Makes the job a workflow: each run executes these steps as child jobs and is never dispatched itself. At most 256
     /// steps, including nested ones. `run_timeout` then limits the whole run, `retry` is not allowed, and `kind` defaults
-    /// to `workflow`. Requires feature level 9, like all following fields.
+    /// to `workflow`. Requires feature level 9, like the following fields up to `may_spawn`.
     #[prost(message, repeated, tag = "28")]
     pub steps: ::prost::alloc::vec::Vec<Step>,
     /// What happens to the other steps when a step fails. Defaults to CONTINUE.
@@ -106,6 +106,23 @@ pub struct Job {
     /// list. If it is empty, the job cannot return steps.
     #[prost(message, repeated, tag = "37")]
     pub may_spawn: ::prost::alloc::vec::Vec<SpawnTarget>,
+    /// The gate that decides when the job's runs may start. Requires feature level 10, like all following fields.
+    #[prost(message, optional, tag = "38")]
+    pub gate: ::core::option::Option<JobGate>,
+    /// Merges submits with the same task id into one run that has the newest payload. Only for `real_time` jobs. It implies
+    /// the conflict policy REPLACE.
+    #[prost(message, optional, tag = "39")]
+    pub debounce: ::core::option::Option<Debounce>,
+    /// A cron or repeat job has no occurrence before this time.
+    #[prost(message, optional, tag = "40")]
+    pub start_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// A cron or repeat job has no occurrence at or after this time, and ends after its last run.
+    #[prost(message, optional, tag = "41")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Delays every occurrence of a cron or repeat job by a fixed offset below this duration, which is derived from the job
+    /// id. Planned times do not change. At most 24 hours.
+    #[prost(message, optional, tag = "42")]
+    pub spread: ::core::option::Option<::prost_types::Duration>,
     /// The schedule. Defaults to `real_time`.
     #[prost(oneof = "job::Schedule", tags = "8, 9, 10, 11, 12")]
     pub schedule: ::core::option::Option<job::Schedule>,
@@ -150,6 +167,66 @@ pub mod job {
         #[prost(bool, tag = "32")]
         Broadcast(bool),
     }
+}
+/// The gate and key of a job or step.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobGate {
+    /// The name of a gate in the job's node group: 1 to 64 printable characters.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The value to which the limits per key apply, such as a customer id: at most 256 bytes of printable text. Runs
+    /// without a key share the empty key.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// Declares the gate beside the job. The gate is created if it does not exist, and otherwise takes these limits, unless
+    /// an operator has set its limits. If unset, the gate must exist.
+    #[prost(message, optional, tag = "3")]
+    pub limits: ::core::option::Option<GateLimits>,
+    /// Only in a step with items: if true, each child uses the key of its item.
+    #[prost(bool, tag = "4")]
+    pub key_from_item: bool,
+}
+/// The rules of a gate. An unset limit does not restrict runs.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GateLimits {
+    /// The maximum number of permits of one key, from 1 to 1,000,000.
+    #[prost(int32, optional, tag = "1")]
+    pub concurrency: ::core::option::Option<i32>,
+    /// The maximum number of permits of all keys together, from 0 to 1,000,000. 0 pauses the gate.
+    #[prost(int32, optional, tag = "2")]
+    pub total_concurrency: ::core::option::Option<i32>,
+    /// The maximum rate of starts of one key, such as `100/s`, `30/m`, `5/h`, `1/d` or `10/15s`. Retries count.
+    #[prost(string, tag = "3")]
+    pub rate: ::prost::alloc::string::String,
+    /// How many starts of one key may happen at once. Defaults to 100 ms of `rate`, and at least 1.
+    #[prost(int32, optional, tag = "4")]
+    pub burst: ::core::option::Option<i32>,
+    /// The maximum rate of starts of all keys together.
+    #[prost(string, tag = "5")]
+    pub total_rate: ::prost::alloc::string::String,
+    /// The burst of `total_rate`, with the same default as `burst`.
+    #[prost(int32, optional, tag = "6")]
+    pub total_burst: ::core::option::Option<i32>,
+    /// How long a run holds its permit. Defaults to EXECUTION, or to RUN if `ordered` is true.
+    #[prost(enumeration = "GateHold", tag = "7")]
+    pub hold: i32,
+    /// If true, the runs of a key start one at a time, by due time and then id. A run that waits for a retry blocks its key.
+    #[prost(bool, tag = "8")]
+    pub ordered: bool,
+    /// Only with `ordered`: if true, a run that ends FAILED or DEAD closes its key until it is retried or the key is
+    /// released.
+    #[prost(bool, tag = "9")]
+    pub halt_on_failure: bool,
+}
+/// Delays a job until its submits pause.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Debounce {
+    /// The run is due this long after the latest submit. At least 1 ms.
+    #[prost(message, optional, tag = "1")]
+    pub delay: ::core::option::Option<::prost_types::Duration>,
+    /// The run is due at most this long after it was created. Defaults to ten times `delay`.
+    #[prost(message, optional, tag = "2")]
+    pub max_wait: ::core::option::Option<::prost_types::Duration>,
 }
 /// A step of a workflow: a template for one or more child jobs. A step with neither `kind` nor `steps` executes nothing
 /// and only waits for its `delay` or its approval.
@@ -231,6 +308,10 @@ pub struct Step {
     /// What happens to the other nested steps when one fails. Defaults to CONTINUE.
     #[prost(enumeration = "OnFailure", tag = "29")]
     pub on_failure: i32,
+    /// The gate of the children. If unset, a step in the workflow's node group uses the workflow's gate, provided that its
+    /// permits are held per execution. Requires feature level 10.
+    #[prost(message, optional, tag = "30")]
+    pub gate: ::core::option::Option<JobGate>,
     /// The number of children. If no field is set, the step has one child. Otherwise the children get the params
     /// `shard.index` and `shard.total`.
     #[prost(oneof = "step::FanOut", tags = "16, 17, 18, 19, 20, 21")]
@@ -355,6 +436,14 @@ pub struct CronSchedule {
     /// The handling of local times that a daylight saving time change skips or repeats. Defaults to AUTO.
     #[prost(enumeration = "DstRule", tag = "3")]
     pub dst: i32,
+    /// The name of a business calendar. Occurrences on its non-working days are left out, unless `shift` is set. Requires
+    /// feature level 10.
+    #[prost(string, tag = "4")]
+    pub calendar: ::prost::alloc::string::String,
+    /// With `calendar`: a positive N moves each occurrence to the Nth working day on or after its date, and a negative N to
+    /// the Nth working day on or before it. From -31 to 31; 0 is the same as unset. Occurrences that coincide merge.
+    #[prost(int32, optional, tag = "5")]
+    pub shift: ::core::option::Option<i32>,
 }
 /// A fixed-rate schedule. Occurrences are multiples of `interval` after `first_time`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -453,6 +542,39 @@ pub struct TaskKey {
     /// The job's task id.
     #[prost(string, tag = "2")]
     pub task_id: ::prost::alloc::string::String,
+}
+/// How long a run holds the permit of a gate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum GateHold {
+    /// Unspecified. Treated as EXECUTION, or as RUN in an ordered gate.
+    Unspecified = 0,
+    /// While a TaskTracker executes the run. The gate of a workflow then applies to each of its steps.
+    Execution = 1,
+    /// From the first start of the run to its end, including retries and steps.
+    Run = 2,
+}
+impl GateHold {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "GATE_HOLD_UNSPECIFIED",
+            Self::Execution => "GATE_HOLD_EXECUTION",
+            Self::Run => "GATE_HOLD_RUN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "GATE_HOLD_UNSPECIFIED" => Some(Self::Unspecified),
+            "GATE_HOLD_EXECUTION" => Some(Self::Execution),
+            "GATE_HOLD_RUN" => Some(Self::Run),
+            _ => None,
+        }
+    }
 }
 /// The condition under which a step runs. It is evaluated once, when all predecessors have ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -1417,8 +1539,9 @@ pub struct UpdateRequest {
     /// The fields to update, such as `priority`, `params` (replaces all parameters), `cron.expression` or
     /// `retry.retries_max`. The updatable fields are node_group, kind, content_type, payload, params, secret_params,
     /// priority, trigger_time, trigger_delay, cron, repeat, retry, the subfields of those three, run_timeout,
-    /// start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback and submit_node_group. An update
-    /// cannot change the job type; to do that, submit the job again with `on_conflict` set to REPLACE.
+    /// start_deadline, rely_on_previous_cycle, misfire, misfire_after, need_feedback, submit_node_group, gate,
+    /// start_time, end_time and spread. An update cannot change the job type; to do that, submit the job again with
+    /// `on_conflict` set to REPLACE.
     #[prost(message, optional, tag = "4")]
     pub update_mask: ::core::option::Option<::prost_types::FieldMask>,
     /// The update applies only if the job has this revision; otherwise the outcome is REVISION_CONFLICT. 0 skips the
@@ -1602,6 +1725,26 @@ pub struct Waiting {
     /// The number of ready runs in the node group, for reasons that report it.
     #[prost(uint64, tag = "8")]
     pub ready_runs: u64,
+    /// Set if a gate holds the run back, although the reason is SLOTS_BUSY.
+    #[prost(message, optional, tag = "9")]
+    pub gate: ::core::option::Option<GateWait>,
+}
+/// Why a gate does not let a run start.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GateWait {
+    /// The name of the gate.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The run's key.
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// A stable name for programs: `gate_missing`, `gate_halted`, `gate_order`, `gate_concurrency`,
+    /// `gate_total_concurrency`, `gate_rate` or `gate_total_rate`. Later releases may add names.
+    #[prost(string, tag = "3")]
+    pub code: ::prost::alloc::string::String,
+    /// Up to ten runs that hold the permits, or the run that is ahead in the order or has halted the key.
+    #[prost(string, repeated, tag = "4")]
+    pub run_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The number of a job's occurrences in each final state.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7088,6 +7231,12 @@ pub struct PreviewCronRequest {
     /// selects English.
     #[prost(string, tag = "4")]
     pub language: ::prost::alloc::string::String,
+    /// Occurrences before this time are left out, as with a job's `start_time`.
+    #[prost(message, optional, tag = "5")]
+    pub start_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Occurrences at or after this time are left out, as with a job's `end_time`.
+    #[prost(message, optional, tag = "6")]
+    pub end_time: ::core::option::Option<::prost_types::Timestamp>,
 }
 /// Response message for CalendarService.PreviewCron.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7101,6 +7250,13 @@ pub struct PreviewCronResponse {
     /// The syntax in which the expression was parsed: `quartz`, `vixie`, `alias` or `every`.
     #[prost(string, tag = "3")]
     pub dialect: ::prost::alloc::string::String,
+    /// The days up to the last returned occurrence on which the expression matches but the calendar allows no run. At most
+    /// 1,000.
+    #[prost(message, repeated, tag = "4")]
+    pub exclusions: ::prost::alloc::vec::Vec<CronExclusion>,
+    /// Likely mistakes, such as a weekday filter that hides make-up working days, or dates that the calendar does not cover.
+    #[prost(string, repeated, tag = "5")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// One scheduled occurrence of a cron expression.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7111,6 +7267,211 @@ pub struct CronInstant {
     /// The scheduled time in the expression's time zone, in RFC 3339 format with the UTC offset.
     #[prost(string, tag = "2")]
     pub local_time: ::prost::alloc::string::String,
+}
+/// A day whose occurrences a calendar leaves out or moves.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CronExclusion {
+    /// The date in the expression's time zone, such as `2026-10-01`.
+    #[prost(string, tag = "1")]
+    pub date: ::prost::alloc::string::String,
+    /// Why the occurrences do not run on this date, such as `holiday: National Day` or `weekend`.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// The date to which `shift` moves the occurrences. Empty if they are left out.
+    #[prost(string, tag = "3")]
+    pub shifted_to: ::prost::alloc::string::String,
+}
+/// A business calendar. A date is a working day unless it falls on the weekend or `days` lists it as a holiday.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Calendar {
+    /// The name: 1 to 64 printable characters.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The revision, which starts at 1 and increases with each change.
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    /// The days of the week on which there is no work, from 1 (Monday) to 7 (Sunday).
+    #[prost(int32, repeated, tag = "3")]
+    pub weekend: ::prost::alloc::vec::Vec<i32>,
+    /// The holidays and make-up working days, sorted by date. Empty in a list of calendars.
+    #[prost(message, repeated, tag = "4")]
+    pub days: ::prost::alloc::vec::Vec<CalendarDay>,
+    /// The last date for which the holidays are known. Later dates follow only the weekend rule. Empty if the calendar never
+    /// runs out.
+    #[prost(string, tag = "5")]
+    pub covered_until: ::prost::alloc::string::String,
+    /// The time of the last change.
+    #[prost(message, optional, tag = "6")]
+    pub update_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The number of holidays.
+    #[prost(uint32, tag = "7")]
+    pub holidays: u32,
+    /// The number of make-up working days.
+    #[prost(uint32, tag = "8")]
+    pub workdays: u32,
+    /// The number of active jobs that use the calendar.
+    #[prost(uint32, tag = "9")]
+    pub jobs: u32,
+}
+/// A date of a calendar.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CalendarDay {
+    /// The date, such as `2026-10-01`, from 1970 to 9999.
+    #[prost(string, tag = "1")]
+    pub date: ::prost::alloc::string::String,
+    /// True for a working day, and false for a holiday.
+    #[prost(bool, tag = "2")]
+    pub working: bool,
+    /// The name of the holiday or make-up day: at most 128 bytes of printable text. May be empty.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+}
+/// Request message for CalendarService.ListCalendars.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListCalendarsRequest {
+    /// How fresh the data must be.
+    #[prost(enumeration = "Consistency", tag = "1")]
+    pub consistency: i32,
+}
+/// Response message for CalendarService.ListCalendars.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListCalendarsResponse {
+    /// All calendars, sorted by name. A cluster has at most 256.
+    #[prost(message, repeated, tag = "1")]
+    pub calendars: ::prost::alloc::vec::Vec<Calendar>,
+    /// The position in the log at which the state was read.
+    #[prost(message, optional, tag = "2")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// Request message for CalendarService.GetCalendar.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCalendarRequest {
+    /// The name of the calendar.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// How fresh the data must be.
+    #[prost(enumeration = "Consistency", tag = "2")]
+    pub consistency: i32,
+}
+/// Response message for CalendarService.GetCalendar.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetCalendarResponse {
+    /// The calendar.
+    #[prost(message, optional, tag = "1")]
+    pub calendar: ::core::option::Option<Calendar>,
+    /// The position in the log at which the state was read.
+    #[prost(message, optional, tag = "2")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// Request message for CalendarService.GetCalendarMonth.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetCalendarMonthRequest {
+    /// The name of the calendar.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The month, such as `2026-10`. Defaults to the current month in UTC.
+    #[prost(string, tag = "2")]
+    pub month: ::prost::alloc::string::String,
+    /// How fresh the data must be.
+    #[prost(enumeration = "Consistency", tag = "3")]
+    pub consistency: i32,
+}
+/// Response message for CalendarService.GetCalendarMonth.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetCalendarMonthResponse {
+    /// The month, such as `2026-10`.
+    #[prost(string, tag = "1")]
+    pub month: ::prost::alloc::string::String,
+    /// Every day of the month, in order.
+    #[prost(message, repeated, tag = "2")]
+    pub days: ::prost::alloc::vec::Vec<MonthDay>,
+    /// True if more jobs use the calendar than the 100 whose runs are shown.
+    #[prost(bool, tag = "3")]
+    pub truncated: bool,
+    /// The position in the log at which the state was read.
+    #[prost(message, optional, tag = "4")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// One day of a calendar's month.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MonthDay {
+    /// The date, whether it is a working day, and its name if the calendar lists it.
+    #[prost(message, optional, tag = "1")]
+    pub day: ::core::option::Option<CalendarDay>,
+    /// True if the calendar lists the date as a holiday or make-up working day.
+    #[prost(bool, tag = "2")]
+    pub listed: bool,
+    /// The jobs whose current schedule has occurrences on this date, in each job's own time zone.
+    #[prost(message, repeated, tag = "3")]
+    pub runs: ::prost::alloc::vec::Vec<DayRuns>,
+}
+/// The occurrences of one job on one day.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DayRuns {
+    /// The job id.
+    #[prost(string, tag = "1")]
+    pub job_id: ::prost::alloc::string::String,
+    /// The job's node group and task id.
+    #[prost(message, optional, tag = "2")]
+    pub task: ::core::option::Option<TaskKey>,
+    /// The number of occurrences.
+    #[prost(uint32, tag = "3")]
+    pub count: u32,
+    /// The first occurrence.
+    #[prost(message, optional, tag = "4")]
+    pub first: ::core::option::Option<CronInstant>,
+}
+/// Request message for CalendarService.SetCalendar.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetCalendarRequest {
+    /// The name of the calendar: 1 to 64 printable characters.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The days of the week on which there is no work, from 1 (Monday) to 7 (Sunday). Defaults to 6 and 7.
+    #[prost(int32, repeated, tag = "2")]
+    pub weekend: ::prost::alloc::vec::Vec<i32>,
+    /// If true, the calendar has no weekend, and `weekend` must be empty.
+    #[prost(bool, tag = "3")]
+    pub no_weekend: bool,
+    /// All holidays and make-up working days, in any order. At most 10,000, and each date at most once.
+    #[prost(message, repeated, tag = "4")]
+    pub days: ::prost::alloc::vec::Vec<CalendarDay>,
+    /// The last date for which the holidays are known. Defaults to the end of the year of the last entry of `days`.
+    #[prost(string, tag = "5")]
+    pub covered_until: ::prost::alloc::string::String,
+    /// The call fails unless the calendar has this revision. 0 requires that it does not exist. If unset, there is no check.
+    #[prost(uint64, optional, tag = "6")]
+    pub expected_revision: ::core::option::Option<u64>,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "7")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for CalendarService.SetCalendar.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetCalendarResponse {
+    /// False if the calendar already had these days.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for CalendarService.DeleteCalendar.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteCalendarRequest {
+    /// The name of the calendar.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "2")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for CalendarService.DeleteCalendar.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteCalendarResponse {
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "1")]
+    pub committed: ::core::option::Option<Committed>,
 }
 /// Generated client implementations.
 pub mod calendar_service_client {
@@ -7123,7 +7484,7 @@ pub mod calendar_service_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Explains cron expressions.
+    /// Explains cron expressions, and manages the calendars of working days that cron jobs can follow.
     #[derive(Debug, Clone)]
     pub struct CalendarServiceClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -7228,6 +7589,130 @@ pub mod calendar_service_client {
                 .insert(GrpcMethod::new("raftsman.v1.CalendarService", "PreviewCron"));
             crate::protocol::unary::ask(&mut self.inner, req, path).await
         }
+        /// Lists the calendars, without their days.
+        pub async fn list_calendars(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListCalendarsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListCalendarsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/ListCalendars",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.CalendarService", "ListCalendars"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Returns one calendar with its days.
+        pub async fn get_calendar(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCalendarRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCalendarResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/GetCalendar",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendar"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Returns each day of a month, with the runs that the calendar's jobs have on it.
+        pub async fn get_calendar_month(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetCalendarMonthRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCalendarMonthResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/GetCalendarMonth",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.CalendarService", "GetCalendarMonth"),
+                );
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Creates or replaces a calendar. Occurrences after the change follow the new days. Requires feature level 10.
+        pub async fn set_calendar(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetCalendarRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetCalendarResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/SetCalendar",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.CalendarService", "SetCalendar"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Deletes a calendar that no active job uses.
+        pub async fn delete_calendar(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteCalendarRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteCalendarResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.CalendarService/DeleteCalendar",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("raftsman.v1.CalendarService", "DeleteCalendar"),
+                );
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
     }
 }
 /// Generated server implementations.
@@ -7252,8 +7737,48 @@ pub mod calendar_service_server {
             tonic::Response<super::PreviewCronResponse>,
             tonic::Status,
         >;
+        /// Lists the calendars, without their days.
+        async fn list_calendars(
+            &self,
+            request: tonic::Request<super::ListCalendarsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListCalendarsResponse>,
+            tonic::Status,
+        >;
+        /// Returns one calendar with its days.
+        async fn get_calendar(
+            &self,
+            request: tonic::Request<super::GetCalendarRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCalendarResponse>,
+            tonic::Status,
+        >;
+        /// Returns each day of a month, with the runs that the calendar's jobs have on it.
+        async fn get_calendar_month(
+            &self,
+            request: tonic::Request<super::GetCalendarMonthRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetCalendarMonthResponse>,
+            tonic::Status,
+        >;
+        /// Creates or replaces a calendar. Occurrences after the change follow the new days. Requires feature level 10.
+        async fn set_calendar(
+            &self,
+            request: tonic::Request<super::SetCalendarRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetCalendarResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a calendar that no active job uses.
+        async fn delete_calendar(
+            &self,
+            request: tonic::Request<super::DeleteCalendarRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteCalendarResponse>,
+            tonic::Status,
+        >;
     }
-    /// Explains cron expressions.
+    /// Explains cron expressions, and manages the calendars of working days that cron jobs can follow.
     #[derive(Debug)]
     pub struct CalendarServiceServer<T> {
         inner: Arc<T>,
@@ -7360,6 +7885,234 @@ pub mod calendar_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = crate::protocol::unary::Method::new(PreviewCronSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.CalendarService/ListCalendars" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListCalendarsSvc<T: CalendarService>(pub Arc<T>);
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::ListCalendarsRequest>
+                    for ListCalendarsSvc<T> {
+                        type Response = super::ListCalendarsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListCalendarsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CalendarService>::list_calendars(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ListCalendarsSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.CalendarService/GetCalendar" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCalendarSvc<T: CalendarService>(pub Arc<T>);
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::GetCalendarRequest>
+                    for GetCalendarSvc<T> {
+                        type Response = super::GetCalendarResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCalendarRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CalendarService>::get_calendar(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(GetCalendarSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.CalendarService/GetCalendarMonth" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetCalendarMonthSvc<T: CalendarService>(pub Arc<T>);
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::GetCalendarMonthRequest>
+                    for GetCalendarMonthSvc<T> {
+                        type Response = super::GetCalendarMonthResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetCalendarMonthRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CalendarService>::get_calendar_month(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(GetCalendarMonthSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.CalendarService/SetCalendar" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetCalendarSvc<T: CalendarService>(pub Arc<T>);
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::SetCalendarRequest>
+                    for SetCalendarSvc<T> {
+                        type Response = super::SetCalendarResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetCalendarRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CalendarService>::set_calendar(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(SetCalendarSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.CalendarService/DeleteCalendar" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteCalendarSvc<T: CalendarService>(pub Arc<T>);
+                    impl<
+                        T: CalendarService,
+                    > tonic::server::UnaryService<super::DeleteCalendarRequest>
+                    for DeleteCalendarSvc<T> {
+                        type Response = super::DeleteCalendarResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteCalendarRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CalendarService>::delete_calendar(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(DeleteCalendarSvc(inner));
                         let codec = crate::protocol::unary::Untyped;
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -9402,6 +10155,943 @@ pub mod cluster_service_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "raftsman.v1.ClusterService";
     impl<T> tonic::server::NamedService for ClusterServiceServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// A gate and its current use.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Gate {
+    /// The node group of the gate.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the gate.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The limits. Unset if the gate was deleted although runs wait for it.
+    #[prost(message, optional, tag = "3")]
+    pub limits: ::core::option::Option<GateLimits>,
+    /// The revision, which starts at 1 and increases with each change of the limits. 0 if the gate was deleted.
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+    /// True if the limits come from the declaration of a job, and false if an operator set them.
+    #[prost(bool, tag = "5")]
+    pub declared: bool,
+    /// The number of permits in use.
+    #[prost(uint64, tag = "6")]
+    pub permits: u64,
+    /// The number of runs that are due and wait for the gate or for a TaskTracker.
+    #[prost(uint64, tag = "7")]
+    pub ready_runs: u64,
+    /// The number of active runs in any state.
+    #[prost(uint64, tag = "8")]
+    pub active_runs: u64,
+    /// The number of keys that have active runs.
+    #[prost(uint64, tag = "9")]
+    pub active_keys: u64,
+    /// The number of keys that a failed run has halted.
+    #[prost(uint64, tag = "10")]
+    pub halted_keys: u64,
+    /// The number of keys that have an override.
+    #[prost(uint64, tag = "11")]
+    pub overridden_keys: u64,
+    /// The time at which the total rate allows the next start. Unset if it allows one now.
+    #[prost(message, optional, tag = "12")]
+    pub throttled_until_time: ::core::option::Option<::prost_types::Timestamp>,
+}
+/// The limits of one key that differ from those of its gate. An unset field keeps the gate's value.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyLimits {
+    /// The maximum number of permits, from 0 to 1,000,000. 0 pauses the key. In an ordered gate it can only be 0 or 1.
+    #[prost(int32, optional, tag = "1")]
+    pub concurrency: ::core::option::Option<i32>,
+    /// The maximum rate of starts, such as `100/s`.
+    #[prost(string, tag = "2")]
+    pub rate: ::prost::alloc::string::String,
+    /// The burst of `rate`.
+    #[prost(int32, optional, tag = "3")]
+    pub burst: ::core::option::Option<i32>,
+    /// The key's share of the permits when keys compete, from 1 to 1,000. Other keys have the weight 1.
+    #[prost(int32, optional, tag = "4")]
+    pub weight: ::core::option::Option<i32>,
+}
+/// The state of one key of a gate.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GateKeyStatus {
+    /// The key.
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// The number of permits in use.
+    #[prost(uint64, tag = "2")]
+    pub permits: u64,
+    /// The concurrency limit that applies to the key. Unset if there is none.
+    #[prost(int32, optional, tag = "3")]
+    pub concurrency: ::core::option::Option<i32>,
+    /// The number of runs that are due and wait for the gate or for a TaskTracker.
+    #[prost(uint64, tag = "4")]
+    pub ready_runs: u64,
+    /// The due time of the oldest ready run. Unset if no run is ready.
+    #[prost(message, optional, tag = "5")]
+    pub oldest_due_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// Up to ten runs that hold the key's permits.
+    #[prost(string, repeated, tag = "6")]
+    pub holder_run_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The failed run that has halted the key. Empty if the key is not halted.
+    #[prost(string, tag = "7")]
+    pub halted_by_run_id: ::prost::alloc::string::String,
+    /// The time at which the key's rate allows the next start. Unset if it allows one now.
+    #[prost(message, optional, tag = "8")]
+    pub throttled_until_time: ::core::option::Option<::prost_types::Timestamp>,
+    /// The key's override. Unset if it has none.
+    #[prost(message, optional, tag = "9")]
+    pub limits: ::core::option::Option<KeyLimits>,
+}
+/// Request message for GateService.ListGates.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListGatesRequest {
+    /// Limits the list to this node group.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// How fresh the data must be.
+    #[prost(enumeration = "Consistency", tag = "2")]
+    pub consistency: i32,
+}
+/// Response message for GateService.ListGates.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListGatesResponse {
+    /// The gates, sorted by node group and name. A cluster has at most 4,096.
+    #[prost(message, repeated, tag = "1")]
+    pub gates: ::prost::alloc::vec::Vec<Gate>,
+    /// The position in the log at which the state was read.
+    #[prost(message, optional, tag = "2")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// Request message for GateService.GetGate.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetGateRequest {
+    /// The node group of the gate.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the gate.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// If set, the response also has the state of this key.
+    #[prost(string, optional, tag = "3")]
+    pub key: ::core::option::Option<::prost::alloc::string::String>,
+    /// The maximum length of each list of keys, at most 1,000. 0 means 10.
+    #[prost(int32, tag = "4")]
+    pub keys_max: i32,
+    /// How fresh the data must be.
+    #[prost(enumeration = "Consistency", tag = "5")]
+    pub consistency: i32,
+}
+/// Response message for GateService.GetGate.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetGateResponse {
+    /// The gate.
+    #[prost(message, optional, tag = "1")]
+    pub gate: ::core::option::Option<Gate>,
+    /// The keys with the most permits, and among those with the most ready runs.
+    #[prost(message, repeated, tag = "2")]
+    pub busiest_keys: ::prost::alloc::vec::Vec<GateKeyStatus>,
+    /// The keys whose ready runs have been due for the longest time.
+    #[prost(message, repeated, tag = "3")]
+    pub most_delayed_keys: ::prost::alloc::vec::Vec<GateKeyStatus>,
+    /// The halted keys, sorted by key.
+    #[prost(message, repeated, tag = "4")]
+    pub halted_keys: ::prost::alloc::vec::Vec<GateKeyStatus>,
+    /// The keys that have an override, sorted by key.
+    #[prost(message, repeated, tag = "5")]
+    pub overridden_keys: ::prost::alloc::vec::Vec<GateKeyStatus>,
+    /// The state of the requested key.
+    #[prost(message, optional, tag = "6")]
+    pub key: ::core::option::Option<GateKeyStatus>,
+    /// The position in the log at which the state was read.
+    #[prost(message, optional, tag = "7")]
+    pub read: ::core::option::Option<ReadMark>,
+}
+/// Request message for GateService.SetGate.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetGateRequest {
+    /// The node group of the gate.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the gate.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// All limits of the gate. Without any, the gate only shares the TaskTrackers fairly between its keys.
+    #[prost(message, optional, tag = "3")]
+    pub limits: ::core::option::Option<GateLimits>,
+    /// The call fails unless the gate has this revision. 0 requires that it does not exist. If unset, there is no check.
+    #[prost(uint64, optional, tag = "4")]
+    pub expected_revision: ::core::option::Option<u64>,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "5")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for GateService.SetGate.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetGateResponse {
+    /// False if an operator had already set these limits.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for GateService.SetGateKey.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetGateKeyRequest {
+    /// The node group of the gate.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the gate.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The key.
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    /// The whole override. If unset or empty, the override is removed. A gate has at most 10,000 overrides.
+    #[prost(message, optional, tag = "4")]
+    pub limits: ::core::option::Option<KeyLimits>,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "5")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for GateService.SetGateKey.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetGateKeyResponse {
+    /// False if the key already had this override.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for GateService.ReleaseGateKey.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseGateKeyRequest {
+    /// The node group of the gate.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the gate.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// The key.
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "4")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for GateService.ReleaseGateKey.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseGateKeyResponse {
+    /// False if the key was not halted.
+    #[prost(bool, tag = "1")]
+    pub changed: bool,
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "2")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Request message for GateService.DeleteGate.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteGateRequest {
+    /// The node group of the gate.
+    #[prost(string, tag = "1")]
+    pub node_group: ::prost::alloc::string::String,
+    /// The name of the gate.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Makes the call safe to retry. A retry with the same value returns the original response.
+    #[prost(message, optional, tag = "3")]
+    pub idempotency: ::core::option::Option<Idempotency>,
+}
+/// Response message for GateService.DeleteGate.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteGateResponse {
+    /// The log position at which the command was committed.
+    #[prost(message, optional, tag = "1")]
+    pub committed: ::core::option::Option<Committed>,
+}
+/// Generated client implementations.
+pub mod gate_service_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Manages the gates of node groups. Changes require feature level 10.
+    #[derive(Debug, Clone)]
+    pub struct GateServiceClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl GateServiceClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> GateServiceClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> GateServiceClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            GateServiceClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the gates with their current use.
+        pub async fn list_gates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListGatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListGatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/ListGates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "ListGates"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Returns one gate with its busiest, most delayed, halted and overridden keys.
+        pub async fn get_gate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetGateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetGateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/GetGate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "GetGate"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Creates a gate or replaces its limits. Running jobs continue. From then on, limits that jobs declare are ignored.
+        pub async fn set_gate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetGateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetGateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/SetGate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "SetGate"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Sets or removes the override of one key.
+        pub async fn set_gate_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetGateKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetGateKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/SetGateKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "SetGateKey"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Reopens a key that a failed run has halted.
+        pub async fn release_gate_key(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReleaseGateKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseGateKeyResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/ReleaseGateKey",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "ReleaseGateKey"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+        /// Deletes a gate that has no active runs and no halted keys, together with its overrides.
+        pub async fn delete_gate(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteGateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteGateResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let path = http::uri::PathAndQuery::from_static(
+                "/raftsman.v1.GateService/DeleteGate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("raftsman.v1.GateService", "DeleteGate"));
+            crate::protocol::unary::ask(&mut self.inner, req, path).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(any(test, feature = "node"))]
+pub mod gate_service_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with GateServiceServer.
+    #[async_trait]
+    pub trait GateService: std::marker::Send + std::marker::Sync + 'static {
+        /// Lists the gates with their current use.
+        async fn list_gates(
+            &self,
+            request: tonic::Request<super::ListGatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListGatesResponse>,
+            tonic::Status,
+        >;
+        /// Returns one gate with its busiest, most delayed, halted and overridden keys.
+        async fn get_gate(
+            &self,
+            request: tonic::Request<super::GetGateRequest>,
+        ) -> std::result::Result<tonic::Response<super::GetGateResponse>, tonic::Status>;
+        /// Creates a gate or replaces its limits. Running jobs continue. From then on, limits that jobs declare are ignored.
+        async fn set_gate(
+            &self,
+            request: tonic::Request<super::SetGateRequest>,
+        ) -> std::result::Result<tonic::Response<super::SetGateResponse>, tonic::Status>;
+        /// Sets or removes the override of one key.
+        async fn set_gate_key(
+            &self,
+            request: tonic::Request<super::SetGateKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetGateKeyResponse>,
+            tonic::Status,
+        >;
+        /// Reopens a key that a failed run has halted.
+        async fn release_gate_key(
+            &self,
+            request: tonic::Request<super::ReleaseGateKeyRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReleaseGateKeyResponse>,
+            tonic::Status,
+        >;
+        /// Deletes a gate that has no active runs and no halted keys, together with its overrides.
+        async fn delete_gate(
+            &self,
+            request: tonic::Request<super::DeleteGateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteGateResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Manages the gates of node groups. Changes require feature level 10.
+    #[derive(Debug)]
+    pub struct GateServiceServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> GateServiceServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for GateServiceServer<T>
+    where
+        T: GateService,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/raftsman.v1.GateService/ListGates" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListGatesSvc<T: GateService>(pub Arc<T>);
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::ListGatesRequest>
+                    for ListGatesSvc<T> {
+                        type Response = super::ListGatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListGatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GateService>::list_gates(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ListGatesSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.GateService/GetGate" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetGateSvc<T: GateService>(pub Arc<T>);
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::GetGateRequest>
+                    for GetGateSvc<T> {
+                        type Response = super::GetGateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetGateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GateService>::get_gate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(GetGateSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.GateService/SetGate" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetGateSvc<T: GateService>(pub Arc<T>);
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::SetGateRequest>
+                    for SetGateSvc<T> {
+                        type Response = super::SetGateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetGateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GateService>::set_gate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(SetGateSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.GateService/SetGateKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetGateKeySvc<T: GateService>(pub Arc<T>);
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::SetGateKeyRequest>
+                    for SetGateKeySvc<T> {
+                        type Response = super::SetGateKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetGateKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GateService>::set_gate_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(SetGateKeySvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.GateService/ReleaseGateKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReleaseGateKeySvc<T: GateService>(pub Arc<T>);
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::ReleaseGateKeyRequest>
+                    for ReleaseGateKeySvc<T> {
+                        type Response = super::ReleaseGateKeyResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReleaseGateKeyRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GateService>::release_gate_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(ReleaseGateKeySvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/raftsman.v1.GateService/DeleteGate" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteGateSvc<T: GateService>(pub Arc<T>);
+                    impl<
+                        T: GateService,
+                    > tonic::server::UnaryService<super::DeleteGateRequest>
+                    for DeleteGateSvc<T> {
+                        type Response = super::DeleteGateResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteGateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as GateService>::delete_gate(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = crate::protocol::unary::Method::new(DeleteGateSvc(inner));
+                        let codec = crate::protocol::unary::Untyped;
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for GateServiceServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "raftsman.v1.GateService";
+    impl<T> tonic::server::NamedService for GateServiceServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
