@@ -52,6 +52,7 @@ use crate::protocol::pb::alarm_service_server::AlarmServiceServer;
 use crate::protocol::pb::audit_service_server::AuditServiceServer;
 use crate::protocol::pb::calendar_service_server::CalendarServiceServer;
 use crate::protocol::pb::cluster_service_server::ClusterServiceServer;
+use crate::protocol::pb::gate_service_server::GateServiceServer;
 use crate::protocol::pb::job_client_service_server::JobClientServiceServer;
 use crate::protocol::pb::job_service_server::JobServiceServer;
 use crate::protocol::pb::leadership_service_server::LeadershipServiceServer;
@@ -97,6 +98,7 @@ pub async fn serve(tracker: JobTracker, port: ClientPort) -> Result<(), tonic::t
             .max_decoding_message_size(request_bytes_max),
     )
     .add_service(WorkflowServiceServer::new(services::workflow::WorkflowHandler(tracker.clone())))
+    .add_service(GateServiceServer::new(services::gate::GateHandler(tracker.clone())))
     .add_service(LeadershipServiceServer::new(services::leadership::LeadershipHandler(tracker.clone())))
     .add_service(ClusterServiceServer::new(services::cluster::service::ClusterHandler::of(&tracker)))
     .add_service(NodeServiceServer::new(services::node::NodeHandler(tracker.clone())))

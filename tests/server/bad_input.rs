@@ -26,7 +26,8 @@ async fn problems(cluster: &Cluster, change: impl FnOnce(&mut pb::Job)) -> Strin
 async fn a_wrong_job_is_refused_with_the_field_and_what_would_be_right() {
     let cluster = Cluster::of(1).await;
     let cron = |expression: &str, zone: &str| {
-        let cron = pb::CronSchedule { expression: expression.into(), time_zone: zone.into(), dst: 0 };
+        let cron =
+            pb::CronSchedule { expression: expression.into(), time_zone: zone.into(), ..Default::default() };
         Some(pb::job::Schedule::Cron(cron))
     };
     let repeat = pb::RepeatSchedule {

@@ -22,7 +22,8 @@ const SHORT_CALLS: &str = "GetCaller CreateToken ListTokens RevokeToken ListAlar
     ListSlowEntries GetLogLevel SetLogLevel ListNodes ListNodeEvents ListNodeGroups DeleteNodeGroup PauseGroup ResumeGroup \
     DrainTaskTracker UndrainTaskTracker SetSlots SelectJobs ActOnJobs Report Complete Return DismissRun \
     SetTarget DeleteTarget ApplyJobs PruneJobs ListJobSet ListRevisions RollbackJob ListSchedules \
-    Emit ReadInputs GetSteps ListChildren Explain Backfill";
+    Emit ReadInputs GetSteps ListChildren Explain Backfill ListGates GetGate SetGate SetGateKey ReleaseGateKey DeleteGate \
+    ListCalendars GetCalendar GetCalendarMonth SetCalendar DeleteCalendar";
 /// The task id of a job that is submitted after the token has ended.
 const TOO_LATE: &str = "too-late";
 

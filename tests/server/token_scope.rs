@@ -3,7 +3,8 @@
 use raftsman::domain::Kind;
 use raftsman::protocol::Reason;
 use raftsman::protocol::json::{PROTOCOL, enum_name};
-use raftsman::state_machine::schema::level::NEWEST;
+use raftsman::state_machine::StateMachine;
+use raftsman::state_machine::schema::level::{GATES, NEWEST};
 use serde_json::{Value, json};
 
 use crate::access_control::{closed_at_level, http};
@@ -13,11 +14,11 @@ use crate::support::dynamic_client::{DynamicClient, TIMEOUT, all_calls, eventual
 /// In the params, results and log lines of all jobs outside the scope.
 const SECRET: &str = "classified";
 /// Calls that concern no stored object, or check access themselves.
-const WITHOUT_OBJECT: &str = "Init Subscribe PreviewCron GetCaller OpenClient";
+const WITHOUT_OBJECT: &str = "Init Subscribe PreviewCron GetCaller OpenClient ListCalendars GetCalendar";
 /// Calls about the whole cluster, which no scoped token may make.
 const CLUSTER_WIDE: &str = "CreateToken ListTokens RevokeToken ListAlarms SilenceAlarm UnsilenceAlarm TestTarget Status \
     AddNode PromoteNode RemoveNode TransferLeader ExportLog SaveSnapshot Digest GetLimits SetLimits FinishUpgrade \
-    ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel SetTarget DeleteTarget";
+    ListFeedbackGroups ListSlowEntries GetLogLevel SetLogLevel SetTarget DeleteTarget SetCalendar DeleteCalendar";
 
 const DENIED: Option<Reason> = Some(Reason::PermissionDenied);
 const HIDDEN: Option<Reason> = Some(Reason::JobNotFound);
@@ -112,6 +113,12 @@ impl ScopeFixture {
             )
         };
         let waiting = admin.submit(job("waiting", json!({ "trigger_delay": "1h" }))).await;
+        if level >= GATES {
+            admin.ok("SetGate", json!({ "node_group": "payroll", "name": SECRET })).await;
+            admin.ok("SetCalendar", json!({ "name": "office" })).await;
+            let cron = json!({ "expression": "0 0 9 * * ? 2090", "calendar": "office" });
+            admin.submit(job(SECRET, json!({ "cron": cron }))).await;
+        }
         let feedback =
             json!({ "need_feedback": true, "submit_node_group": "trade", "retry": { "retries_max": 0 } });
         let dead = finish(&admin, "earlier", job("dead", feedback), SECRET).await;
@@ -296,6 +303,22 @@ impl ScopeFixture {
         cases
     }
 
+    fn gate_and_calendar_cases(&self) -> Vec<Case> {
+        // A gate belongs to a node group, and a change affects jobs of all kinds.
+        let changes = ["SetGate", "SetGateKey", "ReleaseGateKey", "DeleteGate"];
+        let mut cases =
+            changes.map(|call| (call, json!({ "node_group": self.group, "name": "g" }), DENIED)).to_vec();
+        let has_calendar = self.cluster.nodes[0].with_state(StateMachine::feature_level) >= GATES;
+        let month = if has_calendar { FILTERED } else { Some(Reason::CalendarNotFound) };
+        cases.extend([
+            ("GetGate", json!({ "node_group": "payroll", "name": "g" }), DENIED),
+            ("ListGates", json!({ "node_group": "payroll" }), DENIED),
+            ("ListGates", json!({}), FILTERED),
+            ("GetCalendarMonth", json!({ "name": "office", "month": "2090-03" }), month),
+        ]);
+        cases
+    }
+
     fn feedback_cases(&self) -> Vec<Case> {
         let run = format!("{}/0", self.dead);
         let failed = json!([{ "run_id": run, "attempt": 1 }]);
@@ -319,7 +342,9 @@ impl ScopeFixture {
     }
 
     async fn assert_nothing_outside_is_reached(self) {
-        let cases = [self.job_cases(), self.node_cases(), self.feedback_cases()].concat();
+        let cases =
+            [self.job_cases(), self.node_cases(), self.gate_and_calendar_cases(), self.feedback_cases()]
+                .concat();
         for call in all_calls() {
             let mut covered = WITHOUT_OBJECT.split_whitespace().chain(cases.iter().map(|case| case.0));
             assert!(covered.any(|name| name == call.name()), "add a case for {}", call.name());

@@ -153,6 +153,7 @@ async fn check_call(tracker: &JobTracker, request: Request) -> Result<Request, (
                         "JobService"
                             | "ScheduleService"
                             | "WorkflowService"
+                            | "GateService"
                             | "JobClientService"
                             | "TaskTrackerService",
                         _

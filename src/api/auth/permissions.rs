@@ -85,6 +85,8 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
             | "SetSlots",
         )
         | ("JobClientService", "RetryFeedback" | "DropFeedback")
+        | ("GateService", "SetGate" | "SetGateKey" | "ReleaseGateKey" | "DeleteGate")
+        | ("CalendarService", "SetCalendar" | "DeleteCalendar")
         // The audit log shows the actions of all users in all node groups.
         | ("AuditService", "ListAudit") => operate,
         (
@@ -106,6 +108,8 @@ fn listed_requirement(service: &str, method: &str) -> Option<Requirement> {
         )
         | ("SelectionService", "SelectJobs")
         | ("WorkflowService", "GetSteps" | "ListChildren" | "Explain")
+        | ("GateService", "ListGates" | "GetGate")
+        | ("CalendarService", "ListCalendars" | "GetCalendar" | "GetCalendarMonth")
         // The handler of `ApplyJobs` requires the right to submit unless the call is a dry run.
         | ("ScheduleService", "ApplyJobs" | "ListJobSet" | "ListRevisions" | "ListSchedules")
         | ("JobClientService", "ListFeedback" | "ListFeedbackGroups")
@@ -123,7 +127,7 @@ pub(crate) fn is_about_no_group(service: &str, method: &str) -> bool {
     matches!(
         (service, method),
         ("LeadershipService", "Subscribe")
-            | ("CalendarService", "PreviewCron")
+            | ("CalendarService", "PreviewCron" | "ListCalendars" | "GetCalendar")
             | ("AccessService", "GetCaller")
             | ("JobService", "OpenClient")
     )
@@ -134,7 +138,9 @@ pub(crate) fn is_about_no_group(service: &str, method: &str) -> bool {
 pub(crate) fn is_about_all_groups(service: &str, method: &str) -> bool {
     matches!(
         (service, method),
-        ("AuditService", "ListAudit") | ("AlarmService", "SetTarget" | "DeleteTarget")
+        ("AuditService", "ListAudit")
+            | ("AlarmService", "SetTarget" | "DeleteTarget")
+            | ("CalendarService", "SetCalendar" | "DeleteCalendar")
     )
 }
 
@@ -143,9 +149,10 @@ pub(crate) fn is_about_all_kinds(service: &str, method: &str) -> bool {
     matches!((service, method), ("JobService", "SearchLogs" | "TailLogs"))
 }
 
-/// Whether the call acts on a whole node group or TaskTracker, regardless of the kinds of its jobs.
+/// Whether the call acts on a whole node group, TaskTracker or gate, regardless of the kinds of its jobs.
 pub(crate) fn affects_all_kinds(service: &str, method: &str) -> bool {
-    service == "NodeService" && requirement_of(service, method) != Requirement::Right(Right::See)
+    matches!(service, "NodeService" | "GateService")
+        && requirement_of(service, method) != Requirement::Right(Right::See)
 }
 
 /// Whether the call checks each job when it reaches it: commands through `state_machine::apply::common::scope_guard`, other calls by
@@ -180,6 +187,8 @@ pub(crate) fn checks_group_in_handler(service: &str, method: &str) -> bool {
         ("TaskTrackerService", "Session")
             | ("JobClientService", "Listen" | "Hear")
             | ("ScheduleService", "ListJobSet" | "ListSchedules")
+            | ("GateService", "ListGates")
+            | ("CalendarService", "GetCalendarMonth")
     )
 }
 

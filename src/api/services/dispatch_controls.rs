@@ -160,7 +160,7 @@ async fn resolve_tasktracker(
 }
 
 /// Proposes a command whose reply reports whether it changed anything.
-async fn propose_switch(
+pub(crate) async fn propose_switch(
     tracker: &JobTracker,
     key: &IdempotencyKey,
     command: Command,

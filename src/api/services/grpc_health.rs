@@ -16,8 +16,9 @@ use crate::api::common::readiness;
 use crate::jobtracker::JobTracker;
 
 /// The empty name stands for the whole node. The others are the services that need a leader.
-const SERVICES: [&str; 5] = [
+const SERVICES: [&str; 6] = [
     "",
+    "raftsman.v1.GateService",
     "raftsman.v1.JobService",
     "raftsman.v1.ScheduleService",
     "raftsman.v1.TaskTrackerService",

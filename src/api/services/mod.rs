@@ -7,6 +7,7 @@ pub(crate) mod audit;
 pub(crate) mod calendar;
 pub(crate) mod cluster;
 pub(crate) mod dispatch_controls;
+pub(crate) mod gate;
 pub(crate) mod grpc_health;
 pub(crate) mod job;
 pub(crate) mod job_client;
