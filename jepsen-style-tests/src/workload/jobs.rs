@@ -101,7 +101,8 @@ fn cron(rng: &mut Rng, task_id: String) -> pb::Job {
     let mut one = job(task_id, Kind::Sleep, JobBehavior { ms, failures: 0 });
     let (expression, dst) = (expression.into(), pb::DstRule::Unspecified.into());
     let time_zone = ["", "Asia/Shanghai", "Europe/Berlin"][rng.usize(..3)].into();
-    one.schedule = Some(Schedule::Cron(pb::CronSchedule { expression, time_zone, dst }));
+    let schedule = pb::CronSchedule { expression, time_zone, dst, ..Default::default() };
+    one.schedule = Some(Schedule::Cron(schedule));
     recurring(rng, one)
 }
 

@@ -31,6 +31,7 @@ impl History {
                 }
                 SubmitReply::Replaced(job, number) => self.replaced(*job, revision(*number))?,
                 SubmitReply::Rejected => return Err("a valid job was rejected".into()),
+                SubmitReply::Refused(why) => return Err(format!("a valid job was refused: {why}")),
             }
         }
         Ok(())

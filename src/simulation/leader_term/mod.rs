@@ -223,8 +223,9 @@ impl LeaderTerm {
         let mut expected: BTreeMap<(NodeGroup, Kind), usize> = BTreeMap::new();
         for (command, origin) in taken {
             if let Command::Submit(submit) = command {
-                let plain =
-                    submit.jobs.iter().filter(|spec| !spec.is_workflow() && spec.extension.route.is_none());
+                let plain = submit.jobs.iter().filter(|spec| {
+                    !spec.is_workflow() && spec.extension.route.is_none() && spec.extension.gate.is_none()
+                });
                 for spec in plain.filter(|spec| spec.one_shot_due(at).is_some_and(|due| due <= at)) {
                     *expected.entry((spec.node_group.clone(), spec.kind.clone())).or_default() += 1;
                 }
