@@ -125,7 +125,7 @@ impl LocalPattern {
         self.days_between(first, last) * self.times_before(DAY_SECONDS) + before_last - before_first
     }
 
-    fn matches_date(&self, date: Date) -> bool {
+    pub(super) fn matches_date(&self, date: Date) -> bool {
         self.days_of(date.year(), date.month()) & (1 << date.day()) != 0
     }
 
@@ -138,7 +138,7 @@ impl LocalPattern {
         self.days.0[shape_of(first).index()]
     }
 
-    fn next_day(&self, from: Date) -> Option<Date> {
+    pub(super) fn next_day(&self, from: Date) -> Option<Date> {
         let (mut year, mut month) = (from.year(), from.month());
         let mut days = self.days_of(year, month) & (u32::MAX << from.day());
         for _ in 0..MONTHS_SEARCHED_MAX {
@@ -180,7 +180,7 @@ impl LocalPattern {
     }
 
     /// Returns the first matching time of day at or after `second_of_day`.
-    fn next_time(&self, second_of_day: i64) -> Option<i64> {
+    pub(super) fn next_time(&self, second_of_day: i64) -> Option<i64> {
         let (hour, minute, second) = time_of(second_of_day);
         let (first_minute, first_second) = (self.minutes.trailing_zeros(), self.seconds.trailing_zeros());
         if self.hours & (1 << hour) != 0 {
@@ -197,7 +197,7 @@ impl LocalPattern {
     }
 
     /// Counts the matching times of day before `second_of_day`.
-    fn times_before(&self, second_of_day: i64) -> u64 {
+    pub(super) fn times_before(&self, second_of_day: i64) -> u64 {
         let (hour, minute, second) = time_of(second_of_day);
         let a_minute = u64::from(self.seconds.count_ones());
         let an_hour = a_minute * u64::from(self.minutes.count_ones());
@@ -213,13 +213,13 @@ impl LocalPattern {
 }
 
 /// Splits a local time into its date and its second of the day.
-fn split(wall: i64) -> Option<(Date, i64)> {
+pub(super) fn split(wall: i64) -> Option<(Date, i64)> {
     let second = wall.rem_euclid(DAY_SECONDS);
     let midnight = jiff::Timestamp::from_second(wall - second).ok()?;
     Some((Offset::UTC.to_datetime(midnight).date(), second))
 }
 
-fn midnight(day: Date) -> Option<i64> {
+pub(super) fn midnight(day: Date) -> Option<i64> {
     Offset::UTC
         .to_timestamp(day.to_datetime(jiff::civil::Time::midnight()))
         .ok()

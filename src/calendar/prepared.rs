@@ -19,12 +19,15 @@
 //! Occurrences are whole seconds, except that `@every` keeps the anchor's milliseconds. Ranges are
 //! `(after, until]`, so passing the last known occurrence as `after` does not return it again.
 
+use std::sync::Arc;
+
 use jiff::tz::TimeZone;
 
 use super::expression::{CronExpression, Form};
 use super::local_pattern::LocalPattern;
+use super::working_days::{FiringTimes, WorkingDays};
 use super::zone::{self, OFFSET_SECONDS_MAX, OffsetPeriod};
-use crate::domain::{CronSchedule, DstRule, FieldError, Millis, Timestamp};
+use crate::domain::{CronSchedule, DstRule, FieldError, Millis, Timestamp, WorkCalendar};
 
 /// The search limit. A pattern that matches only skipped times in this many offset periods (about 500 years)
 /// is considered finished.
@@ -54,6 +57,9 @@ pub struct PreparedCron {
     gap: Gap,
     overlap: Overlap,
     anchor: Timestamp,
+    working_days: Option<WorkingDays>,
+    start: Option<Timestamp>,
+    end: Option<Timestamp>,
 }
 
 impl PreparedCron {
@@ -66,7 +72,8 @@ impl PreparedCron {
         match (CronExpression::parse(&schedule.expression), zone::find(&schedule.time_zone)) {
             (Ok(expression), Ok(zone)) => {
                 let (gap, overlap) = resolve(schedule.dst, &expression);
-                Ok(PreparedCron { expression, zone, gap, overlap, anchor: Timestamp::ZERO })
+                let (anchor, working_days, start, end) = (Timestamp::ZERO, None, None, None);
+                Ok(PreparedCron { expression, zone, gap, overlap, anchor, working_days, start, end })
             }
             (expression, zone) => Err(expression.err().into_iter().chain(zone.err()).collect()),
         }
@@ -77,6 +84,52 @@ impl PreparedCron {
     #[must_use]
     pub fn anchored_at(self, anchor: Timestamp) -> PreparedCron {
         PreparedCron { anchor, ..self }
+    }
+
+    /// Leaves out the occurrences before `start`, and those at or after `end`.
+    #[must_use]
+    pub fn within(self, start: Option<Timestamp>, end: Option<Timestamp>) -> PreparedCron {
+        PreparedCron { start, end, ..self }
+    }
+
+    /// Leaves out the occurrences on non-working days or, with a shift, moves each to the Nth working day from its date.
+    ///
+    /// # Errors
+    /// Fails for `@every`, which has no dates or times of day.
+    pub fn with_calendar(self, calendar: Arc<WorkCalendar>, shift: i32) -> Result<PreparedCron, FieldError> {
+        if matches!(self.expression.form, Form::Every(_)) {
+            let problem = "does not apply to @every, which ignores dates; give a cron expression with fields";
+            return Err(FieldError::new("cron.calendar", problem));
+        }
+        Ok(PreparedCron { working_days: Some(WorkingDays { calendar, shift }), ..self })
+    }
+
+    /// Whether the calendar allows no occurrence after `after` although the expression has one. The schedule has then not
+    /// ended, because the calendar may change.
+    pub fn waits_for_working_day(&self, after: Timestamp) -> bool {
+        self.working_days.is_some()
+            && self.without_calendar().occurrences(after).next().is_some()
+            && self.clone().within(self.start, None).occurrences(after).next().is_none()
+    }
+
+    pub(super) fn without_calendar(&self) -> PreparedCron {
+        PreparedCron { working_days: None, ..self.clone() }
+    }
+
+    pub(super) fn calendar_rule(&self) -> Option<(&LocalPattern, &WorkingDays)> {
+        let Form::Wall(fields_and_wall) = &self.expression.form else { return None };
+        Some((&fields_and_wall.1, self.working_days.as_ref()?))
+    }
+
+    /// Narrows `(after, until]` to the start and end.
+    pub(super) fn clamp(&self, after: Timestamp, until: Timestamp) -> (Timestamp, Timestamp) {
+        let before = |time: Timestamp| Timestamp::from_millis(time.as_millis().saturating_sub(1));
+        let after = self.start.map_or(after, |start| after.max(before(start)));
+        (after, self.end.map_or(until, |end| until.min(before(end))))
+    }
+
+    fn firing_times<'a>(&'a self, pattern: &'a LocalPattern) -> FiringTimes<'a> {
+        FiringTimes { pattern, working_days: self.working_days.as_ref() }
     }
 
     pub fn expression(&self) -> &CronExpression {
@@ -135,6 +188,7 @@ impl PreparedCron {
     /// Counts the occurrences in `(after, until]` without listing them. Ten years of a per-second schedule
     /// take a few microseconds.
     pub fn count_between(&self, after: Timestamp, until: Timestamp) -> u64 {
+        let (after, until) = self.clamp(after, until);
         if after >= until {
             return 0;
         }
@@ -142,14 +196,17 @@ impl PreparedCron {
             Form::Every(every) => {
                 intervals_until(self.anchor, *every, until) - intervals_until(self.anchor, *every, after)
             }
-            Form::Wall(fields_and_wall) => {
-                self.count_seconds(&fields_and_wall.1, second_after(after), second_after(until))
-            }
+            Form::Wall(fields_and_wall) => self.count_seconds(
+                self.firing_times(&fields_and_wall.1),
+                second_after(after),
+                second_after(until),
+            ),
         }
     }
 
     /// Iterates over all occurrences strictly after `after`, in ascending order.
     pub fn occurrences(&self, after: Timestamp) -> impl Iterator<Item = Timestamp> + '_ {
+        let (after, until) = self.clamp(after, Timestamp::MAX);
         let (mut last, mut second, mut period) = (after, second_after(after), None);
         std::iter::from_fn(move || match &self.expression.form {
             Form::Every(every) => {
@@ -157,16 +214,22 @@ impl PreparedCron {
                 Some(last)
             }
             Form::Wall(fields_and_wall) => {
-                let found = self.next_second(&fields_and_wall.1, second, &mut period)?;
+                let found = self.next_second(self.firing_times(&fields_and_wall.1), second, &mut period)?;
                 second = found + 1;
                 u64::try_from(found).ok().map(|found| Timestamp::from_millis(found * 1000))
             }
         })
+        .take_while(move |time| *time <= until)
     }
 
     /// Returns the first firing second at or after `from`. `period` caches the offset period of the previous
     /// call.
-    fn next_second(&self, wall: &LocalPattern, from: i64, period: &mut Option<OffsetPeriod>) -> Option<i64> {
+    fn next_second(
+        &self,
+        wall: FiringTimes<'_>,
+        from: i64,
+        period: &mut Option<OffsetPeriod>,
+    ) -> Option<i64> {
         let mut current = match *period {
             Some(known) if known.from <= from && from < known.until => known,
             _ => OffsetPeriod::containing(&self.zone, from)?,
@@ -186,7 +249,7 @@ impl PreparedCron {
     }
 
     /// Counts the firing seconds in `from..until`.
-    fn count_seconds(&self, wall: &LocalPattern, from: i64, until: i64) -> u64 {
+    fn count_seconds(&self, wall: FiringTimes<'_>, from: i64, until: i64) -> u64 {
         let (mut count, mut at) = (0, from);
         while at < until {
             let Some(current) = OffsetPeriod::containing(&self.zone, at) else { break };
@@ -233,7 +296,7 @@ impl Segment {
         Segment { from: self.from.max(from), until: self.until.min(until), ..self }
     }
 
-    fn next(self, wall: &LocalPattern, from: i64) -> Option<i64> {
+    fn next(self, wall: FiringTimes<'_>, from: i64) -> Option<i64> {
         let from = from.max(self.from);
         let by = |offset| wall.next_from(from + offset).map(|found| found - offset);
         let regular = by(self.offset);
@@ -244,7 +307,7 @@ impl Segment {
         first.filter(|found| *found < self.until)
     }
 
-    fn count(self, wall: &LocalPattern) -> u64 {
+    fn count(self, wall: FiringTimes<'_>) -> u64 {
         if self.from >= self.until {
             return 0;
         }
